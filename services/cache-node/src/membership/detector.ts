@@ -99,8 +99,7 @@ export class Detector {
   }
 
   /**
-   * Notifies a member that it was falsely declared dead, so that it gives up the ring tokens that other nodes have
-   * taken over.
+   * Notifies a member that it was falsely declared dead. It then gives up the tokens that other nodes have taken over.
    */
   falselyDeclaredDead(name: string): void {
     if (this.#shouldReactToGossip()) this.#events.notify(name)

@@ -97,9 +97,8 @@ export class Membership {
   #stopped = false
   #viewChanged = false
   /**
-   * Whether the node serves commands, as of the last input to the membership state machine. The state 'fleet' means
-   * that the node has live peers. In that state, the node serves commands unless it is fenced (waiting for a peer's
-   * reply after a pause).
+   * Whether the node serves commands, as of the last input. 'fleet' means that it has live peers, and serves unless the
+   * fence is closed.
    */
   #servingState: 'yes' | 'joining' | 'fenced' | 'fleet' = 'joining'
 

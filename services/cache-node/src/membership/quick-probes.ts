@@ -75,7 +75,7 @@ export class QuickProbes {
     const { name, since } = probe
     if (this.#running.get(name) !== probe) return
     if (found === 'silent' && !isDirect) probe.witnessesNeeded--
-    // A member that refuses connections has crashed, which the failure detector handles without delay.
+    // A refused connection also ends the check: the member has crashed, and the failure detector handles that at once.
     const isRefuted = found === 'reply' || found === 'refused' || (isDirect && found !== 'silent')
     if (!isRefuted && --probe.pending > 0) return
     this.#running.delete(name)
@@ -83,7 +83,10 @@ export class QuickProbes {
   }
 }
 
-/** Only a timeout counts as silence, because a connection can break long before the member would notice a stall. */
+/**
+ * Returns the result of a direct probe. Only a timeout counts as silence. A broken connection does not, because it can
+ * happen too early for the member to notice that it has stalled.
+ */
 function directResultOf(outcome: ExchangeOutcome): ProbeOutcome {
   if (outcome.type === 'reply') return 'reply'
   return outcome.type === 'failed' ? 'unknown' : probeFailureOf(outcome)

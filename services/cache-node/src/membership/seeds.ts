@@ -33,9 +33,8 @@ interface SeedAddress {
 
 export interface SeedEvents {
   /**
-   * Called after a push/pull (full state exchange) with a seed has completed. If the seed has the status alive, the
-   * call is immediate. If only joining or leaving nodes have replied, the call waits until every seed address has been
-   * tried. The reason is that an untried address may lead to an existing fleet.
+   * Called after this node has exchanged member lists with a seed. If only joining or leaving nodes have replied, the
+   * call waits until every seed address has been tried, because another address may lead to an existing fleet.
    */
   readonly met: () => void
   readonly refused: (url: string, refusal: Refusal) => void

@@ -29,8 +29,8 @@ export interface MembershipSettings {
    */
   readonly heartbeatsPerMessage: number
   /**
-   * The retransmit multiplier: each node sends a broadcast rumourRepeats × ceil(log2(N + 1)) times. A higher value
-   * makes it less likely that a node misses an update, at about 250 bytes per transmission.
+   * Each node sends a broadcast retransmitFactor × ceil(log2(N + 1)) times. A higher value makes it less likely that a
+   * node misses an update, at about 250 bytes per transmission.
    */
   readonly retransmitFactor: number
   /**

@@ -278,9 +278,8 @@ export class Connection {
 const cpuCheckGapMs = 1
 
 /**
- * A time slice whose first half is measured in wall-clock time and whose second half is measured in CPU time. On a busy
- * machine, a slice measured only by the wall clock could expire with almost no work done, and the connection would
- * never catch up.
+ * Limits how long a connection may handle messages in one go. The first half of the limit is wall-clock time, and the
+ * second half is CPU time. With the wall clock alone, the time could run out on a busy machine before any work is done.
  */
 class WorkSlice {
   readonly #halfMs: number

@@ -1,6 +1,6 @@
 /**
- * Tells nodes from clients by their TLS certificates. One certificate authority (CA) signs both kinds, but only a node's
- * certificate allows server authentication.
+ * Tells nodes from clients by their TLS certificates. One certificate authority (CA) signs both kinds, but only a
+ * node's certificate allows server authentication.
  *
  * A connecting node needs no check of its own, because TLS demands server authentication of the accepting side. Of the
  * connecting side, TLS demands only client authentication, so the accepting node makes the check in this file.

@@ -48,7 +48,9 @@ export class Completeness {
     return ceiling === 0 ? 'partial' : ceiling === unlimited ? 'complete' : 'was-complete'
   }
 
-  /** Returns whether this node is still pulling the entries of a token that it has claimed. Every command calls this. */
+  /**
+   * Returns whether this node is still pulling the entries of a token that it has claimed. Every command calls this.
+   */
   isSyncing(token: number): boolean {
     return this.#syncing.size > 0 && this.#syncing.has(token)
   }

@@ -1,6 +1,6 @@
 /**
- * The data that all components of the replication engine share: the store, the clocks, the ring and the membership view.
- * The components do no I/O. They read the current time from `now`, and append their output to `effects`.
+ * The data that all components of the replication engine share: the store, the clocks, the ring and the membership
+ * view. The components do no I/O. They read the current time from `now`, and append their output to `effects`.
  */
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'

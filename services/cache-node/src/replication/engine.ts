@@ -2,7 +2,7 @@
  * The replication engine executes commands and keeps this node's entries consistent with those of its peers.
  *
  *      execute ─┬─► store                                   reads of tokens that this node coordinates
- *               ├─► Writes ─► Replicas ─► peers             writes: replicate, apply, acknowledge
+ *               ├─► Writes ─► ReplicaLogs ─► peers          writes: replicate, apply, acknowledge
  *               └─► Routing ─► peers, WaitingCommands       commands that must be forwarded or must wait
  *      receive ─► Claims, PeerRequestHandler, store         requests from peers
  *      requestCompleted ─► PeerRpc                          replies from peers
@@ -120,10 +120,7 @@ export class ReplicationEngine {
   #roles: TokenSet | undefined
   /** Whether the current event may have unblocked any waiting command, as a change of the membership view does. */
   #resumesAll = false
-  /**
-   * The number of records that were already buffered for replicas when the engine began to handle the current command,
-   * message or tick.
-   */
+  /** The number of records that were buffered for replicas before the current command, message or tick. */
   #bufferedBefore = 0
 
   /** `parts` creates the rebalancing and anti-entropy components. Only tests override it. */
@@ -378,8 +375,8 @@ export class ReplicationEngine {
   }
 
   /**
-   * Handles the end of a process pause. Other nodes may have taken over this node's ring tokens in the meantime, so
-   * this node requests ownership of them again and does not acknowledge the writes that were in flight.
+   * Handles the end of a process pause, during which other nodes may have taken over this node's tokens. The node
+   * claims its tokens again, and does not acknowledge the writes that were in flight.
    */
   woke(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
@@ -564,9 +561,9 @@ export class ReplicationEngine {
   }
 
   /**
-   * After a ring change, releases the ring tokens that this node took over in a failover and no longer owns. A token is
-   * released only if one of its current replicas was also an owner before the change. That replica will fail over too,
-   * so keeping the token would give it two coordinators. A newly added owner would not fail over.
+   * After a ring change, releases the tokens that this node took over in a failover and no longer owns. A token is
+   * released only if one of its replicas is not new. Such a replica may fail over too, which would give the token two
+   * coordinators.
    */
   #releaseProvisional(before: Ring): void {
     const { ring, self } = this.#context

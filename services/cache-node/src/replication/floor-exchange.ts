@@ -1,6 +1,5 @@
 /**
- * How nodes use and exchange version floors. A version floor stands in for a ring token's dropped tombstones: an entry
- * with a lower version that the node does not hold counts as deleted (see store/version-floors.ts).
+ * How nodes use and exchange version floors, which store/version-floors.ts explains.
  *
  * Nodes drop tombstones independently, so two copies with equal entries may hold different tombstones. A node that has
  * dropped a tombstone or another deletion record of a token therefore leaves all tombstones out of that token's digest
@@ -23,8 +22,8 @@ import type { ReplicatedRecord, TokenDigest, TokenFloor } from './wire/messages.
 import type { RecordView } from './wire/records.ts'
 
 /**
- * The lowest possible version floor. A version floor is a threshold that replaces dropped tombstones. This value is
- * below every entry's version, so it deletes nothing. It only makes a ring token's digest leave out tombstones.
+ * The lowest possible version floor. It is below every entry's version, so it deletes nothing. Its only effect is that
+ * a token's digest leaves out tombstones.
  */
 export const lowestFloor = 1
 
@@ -46,19 +45,16 @@ export class FloorExchange {
   }
 
   /**
-   * Returns whether this node may have dropped tombstones or other deletion records of a ring token early. If so, the
-   * token's digest leaves out all tombstones.
+   * Returns whether this node may have dropped some of a token's tombstones early, and so relies on a version floor.
    */
   isInUse(token: number): boolean {
     return this.#context.store.floors.dropped(token) > 0
   }
 
   /**
-   * Returns a ring token's digest (checksum) to send to a peer. If tombstones were dropped, the digest leaves out all
-   * tombstones and carries a version threshold (the version floor) instead.
-   *
-   * Set `coversTombstones` if the peer may lack tombstones that this node still holds. The digest cannot reveal that
-   * difference, so the floor is raised to cover those tombstones too.
+   * Returns a token's digest to send to a peer. If tombstones were dropped early, the digest covers only live entries
+   * and includes the version floor. Set `coversTombstones` if the peer may lack tombstones that this node still holds.
+   * The floor is then raised above those tombstones.
    */
   digest(token: number, coversTombstones = false): TokenDigest {
     const { store } = this.#context
@@ -67,19 +63,13 @@ export class FloorExchange {
   }
 
   /**
-   * Returns whether the pages of entries sent to peers leave out a ring token's tombstones. A single version threshold
-   * (the version floor) then replaces the tombstones. Under heavy deletes, tombstones outnumber the entries, and the
-   * peer would drop them within seconds.
-   *
-   * Tombstones are always sent just after a network partition. The threshold would otherwise also delete entries that
-   * only the other side holds.
+   * Returns whether the pages sent to peers leave out a token's tombstones and rely on the version floor instead. That
+   * saves traffic under heavy deletes. Just after a partition, tombstones are always sent, because a floor would also
+   * delete entries that only the other side holds.
    */
   readonly omitsTombstones = (token: number): boolean => this.isInUse(token) && !this.#peers.isMerging
 
-  /**
-   * Returns the version floors of these ring tokens, to send with the last page of entries that a peer pulls. Each
-   * floor is a version threshold that stands in for the tombstones left out of the pages.
-   */
+  /** Returns the version floors of these tokens, which are sent with the last page that a peer pulls. */
   floorsOf(tokens: TokenSet): TokenFloor[] {
     const { floors } = this.#context.store
     if (!floors.isActive) return []
@@ -108,18 +98,14 @@ export class FloorExchange {
     if (floor !== undefined) this.adopt({ ...floor, dropped: lowestFloor })
   }
 
-  /**
-   * Adopts a peer's version floor for a ring token: the version below which the peer has dropped tombstones and other
-   * deletion records. This node must already hold every entry that the peer holds in that token.
-   */
+  /** Adopts a peer's version floor. This node must already hold every entry that the peer holds in that token. */
   adopt({ token, dropped, ttlMs }: TokenFloor): void {
     if (ttlMs > 0) this.#context.store.floors.adopt(token, dropped, this.#context.now + ttlMs)
   }
 
   /**
-   * Adopts a peer's version floor for a ring token. The floor is a version threshold that replaces dropped tombstones.
-   * Also records that the local copy of the token has missed no write up to that version. A coordinator calls this
-   * method after it has removed the local entries that count as deleted under the floor.
+   * Adopts a peer's version floor, and marks the local copy as complete up to that version. A coordinator calls this
+   * method after it has pulled the peer's entries and deletes.
    */
   merge(floor: TokenFloor): void {
     this.adopt(floor)
@@ -127,8 +113,8 @@ export class FloorExchange {
   }
 
   /**
-   * Returns whether a peer's entry counts as deleted even without a local tombstone. It does if this node lacks the key
-   * and the entry is older than the version floor. That floor is a threshold that replaces dropped tombstones.
+   * Returns whether a peer's entry counts as deleted, because this node lacks the key and the entry is older than the
+   * version floor.
    */
   isBelowFloor(location: KeyLocation, version: Version): boolean {
     const { store, now } = this.#context
@@ -150,9 +136,9 @@ export class FloorExchange {
   }
 
   /**
-   * Returns a tombstone for a key that this node does not hold, or undefined if no version of the key is known to be
-   * obsolete. A version is obsolete if it is below the version floor, the threshold that replaces dropped tombstones. A
-   * version is also obsolete if a newer value overwrote it and has since expired or been evicted.
+   * Returns a tombstone for a key that this node does not hold, so that a peer drops its obsolete copy. The tombstone
+   * covers the versions below the version floor, and those overwritten by a value that has since expired or been
+   * evicted. Returns undefined if there are no such versions.
    */
   tombstoneFor(location: KeyLocation): ReplicatedRecord | undefined {
     const { store, settings } = this.#context
@@ -165,11 +151,9 @@ export class FloorExchange {
   }
 
   /**
-   * Handles the peers' digests of a ring token that this node has just taken over. A crash may have left no complete
-   * copy of the token. A peer with a partial copy may then be the only node that saw some deletes.
-   *
-   * This node therefore enforces that peer's version floor, the threshold that replaces dropped tombstones. Otherwise
-   * former owners could resurrect the deleted entries.
+   * Adopts the version floors of peers with partial copies, if a crash has left no complete copy of a token that this
+   * node has just claimed. Those peers may be the only nodes that saw some deletes, and former owners could otherwise
+   * bring the deleted entries back.
    */
   claimed(token: number, digests: readonly TokenDigest[]): void {
     if (!this.#completeness.takeOrphan(token)) return
@@ -181,18 +165,15 @@ export class FloorExchange {
     const dropped = store.floors.dropped(token)
     if (dropped === 0) return undefined
     const ttlMs = Math.max(0, Math.ceil(store.floors.expiresAt - now))
-    // Tombstones up to version `atLeast` are not sent to the peer. The version floor replaces them, so it must be at
-    // least that high. Just after a partition the floor is not raised, because it would delete entries that only the
-    // other side holds.
+    // The peer will not receive the tombstones up to `atLeast`, so the floor must cover them. Just after a partition,
+    // the floor is not raised, because it would delete entries that only the other side holds.
     const version = store.floors.floorCovering(token, this.#peers.isMerging ? 0 : atLeast)
     return { token, version, dropped: Math.max(dropped, atLeast), ttlMs }
   }
 }
 
 /**
- * Returns whether a peer's digest of a ring token shows anything to pull. A peer without entries can still be worth
- * pulling from if it has a version floor. That threshold replaces dropped tombstones, and may mark some local entries
- * as deleted.
+ * Returns whether a peer has anything to pull for a token: entries, or a version floor that may delete local entries.
  */
 export function isWorthPulling({ entries, floor }: TokenDigest): boolean {
   return entries > 0 || (floor !== undefined && floor.version > lowestFloor)

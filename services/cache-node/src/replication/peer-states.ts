@@ -11,8 +11,8 @@
  * Reads for a silent coordinator go to a replica first. An unresponsive coordinator's writes fail over, and an
  * unresponsive replica gets hints. In any state, a failed request also makes this node skip the peer for a moment.
  *
- * Two fields of a member record reveal a restart. The `instance` changes only with a new process. The `incarnation` also
- * changes when a process refutes a suspicion. Such a process may have dropped its entries, so `hasRestarted` and
+ * Two fields of a member record reveal a restart. The `instance` changes only with a new process. The `incarnation`
+ * also changes when a process refutes a suspicion. Such a process may have dropped its entries, so `hasRestarted` and
  * `RestartWatcher` treat every new incarnation as a restart.
  */
 import { isGone, type View } from '@ringhold/sdk/membership'
@@ -56,8 +56,8 @@ export class PeerStates {
   }
 
   /**
-   * The names of the other members that are not dead and have not left. Joining members are included, because nodes that
-   * start together see each other as joining, and two of them could otherwise claim the same token.
+   * The names of the other members that are not dead and have not left. Joining members are included, because nodes
+   * that start together see each other as joining, and two of them could otherwise claim the same token.
    */
   get live(): string[] {
     const names: string[] = []
@@ -227,7 +227,10 @@ export class PeerStates {
   }
 }
 
-/** Reports each restart of a member once. Rebalancing and repair each have a watcher, because they check at different times. */
+/**
+ * Reports each restart of a member once. Rebalancing and repair each have a watcher, because they check at different
+ * times.
+ */
 export class RestartWatcher {
   readonly #peers: PeerStates
   readonly #incarnations = new Map<string, number | undefined>()

@@ -11,9 +11,10 @@
  *        │ ▲───digests differ───────┘                        ▲   └───────digests differ twice─────────────────▲
  *        └──────────────digests match────────────────────────┘
  *
- * Every state returns to 'behind' when the replica misses a write or restarts, when this node claims the token, and when
- * this node pulls newer entries from another peer. A 'differing' replica keeps its permit, because under constant writes
- * digests differ all the time. A replica with undelivered hints keeps its state, but gets no permit until it has them.
+ * Every state returns to 'behind' when the replica misses a write or restarts, when this node claims the token, and
+ * when this node pulls newer entries from another peer. A 'differing' replica keeps its permit, because under constant
+ * writes digests differ all the time. A replica with undelivered hints keeps its state, but gets no permit until it has
+ * them.
  *
  * Repair and hinted handoff report the events. Permits and the statistics read the result.
  */
@@ -136,8 +137,8 @@ export class ReplicaProgress {
   }
 
   /**
-   * Records that a replica's digest has differed repeatedly. Returns true, and counts the replica as a copy anyway, if it
-   * has pulled the whole token since the last call.
+   * Records that a replica's digest has differed repeatedly. Returns true, and counts the replica as a copy anyway, if
+   * it has pulled the whole token since the last call.
    */
   digestsDiffered(token: number, replica: string): boolean {
     const hasPulled = this.#of(replica).pulled.delete(token)

@@ -5,7 +5,7 @@
  * A request never times out before it has been sent, even if the process was paused. A timeout would free the request's
  * buffer for reuse while the request is still queued.
  *
- * A read of a peer's data fails if the reply's SWIM incarnation number differs from the membership view. The peer may
+ * A read of a peer's data fails if the incarnation in the reply differs from the membership view. The peer may
  * have restarted and be empty.
  */
 
@@ -27,9 +27,9 @@ interface RpcCall {
 }
 
 /**
- * For each type of peer request, the factor by which its timeout may grow while peers are replying late. The factor is
- * small for replicated writes, because clients wait for them. Forwarded commands have their own rule, and
- * ownership claims for ring tokens already have a long timeout.
+ * For each type of request, the factor by which its timeout may grow while peers are replying late. The factor is small
+ * for replicated writes, because clients wait for them. Forwarded commands have their own rule, and claims already have
+ * a long timeout.
  */
 const timeoutFactors: Partial<Record<PeerRequest['type'], number>> = { apply: 2, permit: 2, command: 1, claim: 1 }
 const defaultTimeoutFactor = 8

@@ -40,19 +40,16 @@ export interface ReplicationSettings {
    * are replying late. Default: 3,000.
    */
   readonly plainTimeoutMs: number
-  /**
-   * The timeout of one request to a peer, such as an ownership claim for ring tokens, a digest comparison or a request
-   * for a page of entries. Default: 1,000.
-   */
+  /** The timeout of one request to a peer, such as a digest comparison or a page of entries. Default: 1,000. */
   readonly requestTimeoutMs: number
   /**
-   * The maximum number of ring tokens that a node takes over with one ownership claim. Commands for these tokens wait
-   * for the whole claim, which takes 1 to 2 ms on each node. A lower value means more messages. Default: 256.
+   * The maximum number of ring tokens in one claim. Commands for these tokens wait for the whole claim, which takes 1
+   * to 2 ms on each node. A lower value means more messages. Default: 256.
    */
   readonly claimTokensMax: number
   /**
-   * The initial backoff before a node retries an ownership claim for ring tokens, after a peer did not reply or had a
-   * different ring. The backoff doubles up to `requestTimeoutMs`. Default: 20.
+   * The initial backoff before a claim is resent to a peer that did not reply or had a different ring. It doubles up to
+   * `requestTimeoutMs`. Default: 20.
    */
   readonly claimRetryMs: number
   /**
@@ -104,8 +101,8 @@ export interface ReplicationSettings {
   /** How long the deduplication table keeps a write unless it is full. Default: 10,000. */
   readonly dedupWindowMs: number
   /**
-   * The memory for values returned by `take` (read and delete) commands, which are saved to answer retries. A retry
-   * whose value is no longer saved is refused. Default: 16 MiB.
+   * The memory for the values that `take` commands have returned, which are saved to answer retries. A retry whose
+   * value is no longer saved is refused. Default: 16 MiB.
    */
   readonly dedupValueBytesMax: number
   /**

@@ -103,8 +103,7 @@ export function isHandedOver(
   for (const { name, status } of view.values()) {
     if (name === self || !(isOnRing(status) || status === 'joining')) continue
     const { held, claiming, provisional } = replication.tokens
-    // Evaluate `strayTokens` last, because computing it takes a pass over all ring tokens while the node is still
-    // serving. It counts the tokens that this node no longer owns but still has entries for.
+    // Evaluate `strayTokens` last, because computing it takes a pass over all ring tokens.
     return held + claiming + provisional === 0 && replication.strayTokens === 0
   }
   return true

@@ -54,8 +54,8 @@ export class StoreInvalidations {
   #dueAt: number | undefined
   #nextSweepAt = Number.NEGATIVE_INFINITY
   /**
-   * The number of index tables that are overdue to be scanned for invalidated entries. When the background scan falls
-   * behind, each new invalidation scans these tables synchronously.
+   * The number of index tables that the scan for invalidated entries should already have covered. Each new invalidation
+   * scans them at once, so that the scan keeps up.
    */
   #owedTables = 0
 
@@ -80,8 +80,8 @@ export class StoreInvalidations {
     if (state !== undefined && version <= state.clearedUpTo) return false
     if (state !== undefined && tag !== undefined) return this.#addTag(state, { ...invalidation, tag }, now)
     if (state === undefined) {
-      // The store has reached its limit on the number of caches, so this cache has no entries here. Only raise the
-      // version floor. An entry below that version counts as deleted unless the store holds it.
+      // The store has reached its limit on caches, so this cache has no entries here. Only the version floor must
+      // record the invalidation.
       floors.noteMissedInvalidation(version)
       floors.dropInvalidation(cache, version, { isMissed: isMissed || tag === undefined, keptUntil })
       return true
@@ -188,9 +188,8 @@ export class StoreInvalidations {
       version: Math.max(version, before?.version ?? 0),
       keptUntil: Math.max(keptUntil, before?.keptUntil ?? keptUntil),
       isFirstPhase,
-      // A fleet member may have missed the previous invalidation of this tag. That member needs the tag's record until
-      // the new invalidation has reached all members. `isMissed` therefore stays set while the new invalidation is in
-      // the first of its two phases.
+      // Keep `isMissed` from the tag's previous invalidation until this one has finished its first phase. Until then, a
+      // member that missed the previous one still needs the record.
       isMissed: isMissed || (isFirstPhase && before?.isMissed === true),
     }
     if (log.append(record)) state.tagRecords--
@@ -201,10 +200,8 @@ export class StoreInvalidations {
 
   /**
    * Makes space for one record in the log of tag invalidations. A record can be dropped only after a full index scan
-   * has freed its invalidated entries.
-   *
-   * Once half of the log is waiting for a scan, each new invalidation scans part of the index synchronously. The pace
-   * is one full scan per quarter of the log's capacity. Two full scans therefore finish before the log is full.
+   * has freed its entries. So once half of the log is waiting for a scan, each new invalidation scans part of the
+   * index. The pace is set so that two full scans finish before the log is full.
    */
   #freeLogSlot(now: number): void {
     const log = this.#log

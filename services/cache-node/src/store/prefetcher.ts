@@ -24,8 +24,8 @@ import type { KeyRange } from './store.ts'
 /** The maximum number of keys in a prefetch batch, chosen so that the loaded memory fits into the CPU's L1 cache. */
 export const keysAheadMax = 32
 /**
- * The number of bits for the batch number in a prefetch ticket. A ticket is an integer that each prefetched key gets
- * for finding its lookup result later. It combines the batch number with the key's position in the batch.
+ * The number of bits for the batch number in a ticket. Each prefetched key gets a ticket, which combines the batch
+ * number and the key's position, and with which its lookup result can be found later.
  */
 const batchBits = 25
 const keyBits = Math.log2(keysAheadMax)

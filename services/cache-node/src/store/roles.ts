@@ -26,9 +26,8 @@ export class Roles {
    */
   readonly #coordinated = new Uint8Array(tokenCount / 8).fill(0xff)
   /**
-   * `#changed` flags the ring tokens for which this node has switched between coordinator and replica. `#pending` flags
-   * the index tables that hold those tokens. The entries of a flagged token may have to move to another log (eviction
-   * queue).
+   * `#changed` flags the tokens for which this node has switched between coordinator and replica. Their entries may
+   * have to move to another eviction queue. `#pending` flags the index tables that hold those tokens.
    */
   readonly #changed = new Uint8Array(tokenCount)
   readonly #pending = new Uint8Array(tableCount)

@@ -41,9 +41,8 @@ export interface Entry {
 export interface Tombstone {
   readonly version: Version
   /**
-   * The end of the tombstone's grace period, in milliseconds on the monotonic clock. If the store has to drop the
-   * tombstone earlier, it raises the ring token's version floor. An entry below that version counts as deleted unless
-   * the store holds it.
+   * The end of the tombstone's grace period, in milliseconds on the monotonic clock. The store may drop the tombstone
+   * earlier (see version-floors.ts).
    */
   readonly keptUntil: number
 }
@@ -258,10 +257,7 @@ export interface Store {
 
 /** A store whose entries are replicated on other nodes. */
 export interface ReplicatedStore extends Store {
-  /**
-   * The version floors, which stand in for tombstones and other deletion records that the store had to drop early. An
-   * entry that is older than its ring token's floor, and that the store does not hold, counts as deleted.
-   */
+  /** The version floors, which keep deleted entries from returning after their tombstones were dropped early. */
   readonly floors: VersionFloors
   /** Returns the version of a key's entry or tombstone. This does not count as an access for eviction. */
   version(location: KeyLocation, now: number): Version | undefined
@@ -271,12 +267,9 @@ export interface ReplicatedStore extends Store {
    */
   expiredVersion(location: KeyLocation): Version | undefined
   /**
-   * Returns the eviction floor of an evicted key: the lowest version that replication may bring back, if the store
-   * still remembers it. After an eviction under memory pressure, only a version higher than the evicted one may return.
-   * After a call of `evict`, the evicted version itself may return.
-   *
-   * An eviction floor applies to one key. It is unrelated to the per-token version floors in version-floors.ts, which
-   * stand in for dropped tombstones.
+   * Returns the lowest version of an evicted key that replication may bring back, if the store still remembers it.
+   * After an eviction under memory pressure, only a higher version than the evicted one may return. After a call of
+   * `evict`, the evicted version itself may return.
    */
   evictionFloor(location: KeyLocation): Version | undefined
   /** Returns a key's entry or tombstone for replication. This does not count as an access for eviction. */

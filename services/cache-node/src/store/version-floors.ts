@@ -8,32 +8,24 @@
  *      an entry with a version below the floor, which this store does not hold, has been deleted
  *
  * That is only true for a copy that has missed no write. So each ring token also has a ceiling, the version up to which
- * its copy is known to be complete, and the floor never exceeds it:
+ * its copy is known to be complete (see replication/completeness.ts), and the floor never exceeds it:
  *
  *      floor = min(highest dropped record, ceiling)
  *
- *      no copy, or a replica that is still being filled     ceiling 0, so there is no floor
- *      a coordinator that has all entries                   no ceiling
- *      a confirmed replica, or a former coordinator         the last deletion that it knew of when it was complete
- *
- * The replication engine sets the ceilings. Floors end when the last dropped record would have expired.
+ * Floors end when the last dropped record would have expired.
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { tagRecordBytes } from './tag-log.ts'
 
 /**
- * The maximum number of caches that get their own version floor for tag invalidations. This floor is the highest
- * version among the tag invalidations that the store dropped early. Further caches share one floor, which applies to
- * all caches.
+ * The maximum number of caches for which the highest dropped tag invalidation is tracked separately. Further caches
+ * share one version, which then applies to all caches.
  */
 export const cacheFloorsMax = 1_024
 
 export class VersionFloors {
-  /**
-   * The time at which all version floors end, on the monotonic clock. The floors stand in for deletion records (such as
-   * tombstones) that were dropped early, here or on a peer. They end when the last of those records would have expired.
-   */
+  /** The time at which all floors end, on the monotonic clock. */
   #expiresAt = Number.NEGATIVE_INFINITY
   #droppedUntil = Number.NEGATIVE_INFINITY
   /**
@@ -46,8 +38,7 @@ export class VersionFloors {
   readonly #lastDelete = new Float64Array(tokenCount)
   readonly #ceilings = new Float64Array(tokenCount)
   /**
-   * For each ring token, the version up to which dropped tag invalidations do not raise the token's version floor.
-   * Below that floor, keys that the store does not hold count as deleted. See `startEmpty`.
+   * For each ring token, the version up to which dropped tag invalidations do not raise its floor. See `startEmpty`.
    */
   readonly #exemptUpTo = new Float64Array(tokenCount)
   /**
@@ -59,25 +50,18 @@ export class VersionFloors {
   #lastMissedInvalidation: Version = 0
   #lastMergedInvalidation: Version = 0
 
-  /**
-   * Whether version floors are in effect. The floors stand in for deletion records (such as tombstones) that were
-   * dropped early. They are needed only until the grace periods of those records have ended.
-   */
+  /** Whether any floor is in effect, because a record that was dropped early would not have expired yet. */
   get isActive(): boolean {
     return this.#expiresAt !== Number.NEGATIVE_INFINITY
   }
 
-  /**
-   * The time at which all version floors end, on the monotonic clock. By then, the dropped tombstones and other
-   * deletion records that the floors stand in for would have expired.
-   */
+  /** The time at which all floors end, on the monotonic clock. By then, every dropped record would have expired. */
   get expiresAt(): number {
     return this.#expiresAt
   }
 
   /**
-   * The time at which the last deletion record (such as a tombstone) that this store dropped early would have expired.
-   * Records dropped by peers do not count.
+   * The time at which the last record that this store dropped early would have expired. Peers' records do not count.
    */
   get droppedUntil(): number {
     return this.#droppedUntil
@@ -91,17 +75,14 @@ export class VersionFloors {
     return this.isActive ? Math.min(this.dropped(token, cache), this.#ceilings[token] as number) : 0
   }
 
-  /**
-   * Computes a ring token's version floor as if all deletion records (such as tombstones) up to `version` had been
-   * dropped. An entry below the floor counts as deleted unless this store holds it.
-   */
+  /** Returns the floor that a ring token would have if all its tombstones up to `version` had been dropped. */
   floorCovering(token: number, version: Version): Version {
     return Math.min(Math.max(this.dropped(token), version), this.#ceilings[token] as number)
   }
 
   /**
-   * Returns the version below which a ring token's deletion records (such as tombstones) may have been dropped early.
-   * Unlike `floor`, the result also applies if the local copy of the token may have missed writes.
+   * Returns the version below which a token's tombstones and invalidations may have been dropped early. Unlike `floor`,
+   * the result is not limited to the versions for which the local copy is complete.
    */
   dropped(token: number, cache?: string): Version {
     if (!this.isActive) return 0
@@ -150,9 +131,8 @@ export class VersionFloors {
   }
 
   /**
-   * Records that a deletion record was dropped before `keptUntil`, the end of its grace period. The record is a
-   * tombstone or the version of an expired entry. The ring token's version floor replaces it: absent keys below that
-   * version count as deleted.
+   * Records that a tombstone, or the version of an expired entry, was dropped before `keptUntil`, the end of its grace
+   * period.
    */
   dropRecord(token: number, version: Version, keptUntil: number): void {
     this.adopt(token, version, keptUntil)
@@ -160,9 +140,8 @@ export class VersionFloors {
   }
 
   /**
-   * Records that a tag invalidation was dropped before the end of its grace period. The version floor, below which
-   * absent keys count as deleted, rises only if some fleet member missed the invalidation. Otherwise every member has
-   * already applied it.
+   * Records that a tag invalidation was dropped before the end of its grace period. Floors rise only if some member
+   * missed the invalidation. Otherwise every member has already applied it.
    */
   dropInvalidation(cache: string, version: Version, record: { isMissed: boolean; keptUntil: number }): void {
     this.#allInvalidations.raise(cache, version + 1)
@@ -171,10 +150,7 @@ export class VersionFloors {
     this.#droppedUntil = Math.max(this.#droppedUntil, record.keptUntil)
   }
 
-  /**
-   * Records a peer's report that it has dropped a ring token's tombstones and other deletion records below a version.
-   * This store then treats those records as dropped too.
-   */
+  /** Treats a token's tombstones below `version` as dropped, because a peer reports that it has dropped them. */
   adopt(token: number, version: Version, keptUntil: number): void {
     if (version <= (this.#dropped[token] as number)) return
     this.#dropped[token] = version
@@ -197,7 +173,7 @@ export class VersionFloors {
     return Math.max(deleted, isExempt ? 0 : this.#lastMissedInvalidation)
   }
 
-  /** Stores the current result of `dropped` for a ring token, so that lowering the token's ceiling does not lower it. */
+  /** Saves a token's current dropped version, which depends on its ceiling. Call it before lowering the ceiling. */
   keepDropped(token: number): void {
     this.#dropped[token] = this.dropped(token)
   }
@@ -213,10 +189,7 @@ export class VersionFloors {
     this.#exemptUpTo[token] = 0
   }
 
-  /**
-   * Clears all version floors once they are no longer needed. The floors stand in for dropped deletion records (such as
-   * tombstones), and end when the last of those records would have expired.
-   */
+  /** Clears all floors once the last record that was dropped early would have expired. */
   expire(now: number): void {
     if (!this.isActive || now < this.#expiresAt) return
     this.#expiresAt = Number.NEGATIVE_INFINITY

@@ -43,8 +43,8 @@ const releasesPerWrite = { frees: 16, steps: 4 }
  */
 const tombstonesDroppedPerDelete = 32
 /**
- * The tuner, which picks the eviction settings, starts sampling keys when memory use reaches this fraction of the
- * limit, so that its sample is ready when memory is full.
+ * The fraction of the memory limit at which the eviction tuner starts to sample keys. Its sample is then ready when
+ * memory is full.
  */
 const tunerStartShare = 0.25
 const noBytes = new Uint8Array(0)
@@ -115,8 +115,7 @@ export class StoreWriter {
     draft.expiresAt = keptUntil
     const written = this.#put(key, draft)
     if (written === 'caches' || written === 'full') {
-      // The tombstone cannot be stored, so raise the ring token's version floor instead. Below that version, keys that
-      // the store does not hold count as deleted.
+      // The tombstone cannot be stored, so treat it as dropped. The version floor then keeps the key from returning.
       this.#remove(location)
       floors.dropRecord(location.token, version, keptUntil)
       return 'created'
@@ -153,8 +152,8 @@ export class StoreWriter {
     if (address === 0 || this.#head.log === tombstones || this.#head.version !== version) return false
     entryTable.release(address, hash)
     evictionHistory.note(hash, 'evicted', counters.entries)
-    // This eviction only mirrors an eviction on another node, and this node is not short of memory. So allow the same
-    // version to be replicated here again, in case the other node gets the entry back.
+    // This node only follows an eviction on another node. Allow the same version to be replicated here again, in case
+    // the other node gets the entry back.
     evictionFloors.note(this.#engine.fingerprintOf(cache, key, hash), version, location.token, this.#engine.now)
     counters.evictions++
     return true

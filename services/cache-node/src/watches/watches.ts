@@ -164,8 +164,7 @@ export class Watch {
 
   lost(): void {
     this.#tokens.fill(0)
-    // An invalidation message without a key hash or cache name tells the client that it may have missed changes, so the
-    // client revalidates everything that it got from this node.
+    // A message without a key hash or cache name makes the client revalidate everything that it got from this node.
     this.#notify({})
   }
 

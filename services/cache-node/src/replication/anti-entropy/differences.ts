@@ -59,9 +59,8 @@ export class Differences {
     const known = this.#byPeer.get(peer)
     const before = known?.get(token)
     const isEqual = entries === 0 && low === 0 && high === 0
-    // Adopt the peer's version floor, which stands in for its dropped tombstones, only if this node has all of the
-    // peer's entries. Otherwise the floor could reject entries that have yet to be pulled. A peer without entries poses
-    // no such risk.
+    // Adopt the peer's version floor only if this node lacks none of the peer's entries. Otherwise the floor could make
+    // this node reject entries that it has yet to pull.
     if (theirs.floor !== undefined && (isEqual || theirs.entries === 0)) this.#floorExchange.adopt(theirs.floor)
     else this.#floorExchange.follow(theirs)
     if (isEqual) {
@@ -77,9 +76,8 @@ export class Differences {
   }
 
   /**
-   * Records that a pull of a ring token from the peer has completed, so that any remaining digest mismatch is ignored
-   * for a while. A mismatch noticed after the pull started is not ignored, because the peer's key list may be older
-   * than the mismatch.
+   * Records that a pull of a token has completed. A mismatch that the pull did not resolve is then ignored for a while,
+   * unless it was first noticed after the pull started.
    */
   listed(peer: string, { token, startedAt }: { readonly token: number; readonly startedAt: number }): void {
     const { now, settings } = this.#context
@@ -112,8 +110,8 @@ export class Differences {
   }
 
   /**
-   * Makes anti-entropy repair stop ignoring all unresolved digest mismatches. Called after local entries were dropped.
-   * A mismatch that looks unchanged may now mean that previously pulled entries are missing again.
+   * Makes repair check all ignored mismatches again, after local entries were dropped. A mismatch that looks unchanged
+   * could now mean that pulled entries are missing again.
    */
   reopenAll(): void {
     for (const differences of this.#byPeer.values()) {
@@ -122,9 +120,8 @@ export class Differences {
   }
 
   /**
-   * Makes anti-entropy repair stop ignoring a ring token's unresolved digest mismatches. Called when the token has
-   * received records. Deleting one of those records later could recreate an identical mismatch, but the peer would then
-   * be the outdated node.
+   * Makes repair check a token's ignored mismatches again, after the token has received records. A mismatch that looks
+   * unchanged could now have a different cause.
    */
   reopenToken(token: number): void {
     for (const differences of this.#byPeer.values()) {

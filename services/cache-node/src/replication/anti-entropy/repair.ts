@@ -66,10 +66,7 @@ interface RepairRound {
   /** The ring tokens whose digests are compared with the replica in this round. */
   readonly tokens: number[]
   readonly ring: string
-  /**
-   * The number of ring tokens for which the replica was not known to be in sync when this round of digest comparisons
-   * started.
-   */
+  /** The number of tokens of which the replica did not count as a copy when this round started. */
   readonly lacking: number
 }
 
@@ -103,10 +100,7 @@ export class Repair implements PullListener {
     options.pulls.addListener(this)
   }
 
-  /**
-   * Marks the replicas of ring tokens that this node has just acquired as not known to be in sync, and schedules digest
-   * comparisons with all replicas.
-   */
+  /** Marks the replicas of newly acquired tokens as behind, and schedules digest comparisons with all replicas. */
   claimed(tokens: TokenSet): void {
     for (const token of tokens) {
       this.#progress.claimed(token)
@@ -115,10 +109,7 @@ export class Repair implements PullListener {
     this.#scheduleAll()
   }
 
-  /**
-   * Updates which replicas count as in sync, and schedules digest comparisons with them, if the ring or the membership
-   * view has changed.
-   */
+  /** Reports a changed ring and restarted or departed peers to `ReplicaProgress`, and schedules digest comparisons. */
   ringChanged(): void {
     const { view, ring } = this.#context
     if (view === this.#view && ring === this.#ring) return
@@ -307,15 +298,14 @@ export class Repair implements PullListener {
   }
 
   /**
-   * Handles a ring token whose digest differs on a replica. The first mismatch only schedules a recheck. After a
-   * repeated mismatch, the coordinator may pull entries from the replica. The replica is then also marked out of sync,
-   * unless the replica has just pulled the whole token.
+   * Handles a token whose digest differs on a replica. The first mismatch only schedules a recheck. After a repeated
+   * mismatch, the coordinator may pull entries from the replica.
    */
   #handleDifference(peer: string, comparison: Comparison, theirs: TokenDigest): void {
     const { token } = theirs
     const status = this.#options.differences.classify(peer, theirs)
-    // A replica applies a write before the coordinator does. Under constant writes the digest in the request is
-    // therefore outdated, but the digest in the replica's reply can match the coordinator's current one.
+    // Under constant writes, the digest in the request is soon outdated. The digest in the reply may still match this
+    // node's current one.
     if (status === 'equal') {
       this.#progress.digestsMatched(token, peer)
       return
@@ -331,9 +321,8 @@ export class Repair implements PullListener {
   }
 
   /**
-   * Returns whether a replica is still waiting to pull a ring token's entries from this coordinator. If so, the
-   * coordinator does not list the few keys that the replica already has, because that would compete with the replica's
-   * pull.
+   * Returns whether a replica has yet to pull a token's entries from this coordinator. Meanwhile the coordinator does
+   * not pull from that replica, because the two transfers would compete.
    */
   #isAwaitingPull(peer: string, theirs: TokenDigest): boolean {
     const isBehind = theirs.entries < this.#floorExchange.counterpart(theirs).entries
@@ -341,9 +330,8 @@ export class Repair implements PullListener {
   }
 
   /**
-   * Handles a digest mismatch that the replica has stopped trying to repair. The replica may have given up before this
-   * coordinator listed the replica's keys, so the coordinator starts its own pull if needed. Returns true if the
-   * coordinator has nothing left to pull.
+   * Handles a mismatch that the replica has given up on. The replica may hold entries that this coordinator lacks, so
+   * the coordinator starts its own pull if needed. Returns true if nothing is left to pull.
    */
   #isKnown(peer: string, theirs: TokenDigest): boolean {
     if (!isWorthPulling(theirs)) return true

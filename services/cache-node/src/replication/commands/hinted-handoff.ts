@@ -120,8 +120,8 @@ export class HintedHandoff {
     }
     // Copy the key, because it is a view that would keep the whole receive buffer alive.
     const location = { token, cache, key: new Uint8Array(key) }
-    // Drop the saved reply of a `take` (read and delete) and keep only its idempotency key. The reply contains the
-    // value, and hints must stay small.
+    // Keep the idempotency key, but not the saved reply of a `take`. That reply contains the value, and hints must stay
+    // small.
     const { client, sequence } = write
     const savedReply = write.savedReply?.type === 'hit' ? undefined : write.savedReply
     const idempotencyKey = sequence === 0 ? undefined : { client, sequence, savedReply }

@@ -14,7 +14,7 @@ export type Applied = 'created' | 'replaced' | 'deleted' | 'absent'
 
 /**
  * An in-flight write: the change that it makes, and the progress of its replication. Its key and value first point into
- * the command's buffer, which the caller may reuse, and then into the replication log (see replicas.ts).
+ * the command's buffer, which the caller may reuse, and then into the replication log (see replica-logs.ts).
  */
 export class Write implements IdempotencyKey {
   readonly location: KeyView
@@ -22,8 +22,8 @@ export class Write implements IdempotencyKey {
   /** Called once per replica, when it replies or times out. */
   readonly onReplicaResult: ReplicaCallback
   /**
-   * The value of the node's ownership epoch when the write started. The epoch is a counter that increases when the node
-   * may have lost its ring tokens, as after a pause. The write is not acknowledged if the epoch has changed since.
+   * The value of `Ownership.epoch` when the write started. If the epoch has changed since, the node may have lost the
+   * token, and the write is not acknowledged.
    */
   epoch = 0
   /**

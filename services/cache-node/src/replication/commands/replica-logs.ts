@@ -9,7 +9,8 @@
  * and are garbage-collected with the last write that refers to them. A large record is sent on its own, from a pooled
  * buffer.
  *
- * A replica that does not reply is skipped (see `PeerStates.admitsWrite`), and gets hints for the writes that it misses.
+ * A replica that does not reply is skipped (see `PeerStates.admitsWrite`), and gets hints for the writes that it
+ * misses.
  */
 import { FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'

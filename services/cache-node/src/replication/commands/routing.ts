@@ -32,14 +32,11 @@ import { attemptTimeoutMs, type PendingCommand, type WaitingCommands } from './w
 
 const retryAfterMs = 1_000
 /**
- * While this node takes over a ring token, it can forward commands to the token's previous coordinator. A client's
- * commands on one key are forwarded one at a time. If more than this many are queued, waiting for the takeover is
- * faster than forwarding.
+ * The most commands of one client on one key that may queue up to be forwarded to a token's previous coordinator. They
+ * are forwarded one at a time, so with more of them it is faster to wait for the claim.
  */
 const behindMax = 8
-/**
- * The largest factor by which the extra wait for the reply to a forwarded write grows while peers are replying late.
- */
+/** While peers are replying late, the extra wait for the reply to a forwarded write grows by at most this factor. */
 const replyMarginFactor = 8
 /** The error codes of a node that is not yet ready to serve a token. A forwarded command that gets one is retried. */
 const transientCodes = new Set<ErrorCode>(['RINGHOLD_WRONG_OWNER', 'RINGHOLD_NOT_READY', 'RINGHOLD_RING_UNSETTLED'])
@@ -120,9 +117,8 @@ export class Routing {
   }
 
   /**
-   * Handles a command whose ring token this node is still taking over: forwards the command to the token's previous
-   * coordinator, or holds it until the takeover completes. A command that another node forwarded here is never
-   * forwarded again.
+   * Handles a command for a token that this node is still claiming. The command goes to the token's previous
+   * coordinator, or waits until the claim completes. A command that another node forwarded here always waits.
    */
   #awaitClaim(pending: PendingCommand): void {
     const { claims, waiting } = this.#options
@@ -175,9 +171,8 @@ export class Routing {
     let isDone = false
     sync.fetchKey({ token, cache: command.cache, key: command.key }, (isFetched) => {
       isDone = true
-      // An unconditional write can proceed even if fetching the key from peers failed, because its new version will be
-      // higher than any existing one. The exception is a retried write that reuses the version reserved for its first
-      // attempt.
+      // An unconditional write can proceed even if the fetch failed, because its new version beats any existing one.
+      // That does not hold for a retry, which reuses the version of its first attempt.
       pending.isFetched = isFetched || (isBlindWrite(command) && command.reserved === 0)
       if (isReturned && pending.isFetched) this.resume(pending)
       else if (isReturned) this.#retry(pending)
@@ -222,8 +217,8 @@ export class Routing {
   }
 
   /**
-   * Returns whether a command may bypass a coordinator that is not a suspect yet. The first replica takes over only
-   * with a permit, because the coordinator then asks it before serving again (see hedging/permits.ts).
+   * Returns whether a command may skip an unresponsive coordinator that gossip does not suspect yet. If this node is
+   * the first replica, it needs the coordinator's permit to take over (see hedging/permits.ts).
    */
   #mayFailOverQuickly(token: number, [coordinator = '', replica]: readonly string[]): boolean {
     if (replica === undefined || this.#peers.stateOf(coordinator) !== 'unresponsive') return false
@@ -252,8 +247,8 @@ export class Routing {
       Math.min(pending.dueAt - now, attemptTimeoutMs(command, this.#context, this.#rpc.roundTrips)),
     )
     const timeoutMs = isSuspect ? Math.min(leftMs, settings.suspectTimeoutMs) : this.#replyTimeoutMs(pending, leftMs)
-    // A forwarded command gets the failover flag when it skips an unreachable coordinator. A command that arrived with
-    // this flag is forwarded without it, so at most two nodes forward any command.
+    // Set the failover flag when the command skips an unreachable coordinator. The flag allows the receiver to forward
+    // the command once more, so a command that arrived with the flag must not get it again.
     const failover = rank > 0 && origin !== 'failover'
     if (command.isWrite) this.#prepareWrite(pending, leftMs)
     const request = failover
@@ -265,9 +260,8 @@ export class Routing {
   }
 
   /**
-   * Returns how long to wait for the reply to a forwarded command that the owner may start within `leftMs`. For a plain
-   * HTTP client's write, the wait outlasts that deadline. The reply then says whether the write was executed, whereas a
-   * retry without a reply can fail with an unknown outcome.
+   * Returns the timeout of a forwarded command. `leftMs` is the time within which the owner may start it. For a plain
+   * HTTP client's write, the timeout is longer than that, so that the reply can say whether the write was executed.
    */
   #replyTimeoutMs({ command, origin, dueAt }: PendingCommand, leftMs: number): number {
     if (origin !== 'plain' || !command.isWrite) return leftMs
@@ -277,8 +271,8 @@ export class Routing {
   }
 
   /**
-   * Prepares a write for forwarding: reserves a version (timestamp) for use if the write has to be retried, and
-   * attaches an idempotency key and a deadline. The deadline is relative to the request's hybrid clock timestamp.
+   * Prepares a write for forwarding: reserves a version for its retries, and attaches an idempotency key and a
+   * deadline.
    */
   #prepareWrite(pending: PendingCommand, leftMs: number): void {
     const { command } = pending
@@ -366,8 +360,8 @@ function isAnsweredByHedge({ isHedged, isAdmitted }: PendingCommand): boolean {
 }
 
 /**
- * Marks a forwarded command as possibly executed. Its retries then use the version (timestamp) that was reserved when
- * it was forwarded, so that a second execution cannot overwrite later writes.
+ * Marks a forwarded command as possibly executed. Its retries then reuse the version that was reserved for the first
+ * attempt, so that a second execution cannot overwrite later writes.
  */
 function markInDoubt(pending: PendingCommand): void {
   pending.mayBeExecuted = true

@@ -90,8 +90,8 @@ export class WaitingCommands {
   }
 
   /**
-   * Gives a write the time for a full attempt once its turn has come, within its client's deadline. On a busy fleet,
-   * the writes that were queued behind a slow one would otherwise time out without being tried.
+   * Restarts the timeout of a queued write when it reaches the front of its queue. On a busy fleet, the writes behind a
+   * slow one would otherwise time out without being tried. The client's deadline still applies.
    */
   #restartTimeout(pending: PendingCommand): void {
     const { command, origin, dueAt } = pending
@@ -261,10 +261,7 @@ export interface PendingCommand {
   rankedUnder: string
   /** The time when the command was last tried on the token's first owner. */
   firstTriedAt: number
-  /**
-   * Whether the command has already been forwarded to its ring token's previous coordinator while this node is taking
-   * over the token.
-   */
+  /** Whether the command has already been forwarded to its token's previous coordinator. */
   isSentToPreviousHolder: boolean
   /** The delay before the command is routed again, which doubles with each retry. */
   backoffMs: number
@@ -278,8 +275,8 @@ export interface PendingCommand {
   /** Whether the command was forwarded to a node that may have executed it without reporting the result. */
   mayBeExecuted: boolean
   /**
-   * For a forwarded write, a version (timestamp) that this node reserved when sending it. Retries use this version so
-   * that they cannot overwrite later writes. It is lower than any version that the receiving node would assign.
+   * The version that this node reserved when it forwarded the write. Retries reuse it, so that they cannot overwrite
+   * later writes.
    */
   reserved: Version
   /** The error code to report if the command times out. `waitReason` says what it last waited for. */

@@ -124,8 +124,8 @@ export class Writes {
   }
 
   /**
-   * Records a stall of this node that was long enough for reads to be hedged. A replica may have shown a client a write
-   * that is still in flight here, so for a moment reads wait for such writes instead of returning the older value.
+   * Makes reads wait briefly for the writes in flight, after this node has stalled. During the stall, a replica may
+   * have shown those writes to a client, which must not see the older values afterwards.
    */
   stalled(): void {
     if (this.#size > 0) this.#readsWaitUntil = this.#context.now + this.#context.settings.hedgeAfterMs
@@ -200,12 +200,9 @@ export class Writes {
   }
 
   /**
-   * Checks a retried write that is not in the local deduplication table. Another node may already have executed the
-   * write.
-   *
-   * The retry normally keeps the version (timestamp) that was reserved when the write was first forwarded, so it cannot
-   * overwrite later writes. Throws if the key already has a newer version, because an earlier attempt could have
-   * produced that version.
+   * Checks a retried write that another node may already have executed. If the key has not changed since the first
+   * attempt, the retry runs with the version reserved for that attempt. If the key has changed, the first attempt may
+   * be the cause, so this method throws an error with an unknown outcome.
    */
   #checkInDoubt(command: CommandView, pendingCount: Entry | undefined): void {
     const { ownership } = this.#options

@@ -7,7 +7,7 @@
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 
-/** The heap memory used by one saved reply to a `take` (read and delete) command, excluding the returned value. */
+/** The heap memory used by one saved reply to a `take`, excluding the returned value. */
 export const overheadBytes = 384
 const kinds = { counted: 0, created: 1, touched: 2 } as const
 
@@ -23,10 +23,7 @@ export class SavedReplies {
    */
   #oldest = 0
 
-  /**
-   * `size` is the capacity of the deduplication table, and `bytesMax` limits the memory for the saved replies to `take`
-   * (read and delete) commands.
-   */
+  /** `size` is the capacity of the deduplication table, and `bytesMax` limits the memory for saved `take` replies. */
   constructor(size: number, bytesMax: number) {
     this.#bytesMax = bytesMax
     this.#size = size

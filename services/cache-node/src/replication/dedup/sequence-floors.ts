@@ -8,15 +8,11 @@
  * and wrap around.
  */
 
-/**
- * The maximum number of clients in each of the two rotating maps that hold sequence floors. A client's floor is the
- * highest sequence number that the deduplication table no longer covers.
- */
+/** The maximum number of clients in each of the two maps below. */
 export const floorClientsMax = 16_384
 /**
- * How often the two maps of sequence floors rotate, in milliseconds. A client's floor is the highest sequence number
- * among its writes that have aged out of the deduplication table. A floor must expire before the client can send 2^31
- * more writes, because sequence numbers wrap around.
+ * How often the older of the two maps below is discarded. Sequence numbers wrap around, so a client's record must
+ * expire before that client can send 2^31 more writes.
  */
 export const floorKeptMs = 120_000
 

@@ -36,7 +36,8 @@ class Grant {
   nextAt = 0
   renewAt = 0
   /**
-   * The value of `ReplicaProgress.permitChanges` for which the last permit was computed, or -1 if it must be computed again.
+   * The value of `ReplicaProgress.permitChanges` for which the last permit was computed, or -1 if it must be computed
+   * again.
    */
   changes = -1
 }

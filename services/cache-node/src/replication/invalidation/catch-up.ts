@@ -22,10 +22,7 @@ interface LogReader {
   readonly instance: string | undefined
   /** The position in the peer's tag invalidation log at which the next page begins. */
   position: number
-  /**
-   * The SWIM incarnation numbers of the peer and of this node when the peer's invalidation log was last read to its
-   * end.
-   */
+  /** The incarnations of the peer and of this node when the peer's log was last read to its end. */
   readUnder: string
   isInFlight: boolean
   retryAt: number

@@ -11,8 +11,7 @@
  * If every member acknowledged the invalidation, it can be dropped once each store has swept its entries. Otherwise it
  * is marked as missed, and a node that was unreachable fetches it before coordinating any ring token (catch-up.ts).
  *
- * A full tag log may drop a missed invalidation early. The store then raises its version floor, and from then on
- * refuses any entry from a peer that is older than that floor.
+ * A full tag log may drop a missed invalidation early. A version floor then replaces it (store/version-floors.ts).
  */
 import { type CommandView, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { Leases } from '../../leases/leases.ts'
@@ -57,9 +56,7 @@ interface Clear {
  * are batched into one round.
  */
 export const invalidationRoundsMax = 8
-/**
- * Queued invalidation requests are batched into one two-phase broadcast until the batch has this many invalidations.
- */
+/** Queued requests are combined into one round until it has this many invalidations. */
 const invalidationsPerRound = 4_096
 /** How long a node keeps gossiping a cache clear after receiving it. */
 const gossipedMs = 60_000
@@ -118,8 +115,8 @@ export class Invalidator {
   }
 
   /**
-   * Returns the invalidation fields of the reply to a peer that is taking over ring tokens. The fields are a list of
-   * invalidations and the end position of this node's invalidation log.
+   * Returns what a peer must know before it takes over tokens from this node: the recent cache clears, and how far to
+   * read this node's log of tag invalidations.
    */
   forClaim(): Pick<PeerReply & { type: 'released' }, 'invalidations' | 'invalidationLogEnd'> {
     const clears = this.#clearsSince(Number.NEGATIVE_INFINITY)
@@ -223,11 +220,9 @@ export class Invalidator {
   }
 
   /**
-   * Applies invalidations that were made while this node was unreachable.
-   *
-   * Just after a network partition, the invalidations are marked as delivered, because the side that made them is
-   * responsible for delivery. An undelivered invalidation could raise this node's version floors, below which absent
-   * entries count as deleted. That must not happen before the other side's writes have arrived.
+   * Applies invalidations that were made while this node was unreachable. Just after a partition, they are marked as
+   * delivered. Otherwise they could raise this node's version floors, which would make it reject writes that have yet
+   * to arrive from the other side.
    */
   #applyMissed(invalidations: readonly ReplicatedInvalidation[]): void {
     this.#apply(this.#peers.isMerging ? invalidations.map((each) => ({ ...each, isDelivered: true })) : invalidations)
@@ -291,11 +286,9 @@ export class Invalidator {
 }
 
 /**
- * Returns the version up to which a node applies the first phase of an invalidation. It covers the local clock, because
- * an entry that is touched between the two phases would otherwise get a version above the final one.
- *
- * For a clear, the result never carries the id of the node that began the clear. Peers pass on clears without saying
- * which phase they are in, and a node would mistake a version with that id for the final one and skip its first phase.
+ * Returns the version up to which the first phase of an invalidation deletes entries. It is at least the local clock,
+ * so that it covers every entry on this node. For a clear, the result avoids the id of the node that began the clear,
+ * because peers would mistake such a version for the final one.
  */
 function firstPhaseVersion({ tag, version }: ReplicatedInvalidation, clock: Version): Version {
   const local = Math.max(version, clock)

@@ -43,8 +43,9 @@ export class OpenRounds {
   }
 
   /**
-   * Returns whether an unfinished invalidation matches an entry that this node inherited after the first phase.
-   * `inheritedUpTo` is the hybrid logical clock at the time when this node took over the entry's ring token.
+   * Returns whether an unfinished invalidation applies to an entry that escaped its first phase, because the entry
+   * arrived later from the token's previous coordinator. `inheritedUpTo` is the clock when this node took over the
+   * token.
    */
   coversInherited(cache: string, entry: Pick<Entry, 'version' | 'tags'>, inheritedUpTo: Version): boolean {
     if (entry.version > inheritedUpTo) return false

@@ -46,50 +46,41 @@ import type { Readiness } from './decide.ts'
 import type { Ownership } from './ownership.ts'
 
 /**
- * The longest backoff before an ownership claim is resent to a peer that reported a different hash ring. It is short
- * because membership views converge within milliseconds and client commands are waiting for the claimed tokens.
+ * The longest backoff before a claim is resent to a peer that reported a different ring. It is short because views
+ * converge within milliseconds, and commands are waiting for the claimed tokens.
  */
 const otherRingBackoffMsMax = 80
-/**
- * A reply to an ownership claim for ring tokens is accepted for this many request timeouts, because a node that has
- * just started replies slowly.
- */
+/** A claim waits this many request timeouts for its reply, because a node that has just started replies slowly. */
 const claimTimeoutFactor = 5
-/** An ownership claim for ring tokens that takes longer than this is logged, with the peers that have not replied. */
+/** A claim that takes longer than this is logged, with the peers that have not replied. */
 const slowClaimMs = 500
 
 /**
- * The number of batches of ring tokens that this node takes over at a time from nodes that still serve them. After
- * `nextBatchAfterMs` the next batch starts even if the earlier ones have not finished.
+ * The number of claims in flight for tokens that other nodes still serve. After `nextBatchAfterMs`, the next claim
+ * starts even if the earlier ones have not finished.
  */
 const concurrentBatches = 2
 const nextBatchAfterMs = 500
 
-/**
- * The peers that must reply before this node may take ownership of ring tokens: all peers, or only the owners (the
- * replica set) of each token.
- */
+/** The peers that must reply to a claim: all of them, or only the owners of each token. */
 export type RequiredReplies = 'all-peers' | 'owners'
 
 /** The state of the request that asks one peer to release a batch of ring tokens to this node. */
 interface PeerProgress {
   hasReplied: boolean
-  /** When to resend the ownership claim to the peer. Replies to the earlier requests are still accepted. */
+  /** When to resend the claim to the peer. Replies to the earlier requests are still accepted. */
   retryAt: number
   backoffMs: number
-  /** The number of times that this ownership claim has been sent to the peer. */
+  /** The number of times that the claim has been sent to the peer. */
   requests: number
   /** The result of the last request to the peer, for the log. It is 'nothing' before the first result. */
   lastResult: string
   digests: readonly TokenDigest[]
-  /**
-   * The peer's SWIM incarnation number when the ownership claim was first sent. The peer's replies are discarded if
-   * that number changes.
-   */
+  /** The peer's incarnation when the claim was first sent. The peer's replies are discarded if it restarts. */
   incarnation: number | undefined
 }
 
-/** An ownership claim: this node's attempt to become the coordinator of a batch of ring tokens. */
+/** This node's attempt to become the coordinator of a batch of ring tokens. */
 interface Claim {
   /** The ring tokens of the batch that this node has not acquired yet. */
   readonly tokens: TokenSet
@@ -123,15 +114,15 @@ export class Claims {
   readonly #invalidator: ClaimsOptions['invalidator']
   readonly #readiness: ClaimsOptions['readiness']
   readonly #open = new Set<Claim>()
-  /** The ring tokens that this node is to take over, but has not yet asked its peers to release. */
+  /** The tokens whose claims are queued and have not been sent yet. */
   readonly #queued = new TokenSet()
   #startedAt = 0
-  /** Whether this node has already logged a warning that its current takeovers of ring tokens are slow. */
+  /** Whether the warning about slow claims has been logged. */
   #isSlowLogged = false
   #failbackAt = 0
   /**
-   * The ring and the count of ownership changes when this node last looked for ring tokens to fail back and found none.
-   * This node does not look again until one of the two values changes.
+   * The ring and the number of ownership changes at the last search for tokens to fail back, if it found none. The
+   * search is skipped until one of them changes.
    */
   #idleScan: { readonly ring: Ring; readonly changes: number } | undefined
 
@@ -159,10 +150,7 @@ export class Claims {
     this.#sync = sync
   }
 
-  /**
-   * Discards the unfinished ownership claims, then claims every token that the current ring assigns to this node and
-   * that this node has not acquired yet.
-   */
+  /** Discards the unfinished claims, and claims every token that the ring assigns to this node and that it lacks. */
   restart(): void {
     this.#open.clear()
     const tokens = new TokenSet()
@@ -183,24 +171,18 @@ export class Claims {
     this.#startQueuedBatches()
   }
 
-  /**
-   * Returns the node that still serves a ring token while this node's request to take it over is queued. Returns
-   * undefined if the request has been sent or no node serves the token.
-   */
+  /** Returns the node that still serves a token whose claim is queued. Returns undefined if the claim has been sent. */
   holderOf(token: number): string | undefined {
     return this.#queued.has(token) ? this.#previousCoordinator(token) : undefined
   }
 
-  /**
-   * Sends the queued ownership claim for a ring token immediately, in a batch with the queued tokens that follow it.
-   */
+  /** Sends the queued claim for a token immediately, in a batch with the queued tokens that follow it. */
   sendQueuedNow(token: number): void {
     if (this.#queued.has(token)) this.#beginQueued(token)
   }
 
   /**
-   * Updates which peers must reply to the unfinished ownership claims, after a membership change that left the ring
-   * unchanged.
+   * Updates which peers must reply to the unfinished claims, after a membership change that left the ring unchanged.
    */
   peersChanged(): void {
     const peers = new Set(this.#peers.live)
@@ -213,10 +195,7 @@ export class Claims {
     }
   }
 
-  /**
-   * Stops coordinating the given ring tokens, and sends new ownership claims for those that the ring assigns to this
-   * node.
-   */
+  /** Stops coordinating the given tokens, and claims again those that the ring assigns to this node. */
   claimAgain(tokens: TokenSet, requiredReplies: RequiredReplies): void {
     const mine = new TokenSet()
     for (const token of tokens) {
@@ -253,12 +232,8 @@ export class Claims {
   }
 
   /**
-   * Handles a report that peer `by` is also coordinating some of this node's ring tokens. That happens when the
-   * peer could not reach this node and failed over. This node claims the tokens again, so that the peer releases them.
-   *
-   * Tokens acquired a moment ago are skipped. The report may predate the peer's release of those tokens, and another
-   * request would delay commands again. Skipping is safe because the peer repeats its report for as long as it
-   * coordinates the tokens.
+   * Claims tokens back from the peer `by`, which reports that it has failed over for them. Tokens acquired a moment ago
+   * are skipped, because the report may be older than the claim. The peer repeats its report if it still has them.
    */
   handleAnnouncement(tokens: TokenSet, by: string): void {
     const { ring, now, settings } = this.#context
@@ -273,9 +248,8 @@ export class Claims {
   }
 
   /**
-   * Fails back the ring tokens that this node coordinates in place of another node. Each token's regular coordinator is
-   * asked repeatedly to take the token back. The same mechanism merges two fleets (clusters) that started separately,
-   * where both sides held every token.
+   * Asks the regular coordinators to take back the tokens that this node has taken over from them. This also merges two
+   * fleets that started separately, in which both sides held every token.
    */
   #failBack(): void {
     const { now, settings } = this.#context
@@ -310,8 +284,7 @@ export class Claims {
     const held = this.#exclusivelyHeld(claim.tokens)
     this.#sync.released(claim.tokens)
     this.#ownership.release(claim.tokens, () => {
-      // This node has released the ring tokens, and the deletes that were in flight at that time have now been applied.
-      // Record that the local copy is complete up to the last of those deletes.
+      // The writes that were in flight have now been applied, so the local copy is complete up to this point.
       for (const token of held) if (!this.#ownership.holds(token)) this.#completeness.markCompleteNow(token)
       const dedupEntries = this.#dedup.exportFor(claim.tokens)
       reply({
@@ -422,8 +395,7 @@ export class Claims {
       const reply = result.type === 'reply' ? result.reply : undefined
       if (reply?.type === 'released') {
         this.#dedup.importEntries(reply.dedupEntries ?? [])
-        // Apply the peer's cache and tag invalidations before this node coordinates any of the ring tokens that it is
-        // taking over.
+        // Apply the peer's cache and tag invalidations before serving any of the claimed tokens.
         this.#invalidator.fromClaim(name, reply, () => onReleased(reply))
       } else if (this.#open.has(claim) && request === progress.requests) this.#scheduleRetry(progress, name, result)
     }

@@ -59,8 +59,8 @@ export class Ownership {
   #coordinated: readonly number[] = []
   #coordinatedSet = new TokenSet()
   /**
-   * A counter that is incremented when the node was paused or its store was emptied. Writes that began before the last
-   * increment are not acknowledged.
+   * A counter that increases when the node was paused or its store was emptied. Writes that began before the last
+   * increase are not acknowledged.
    */
   epoch = 0
   /** The ring tokens whose ownership state has changed. The replication engine clears the set after processing it. */

@@ -4,12 +4,11 @@
  *      by pages   pull ─► records ─► pull … ─► done
  *      by keys    list ─► key versions ─► fetch the missing keys ─► records ─► list … ─► done
  *
- * The last page carries the source's version floors, which stand in for the tombstones that it has dropped. This node
- * then also requests the local keys that the source did not list, and receives a tombstone for each one that has been
- * deleted.
+ * The last page carries the source's version floors. This node then also requests the local keys that the source did
+ * not list, and receives a tombstone for each one that has been deleted.
  *
- * A failed request is retried with backoff, so at most one page is repeated. If the source has a new SWIM incarnation
- * number, the pull restarts, because the source may have lost its entries and its cursors.
+ * A failed request is retried with backoff, so at most one page is repeated. If the source restarts, the pull starts
+ * again, because the source may have lost its entries and its cursors.
  */
 import type { KeyLocation } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -80,11 +79,9 @@ export class PullBatch implements Pull {
   #cursor: number | undefined
   /** The keys whose records still have to be fetched. They come from the latest page of keys that the peer listed. */
   #references: KeyVersion[] = []
-  /**
-   * `#listed` holds the keys that the peer has listed. `#floors` holds the version floors from the peer's last page,
-   * which are thresholds that replace the peer's dropped tombstones.
-   */
+  /** The keys that the peer has listed so far. */
   readonly #listed = new Set<string>()
+  /** The version floors from the peer's last page. */
   #floors: readonly TokenFloor[] = []
   /** The hybrid logical clock when the pull began. Local entries with a higher version were written during the pull. */
   readonly #startClock: number

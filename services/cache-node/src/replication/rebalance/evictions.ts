@@ -84,12 +84,12 @@ export class EvictionNotices {
   }
 
   /**
-   * Tells the nodes that are leaving the fleet, and the former owners of a token that is still syncing, to evict older
-   * versions of a key that this node has just written and replicated. The key's bytes are valid only during the call.
+   * Tells nodes that still hold an old copy of a key to evict it, after this node has overwritten the key. Those nodes
+   * are the leaving members and, while the token is syncing, its former owners. The key's bytes are valid only during
+   * the call.
    */
   notifyOverwrite(location: KeyLocation, version: Version): void {
-    // The eviction notice covers only older versions, because a replica that is leaving the fleet may hold the new
-    // version too.
+    // The notice covers only older versions, because a leaving replica may hold the new version too.
     const leaving = this.#leavingNodes()
     const formerOwners = this.#formerOwnersOf(location.token)
     for (const name of formerOwners.length === 0 ? leaving : new Set([...leaving, ...formerOwners]))
@@ -149,9 +149,8 @@ export class EvictionNotices {
       this.#watches.lost()
     }
     for (const { location, version, role } of evicted) {
-      // Tell the clients' near caches to drop the evicted entry too, because a later delete by key prefix would no
-      // longer find the key on this node. Do so whether the store held the entry as coordinator or as replica, because
-      // that role may be outdated just after a takeover.
+      // Tell near caches to drop the evicted entry, because a later delete by prefix would no longer find the key here.
+      // Do so for replica entries too, because the store's roles may be outdated just after a takeover.
       this.#watches.changed(location)
       this.#highest = Math.max(this.#highest, version)
       if (role === 'replica') this.#highestAsReplica = Math.max(this.#highestAsReplica, version)

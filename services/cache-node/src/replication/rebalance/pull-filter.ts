@@ -57,8 +57,7 @@ export class PullFilter {
       return localVersion < keyVersion.version
     }
     const isTombstone = keyVersion.isTombstone === true
-    // Do not fetch a tombstone at or below the local version floor. That threshold replaces the tombstones that this
-    // node has dropped, so it already covers this delete.
+    // A tombstone at or below the local version floor adds nothing, so do not fetch it.
     if (isTombstone && keyVersion.version <= this.#context.store.floors.floor(location.token, location.cache))
       return false
     if (!isTombstone && this.#isDeleted(source, location, keyVersion)) return false
@@ -121,8 +120,7 @@ export class PullFilter {
 
   /**
    * Tells a peer to drop an entry that this coordinator has deleted. The peer might not learn of the delete by pulling
-   * from this node, because the pulled pages may omit tombstones. Such pages carry only a version threshold (the
-   * version floor) in place of the tombstones.
+   * from this node, because pages may omit tombstones.
    */
   #requestEvictionIfDeleted(source: string, location: KeyLocation, keyVersion: KeyVersion): void {
     const { store, now } = this.#context
@@ -131,8 +129,7 @@ export class PullFilter {
   }
 
   /**
-   * Returns whether a peer's entry counts as deleted: it is absent here and older than the version floor, which stands
-   * in for dropped tombstones. If so, a coordinator also tells the peer to drop the entry.
+   * Returns whether the version floor marks a peer's entry as deleted. If so, a coordinator tells the peer to drop it.
    */
   #isDeleted(source: string, location: KeyLocation, keyVersion: KeyVersion): boolean {
     if (!this.#floorExchange.isBelowFloor(location, keyVersion.version)) return false
@@ -162,9 +159,8 @@ export class PullFilter {
   pullMethod(token: number): TokenPull['by'] {
     const { store } = this.#context
     const isBlank = !this.#ownership.holds(token) && !this.#evictions.hasEvictedAsReplica
-    // Count local tombstones as entries, because a pull of all records would transfer those tombstones again. Do not
-    // count them if some of the ring token's tombstones have been dropped. A pull of such a token carries a version
-    // threshold (the version floor) instead of tombstones.
+    // Count local tombstones as entries, because a pull of all records would transfer them again. The exception is a
+    // token with a version floor, whose pages contain no tombstones.
     const { entries } = this.#floorExchange.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
     return isBlank && entries === 0 ? 'pages' : 'keys'
   }

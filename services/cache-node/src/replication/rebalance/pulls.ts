@@ -52,7 +52,7 @@ export class Pulls {
   readonly #batches = new Set<PullBatch>()
   /** The ring tokens whose entries are being pulled by a running batch. */
   readonly #busy = new TokenSet()
-  /** When this node began to defer bulk transfers in favor of its unfinished ownership claims for ring tokens. */
+  /** When this node began to defer bulk transfers in favor of its unfinished claims. */
   #claimsSince: number | undefined
 
   constructor({ context, peers, rpc, floorExchange, ownership, applier, shouldFetch, accepts }: PullsOptions) {

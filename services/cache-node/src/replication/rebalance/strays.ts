@@ -22,9 +22,8 @@ import type { KeyVersion, PeerReply, RpcResult, TokenDigest } from '../wire/mess
 import type { RecordApplier } from './record-applier.ts'
 
 /**
- * The initial delay before this node tries to drop the leftover entries of ring tokens that it no longer owns. The
- * delay doubles after each attempt that drops nothing, up to the anti-entropy interval. It is long because the new
- * owners are still pulling these entries and cleanup is not urgent.
+ * The initial delay before this node tries to drop its strays. It doubles after each attempt that drops nothing, up to
+ * the repair interval. It is long because the new owners are still pulling the entries.
  */
 const backoffMsMin = 2_000
 /**
@@ -33,10 +32,7 @@ const backoffMsMin = 2_000
  */
 const leavingBackoffMsMin = 300
 const leavingBackoffMsMax = 600
-/**
- * The maximum numbers of ring tokens and of local entries in one batch of leftover data that is checked against its new
- * owners.
- */
+/** The maximum numbers of tokens and of entries that are checked against their new owners in one batch. */
 const tokensMax = 1_024
 const entriesMax = 4_096
 
@@ -61,10 +57,7 @@ export class Strays {
   readonly #floorExchange: FloorExchange
   readonly #ownership: Ownership
   readonly #options: StraysOptions
-  /**
-   * The value of the ring change counter when the current cleanup of leftover entries started. Another ring change
-   * restarts the cleanup.
-   */
+  /** The number of ring changes when the current cleanup started. Another ring change restarts the cleanup. */
   #ringChanges: number
   #currentRound: StrayRound | undefined
   #backoffMs = 0
@@ -135,10 +128,7 @@ export class Strays {
     return this.#isForeign(token) ? this.#context.store.digest(token).entries : 0
   }
 
-  /**
-   * Returns whether this node still has data for a ring token that it no longer owns: entries, or a version floor that
-   * stands in for dropped tombstones. The token's owners have yet to take that data over.
-   */
+  /** Returns whether this node no longer owns a token, but still has entries or a version floor to hand over. */
   #isStray(token: number): boolean {
     const { store } = this.#context
     return (store.digest(token).entries > 0 || store.floors.dropped(token) > 0) && this.#isForeign(token)
@@ -148,10 +138,7 @@ export class Strays {
     return !this.#ownership.isOwner(token) && this.#ownership.state(token) === 'none'
   }
 
-  /**
-   * Groups the ring tokens that this node no longer owns but still has data for into batches with the same owners.
-   * Skips tokens that have an unavailable owner.
-   */
+  /** Groups the stray tokens into batches with the same owners. Skips tokens that have an unavailable owner. */
   #plan(): StrayBatch[] {
     const { ring } = this.#context
     const batches: StrayBatch[] = []
@@ -215,9 +202,7 @@ export interface StrayRoundOptions {
   readonly applier: RecordApplier
   readonly tokens: readonly number[]
   readonly owners: readonly string[]
-  /**
-   * Called when the cleanup of this batch of ring tokens ends, with the number of leftover entries that were dropped.
-   */
+  /** Called when the cleanup of this batch ends, with the number of entries that were dropped. */
   readonly ended: (dropped: number) => void
 }
 
@@ -231,9 +216,8 @@ export interface StrayRoundOptions {
  * When the digests differ a second time, the coordinator pulls its missing entries and tells this node to evict stale
  * entries. Digests are therefore sent to every owner, even if one owner fails to reply and nothing can be dropped.
  *
- * A token can have a version floor: a single version that replaces the token's dropped tombstones. The owners of such a
- * token need not hold this node's tombstones. Instead, the cleanup checks that no owner lists an entry that was deleted
- * here. The owners adopt the floor once this node's last entry is gone.
+ * If a token has a version floor, its owners need not hold this node's tombstones. Instead, the cleanup checks that no
+ * owner lists an entry that was deleted here. The owners adopt the floor once this node's last entry is gone.
  */
 export class StrayRound {
   readonly #options: StrayRoundOptions
@@ -380,9 +364,8 @@ export class StrayRound {
   }
 
   /**
-   * Asks a replica for the leftover entries that the coordinator listed but the replica did not. The replica may have
-   * evicted such an entry for lack of memory, and will then not store it again. In that case the replica replies with a
-   * tombstone for the older versions. The cleanup then treats the replica as holding the entry.
+   * Asks a replica about the entries that it did not list. If the replica has evicted such an entry for lack of memory,
+   * it will never store it again. The cleanup then stops waiting for that replica, and counts it as holding the entry.
    */
   #fetchUnlisted(rank: number, next: () => void): void {
     const unlisted = [...this.#candidates.values()].filter(({ covers }) => covers === rank).slice(0, evictedPerRound)
@@ -403,9 +386,8 @@ export class StrayRound {
   }
 
   /**
-   * Checks whether this node has deleted an entry that an owner still lists. The evidence is a tombstone or the version
-   * floor, a threshold that replaces dropped tombstones. If the entry was deleted, this node keeps the ring token's
-   * data until the coordinator has pulled the delete.
+   * Checks whether an owner still lists an entry that was deleted on this node. If so, this node keeps the token's data
+   * until the coordinator has pulled the delete.
    */
   #checkDeleted(keyVersion: KeyVersion): void {
     const { store, now } = this.#context
@@ -417,8 +399,7 @@ export class StrayRound {
   }
 
   /**
-   * Finishes the cleanup of ring tokens that have no live entries left on this node. Sends every owner each token's
-   * version floor, the single version that replaces dropped tombstones. Then drops the tokens' remaining local data.
+   * Sends every owner the version floors of tokens that have no live entries left here, and then drops those tokens.
    */
   #handOverFloors(digests: readonly TokenDigest[], rank: number, dropped: number): void {
     const { store } = this.#context

@@ -104,8 +104,8 @@ export class TokenSync implements PullListener {
     this.#fetched = fetched
     this.#onClaimed = onClaimed
     this.#restarts = new RestartWatcher(options.peers)
-    // Ignore a fetched record that arrives after all entries of its ring token have been pulled. The record is either
-    // present already, or was overwritten by a value that has since been evicted.
+    // Ignore a fetched record that arrives after its token has finished syncing. The record is either present already,
+    // or was overwritten by a value that has since been evicted.
     this.#fetches = new Fetches({
       ...options,
       accepts: (location, record) => this.#completeness.isSyncing(location.token) && acceptsFetched(location, record),
@@ -170,11 +170,9 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Leaves out the former owners of a ring token if they may hold deleted entries that no other node can recognize.
-   *
-   * That happens when this node has crashed and restarted while the token's replicas were still being filled. The
-   * replicas saw the deletes, but have dropped the tombstones, and an incomplete copy has no version floor that could
-   * replace them. The cost is that live entries are lost too, if only former owners hold them.
+   * Leaves out a token's former owners as sources if they may hold deleted entries that no node can recognize. That
+   * happens if this node crashed while the token's replicas were still being filled, and the replicas have since
+   * dropped the tombstones. The cost is that live entries are lost too, if only former owners hold them.
    */
   #withoutOutdated(token: number, sources: SyncSource[]): SyncSource[] {
     const { ring, incarnation } = this.#context
@@ -189,9 +187,8 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Sorts the peers from which a ring token is pulled, with the token's current owners last. A former owner may hold
-   * values that were later overwritten. The current owners remember those overwrites, even if the new values have
-   * expired or been evicted. Pulling from the current owners last therefore removes the stale values.
+   * Sorts a token's sources so that its current owners come last. A former owner may hold values that were later
+   * overwritten, and the pull from the current owners then removes those values.
    */
   #putOwnersLast(token: number, sources: SyncSource[]): void {
     if (sources.length === 0) return
@@ -205,10 +202,7 @@ export class TokenSync implements PullListener {
     }
   }
 
-  /**
-   * Records another peer's digests of the ring tokens that are being pulled, so that this peer can take the place of
-   * one that fails during the transfer.
-   */
+  /** Records another peer's digests of the tokens that are syncing. That peer can then replace a source that fails. */
   addFallbackSource(peer: string, digests: readonly TokenDigest[]): void {
     for (const digest of digests) {
       const syncing = this.#syncing.get(digest.token)
@@ -249,10 +243,7 @@ export class TokenSync implements PullListener {
     this.#pulls.clear()
   }
 
-  /**
-   * Cancels the pulls of ring tokens that this node no longer owns. Also switches pulls away from any peer with a new
-   * SWIM incarnation number, because that peer may have restarted.
-   */
+  /** Cancels the pulls of tokens that this node no longer owns, and moves pulls away from peers that have restarted. */
   ringChanged(): void {
     this.#replaceSources(new Set(this.#restarts.takeRestarted(this.#context.view.keys())))
     for (const token of this.#syncing.keys()) if (!this.#ownership.holds(token)) this.#abandon(token)
@@ -518,10 +509,7 @@ export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>):
   return byToken
 }
 
-/**
- * Returns whether two digests describe the same entries and have the same version floor, which stands in for dropped
- * tombstones.
- */
+/** Returns whether two digests describe the same entries and have the same version floor. */
 export function isEqual(a: Omit<TokenDigest, 'token'>, b: Omit<TokenDigest, 'token'>): boolean {
   return a.floor?.version === b.floor?.version && a.entries === b.entries && a.low === b.low && a.high === b.high
 }

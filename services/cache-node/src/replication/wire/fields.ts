@@ -267,8 +267,7 @@ export class FieldReader {
   }
 
   /**
-   * Reads ring token digests up to the end of the frame. Attaches to each digest its token's entry in `floors`, the
-   * version thresholds that stand in for the sender's dropped tombstones.
+   * Reads digests up to the end of the frame, and attaches to each one the version floor of its token from `floors`.
    */
   digests(floors: readonly TokenFloor[] = []): TokenDigest[] {
     const floorOf = new Map(floors.map((floor) => [floor.token, floor]))

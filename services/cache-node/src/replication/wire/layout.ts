@@ -54,7 +54,7 @@
  */
 export const messageBytesMax = 16_777_216
 
-/** The frame type numbers of peer messages. A number's meaning never changes, and 73 and 104 are retired. */
+/** The frame type numbers of peer messages. A number's meaning never changes, so 73 and 104 stay unused. */
 export const peerFrames = {
   command: 64,
   apply: 65,

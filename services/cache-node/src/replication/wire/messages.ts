@@ -38,10 +38,7 @@ export type KeyVersion = KeyReference & {
   readonly isTombstone?: boolean
 }
 
-/**
- * A version floor: a threshold that stands in for the tombstones and other deletion records that a node has dropped
- * from a ring token. See floor-exchange.ts.
- */
+/** One node's version floor for a ring token, as sent to peers. store/version-floors.ts explains the concept. */
 export interface TokenFloor {
   readonly token: number
   /**
@@ -54,17 +51,11 @@ export interface TokenFloor {
    * at least `version`.
    */
   readonly dropped: Version
-  /**
-   * The remaining lifetime of the version floor in milliseconds. The floor is a threshold that replaces dropped
-   * tombstones, and it expires when those tombstones would have expired.
-   */
+  /** The time until the sender's floors end, in milliseconds. */
   readonly ttlMs: number
 }
 
-/**
- * The digest (checksum) of one node's entries in a ring token. If the node has dropped some of the token's tombstones,
- * the digest leaves out all tombstones and carries `floor`, a version threshold that stands in for the dropped ones.
- */
+/** The digest (checksum) of one node's entries in a ring token. A digest with a `floor` leaves out all tombstones. */
 export type TokenDigest = Digest & { readonly token: number; readonly floor?: TokenFloor }
 
 /**
@@ -126,8 +117,8 @@ export type PeerRequest =
   /** Replicates encoded records (see records.ts). The receiver stores each one that is newer than its own version. */
   | { readonly type: 'apply'; readonly records: Uint8Array }
   /**
-   * An ownership claim: announces that the sender is about to coordinate these ring tokens, under the ring with this
-   * checksum. The receiver finishes its in-flight writes to the tokens and stops coordinating them.
+   * Asks the receiver to release these ring tokens, under the ring with this checksum. The receiver stops coordinating
+   * them, and replies when their writes in flight have finished.
    */
   | {
       readonly type: 'claim'
@@ -200,9 +191,8 @@ export type PeerRequest =
     }
 
 /**
- * The paging fields of a reply that transfers keys or entries to a peer. `cursor` is where the next page begins. The
- * last page has no cursor, and carries the version floors of the requested ring tokens, which stand in for dropped
- * tombstones.
+ * The paging fields of a reply with keys or entries. `cursor` is where the next page begins. The last page has no
+ * cursor, and carries the version floors of the requested tokens.
  */
 export interface PageEnd {
   readonly cursor: number | undefined
@@ -212,14 +202,14 @@ export interface PageEnd {
 export type PeerReply =
   | { readonly type: 'outcome'; readonly outcome: Outcome }
   /**
-   * The reply to 'apply', with one result per record, in order. 'stored' means that the receiver now has that version or
-   * a newer one.
+   * The reply to 'apply', with one result per record, in order. 'stored' means that the receiver now has that version
+   * or a newer one.
    */
   | { readonly type: 'applied'; readonly results: readonly ('stored' | 'too-large' | 'full')[] }
   /**
-   * The reply to a peer's request to take over ring tokens (a claim), when both nodes have the same ring. `held` lists
-   * the tokens that the replying node coordinated and has now released. `digests` covers the requested tokens in which
-   * the replying node has data. `invalidations` lists the cache clears that the replying node remembers.
+   * The reply to 'claim' if both nodes have the same ring. `held` lists the tokens that the replying node coordinated
+   * and has now released. `digests` covers the claimed tokens in which it has data. `invalidations` lists the cache
+   * clears that it remembers.
    */
   | {
       readonly type: 'released'
@@ -235,8 +225,8 @@ export type PeerReply =
       readonly invalidationLogEnd?: number
     }
   /**
-   * The reply to a 'missed-invalidations' request: a page of the tag invalidation log, and the position at which the next page
-   * begins.
+   * The reply to a 'missed-invalidations' request: a page of the tag invalidation log, and the position at which the
+   * next page begins.
    */
   | {
       readonly type: 'invalidations'
@@ -249,19 +239,14 @@ export type PeerReply =
    */
   | { readonly type: 'other-ring'; readonly ring: string }
   /**
-   * The reply to an anti-entropy digest comparison ('compare'). It has the replying node's digests of the ring tokens
-   * that differ.
-   *
-   * `known` lists the tokens that another pull from the requester would not fix, because the replying node has already
-   * examined all of the requester's entries. The replying node may still hold entries of those tokens that the
-   * requester lacks.
+   * The reply to 'compare', with the replying node's digests of the tokens that differ. A token is in `known` instead
+   * of `differing` if the replying node has already pulled it, and the difference remained.
    */
   | { readonly type: 'compared'; readonly differing: readonly TokenDigest[]; readonly known: readonly TokenDigest[] }
   | ({ readonly type: 'keyVersions'; readonly keyVersions: readonly KeyVersion[] } & PageEnd)
   /**
-   * The records returned for a 'pull' (a page of entries) or a 'fetch' (specific keys). A reply to 'fetch' has no
-   * cursor. It omits a key that the replying node does not hold, unless the key counts as deleted under that node's
-   * version floor. The floor is a threshold that replaces dropped tombstones.
+   * The reply to 'pull' (a page of entries) or 'fetch' (specific keys). For a fetched key that the replying node does
+   * not hold, it has a tombstone if the key is known to be deleted, and otherwise nothing.
    */
   | ({ readonly type: 'records'; readonly records: readonly ReplicatedRecord[] } & PageEnd)
   /**

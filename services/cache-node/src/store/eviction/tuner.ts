@@ -6,8 +6,8 @@
  *                                               every window ──► switch to the best, if it is clearly better
  *
  * The sampling rate falls as the store fills, which bounds the cost: with a million entries, one operation in a
- * thousand is simulated. Sampling starts only at `startSampling`, because a store that is far from full evicts nothing under any
- * setting. Keys written before that enter the simulations when they are read.
+ * thousand is simulated. Sampling starts only at `startSampling`, because a store that is far from full evicts nothing
+ * under any setting. Keys written before that enter the simulations when they are read.
  */
 
 import {

@@ -247,8 +247,7 @@ export class EntryFields {
 
   #isCurrent(second: number): boolean {
     const { count, generations } = this.#droppedTokens
-    // Usually no entries of dropped ring tokens are waiting to be freed. Every entry is then valid, so its generation
-    // number need not be compared with its token's.
+    // Skip the comparison of generations in the common case that no dropped token has entries left to free.
     return count === 0 || second >>> generationShift === generations[(second >>> tokenShift) & tokenMask]
   }
 

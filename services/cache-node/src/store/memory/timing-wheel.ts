@@ -28,10 +28,7 @@ export class TimingWheel {
   readonly #far = new Uint32Array(bucketCount)
   /** The second whose bucket is processed next. All entries that expired before it have been freed. */
   #second: number
-  /**
-   * The next 68-minute bucket to move from the coarse (far) timing wheel to the per-second (near) wheel. Buckets are
-   * numbered from time 0. Entries with earlier deadlines are already in the near wheel.
-   */
+  /** The number of the next 68-minute bucket whose entries move from the coarse wheel to the per-second wheel. */
   #round: number
 
   constructor(fields: EntryFields, now: number) {
