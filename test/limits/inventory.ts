@@ -180,9 +180,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a client that fills the lease table loses its own leases, not those of other clients or caches': [
       'leases/leases#leasesMax',
     ],
-    'at the limits, the oldest lease is dropped and an additional waiter must retry': [
-      'leases/leases#waitersMax',
-    ],
+    'at the limits, the oldest lease is dropped and an additional waiter must retry': ['leases/leases#waitersMax'],
     'dropping old invalidations rejects only older loads of tagged values in the same cache': [
       'leases/leases#invalidatedTagsMax',
     ],
