@@ -29,6 +29,7 @@ import { addTop } from './commands/top.ts'
 import { addTouch } from './commands/touch.ts'
 import { addTtl } from './commands/ttl.ts'
 import { addUp } from './commands/up.ts'
+import { addWait } from './commands/wait.ts'
 import { convergenceTimeoutMs, requestTimeoutMs, Shell } from './context.ts'
 import { type ExitCode, exitCodeOf, exitCodes } from './exit-code.ts'
 import { defaultSeed } from './fleet/seeds.ts'
@@ -39,7 +40,18 @@ import { errorLine, type Terminal } from './output/report.ts'
 const timeoutMsMax = 3_600_000
 
 const localCommands = [addUp, addAdd, addKill, addStart, addStop]
-const fleetCommands = [addPing, addMembers, addDoctor, addStats, addTop, addRing, addOwner, addFill, addConsole]
+const fleetCommands = [
+  addPing,
+  addWait,
+  addMembers,
+  addDoctor,
+  addStats,
+  addTop,
+  addRing,
+  addOwner,
+  addFill,
+  addConsole,
+]
 const accessCommands = [addToken, addCerts]
 const keyCommands = [addGet, addSet, addDel, addIncr, addTtl, addTouch]
 const cacheCommands = [addCaches, addKeys, addCount, addClear, addInvalidate, addBackup, addRestore, addDump]

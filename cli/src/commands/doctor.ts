@@ -5,8 +5,9 @@ import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { errorCodeOf, exitCodes } from '../exit-code.ts'
 import { diagnose, type Evidence, type Finding, isProblem, ownNotices, transientCodes } from '../fleet/diagnosis.ts'
-import { addressOf, fetchHealth, fetchStats, type RequestOptions, timedOutReason } from '../fleet/node-api.ts'
-import { type SurveyedMember, shownStatus, surveyFleet, viewsOf } from '../fleet/survey.ts'
+import { gatherEvidence } from '../fleet/evidence.ts'
+import { fetchHealth } from '../fleet/node-api.ts'
+import { viewsOf } from '../fleet/survey.ts'
 import { plural } from '../output/format.ts'
 import { errorLine, type Report } from '../output/report.ts'
 import type { Painter } from '../output/terminal.ts'
@@ -36,11 +37,11 @@ export function addDoctor(program: Command, shell: Shell): void {
  */
 export async function examine(context: Context): Promise<Report> {
   const until = performance.now() + recheckForMs
-  let evidence = await gather(context)
+  let evidence = await gatherEvidence(context.seeds, context.requestOptions)
   let findings = diagnose(evidence)
   while (findings.some(({ code }) => transientCodes.has(code)) && performance.now() < until) {
     await pause(recheckEveryMs)
-    evidence = await gather(context)
+    evidence = await gatherEvidence(context.seeds, context.requestOptions)
     findings = diagnose(evidence)
   }
   const { survey } = evidence
@@ -67,32 +68,6 @@ async function explainRefusal({ seeds, requestOptions, paint }: Context, error: 
     note: errorLine(error).trimEnd(),
     exitCode: exitCodes.failure,
   }
-}
-
-async function gather({ seeds, requestOptions }: Context): Promise<Evidence> {
-  const survey = await surveyFleet(seeds, requestOptions)
-  const fetchFrom = async <T>(
-    members: readonly SurveyedMember[],
-    request: (url: string, options: RequestOptions) => Promise<T>,
-  ): Promise<Map<string, T>> => {
-    const replies = await Promise.all(
-      members.map(async (member) => {
-        const reply = await request(addressOf(member, requestOptions), requestOptions).catch(() => undefined)
-        return reply === undefined ? [] : [[member.name, reply] as const]
-      }),
-    )
-    return new Map(replies.flat())
-  }
-  const responding = survey.members.filter(({ view }) => view !== undefined)
-  // A member that refuses the access token still sends its health report.
-  const refusing = survey.members.filter(
-    (member) => shownStatus(member) === 'unreachable' && member.silence !== timedOutReason,
-  )
-  const [stats, health] = await Promise.all([
-    fetchFrom(responding, fetchStats),
-    fetchFrom([...responding, ...refusing], fetchHealth),
-  ])
-  return { survey, stats, health }
 }
 
 function textOf(finding: Finding, paint: Painter): string {

@@ -1,0 +1,58 @@
+/** `ringhold wait` waits until a fleet of a given size has formed, so that a script can go on to use it. */
+import { setTimeout as pause } from 'node:timers/promises'
+import type { RingholdError } from '@ringhold/sdk/protocol'
+import type { Command } from 'commander'
+import { examples, integerInRange } from '../arguments.ts'
+import { type Context, requestTimeoutMs, type Shell } from '../context.ts'
+import { errorCodeOf, exitCodes } from '../exit-code.ts'
+import { gatherEvidence } from '../fleet/evidence.ts'
+import { unreadinessOf } from '../fleet/readiness.ts'
+import { viewsOf } from '../fleet/survey.ts'
+import { plural, secondsText } from '../output/format.ts'
+import type { Report } from '../output/report.ts'
+
+const countMax = 10_000
+const pollEveryMs = 250
+
+export function addWait(program: Command, shell: Shell): void {
+  program
+    .command('wait')
+    .summary('wait until the fleet is ready')
+    .description(
+      'Waits until at least <count> nodes are alive and ready, agree on the ring, and have finished rebalancing. The nodes need not be running yet. Exits with code 4 and the reason if the fleet is not ready within the timeout, which is 60 s by default.',
+    )
+    .argument('<count>', 'number of nodes that the fleet should have', integerInRange(1, countMax))
+    .addHelpText(
+      'before',
+      examples('ringhold wait 3', 'ringhold wait 5 --timeout 5m && ringhold restore fleet.jsonl.gz'),
+    )
+    .action((count: number, _options, command: Command) => shell.run(command, (context) => waitFor(context, count)))
+}
+
+async function waitFor(context: Context, count: number): Promise<Report> {
+  const startedAt = performance.now()
+  let state = await poll(context, count)
+  while (state.reason !== undefined && performance.now() - startedAt < context.convergenceTimeoutMs) {
+    await pause(pollEveryMs)
+    state = await poll(context, count)
+  }
+  const { nodes, reason } = state
+  const ms = Math.round(performance.now() - startedAt)
+  const document = { ready: reason === undefined, nodes, reason, ms }
+  if (reason === undefined)
+    return { document, text: `The fleet is ready after ${secondsText(ms)}, with ${plural(nodes.length, 'node')}.` }
+  return { document, note: `The fleet is not ready after ${secondsText(ms)}: ${reason}`, exitCode: exitCodes.degraded }
+}
+
+/** Returns the names of the nodes that respond, and the reason why the fleet is not ready. */
+async function poll({ seeds, requestOptions }: Context, count: number) {
+  // The timeout is for the whole wait. One request to an address that does not answer yet must not use it up.
+  const timeoutMs = Math.min(requestOptions.timeoutMs, requestTimeoutMs)
+  try {
+    const evidence = await gatherEvidence(seeds, { ...requestOptions, timeoutMs })
+    return { nodes: viewsOf(evidence.survey).map(({ node }) => node), reason: unreadinessOf(evidence, count) }
+  } catch (error) {
+    if (errorCodeOf(error) !== 'RINGHOLD_NO_NODES') throw error
+    return { nodes: [], reason: (error as RingholdError).facts.detail ?? 'no node responded' }
+  }
+}

@@ -1,0 +1,31 @@
+/** Collects every node's topology, statistics and health, from which `doctor` and `wait` judge a fleet. */
+import type { Evidence } from './diagnosis.ts'
+import { addressOf, fetchHealth, fetchStats, type RequestOptions, timedOutReason } from './node-api.ts'
+import { type SurveyedMember, shownStatus, surveyFleet } from './survey.ts'
+
+/** Queries all members. Rejects like `surveyFleet` if no seed responds. */
+export async function gatherEvidence(seeds: readonly string[], requestOptions: RequestOptions): Promise<Evidence> {
+  const survey = await surveyFleet(seeds, requestOptions)
+  const fetchFrom = async <T>(
+    members: readonly SurveyedMember[],
+    request: (url: string, options: RequestOptions) => Promise<T>,
+  ): Promise<Map<string, T>> => {
+    const replies = await Promise.all(
+      members.map(async (member) => {
+        const reply = await request(addressOf(member, requestOptions), requestOptions).catch(() => undefined)
+        return reply === undefined ? [] : [[member.name, reply] as const]
+      }),
+    )
+    return new Map(replies.flat())
+  }
+  const responding = survey.members.filter(({ view }) => view !== undefined)
+  // A member that refuses the access token still sends its health report.
+  const refusing = survey.members.filter(
+    (member) => shownStatus(member) === 'unreachable' && member.silence !== timedOutReason,
+  )
+  const [stats, health] = await Promise.all([
+    fetchFrom(responding, fetchStats),
+    fetchFrom([...responding, ...refusing], fetchHealth),
+  ])
+  return { survey, stats, health }
+}

@@ -1,0 +1,27 @@
+/** The check of `ringhold wait`: a pure function that decides from the nodes' responses whether a fleet has formed. */
+import { plural } from '../output/format.ts'
+import { agreementOf } from './agreement.ts'
+import type { Evidence } from './diagnosis.ts'
+import { shownStatus, viewsOf } from './survey.ts'
+
+/**
+ * Returns the reason why the fleet is not ready, or undefined if it is. A fleet is ready if at least `count` nodes are
+ * alive and serving, agree on the ring, and have finished rebalancing. Members that are dead or have left are ignored,
+ * and so are problems that waiting does not solve, such as a shortage of CPU.
+ */
+export function unreadinessOf({ survey, stats, health }: Evidence, count: number): string | undefined {
+  const members = survey.members.filter(({ status, view }) => view || (status !== 'dead' && status !== 'left'))
+  const changing = members.find((member) => shownStatus(member) !== 'alive')
+  if (changing) return `${changing.name} is ${shownStatus(changing)}${changing.silence ? ` (${changing.silence})` : ''}`
+  if (members.length < count) return `only ${members.length} of ${plural(count, 'node')} joined`
+  const { agree, differences } = agreementOf(viewsOf(survey))
+  if (!agree) return `the nodes disagree: ${differences.join('; ')}`
+  for (const { name } of members) {
+    const [probe, copies] = [health.get(name), stats.get(name)?.copies]
+    if (probe === undefined || copies === undefined) return `${name} did not report its state`
+    if (probe.unready !== undefined) return `${name} is not ready: ${probe.unready}`
+    if (copies.tokens.claiming + copies.syncingTokens + copies.underReplicatedTokens > 0)
+      return `${name} is still rebalancing`
+  }
+  return undefined
+}
