@@ -135,7 +135,7 @@ export class Shell {
     const report = await perform(context).catch((error: unknown) => {
       throw withCauseNamed(error, context)
     })
-    this.exitCode = present(this.#terminal, report, context.format)
+    this.exitCode = await present(this.#terminal, report, context.format)
   }
 }
 

@@ -1,14 +1,12 @@
 /** Entry point of the `ringhold` command: runs the command line and sets the process exit code. */
-import { closedOutput } from './output/report.ts'
-import { run } from './program.ts'
+import { exitOnUnhandledStopSignals } from './local-fleet/stop-signals.ts'
 
-// A closed pipe (EPIPE) is not an error: programs such as `head` stop reading our output early.
-for (const stream of [process.stdout, process.stderr]) {
-  stream.on('error', (error: NodeJS.ErrnoException) => {
-    if (closedOutput.isSurvived) return
-    if (error.code !== 'EPIPE') throw error
-    process.exit()
-  })
-}
+// This comes before the other modules load, because process 1 would lose a signal that arrives meanwhile.
+if (process.pid === 1) exitOnUnhandledStopSignals()
 
-process.exitCode = await run(process.argv.slice(2), process, process.env)
+const { processTerminal } = await import('./output/process-terminal.ts')
+const { run } = await import('./program.ts')
+
+const exitCode = await run(process.argv.slice(2), processTerminal(), process.env)
+// A failed write may have set the exit code already, and success must not replace it.
+if (exitCode !== 0) process.exitCode = exitCode

@@ -36,6 +36,7 @@ import { defaultSeed } from './fleet/seeds.ts'
 import { home } from './home.ts'
 import { escaping } from './output/escaping.ts'
 import { errorLine, type Terminal } from './output/report.ts'
+import { OutputEnded } from './output/terminal.ts'
 
 const timeoutMsMax = 3_600_000
 
@@ -68,6 +69,8 @@ export async function run(words: readonly string[], streams: Terminal, env: Node
     return shell.exitCode
   } catch (error) {
     if (error instanceof CommanderError) return usageCodeOf(error, terminal)
+    // The stream's own error listener decides whether that is a failure; see process-terminal.ts.
+    if (error instanceof OutputEnded) return exitCodes.ok
     terminal.stderr.write(errorLine(error))
     return exitCodeOf(error)
   }

@@ -95,7 +95,11 @@ const fileProblems: Readonly<Record<string, string>> = {
 }
 
 /** Returns the error for a failed file operation. `cause` is the operating system's error, or a description. */
-export function fileFailure(action: 'read' | 'write' | 'rename', path: string, cause: unknown): RingholdError {
+export function fileFailure(
+  action: 'read' | 'write' | 'rename' | 'flush the directory of',
+  path: string,
+  cause: unknown,
+): RingholdError {
   if (cause instanceof RingholdError) return cause
   const { code = '', message = String(cause) } = cause as NodeJS.ErrnoException
   const detail = `could not ${action} ${JSON.stringify(path)}: ${fileProblems[code] ?? message}`

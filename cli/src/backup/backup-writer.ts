@@ -42,6 +42,7 @@ export class BackupWriter {
     } catch (error) {
       throw fileFailure('write', path, error)
     }
+    process.once('exit', this.close)
   }
 
   begin(header: BackupHeader): void {
@@ -62,6 +63,8 @@ export class BackupWriter {
     try {
       fsyncSync(this.#descriptor as number)
       this.#closeDescriptor()
+      // A directory that fails to flush is usually found here, while the earlier file still exists.
+      syncFolderOf(this.#destination)
       renameSync(this.#temporary, this.#destination)
     } catch (error) {
       throw fileFailure('write', this.#path, error)
@@ -69,8 +72,9 @@ export class BackupWriter {
     syncFolderOf(this.#destination)
   }
 
-  /** Removes the temporary file, unless `commit` has renamed it. */
-  close(): void {
+  /** Removes the temporary file, unless `commit` has renamed it. This also happens when the process exits. */
+  readonly close = (): void => {
+    process.off('exit', this.close)
     try {
       this.#closeDescriptor()
     } finally {
@@ -102,14 +106,21 @@ export class BackupWriter {
   }
 }
 
-/** Flushes a file's directory, so that a rename survives a power failure. */
+/**
+ * The errors that mean that a directory cannot be flushed at all, and not that a write has failed. They come from
+ * Windows, from some network and FUSE file systems, and from a directory that the user may write to but not read.
+ */
+const unflushableCodes = ['EACCES', 'EBADF', 'EINVAL', 'EISDIR', 'ENOSYS', 'ENOTSUP', 'EPERM']
+
+/** Flushes a file's directory, so that a rename survives a power failure. Throws RINGHOLD_FILE_FAILED. */
 export function syncFolderOf(path: string): void {
   let descriptor: number | undefined
   try {
     descriptor = openSync(dirname(path), 'r')
     fsyncSync(descriptor)
-  } catch {
-    // Windows and some network file systems cannot flush a directory. The rename itself has succeeded.
+  } catch (error) {
+    if (!unflushableCodes.includes((error as NodeJS.ErrnoException).code ?? ''))
+      throw fileFailure('flush the directory of', path, error)
   } finally {
     if (descriptor !== undefined) closeSync(descriptor)
   }

@@ -53,12 +53,13 @@ export class DataFile {
     if (this.#backup === undefined) return undefined
     const loaded = await loadBackup(this.#context, this.#backup, { fleet, signal })
     await this.close()
+    rename(this.path, this.#restoredPath)
     try {
-      renameSync(this.path, this.#restoredPath)
+      syncFolderOf(this.path)
     } catch (error) {
-      throw fileFailure('rename', this.path, error)
+      rename(this.#restoredPath, this.path)
+      throw error
     }
-    syncFolderOf(this.path)
     this.#isLoadedInFull = loaded.failed === 0 && loaded.warnings.length === 0
     return loaded
   }
@@ -71,5 +72,13 @@ export class DataFile {
 
   async close(): Promise<void> {
     await this.#backup?.close()
+  }
+}
+
+function rename(from: string, to: string): void {
+  try {
+    renameSync(from, to)
+  } catch (error) {
+    throw fileFailure('rename', from, error)
   }
 }

@@ -44,7 +44,13 @@ function newToken(name: string, rights: readonly string[], { file }: TokenOption
   // Validate the file before appending to it, because one invalid line makes the nodes reject the whole file.
   usable(() => new TokenList(decodeText(Buffer.concat([before, added]))))
   withFile(file, () => appendFileSync(file, added, { mode: 0o600 }))
-  return { document: { name, token, line, file }, text: token, note: `added "${name}" to ${file}` }
+  const detail = `could not print the access token, and it cannot be shown again; remove the line of "${name}" from ${file}`
+  return {
+    document: { name, token, line, file },
+    text: token,
+    note: `added "${name}" to ${file}`,
+    errorIfUnprinted: new RingholdError('RINGHOLD_FILE_FAILED', { detail }),
+  }
 }
 
 function withFile<T>(file: string, access: () => T): T {

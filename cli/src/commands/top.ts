@@ -47,13 +47,17 @@ export function addTop(program: Command, shell: Shell): void {
 export async function watchNodes(context: Context, { everyMs, times }: TopOptions): Promise<Report> {
   const { stdout } = context.terminal
   const isTerminal = 'isTTY' in stdout && stdout.isTTY === true
-  const stop = new StopSignals(() => process.exit())
+  const stop = new StopSignals()
   const restoreInput = isTerminal && process.stdin.isTTY ? onQuitKey(process.stdin, () => stop.request()) : undefined
+  // Exit at once, because the loop may be waiting for a node that does not respond, or for a reader of its output.
+  void stop.received().then(() => {
+    restoreInput?.()
+    process.exit()
+  })
   try {
     let before = await poll(context)
-    for (let time = 0; time < times && !stop.signal.aborted; time++) {
-      await pause(everyMs, undefined, { signal: stop.signal }).catch(() => undefined)
-      if (stop.signal.aborted) break
+    for (let time = 0; time < times; time++) {
+      await pause(everyMs)
       const now = await poll(context)
       const nodes = compare(before, now)
       const hotKeys = hotKeysOf([...now.nodes.values()])

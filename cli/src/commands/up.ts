@@ -14,11 +14,12 @@ import { tryRedis, tryThis } from '../local-fleet/example-commands.ts'
 import { withSecurityDefaults } from '../local-fleet/fleet-security.ts'
 import { LocalFleet } from '../local-fleet/local-fleet.ts'
 import { nodesMax } from '../local-fleet/node-plan.ts'
+import { SignalHold } from '../local-fleet/signal-hold.ts'
 import type { NodeRecord } from '../local-fleet/state-folder.ts'
 import { StopSignals } from '../local-fleet/stop-signals.ts'
 import type { NodeEvent } from '../local-fleet/supervised-node.ts'
 import { countText, plural, secondsText } from '../output/format.ts'
-import { closedOutput, jsonLine, type Report } from '../output/report.ts'
+import { jsonLine, type Report } from '../output/report.ts'
 import { tableOf } from '../output/table.ts'
 import { type Painter, statusCell } from '../output/terminal.ts'
 
@@ -95,7 +96,6 @@ export async function runFleet(given: Context, options: UpOptions): Promise<Repo
   const context = given.withEnv({ ...withSecurityDefaults(given.env), RINGHOLD_TOKEN: given.token })
   useTls(() => context.tls)
   const data = options.data === undefined ? undefined : await DataFile.open(context, options.data)
-  closedOutput.isSurvived = data !== undefined
   try {
     return await superviseFleet(context, options, data)
   } finally {
@@ -109,16 +109,21 @@ async function superviseFleet(context: Context, options: UpOptions, data: DataFi
   const startedAt = performance.now()
   const show = showEvents(context)
   const settings = { fleet: name, memory, env: context.env }
+  const hold = data && new SignalHold()
   const fleet = await LocalFleet.open(context.stateFolder, {
     nodes,
     range: { port, peerPort, respPort: options.resp ? options.respPort : undefined },
     settings,
     logDir,
     consolePort: options.console ? options.consolePort : undefined,
+    hold,
     onEvent: show,
   })
   const killed = new AbortController()
-  const stop = new StopSignals(() => {
+  let isSaving = false
+  const stop = new StopSignals((name) => {
+    // Only Ctrl-C abandons the backup. The other signals also arrive twice when a parent such as npm forwards them.
+    if (isSaving && name !== 'SIGINT') return
     killed.abort()
     fleet.killAll()
   })
@@ -131,8 +136,11 @@ async function superviseFleet(context: Context, options: UpOptions, data: DataFi
     if (isReady) showFleet(context, { fleet, views, startedAt })
     await stop.received()
     if (isReady && data) {
+      hold?.keep()
+      isSaving = true
       show({ event: 'saving', file: data.path })
       show({ event: 'saved', ...(await data.save(accessTo(fleet, context), killed.signal)) })
+      isSaving = false
     }
     show({ event: 'stopping' })
   } finally {

@@ -3,6 +3,7 @@
  * entry's number, so repeated runs write the same keys. A failed write is counted by its error code and does not stop
  * the run.
  */
+import { setImmediate as nextIteration } from 'node:timers/promises'
 import { errorCodeOf } from '../exit-code.ts'
 
 export interface FillPlan {
@@ -41,6 +42,8 @@ export async function fill(plan: FillPlan, { set, onProgress }: FillTarget): Pro
         const code = errorCodeOf(error)
         if (code === undefined) throw error
         failures.set(code, (failures.get(code) ?? 0) + 1)
+        // Writes that fail at once would otherwise keep the event loop from handling signals.
+        await nextIteration()
       }
       onProgress?.(++done)
     }

@@ -21,6 +21,7 @@ import { checkToken } from './fleet-security.ts'
 import { clientUrlOf, type NodePlan, type PortRange, planFleet, portsOf } from './node-plan.ts'
 import { type NodeSettings, nodeEntry, nodeFailure, schemeOf } from './node-process.ts'
 import { checkPorts, withFreeRespPorts } from './port-check.ts'
+import type { SignalHold } from './signal-hold.ts'
 import { isAlive, makeFolder, type NodeRecord, type StateFolder } from './state-folder.ts'
 import type { NodeEvent } from './supervised-node.ts'
 import { Supervisor } from './supervisor.ts'
@@ -36,6 +37,8 @@ export interface LocalFleetOptions {
   readonly logDir: string | undefined
   /** First port to try for the web console. If undefined, the console is disabled. */
   readonly consolePort: number | undefined
+  /** If set, the nodes hold the stop signals of other programs until this object releases them. */
+  readonly hold?: SignalHold | undefined
   readonly onEvent: (event: NodeEvent) => void
 }
 
@@ -62,6 +65,7 @@ export class LocalFleet {
       entry: nodeEntry(),
       settings: { ...options.settings, consoleUrl: options.console?.url },
       range: options.range,
+      hold: options.hold,
       logPathOf: (node) => this.logPath(node),
       onEvent: (event) => {
         if (event.event === 'failed') this.#failure.abort()

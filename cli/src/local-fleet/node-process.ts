@@ -7,6 +7,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import { home } from '../home.ts'
 import { localHost, type NodePlan, peerUrlOf, type Scheme } from './node-plan.ts'
 import type { NodeRecord } from './state-folder.ts'
+import { isStopSignal, type StopSignal } from './stop-signals.ts'
 
 /** A log larger than this is rotated to `.1` when its node restarts, so that repeated restarts cannot fill the disk. */
 const logBytesMax = 10 * 1024 * 1024
@@ -55,22 +56,42 @@ export interface Exit {
   readonly signal: NodeJS.Signals | undefined
 }
 
+export interface NodeProcessOptions {
+  readonly entry: string
+  readonly env: NodeJS.ProcessEnv
+  readonly logPath: string
+  /**
+   * If set, the node holds the stop signals that other programs send it, and this function is called for the first one.
+   * Calling `release` makes the node act on that signal.
+   */
+  readonly onHeldSignal?: ((release: () => void) => void) | undefined
+}
+
 export class NodeProcess {
   readonly exited: Promise<Exit>
   readonly #child: ChildProcess
+  /** Whether the node still holds its stop signals. */
+  #isHolding: boolean
 
   /** Spawns the node process. If spawning fails, `exited` resolves with exit code 1. */
-  constructor(options: { entry: string; env: NodeJS.ProcessEnv; logPath: string }) {
+  constructor(options: NodeProcessOptions) {
+    const { onHeldSignal } = options
+    this.#isHolding = onHeldSignal !== undefined
     const log = openLog(options.logPath)
     // Give the node its own process group, so that Ctrl-C reaches only the supervisor, which then stops the nodes
     // gracefully.
     this.#child = spawn(process.execPath, ['--import', guard, options.entry], {
       env: options.env,
-      stdio: ['pipe', log, log],
+      stdio: this.#isHolding ? ['pipe', log, log, 'ipc'] : ['pipe', log, log],
       detached: true,
     })
     closeSync(log)
     this.#child.stdin?.on('error', () => undefined)
+    this.#child.once('message', (signal: StopSignal) =>
+      onHeldSignal?.(() => {
+        if (this.#isHolding) this.signal(signal)
+      }),
+    )
     this.exited = new Promise((resolve) => {
       this.#child.once('exit', (code, signal) => resolve({ code: code ?? undefined, signal: signal ?? undefined }))
       this.#child.once('error', () => resolve({ code: 1, signal: undefined }))
@@ -81,8 +102,13 @@ export class NodeProcess {
     return this.#child.pid
   }
 
+  /** Sends a signal, which the node does not hold. */
   signal(signal: NodeJS.Signals): void {
-    this.#child.kill(signal)
+    if (this.#isHolding && isStopSignal(signal) && this.#child.connected) {
+      this.#isHolding = false
+      // Sending fails only if the process has ended.
+      this.#child.send(signal, () => undefined)
+    } else this.#child.kill(signal)
   }
 }
 

@@ -13,7 +13,14 @@
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { clientUrlOf, type NodePlan, peerUrlOf, type Scheme } from './node-plan.ts'
-import { type Exit, endsWithinMs, foundPortInUse, lastLines, NodeProcess } from './node-process.ts'
+import {
+  type Exit,
+  endsWithinMs,
+  foundPortInUse,
+  lastLines,
+  NodeProcess,
+  type NodeProcessOptions,
+} from './node-process.ts'
 import { RestartPolicy } from './restart-policy.ts'
 import type { NodeRecord, Phase } from './state-folder.ts'
 
@@ -42,7 +49,7 @@ export interface Change {
   readonly changed: boolean
 }
 
-export interface SupervisedNodeOptions {
+export interface SupervisedNodeOptions extends Pick<NodeProcessOptions, 'onHeldSignal'> {
   readonly plan: NodePlan
   readonly scheme: Scheme
   readonly entry: string
@@ -96,8 +103,8 @@ export class SupervisedNode {
 
   /** Spawns the node's process, for the first start or for a restart. */
   run(): void {
-    const { entry, log, env, onChange } = this.#options
-    const process = new NodeProcess({ entry, env: env(this.#plan), logPath: log })
+    const { entry, log, env, onChange, onHeldSignal } = this.#options
+    const process = new NodeProcess({ entry, env: env(this.#plan), logPath: log, onHeldSignal })
     this.#phase = 'running'
     this.#process = process
     this.#policy.started(performance.now())

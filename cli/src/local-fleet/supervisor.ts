@@ -6,6 +6,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import { type NodePlan, type PortRange, planNext, resolveName } from './node-plan.ts'
 import { envOf, type NodeSettings, schemeOf } from './node-process.ts'
 import { isFree, withFreeRespPort } from './port-check.ts'
+import type { SignalHold } from './signal-hold.ts'
 import type { NodeRecord } from './state-folder.ts'
 import { type Change, type KillSignal, type NodeEvent, SupervisedNode } from './supervised-node.ts'
 
@@ -16,6 +17,8 @@ export interface SupervisorOptions {
   readonly entry: string
   readonly settings: NodeSettings
   readonly range: PortRange
+  /** If set, the nodes hold the stop signals of other programs until this object releases them. */
+  readonly hold?: SignalHold | undefined
   readonly logPathOf: (node: string) => string
   readonly onEvent: (event: NodeEvent) => void
   /** Called whenever a node's phase or process changes. */
@@ -36,6 +39,10 @@ export class Supervisor {
 
   get #plans(): NodePlan[] {
     return [...this.#nodes.values()].map(({ plan }) => plan)
+  }
+
+  get #runningNames(): string[] {
+    return this.nodes.filter(({ phase }) => phase === 'running').map(({ name }) => name)
   }
 
   /** Starts the planned nodes, each with all the others as its seeds. */
@@ -82,7 +89,7 @@ export class Supervisor {
   }
 
   #supervise(plan: NodePlan): SupervisedNode {
-    const { entry, settings, logPathOf, onEvent, onChange } = this.#options
+    const { entry, settings, logPathOf, onEvent, onChange, hold } = this.#options
     const node = new SupervisedNode({
       plan,
       scheme: schemeOf(settings.env),
@@ -92,6 +99,7 @@ export class Supervisor {
       withFreeRespPort: (current) => withFreeRespPort(current, this.#plans),
       onEvent,
       onChange: () => onChange(this.nodes),
+      onHeldSignal: hold && ((release) => hold.add(plan.name, this.#runningNames, release)),
     })
     this.#nodes.set(plan.name, node)
     return node

@@ -18,6 +18,8 @@ export interface Report {
   /** A status message, printed on stderr in text mode. */
   readonly note?: string
   readonly exitCode?: ExitCode
+  /** The error to fail with if stdout is closed, for a command whose work is useless without its output. */
+  readonly errorIfUnprinted?: Error
 }
 
 /** The output streams of a command. */
@@ -26,28 +28,25 @@ export interface Terminal {
   readonly stderr: Writable
 }
 
-/**
- * Whether the process goes on when its output is closed. A command sets `isSurvived` if it has work to finish on the
- * way out, because Ctrl-C also ends the other programs of a pipeline, and a hang-up closes the terminal.
- */
-export const closedOutput = { isSurvived: false }
-
 /** Prints a command's report as JSON or text, and returns its exit code. */
-export function present({ stdout, stderr }: Terminal, report: Report, format: 'json' | 'text'): ExitCode {
-  if (format === 'json') {
-    if (report.document !== undefined) stdout.write(jsonLine(report.document))
-  } else {
-    if (typeof report.text === 'string') stdout.write(`${report.text}\n`)
-    else if (report.text !== undefined) presentValue({ stdout, stderr }, report.text)
-    if (report.note !== undefined) stderr.write(`${report.note}\n`)
+export async function present(terminal: Terminal, report: Report, format: 'json' | 'text'): Promise<ExitCode> {
+  const { stdout, stderr } = terminal
+  const output = outputOf(report, format)
+  if (output !== undefined) {
+    const failure = new Promise((resolve) => stdout.write(output, resolve))
+    if (report.errorIfUnprinted && (await failure)) throw report.errorIfUnprinted
   }
+  if (output instanceof Uint8Array && isTerminal(stdout) && !escapedValue(output).equals(output))
+    stderr.write(
+      '\nThe value has unprintable bytes. Redirect the output to a file or a program to get them unchanged.\n',
+    )
+  if (format === 'text' && report.note !== undefined) stderr.write(`${report.note}\n`)
   return report.exitCode ?? exitCodes.ok
 }
 
-function presentValue({ stdout, stderr }: Terminal, value: Uint8Array): void {
-  stdout.write(value)
-  if (!isTerminal(stdout) || escapedValue(value).equals(value)) return
-  stderr.write('\nThe value has unprintable bytes. Redirect the output to a file or a program to get them unchanged.\n')
+function outputOf({ document, text }: Report, format: 'json' | 'text'): string | Uint8Array | undefined {
+  if (format === 'json') return document === undefined ? undefined : jsonLine(document)
+  return typeof text === 'string' ? `${text}\n` : text
 }
 
 /** Formats a document as one line of newline-delimited JSON. */

@@ -100,8 +100,15 @@ export async function withProgress<T>(
 
 /**
  * Writes text to a stream and waits for it to drain if its buffer is full, so that large output does not pile up in
- * memory.
+ * memory. Rejects with `OutputEnded` if the stream fails. The command then ends quietly, so use this function only in a
+ * command whose result is its output.
  */
 export async function writeTo(stream: Writable, text: string): Promise<void> {
-  if (!stream.write(text)) await once(stream, 'drain')
+  if (stream.write(text)) return
+  await once(stream, 'drain').catch((cause: unknown) => {
+    throw new OutputEnded('the output stream has failed', { cause })
+  })
 }
+
+/** Stops a command whose output can no longer be written. */
+export class OutputEnded extends Error {}

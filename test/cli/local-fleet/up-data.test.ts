@@ -3,6 +3,8 @@ import { once } from 'node:events'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'tap'
+import { until } from '#support/until.js'
+import { keysIn } from '../backup/backup-fleet.ts'
 import { called, type FleetUnderTest, startFleet, stateFolder } from '../ringhold.ts'
 
 async function stop({ up }: FleetUnderTest, signal: NodeJS.Signals): Promise<number | null> {
@@ -32,6 +34,26 @@ test('up --data keeps entries across a restart, and uses a file only once', asyn
   const third = await start()
   t.match(third.events[1], { event: 'empty', unused: /dev\.jsonl\.gz\.restored$/ })
   t.match(await third.call(['get', 'greeting', '--cache', 'notes']), { code: 3 })
+})
+
+test('up --data saves when every process is signalled, and a signal to one node makes that node leave', async (t) => {
+  const file = join(stateFolder(t), 'dev.jsonl.gz')
+  const fleet = await startFleet(t, ['--nodes', '2', '--no-console', '--data', file])
+  await fleet.call(['fill', '200', '--timeout', '1m'])
+
+  process.kill(fleet.node('node-2').pid as number, 'SIGTERM')
+  await fleet.until('restarted')
+  t.match(fleet.events.at(-2), { event: 'died', node: 'node-2', exit: { code: 0 } })
+  t.match(await fleet.call(['wait', '2']), { code: 0 })
+  t.match(await fleet.json(['stop', '1']), { seenAs: 'left' })
+
+  // systemd follows SIGTERM with SIGHUP when it ends a login session. The nodes come first here.
+  const [pid] = fleet.pids as [number]
+  for (const signal of ['SIGTERM', 'SIGHUP']) process.kill(pid, signal)
+  await until(async () => (await fetch(`${fleet.node('node-2').url}/livez`)).ok, 'the node has seen its signals')
+  fleet.up.kill('SIGTERM')
+  t.equal(await stop(fleet, 'SIGHUP'), 0)
+  t.equal(keysIn(file).length, 200)
 })
 
 test('up --data fails before it starts a node if the file is unusable', async (t) => {
