@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { test } from 'tap'
-import { Quotas } from '#node/auth/principal.js'
+import { RateLimits } from '#node/auth/principal.js'
 import { batchInFlightMax } from '#sdk/call/batch.js'
 import { type Cache, Ringhold, RingholdError } from '#sdk/index.js'
 import { patienceMs } from '#support/until.js'
@@ -55,7 +55,7 @@ test('the order of commands on a real node', async (t) => {
   const node = await addNode(t, [], 'n1', { tokens, secrets: ['a secret of this very test'] })
   let plan: ((typeof codes)[number] | undefined)[] = []
   // The node checks the rate limit of every command, so that check can stand for any refusal.
-  t.capture(Quotas.prototype, 'take', () => {
+  t.capture(RateLimits.prototype, 'take', () => {
     const code = plan.shift()
     if (code !== undefined) throw new RingholdError(`RINGHOLD_${code}`)
   })

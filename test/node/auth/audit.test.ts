@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import { Audit, auditEveryMs } from '#node/auth/audit.js'
-import { Quotas } from '#node/auth/principal.js'
+import { RateLimits } from '#node/auth/principal.js'
 
 test('the first refusal of a kind is logged at once, the others once a minute', async (t) => {
   const lines: object[] = []
@@ -23,12 +23,12 @@ test('the first refusal of a kind is logged at once, the others once a minute', 
 
 test('an access token is held to its rate limit, and the error says when to retry', async (t) => {
   let now = 0
-  const quotas = new Quotas(() => now)
+  const rateLimits = new RateLimits(() => now)
   const principal = { name: 'shop', scope: 'read', caches: new Map(), perSecond: 10 } as const
   let taken = 0
   for (; now < 10_000; now += 20) {
     try {
-      quotas.take(principal)
+      rateLimits.take(principal)
       taken++
     } catch (error) {
       t.match(error, { code: 'RINGHOLD_QUOTA_EXCEEDED', status: 429 })

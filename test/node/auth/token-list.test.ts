@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { type AccessRequest, allowed, type Principal, type Scope, unrestricted } from '#node/auth/principal.js'
+import { type AccessRequest, allowed, type Permission, type Principal, unrestricted } from '#node/auth/principal.js'
 import { lineOf, TokenList } from '#node/auth/token-list.js'
 
 const list = new TokenList(
@@ -15,7 +15,7 @@ const list = new TokenList(
 test('each line grants its permissions, and a per-cache scope overrides the general one', async (t) => {
   const may = (principal: Principal | undefined, type: AccessRequest['type'], cache: string) =>
     principal !== undefined && allowed(principal, { type, cache })
-  const rows: [pass: Principal | undefined, cache: string, scope: Scope][] = [
+  const rows: [pass: Principal | undefined, cache: string, scope: Permission][] = [
     [list.passOf('token-of-shop'), 'default', 'write'],
     [list.passOf('token-of-shop'), 'stock', 'read'],
     [list.passOf('token-of-shop'), 'secret', 'none'],

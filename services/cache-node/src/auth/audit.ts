@@ -6,7 +6,7 @@ import type { FastifyBaseLogger } from 'fastify'
 
 /** The minimum interval between two log lines of the same kind. */
 export const auditEveryMs = 60_000
-/** Beyond this many kinds of audit event, all further kinds share one counter. */
+/** The most kinds of audit event that get their own counter. All further kinds share one. */
 const kindsMax = 1_000
 
 export interface AuditOptions {

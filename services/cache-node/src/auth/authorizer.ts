@@ -17,7 +17,7 @@ import { quoted } from '../net/validation-errors.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { Audit } from './audit.ts'
 import { isForeign, isServed } from './hosts.ts'
-import { type AccessRequest, allowed, forbidden, type Principal, Quotas, unrestricted } from './principal.ts'
+import { type AccessRequest, allowed, forbidden, type Principal, RateLimits, unrestricted } from './principal.ts'
 import { TokenList } from './token-list.ts'
 
 /** Paths that need no access token and accept any Host: health probes, and pages for browsers that contain no data. */
@@ -43,7 +43,7 @@ interface CachedAuthentication {
   readonly principal: Principal
 }
 
-/** How many accepted Host values are cached, so that most requests cost one lookup. */
+/** The most Host header values that are remembered as accepted, so that most requests skip the full check. */
 const knownHostsMax = 64
 /**
  * The error for requests that are shed under overload. One instance is shared, because an overloaded node rejects many
@@ -63,7 +63,7 @@ export class Authorizer {
   readonly #names: Set<string>
   readonly #knownHosts = new Set<string>()
   readonly #known = new WeakMap<Socket, CachedAuthentication>()
-  readonly #quotas = new Quotas()
+  readonly #rateLimits = new RateLimits()
   readonly #overload = new Overload({ loop: new LoopCounter(), now: () => performance.now() })
   /** The callbacks to run when a principal is revoked. */
   readonly #revocationCallbacks = new Map<() => void, Principal>()
@@ -171,7 +171,7 @@ export class Authorizer {
       this.audit.refused('RINGHOLD_FORBIDDEN', { by: principal.name, command: access.type })
       throw forbidden(principal, access, principal !== this.#list?.anonymous)
     }
-    this.#quotas.take(principal)
+    this.#rateLimits.take(principal)
   }
 
   #checkNames({ headers: { host, origin } }: IncomingMessage): void {
@@ -188,7 +188,8 @@ export class Authorizer {
 }
 
 /**
- * Only HTTP cache requests are shed. Streams have backpressure: a node reads from them only as fast as it can execute.
+ * Returns whether a request is one that an overloaded node may reject. Streams are exempt, because a node reads from
+ * them only as fast as it can execute their commands.
  */
 function isCacheRequest({ url = '' }: IncomingMessage): boolean {
   return url.startsWith('/v1/caches/')

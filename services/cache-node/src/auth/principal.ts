@@ -1,6 +1,6 @@
 /**
- * A principal is an identity with permissions: that of an access token, or of anonymous clients. Each command needs one
- * of three scopes, and each scope includes the ones before it:
+ * A principal is a client's identity together with its permissions. Each access token has one, and anonymous clients
+ * share one. Each command needs one of three permissions, and each permission includes the ones before it:
  *
  *      read       get, list and count keys
  *      write      change, delete, lease, invalidate by tag
@@ -10,15 +10,15 @@ import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
 import { AccessTokenError } from '../net/problems.ts'
 import { quoted } from '../net/validation-errors.ts'
 
-export const scopes = ['none', 'read', 'write', 'admin'] as const
-export type Scope = (typeof scopes)[number]
+export const permissions = ['none', 'read', 'write', 'admin'] as const
+export type Permission = (typeof permissions)[number]
 
 export interface Principal {
   /** The principal's name in the access token file. */
   readonly name: string
-  /** The scope for all caches that are not listed in `caches`. */
-  readonly scope: Scope
-  readonly caches: ReadonlyMap<string, Scope>
+  /** The permission for all caches that are not listed in `caches`. */
+  readonly scope: Permission
+  readonly caches: ReadonlyMap<string, Permission>
   /** The rate limit in commands per second on each node, or undefined for no limit. */
   readonly perSecond: number | undefined
 }
@@ -32,7 +32,7 @@ export interface AccessRequest {
   readonly cache: string
 }
 
-const needed: Readonly<Record<AccessRequest['type'], Scope>> = {
+const needed: Readonly<Record<AccessRequest['type'], Permission>> = {
   get: 'read',
   keys: 'read',
   count: 'read',
@@ -47,17 +47,17 @@ const needed: Readonly<Record<AccessRequest['type'], Scope>> = {
   clear: 'admin',
 }
 
-/** Returns whether a principal has the scope that a command needs. */
+/** Returns whether a principal has the permission that a command needs. */
 export function allowed(principal: Principal, access: AccessRequest): boolean {
   if (principal === unrestricted) return true
-  // A stream command decodes its cache name lazily, so the name is read only if there are per-cache scopes.
+  // Reading `access.cache` may have to decode the name from a frame, so skip it unless it can make a difference.
   const scope = principal.caches.size === 0 ? undefined : principal.caches.get(access.cache)
-  return scopes.indexOf(scope ?? principal.scope) >= scopes.indexOf(needed[access.type])
+  return permissions.indexOf(scope ?? principal.scope) >= permissions.indexOf(needed[access.type])
 }
 
 /**
- * Returns the error for a principal that lacks the scope for a command. If the client sent no access token, the
- * challenge has no error code (RFC 6750 §3.1).
+ * Returns the error for a principal that lacks the permission for a command. Its WWW-Authenticate header names an error
+ * only if the client sent an access token (RFC 6750 §3.1).
  */
 export function forbidden({ name }: Principal, { type, cache }: AccessRequest, hasToken: boolean): RingholdError {
   const detail = `"${name}" does not have ${needed[type]} permission for the cache ${quoted(cache)}`
@@ -65,13 +65,16 @@ export function forbidden({ name }: Principal, { type, cache }: AccessRequest, h
   return new AccessTokenError('RINGHOLD_FORBIDDEN', detail, challenge)
 }
 
-/** Rate limits per access token, implemented as a token bucket that holds one second's worth of commands. */
+/**
+ * The state of one rate limit (token bucket algorithm): how many commands were still allowed at the time `at`. The
+ * allowance refills continuously, up to one second's worth of commands.
+ */
 interface TokenBucket {
   commands: number
   at: number
 }
 
-export class Quotas {
+export class RateLimits {
   readonly #now: () => number
   /** The remaining allowance by principal name, so that reloading the access token file does not reset it. */
   readonly #left = new Map<string, TokenBucket>()

@@ -10,7 +10,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { checkCacheName, RingholdError } from '@ringhold/sdk/protocol'
 import { linesOf } from '../config/text-file.ts'
-import { type Principal, type Scope, scopes } from './principal.ts'
+import { type Permission, type Principal, permissions } from './principal.ts'
 
 /**
  * The maximum number of access tokens in the file. The limit exists because authentication compares a client's access
@@ -22,7 +22,7 @@ export const tokensMax = 1_000
 const anonymous = 'anonymous'
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
 const hashPattern = /^sha256:([0-9a-f]{64})$/i
-const quotaPattern = /^([1-9]\d{0,8})\/s$/i
+const rateLimitPattern = /^([1-9]\d{0,8})\/s$/i
 /** Matches an access token, which a user may paste into the file by mistake and which must not reach the log. */
 const tokenPattern = /rh_[\w-]{43}/g
 
@@ -32,7 +32,7 @@ interface HashedToken {
 }
 
 export class TokenList {
-  readonly #holders: readonly HashedToken[]
+  readonly #hashedTokens: readonly HashedToken[]
   /** The principals, by the text of their line in the file. */
   readonly #principals = new Map<string, Principal>()
   /** The principal for clients without an access token. If undefined, they are refused. */
@@ -43,7 +43,7 @@ export class TokenList {
    * RINGHOLD_BAD_CONFIG with the number of an invalid line.
    */
   constructor(text: string, before?: TokenList) {
-    const holders: HashedToken[] = []
+    const hashedTokens: HashedToken[] = []
     const names = new Set<string>()
     for (const [at, line] of linesOf(text).entries()) {
       const words = line.replace(/#.*/, '').split(/\s+/).filter(Boolean)
@@ -66,12 +66,12 @@ export class TokenList {
         )
       const whole = words.join(' ')
       const known = before === undefined ? undefined : before.#principals.get(whole)
-      const principal = known ?? passOf(name, rest, bad)
+      const principal = known ?? parsePrincipal(name, rest, bad)
       this.#principals.set(whole, principal)
       if (hash === undefined) this.anonymous = principal
-      else holders.push({ hash: Buffer.from(hash, 'hex'), principal })
+      else hashedTokens.push({ hash: Buffer.from(hash, 'hex'), principal })
     }
-    this.#holders = holders
+    this.#hashedTokens = hashedTokens
   }
 
   /** Whether the file gives no client any permission, for example because it is empty or has only comments. */
@@ -80,7 +80,7 @@ export class TokenList {
     return granted.every((scope) => scope === 'none')
   }
 
-  /** Returns whether a principal is still valid, meaning that its line is unchanged. */
+  /** Returns whether a principal from an earlier version of the file is still listed, with its line unchanged. */
   has(principal: Principal): boolean {
     return [...this.#principals.values()].includes(principal)
   }
@@ -91,7 +91,7 @@ export class TokenList {
   passOf(token: string): Principal | undefined {
     const hash = hashOf(token)
     let principal: Principal | undefined
-    for (const holder of this.#holders) if (timingSafeEqual(holder.hash, hash)) principal = holder.principal
+    for (const listed of this.#hashedTokens) if (timingSafeEqual(listed.hash, hash)) principal = listed.principal
     return principal
   }
 }
@@ -100,8 +100,8 @@ export class TokenList {
  * Returns the line to add to the file for an access token. Throws RINGHOLD_BAD_CONFIG if the name or permissions are
  * invalid.
  */
-export function lineOf(name: string, token: string, rights: readonly string[]): string {
-  const line = [name, `sha256:${hashOf(token).toString('hex')}`, ...rights].join(' ')
+export function lineOf(name: string, token: string, permissionWords: readonly string[]): string {
+  const line = [name, `sha256:${hashOf(token).toString('hex')}`, ...permissionWords].join(' ')
   new TokenList(line)
   return line
 }
@@ -110,18 +110,22 @@ function hashOf(token: string): Buffer {
   return createHash('sha256').update(token).digest()
 }
 
-function passOf(name: string, rights: readonly string[], bad: (what: string) => RingholdError): Principal {
-  const caches = new Map<string, Scope>()
-  let scope: Scope = 'none'
+function parsePrincipal(
+  name: string,
+  permissionWords: readonly string[],
+  bad: (what: string) => RingholdError,
+): Principal {
+  const caches = new Map<string, Permission>()
+  let scope: Permission = 'none'
   let perSecond: number | undefined
-  for (const right of rights) {
-    const [, quota] = quotaPattern.exec(right) ?? []
-    const [word = '', cache] = right.split(':').reverse()
-    const given = scopes.find((known) => known === word.toLowerCase())
-    if (quota !== undefined) perSecond = Number(quota)
-    else if (given === undefined || right.split(':').length > 2)
+  for (const permissionWord of permissionWords) {
+    const [, rateLimit] = rateLimitPattern.exec(permissionWord) ?? []
+    const [word = '', cache] = permissionWord.split(':').reverse()
+    const given = permissions.find((known) => known === word.toLowerCase())
+    if (rateLimit !== undefined) perSecond = Number(rateLimit)
+    else if (given === undefined || permissionWord.split(':').length > 2)
       throw bad(
-        `"${right}" is not a permission; use none, read, write or admin, CACHE:read for one cache, or a rate limit such as 500/s`,
+        `"${permissionWord}" is not a permission; use none, read, write or admin, CACHE:read for one cache, or a rate limit such as 500/s`,
       )
     else if (cache === undefined) scope = given
     else {

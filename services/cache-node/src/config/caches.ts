@@ -112,8 +112,8 @@ export function applyCacheSettings(caches: Caches, command: CommandView): Comman
   const { type, value, cache } = command
   const valueBytesMax = settings?.valueBytesMax ?? defaultLimits.valueBytesMax
   if (type === 'set' && value.length > valueBytesMax) throw tooLarge(value.length, cache, valueBytesMax)
-  // Lease, delete and take commands do not get the default TTL. A lease command without a TTL means that the lease is
-  // released. Delete and take commands have no TTL.
+  // The default TTL applies only to commands that store or keep an entry. On a lease command, a missing TTL has its own
+  // meaning: it releases the lease.
   if (settings !== undefined && type !== 'lease' && type !== 'delete' && type !== 'take' && !command.neverExpires)
     command.ttlMs ??= settings.ttlMs
   return command

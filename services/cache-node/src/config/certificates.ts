@@ -4,7 +4,7 @@
  */
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import { checkTlsFiles, salvagedCa, type TlsFacts, validityProblemOf } from './tls-files.ts'
+import { checkTlsFiles, salvagedCa, type TlsFileInfo, validityProblemOf } from './tls-files.ts'
 import { WatchedFiles } from './watched-files.ts'
 
 /** The paths of the PEM files for TLS. */
@@ -20,7 +20,7 @@ export class Certificates {
   readonly #paths: CertificateFiles
   readonly #wallMs: () => number
   #options: SecureContextOptions = {}
-  #facts: TlsFacts | undefined
+  #facts: TlsFileInfo | undefined
   /** The contents of the CA file, if it is damaged and only its intact certificates are in use. */
   #damagedCa: string | undefined
   readonly #listeners = new Set<() => void>()
@@ -41,8 +41,8 @@ export class Certificates {
   }
 
   /** The validity periods of the certificate and the CA that are in use. */
-  get facts(): TlsFacts {
-    return this.#facts as TlsFacts
+  get facts(): TlsFileInfo {
+    return this.#facts as TlsFileInfo
   }
 
   /** The current TLS options for Node.js, usable for both servers and clients. */
@@ -61,7 +61,8 @@ export class Certificates {
     const cert = file('RINGHOLD_TLS_CERT', paths.cert)
     const key = file('RINGHOLD_TLS_KEY', paths.key)
     const given = paths.ca === undefined ? undefined : file('RINGHOLD_TLS_CA', paths.ca)
-    // A damaged CA file that was accepted at startup must not block the renewal of the certificate.
+    // A partly damaged CA file is accepted at startup. It is accepted again while it stays unchanged, so that it does
+    // not block a renewal of the certificate.
     const maySalvage = given !== undefined && (this.#facts === undefined || given.text === this.#damagedCa)
     const salvaged = maySalvage ? salvagedCa(cert, given) : undefined
     const ca = salvaged?.ca ?? given
@@ -80,7 +81,7 @@ export class Certificates {
     for (const listener of this.#listeners) listener()
   }
 
-  #validityProblemOf(facts: TlsFacts): string | undefined {
+  #validityProblemOf(facts: TlsFileInfo): string | undefined {
     const problem = validityProblemOf(facts, this.#wallMs())
     return problem && `RINGHOLD_TLS_CERT=${this.#paths.cert} ${problem}`
   }

@@ -306,7 +306,10 @@ function nodeVariables(environment: NodeJS.ProcessEnv): Record<string, string> {
   return own
 }
 
-/** What a credential looks like if it is given instead of its path, and an example of a path, by variable. */
+/**
+ * For each variable that takes the path of a credential: a pattern that detects the credential itself, if a user has
+ * pasted it there by mistake, and an example of a path for the error message.
+ */
 const credentials: Readonly<Record<string, { readonly pattern: RegExp; readonly path: string }>> = {
   RINGHOLD_TLS_CERT: { pattern: /-----BEGIN /, path: 'tls/cache-1.pem' },
   RINGHOLD_TLS_KEY: { pattern: /-----BEGIN /, path: 'tls/cache-1-key.pem' },
@@ -355,8 +358,8 @@ function typedValue(name: VariableName, text: string): string | number {
 }
 
 /**
- * Translates `warning`, and the words that turn the log on or off. Digits are not accepted, because they look like
- * levels.
+ * Converts other spellings to a log level: `warning` to `warn`, `on` to `info`, and `off` to `silent`. `0` and `1` do
+ * not count as off and on here, because a user might mean them as numeric levels.
  */
 function logLevelOf(word: string): string {
   const isOn = /\d/.test(word) ? undefined : booleanOf(word)

@@ -14,7 +14,7 @@ import { WatchedFiles } from './watched-files.ts'
 export interface SecretFile {
   /** The secrets, newest first. */
   readonly secrets: readonly string[]
-  /** The secrets that are written like a comment. */
+  /** The secrets that begin with `#`, and so could be mistaken for a comment. */
   readonly ambiguous: readonly string[]
   /** Problems that do not prevent the use of the file. They never contain a secret. */
   readonly warnings: readonly string[]
@@ -77,18 +77,18 @@ function isLikeComment(word: string): boolean {
   return word.startsWith('#')
 }
 
-/** Returns the comment of a line as a secret if the node is already using it as one. */
+/** Returns the first word of a line's comment if the node used that word as a secret before this reload. */
 function keptOf({ comment: [word = ''] }: Line, before: SecretFile | undefined): string[] {
   return before?.ambiguous.includes(word) ? [word] : []
 }
 
 function warningsOf(line: Line, number: number, before: SecretFile | undefined): string[] {
-  const place = `RINGHOLD_SECRET_FILE: line ${number}`
+  const source = `RINGHOLD_SECRET_FILE: line ${number}`
   const [word = ''] = line.comment
   if (keptOf(line, before).length > 0)
-    return [`${place} begins with "#", and stays a secret only until the node restarts. ${hashAdvice}`]
+    return [`${source} begins with "#", and stays a secret only until the node restarts. ${hashAdvice}`]
   if (/[a-z\d]/i.test(word) && problemOfSecrets([word]) === undefined)
-    return [`${place} has a comment that looks like a secret, and the node ignores it. ${hashAdvice}`]
+    return [`${source} has a comment that looks like a secret, and the node ignores it. ${hashAdvice}`]
   const isQuoted = line.secrets.some((secret) => /^["']|["']$/.test(secret))
-  return isQuoted ? [`${place} begins or ends with a quote, which is part of the secret`] : []
+  return isQuoted ? [`${source} begins or ends with a quote, which is part of the secret`] : []
 }

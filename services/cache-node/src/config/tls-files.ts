@@ -21,7 +21,7 @@ export interface TlsFiles {
 }
 
 /** What validation found out about usable TLS files. Times are in milliseconds since the Unix epoch. */
-export interface TlsFacts {
+export interface TlsFileInfo {
   readonly validFromMs: number
   readonly validToMs: number
   /** When the CA that signed the certificate expires, or undefined if that CA is not in the CA file. */
@@ -31,7 +31,7 @@ export interface TlsFacts {
 }
 
 /** Throws RINGHOLD_BAD_CONFIG, naming the file and its problem, if a node cannot serve TLS with the files. */
-export function checkTlsFiles({ cert, key, ca }: TlsFiles): TlsFacts {
+export function checkTlsFiles({ cert, key, ca }: TlsFiles): TlsFileInfo {
   const chain = certificatesOf(cert)
   const [own] = chain
   if (!own.checkPrivateKey(privateKeyOf(key)))
@@ -43,7 +43,7 @@ export function checkTlsFiles({ cert, key, ca }: TlsFiles): TlsFacts {
     )
   const validity = { validFromMs: Date.parse(own.validFrom), validToMs: Date.parse(own.validTo) }
   if (ca === undefined) return { ...validity, caValidToMs: undefined, warnings: [] }
-  const issuers = certificatesOf(ca).filter((authority) => chain.some((link) => isTrustedBy(link, authority)))
+  const issuers = certificatesOf(ca).filter((issuer) => chain.some((link) => isTrustedBy(link, issuer)))
   const problems = [
     ...(issuers.length === 0 ? [`is not signed by a CA in ${nameOf(ca)}`] : []),
     ...(allowsUsage(own.keyUsage, 'client') ? [] : ['does not allow client authentication']),
@@ -56,7 +56,7 @@ export function checkTlsFiles({ cert, key, ca }: TlsFiles): TlsFacts {
 }
 
 /** Returns why a certificate is not valid at the given time, or undefined if it is valid. */
-export function validityProblemOf({ validFromMs, validToMs }: TlsFacts, nowMs: number): string | undefined {
+export function validityProblemOf({ validFromMs, validToMs }: TlsFileInfo, nowMs: number): string | undefined {
   if (nowMs < validFromMs) return `is not valid before ${new Date(validFromMs).toISOString()}; check the clock`
   if (nowMs > validToMs) return `expired at ${new Date(validToMs).toISOString()}; renew it`
   return undefined
@@ -126,9 +126,9 @@ function privateKeyOf(file: PemFile): KeyObject {
   }
 }
 
-function isTrustedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
-  if (certificate.raw.equals(authority.raw)) return true
-  return certificate.checkIssued(authority) && certificate.verify(authority.publicKey)
+function isTrustedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+  if (certificate.raw.equals(issuer.raw)) return true
+  return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
 }
 
 function missing(file: PemFile, what: string, label: string): RingholdError {

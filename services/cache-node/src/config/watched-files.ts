@@ -29,8 +29,9 @@ type Logger = Pick<FastifyBaseLogger, 'info' | 'warn' | 'error'>
 
 export class WatchedFiles {
   readonly #options: WatchedFilesOptions
-  /** The file contents currently in use, and the contents and error of the last reload if it failed. */
+  /** The contents of the files that are in use, as returned by `snapshotOf`. */
   #used: string
+  /** The contents and the error of the last reload if it failed, so that the same failure is logged only once. */
   #rejected: string | undefined
 
   /** Reads the files and applies them. Throws RINGHOLD_BAD_CONFIG if a file is unreadable or invalid. */

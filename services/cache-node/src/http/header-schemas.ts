@@ -10,19 +10,19 @@ export function etags(description: string): Type.TString {
   return Type.String({ pattern: '^(\\*|(W/)?"[!#-~]*"( *, *(W/)?"[!#-~]*")*)$', description })
 }
 
-/** The request header that every route accepts. */
+/** The schema of the `traceparent` header, which every route accepts. */
 export const traceField = {
   traceparent: text('The W3C trace context, which the node adds to its log lines. An invalid value is ignored.'),
 }
 
-/** The request header of all routes for one key. */
+/** The schema of the header with which a client turns off forwarding. All routes for one key accept it. */
 export const routeField = {
   [headerNames.route]: Type.Enum(['direct'], {
     description: 'With "direct", a node that does not own the key replies 421 instead of forwarding.',
   }),
 }
 
-/** The request header of all routes that replicate a change. */
+/** The schema of the `min-copies` header, which all routes that replicate a change accept. */
 export const minCopiesField = {
   [headerNames.minCopies]: Type.Integer({
     minimum: 1,
@@ -47,7 +47,7 @@ export const tagsField = {
   ),
 }
 
-/** All response headers that belong to the API. A reply lists the ones that it can have by name. */
+/** The schemas of all response headers of the API. Each route's documentation refers to them by name. */
 export const responseHeaders = {
   'cache-control': text('"no-store", so that proxies do not cache the reply.'),
   'cache-status': text('The node that served the request, whether it was forwarded, and why it missed (RFC 9211).'),

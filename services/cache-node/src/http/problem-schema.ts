@@ -5,7 +5,7 @@ import * as Type from 'typebox'
 
 const text = (description: string) => Type.String({ description })
 
-/** The fields of a problem. A failed command in a batch has them too. */
+/** The fields of an error reply. The result of a failed command in a batch has the same fields. */
 export const problemFields = {
   type: text('A URN that contains the code.'),
   title: text('The meaning of the code.'),

@@ -13,16 +13,16 @@ declare module 'fastify' {
     readonly description?: string
     /** The request headers that the handler parses itself, by name. */
     readonly fields?: Readonly<Record<string, TSchema>>
-    /** The query parameters, if the handler parses them further than `querystring` does. */
+    /** The query parameters as the document should show them, if `querystring` validates them only as plain strings. */
     readonly parsedQuery?: TObject
-    /** The request body, if the handler parses it itself or checks more than `body` does. */
+    /** The request body as the document should show it, if `body` is absent or less strict than the handler. */
     readonly takes?: { readonly required: boolean; readonly content: Content }
     /**
-     * The replies by status. A string is the media type of a text body. A JSON body comes from `response`, and the body
-     * of an error is a problem. The generator adds the errors that all routes, or all routes of a cache, can return.
+     * The route's replies, by HTTP status. A string instead of a `Reply` is the media type of a text body. JSON bodies
+     * are described in `response`. Errors that every route can return need not be listed.
      */
     readonly replies?: Readonly<Record<number, Reply | string>>
-    /** Further error statuses, which the table of error codes describes. */
+    /** More HTTP error statuses that the route can return. Their descriptions come from the table of error codes. */
     readonly errors?: readonly number[]
   }
 }
@@ -41,14 +41,14 @@ export interface Reply {
 export const Bytes = Type.String({ format: 'binary' })
 
 /**
- * A stored value, which can have any media type. Client generators use the first media type that they know, so
- * application/octet-stream makes them pass every value through as bytes.
+ * The body schema of a stored value, which can have any media type. application/octet-stream comes first, because
+ * client generators use the first type that they know, and then treat every value as bytes.
  */
 export const anyValue: Content = { 'application/octet-stream': Bytes, '*/*': Type.Unknown() }
 
 /**
- * Returns the schema of a TTL in the OpenAPI document. Routes validate a TTL as any number and check it afterwards, so
- * that an invalid one gets RINGHOLD_BAD_TTL.
+ * Returns the schema that documents a TTL. It is not used for validation: the handlers check TTLs themselves, so that
+ * an invalid one gets RINGHOLD_BAD_TTL instead of a generic error.
  */
 export function validTtlMs(description: string): TSchema {
   return Type.Integer({ minimum: 1, maximum: Number.MAX_SAFE_INTEGER, description })

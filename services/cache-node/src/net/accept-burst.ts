@@ -16,9 +16,12 @@
  */
 import { sliceMs } from './time-slice.ts'
 
-/** The longest burst. It is well below the timeouts of replicated writes and of the SDK's pings. */
+/**
+ * The longest time for which open connections postpone their work so that the node can accept new ones. It is well
+ * below the timeouts of replicated writes and of the SDK's pings.
+ */
 export const burstMsMax = 200
-/** The most bursts in a row that may leave connections in the backlog. */
+/** After this many bursts that did not empty the accept backlog, the node counts as overloaded and starts no more. */
 export const burstsMax = 8
 
 export class AcceptBurst {
@@ -63,7 +66,7 @@ export class AcceptBurst {
   }
 
   #begin(now: number, iterationMs: number): void {
-    // Short iterations already accept connections quickly.
+    // A burst is needed only if event-loop iterations are slow, because each iteration accepts one connection.
     if (iterationMs < sliceMs || this.#bursts === burstsMax) return
     this.#bursts++
     this.isActive = true

@@ -19,12 +19,12 @@ export interface PoolUser {
 
 export interface BufferPoolOptions {
   readonly bytes: number
-  /**
-   * Bytes reserved for new buffer requests. Requests that are already in the wait queue cannot use this reserve.
-   * Default: 0.
-   */
+  /** The bytes that users in the wait queue may not take, so that a new user can get a buffer at once. Default: 0. */
   readonly spareBytes?: number
-  /** How many ticks a borrower may go without progress before it is evicted, when few users are waiting. */
+  /**
+   * How many calls of `tick()` a borrower may go without progress before it loses its buffer to a waiting user. The
+   * time is shorter when many users wait.
+   */
   readonly idleTicksMax: number
 }
 
@@ -85,8 +85,8 @@ export class BufferPool {
   }
 
   /**
-   * Borrows a buffer of `bytes` (at least 1). If none is free, returns undefined and queues the user, who is notified
-   * when to retry.
+   * Borrows a buffer of the given size, which must be at least 1. If none is free, it returns undefined and queues the
+   * user, whose `onAvailable` is called when it should retry.
    */
   take(bytes: number, user: PoolUser): Uint8Array | undefined {
     this.#check(bytes)

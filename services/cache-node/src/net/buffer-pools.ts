@@ -10,7 +10,9 @@ import { type FrameRoom, frameOverheadBytesMax, highestLimits, type WriterMemory
 import { free } from '../runtime/tuning/free.ts'
 import { BufferPool, type PoolUser } from './buffer-pool.ts'
 
-/** The smallest buffer that a reply writer borrows. It holds one full batch of replies, with a little to spare. */
+/**
+ * The smallest buffer that a connection borrows for replies: the 256 KiB that it collects before a write, plus 32 KiB.
+ */
 const replyStepBytes = 294_912
 
 /**
@@ -21,15 +23,12 @@ const replyStepBytes = 294_912
 const share = 1 / 8
 const commandBytesMin = highestLimits.valueBytesMax + frameOverheadBytesMax
 const replyBytesMin = commandBytesMin + replyStepBytes
-/**
- * The smallest value of `unpooledBytesMax`, which is the soft limit for replies that are allocated outside the buffer
- * pool.
- */
+/** The lowest value of `BufferPools.unpooledBytesMax`, which applies to nodes with little memory. */
 const unpooledBytesMin = 1_048_576
 const bytesMax = 33_554_432
 /**
- * The fraction of a pool that is reserved for new buffer requests, as opposed to queued requests. The fraction applies
- * only to the capacity above the pool's minimum size.
+ * The fraction of a pool that queued connections may not use, so that a new connection can get a buffer at once. It is
+ * a fraction of the capacity above the pool's minimum size.
  */
 const spareShare = 1 / 4
 /**
@@ -54,7 +53,7 @@ export class BufferPools {
     this.unpooledBytesMax = Math.max(unpooledBytesMin, bytes)
   }
 
-  /** Evicts stalled borrowers that hold up other users. Call it every `tickEveryMs`. */
+  /** Closes stalled connections that hold a buffer while others wait for one. Call it every `tickEveryMs`. */
   tick(): void {
     this.commands.tick()
     this.replies.tick()

@@ -57,9 +57,9 @@ export function isAborted({ destroyed, req }: ServerResponse): boolean {
 }
 
 /**
- * Destroys the socket if the client has already hung up. That is likely if the request waited in the kernel for a long
- * time. The check takes two event-loop iterations, because Node.js reads the end of a stream later than the preceding
- * data.
+ * Destroys the socket if the client has already closed the connection, which is likely if its request waited a long
+ * time to be read. The check takes two event-loop iterations, because Node.js notices the close only after it has read
+ * the request.
  */
 export async function detectHangUp(socket: Socket): Promise<void> {
   await setImmediate()

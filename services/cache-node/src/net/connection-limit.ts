@@ -94,7 +94,7 @@ export class ConnectionLimit {
   }
 
   #add(socket: Socket): void {
-    // An HTTP server emits `connection` again for the same socket after each declined protocol upgrade.
+    // A socket arrives here a second time if its request for a protocol upgrade was declined (see upgrade.ts).
     if (socket.destroyed || this.#admitted.has(socket) || this.#surplus.has(socket)) return
     socket.once('close', () => this.#forget(socket))
     const reason = this.#exceededLimit(socket)

@@ -49,15 +49,18 @@ export interface ListenerOptions {
   readonly tls?: TlsOptions | undefined
 }
 
-/** A listener's timeouts in milliseconds. Node.js checks them every `checkMs`, so they can fire that much later. */
+/**
+ * A listener's timeouts in milliseconds. Node.js checks them only every `checkMs`, so they can fire up to `checkMs`
+ * late.
+ */
 export interface ListenerTimeouts {
   /** The time allowed for the request headers to arrive, counted from when the connection is established. */
   readonly headMs: number
   /** The time allowed for the whole request to arrive. The default suits a megabyte over a slow link. */
   readonly requestMs: number
   /**
-   * The time after which a connection without traffic is closed, as announced in the Keep-Alive header. It exceeds the
-   * longest long poll and the idle timeouts of clients, so that clients close first.
+   * How long a connection may be idle before the node closes it. The Keep-Alive header announces this time. It is
+   * longer than any long poll and than the idle timeouts of clients, so that clients close first.
    */
   readonly silenceMs: number
   readonly checkMs: number
@@ -73,7 +76,10 @@ export const defaultListenerTimeouts: ListenerTimeouts = {
 /** Matches the requests that are answered even on a surplus connection: the health probes and the metrics. */
 const monitoringUrl = /^\/(livez|readyz|metrics)(\?|$)/
 
-/** The router's limit for a path parameter. It matches Node's 16 KiB header limit, so any key that arrives fits. */
+/**
+ * The longest path parameter, such as a key, that the router accepts. It equals Node's 16 KiB limit for the request
+ * line and headers, so the router never rejects a key that Node.js has accepted.
+ */
 const paramCharsMax = 16_384
 
 /** Creates a Fastify instance with Ringhold's parsing rules, timeouts and error handling, but no routes. */
@@ -202,7 +208,7 @@ function drainOversizedBodies(app: FastifyInstance): void {
 function closeConnectionsOnShutdown(app: FastifyInstance): void {
   const connections = new Set<Socket>()
   app.server.on(servingEvent(app.server), (socket: Socket) => {
-    // The server emits its connection event again for the same socket after each declined protocol upgrade.
+    // A socket arrives here a second time if its request for a protocol upgrade was declined (see upgrade.ts).
     if (connections.has(socket)) return
     connections.add(socket)
     socket.once('close', () => connections.delete(socket))
@@ -225,9 +231,11 @@ interface TimedOutConnection {
 }
 
 /**
- * Closes connections whose request timed out. Node.js can report thousands at once, so the connections are queued and
- * closed in time slices. After a pause of this process, a socket may hold an unread request. Such a request is read
- * before the first slice, and is served normally.
+ * Closes connections whose request did not arrive in time. Node.js can report thousands at once, so they are queued and
+ * closed a few milliseconds at a time.
+ *
+ * If this process was paused, a request may have arrived in time without having been read. Closing therefore starts one
+ * event-loop iteration later, and skips connections on which a request has been read by then.
  */
 export class TimedOutRequests {
   /** The name of this node. */
@@ -270,7 +278,10 @@ export interface AddressLimit {
 /** Enforces the connection limit per IP address. Call it after all other `connection` listeners have been added. */
 export function limitAddresses(server: TcpServer, { connectionsMax, onRefused }: AddressLimit): void {
   const open = new Map<string, number>()
-  /** Sockets already counted. The `connection` event fires again for a socket after each declined upgrade. */
+  /**
+   * The sockets that have been counted. A socket causes a second `connection` event if its request for a protocol
+   * upgrade is declined, and must not be counted twice.
+   */
   const counted = new WeakSet<Socket>()
   server.prependListener('connection', (socket: Socket) => {
     const { remoteAddress: address = '' } = socket

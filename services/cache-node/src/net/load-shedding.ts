@@ -14,7 +14,7 @@ import type { LoopCounter } from './time-slice.ts'
 
 /** The interval between calls of `Overload.tick()`. */
 export const overloadTickMs = 100
-/** A tick counts as late if it is delayed by more than this. */
+/** A call of `Overload.tick()` counts as late if its timer fires more than this many milliseconds after it was due. */
 export const lateMsMax = 500
 /** The node is overloaded after this many consecutive late ticks, each with at least `requestsMin` new requests. */
 const lateTicksMin = 2
@@ -85,7 +85,7 @@ export class Overload {
  * If every event-loop iteration accepts a connection for this many milliseconds, the accept backlog is considered long.
  */
 export const waitedMsMin = 100
-/** A connection's first request is read within this many event-loop iterations after it was accepted. */
+/** The most event-loop iterations that pass between accepting a connection and reading its first request. */
 export const iterationsToRead = 4
 
 export class AcceptBacklog {

@@ -21,14 +21,11 @@ const share = 1 / 32
 const bytesMin = 8 * 2 ** 20
 const bytesMax = 64 * 2 ** 20
 
-/** The pool's only user. Its callbacks never run, because nothing waits for this pool. */
+/** `BufferPool` requires a user with callbacks. These never run, because no caller waits for this pool. */
 const user: PoolUser = { onAvailable: () => {}, evicted: () => {} }
 
 export class PeerBufferPool implements FrameRoom, RecordMemory {
-  /**
-   * The interface through which frame writers borrow from this pool. It rounds sizes up, because a writer's buffer
-   * keeps growing.
-   */
+  /** The pool as frame writers use it. Sizes are rounded up, so that a growing writer rarely needs a new buffer. */
   readonly writers: WriterMemory = {
     take: (bytes) => this.take(stepped(bytes)),
     takeOrWait: (bytes) => this.take(stepped(bytes)),

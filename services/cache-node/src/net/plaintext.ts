@@ -10,14 +10,14 @@ import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { rawProblem } from './problems.ts'
 
-/** The ways in which a probe's request line can begin: the method, the path, and the character that ends the path. */
+/** The possible beginnings of a health probe's request line, such as `GET /livez ` and `HEAD /readyz?`. */
 const probeStarts = ['GET /livez', 'GET /readyz', 'HEAD /livez', 'HEAD /readyz'].flatMap((start) => [
   `${start} `,
   `${start}?`,
 ])
 const probeStartBytesMax = Math.max(...probeStarts.map(({ length }) => length))
 
-/** The connections whose one probe has been passed to the routes. */
+/** The plaintext connections that have sent a health probe. Each may send only one. */
 const probed = new WeakSet<Socket>()
 
 /** Returns whether a request arrived without TLS on a port that requires it, so that its reply must reveal no details. */

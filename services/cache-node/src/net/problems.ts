@@ -27,7 +27,8 @@ export class AccessTokenError extends RingholdError {
 
 /** Builds the HTTP reply for an error. `self` is the name of this node. */
 export function problemReply(thrown: RingholdError, self: string): ProblemReply {
-  // RINGHOLD_TIMEOUT has no HTTP status. A coordinator reports it when a forwarded command arrives too late.
+  // RINGHOLD_TIMEOUT has no HTTP status, so it is sent as RINGHOLD_OWNER_TIMEOUT (504). It occurs when a forwarded
+  // command reaches its coordinator after its deadline.
   const isLate = thrown.code === 'RINGHOLD_TIMEOUT'
   const error = isLate
     ? new RingholdError('RINGHOLD_OWNER_TIMEOUT', { ...thrown.facts, executed: thrown.executed })

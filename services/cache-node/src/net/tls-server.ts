@@ -35,16 +35,16 @@ const handshakeByte = 0x16
 /** Creates an HTTPS server that is not yet listening. */
 export function newTlsServer(options: TlsServerOptions, listener: RequestListener): Server {
   const { certificates, isMutual, isOptional, self, settings, handshakeMs } = options
-  const identity = { ...certificates.options, requestCert: isMutual, rejectUnauthorized: isMutual }
-  const server = createServer({ ...settings, ...identity, handshakeTimeout: handshakeMs }, listener)
+  const tlsOptions = { ...certificates.options, requestCert: isMutual, rejectUnauthorized: isMutual }
+  const server = createServer({ ...settings, ...tlsOptions, handshakeTimeout: handshakeMs }, listener)
   certificates.onChange(() => server.setSecureContext(certificates.options))
   // By default, a failed handshake would get an HTTP error reply, which the client could not read.
   server.removeAllListeners('tlsClientError').on('tlsClientError', (_error, socket: TLSSocket) => socket.destroy())
   const plaintext = new PlaintextConnections({ self, lifetimeMs: handshakeMs }, listener)
   const handshakeListeners = server.listeners('connection') as ((socket: Socket) => void)[]
   /**
-   * Connections that have not finished the handshake, by remote address and port. On shutdown, Node.js closes only
-   * those that have reached its HTTP layer.
+   * The connections that have not finished the TLS handshake, by remote address and port. They are tracked so that a
+   * shutdown can close them, because Node.js closes only connections that have completed the handshake.
    */
   const handshaking = new Map<string, Socket>()
   const closeIdle = server.closeIdleConnections.bind(server)

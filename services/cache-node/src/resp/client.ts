@@ -1,8 +1,11 @@
-/** The state of one Redis client. It admits each request, and turns it into work or queues it for `EXEC`. */
+/**
+ * The state of one Redis client. It checks each request, and then prepares it for execution or, inside `MULTI`, queues
+ * it.
+ */
 import { longKeyBytesMax, RingholdError } from '@ringhold/sdk/protocol'
 import type { Overload } from '../net/load-shedding.ts'
 import type { Access } from './access.ts'
-import { Call, type ClientState, type Command, type ServerFacts, type Transaction } from './commands/command.ts'
+import { Call, type ClientState, type Command, type ServerInfo, type Transaction } from './commands/command.ts'
 import { cachesOf, databases } from './commands/databases.ts'
 import { checkArity, commandOf } from './commands/table.ts'
 import { abort, enqueue, workOf } from './commands/transactions.ts'
@@ -20,14 +23,14 @@ export interface ClientOptions {
   readonly backend: Backend
   readonly access: Access
   readonly overload: Pick<Overload, 'sheds'>
-  readonly facts: () => ServerFacts
+  readonly facts: () => ServerInfo
 }
 
 export class Client implements ClientState {
   readonly id: number
   readonly backend: Backend
   readonly access: Access
-  readonly facts: () => ServerFacts
+  readonly facts: () => ServerInfo
   cache = databases[0] as string
   name: string | undefined = undefined
   protocol: Protocol = 2
@@ -43,7 +46,10 @@ export class Client implements ClientState {
     this.#overload = overload
   }
 
-  /** Returns the work for a request, which may be an error reply. Throws only an HttpRequestError. */
+  /**
+   * Returns the steps that execute a request, or its reply if that is already known, as for an error. Throws only an
+   * HttpRequestError.
+   */
   dispatch(request: Request): Work {
     const { transaction } = this
     let command: Command | undefined
@@ -64,7 +70,10 @@ export class Client implements ClientState {
     }
   }
 
-  /** Checks load, permissions, quota and key sizes for the whole call, so that a refused call changes nothing. */
+  /**
+   * Throws if the node is overloaded, the client lacks permission or exceeds its rate limit, or a key is too long. All
+   * keys are checked before any is changed, so that a refused command has no effect.
+   */
   #admit(call: Call): void {
     const { command, request, cache, keyStep } = call
     const { access: type } = command

@@ -15,7 +15,7 @@ import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
 import { outputBytesMax, SocketTransport } from '../session/command-stream.ts'
 import { Access } from './access.ts'
 import { Client } from './client.ts'
-import type { ServerFacts } from './commands/command.ts'
+import type { ServerInfo } from './commands/command.ts'
 import type { Backend, Caller } from './execution/backend.ts'
 import { Output } from './execution/output.ts'
 import { Pipeline } from './execution/pipeline.ts'
@@ -34,7 +34,7 @@ export const readAheadBytesMax = 16_777_216
 export const inFlightBytesMax = 4_194_304
 /** How much input a connection buffers while it waits for other nodes or for its next time slice. */
 const bufferedBytes = 65_536
-/** How many parts a connection executes between two checks of its time slice. */
+/** How many steps a connection starts before it checks again whether its time slice is used up. */
 const partsBetweenChecks = 32
 
 /** The timeouts of a connection, in milliseconds. As in Redis, an idle connection stays open. */
@@ -62,7 +62,7 @@ export const defaultRespTimeouts: RespTimeouts = {
   checkMs: 1_000,
 }
 
-/** What all connections of a listener share. */
+/** The objects and settings that all connections of the Redis port share. */
 export interface Shared {
   readonly backend: Backend
   readonly gate: Authorizer
@@ -73,7 +73,7 @@ export interface Shared {
   readonly loop: LoopCounter
   readonly timeouts: RespTimeouts
   readonly counters: { commands: number; errors: number }
-  readonly facts: () => ServerFacts
+  readonly facts: () => ServerInfo
 }
 
 export class Connection implements Caller, InputHolder {
@@ -86,14 +86,18 @@ export class Connection implements Caller, InputHolder {
   readonly #output: Output
   readonly #pipeline: Pipeline
   readonly #slice: TimeSlice
-  /** The remaining parts of the current request. */
+  /** The steps and replies of the current request that have not been added to the pipeline yet. */
   #parts: Iterator<Part> | undefined
-  /** The memory of all requests parsed so far, and its value before the oldest request that is not fully started. */
+  /** The total memory of all requests parsed so far. It only grows, and so serves as a position in the input. */
   #parsedBytes = 0
+  /** The value that `#parsedBytes` had before the oldest request whose steps have not all been started. */
   #position = 0
-  /** The last time at which the client was known to be authenticated, or else the time at which it connected. */
+  /**
+   * When the client was last seen to be authenticated, or when it connected. The timeout for authenticating counts from
+   * this time.
+   */
   #authenticatedAt: number
-  /** Whether the last run stopped because no complete request was left. */
+  /** Whether execution last stopped because the next request had not arrived completely. */
   #needsInput = true
   #hasInputEnded = false
   #isLeaving = false
@@ -216,7 +220,10 @@ export class Connection implements Caller, InputHolder {
     if (this.#isSliceExhausted) this.#workSoon()
   }
 
-  /** Takes the next part of the current request, or the next request. Returns false if there is none to take. */
+  /**
+   * Adds the next step or reply to the pipeline, parsing a new request if necessary. Returns false if there is none, or
+   * if too much input is in flight.
+   */
   #addPart(): boolean {
     const client = this.#client
     const pipeline = this.#pipeline
@@ -259,7 +266,7 @@ export class Connection implements Caller, InputHolder {
     const { first, heldBytes } = this.#pipeline
     const isIdle = first === undefined && this.#parts === undefined
     const isOutputFull = !this.#output.hasCapacity()
-    if (first?.state !== 'put-off' || isOutputFull) this.#output.stopWaiting()
+    if (first?.state !== 'deferred' || isOutputFull) this.#output.stopWaiting()
     if (heldBytes > outputBytesMax) this.destroy()
     else if (isIdle && (this.#client.isQuitting || (this.#hasInputEnded && this.#needsInput))) this.#end()
     else {
@@ -273,7 +280,10 @@ export class Connection implements Caller, InputHolder {
     }
   }
 
-  /** Quits unless input arrives within two event-loop iterations, which is enough to read what the kernel holds. */
+  /**
+   * Closes the connection unless more input arrives within two event-loop iterations. That is long enough to read any
+   * input that has already reached this machine.
+   */
   #quitIfSilent(): void {
     const parsedBytes = this.#parsedBytes
     const check = (): void => {
@@ -319,7 +329,8 @@ export class Connection implements Caller, InputHolder {
       if (isSending && !this.destroyed) this.#linger(since)
       else this.destroy()
     }
-    // The check runs after the next reads, so that a pause of this process does not count as silence.
+    // `setImmediate` lets pending input be read first, so that a pause of this process is not mistaken for a silent
+    // client.
     setTimeout(() => setImmediate(check), timeouts.lingerMs).unref()
   }
 

@@ -6,12 +6,15 @@
  * continue, because they could otherwise all wait for each other with half a request.
  */
 
-/** The input that each connection may hold without using the budget, so that small commands never wait. */
+/**
+ * The bytes of input that each connection may buffer without using the shared budget, so that small commands never
+ * wait.
+ */
 export const allowanceBytes = 131_072
 
-/** A connection, as the budget sees it. */
+/** A connection whose buffered input counts against the budget. */
 export interface InputHolder {
-  /** Called when a waiting connection should ask again. */
+  /** Called when a connection that had to stop reading should call `mayRead` again. */
   readonly onBudget: () => void
 }
 
@@ -21,7 +24,7 @@ export class InputBudget {
   readonly #excess = new Map<InputHolder, number>()
   /** The connections that have stopped reading, in the order of their arrival. */
   readonly #waiting = new Set<InputHolder>()
-  /** The connection that may read although the budget is used up. */
+  /** The one connection that may keep reading while the budget is used up, so that some request can always complete. */
   #overdrawn: InputHolder | undefined
   #usedBytes = 0
 
@@ -54,8 +57,8 @@ export class InputBudget {
   }
 
   /**
-   * Returns whether a connection may read more input. `isBusy` says whether it has commands in flight, which will free
-   * memory without more input. An idle connection that must wait is notified later.
+   * Returns whether a connection may read more input. `isBusy` is true if it has commands in flight, whose completion
+   * will free memory. If a connection without any is refused, its `onBudget` is called later.
    */
   mayRead(holder: InputHolder, isBusy: boolean): boolean {
     if (this.#usedBytes <= this.#bytesMax || !this.#excess.has(holder)) return true

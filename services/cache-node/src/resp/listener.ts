@@ -11,22 +11,22 @@ import { Overload, overloadTickMs } from '../net/load-shedding.ts'
 import { LoopCounter } from '../net/time-slice.ts'
 import type { TlsOptions } from '../net/tls-server.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
-import type { ServerFacts } from './commands/command.ts'
+import type { ServerInfo } from './commands/command.ts'
 import { Connection, defaultRespTimeouts, type RespTimeouts, type Shared } from './connection.ts'
 import type { Backend } from './execution/backend.ts'
 import { Updates } from './execution/updates.ts'
 import { InputBudget } from './input-budget.ts'
 import { tlsAcceptor } from './tls.ts'
 
-/** The figures of `INFO` that the listener does not count itself. */
-export type NodeFacts = Omit<ServerFacts, keyof RespStats | 'runId' | 'port' | 'connectionsMax'>
+/** The statistics for the `INFO` command that come from the node. The listener adds those about connections. */
+export type NodeInfo = Omit<ServerInfo, keyof RespStats | 'runId' | 'port' | 'connectionsMax'>
 
 export interface RespListenerOptions {
   readonly backend: Backend
   readonly gate: Authorizer
   readonly pools: BufferPools
   readonly timer: Pick<SharedTimer, 'every'>
-  readonly facts: () => NodeFacts
+  readonly facts: () => NodeInfo
   /** TLS settings. Default: plaintext. */
   readonly tls?: TlsOptions | undefined
   readonly connectionLimit: ConnectionLimit
@@ -46,7 +46,10 @@ export interface RespStats {
   readonly errors: number
 }
 
-/** The idle time after which TCP probes a connection. Idle connections have no timeout, so this finds dead clients. */
+/**
+ * How long a connection may be idle before TCP keep-alive probes start. They detect dead clients, whose connections
+ * would otherwise stay open forever.
+ */
 const keepAliveMs = 60_000
 
 export class RespListener {
@@ -123,7 +126,8 @@ export class RespListener {
     this.#overload.tick()
     this.#stopTasks = [
       timer.every(overloadTickMs, () => this.#overload.tick()),
-      // The check runs after this iteration's reads, so that a pause of the process does not count against clients.
+      // `setImmediate` lets pending input be read first, so that clients do not time out because this process was
+      // paused.
       timer.every(this.#shared.timeouts.checkMs, () => setImmediate(() => this.#checkTimeouts())),
     ]
     this.#port = (this.#server.address() as AddressInfo).port
@@ -163,7 +167,7 @@ export class RespListener {
 
   #serve(socket: Socket): void {
     if (this.#options.connectionLimit.refuse(socket) !== undefined) {
-      // Client libraries recognize the wording of Redis.
+      // This is the exact error text of Redis, which client libraries recognize.
       socket.on('error', () => {})
       socket.resume().end('-ERR max number of clients reached\r\n')
       return

@@ -15,8 +15,8 @@ export function tlsAcceptor(
   handshakeMs: number,
   serve: (socket: Socket) => void,
 ): (socket: Socket) => void {
-  const identity = { ...certificates.options, requestCert: isMutual, rejectUnauthorized: isMutual }
-  const server = createServer({ ...identity, handshakeTimeout: handshakeMs }, serve)
+  const tlsOptions = { ...certificates.options, requestCert: isMutual, rejectUnauthorized: isMutual }
+  const server = createServer({ ...tlsOptions, handshakeTimeout: handshakeMs }, serve)
   server.on('tlsClientError', (_error, socket) => socket.destroy())
   certificates.onChange(() => server.setSecureContext(certificates.options))
   return (socket) => {

@@ -33,11 +33,9 @@ export class SocketTransport implements SessionTransport {
   #receivedMs: number
   #isPaused = false
   #sentBytes = 0
-  /**
-   * The time at which the client stopped reading its pending output. `#drainedBytes` is the total number of bytes that
-   * the client had read at the last check.
-   */
+  /** When the client stopped reading its pending output, or undefined if it is keeping up. */
   #stuckSinceMs: number | undefined
+  /** The total number of bytes that the client had read at the last check. */
   #drainedBytes = 0
 
   constructor(socket: Duplex, now: () => number) {
@@ -78,7 +76,8 @@ export class SocketTransport implements SessionTransport {
   /** Returns how long the client has not read any of its pending output. */
   stuckMs(now: number): number {
     const { unsentBytes } = this
-    // Measure progress by the bytes drained. The unsent count can stay constant while replies of equal size flow.
+    // Compare the total bytes that the client has read. The number of unsent bytes would not show progress, because it
+    // stays the same if new replies are added as fast as old ones are read.
     const drainedBytes = this.#sentBytes - unsentBytes
     if (unsentBytes === 0 || drainedBytes > this.#drainedBytes) this.#stuckSinceMs = undefined
     this.#drainedBytes = drainedBytes

@@ -52,8 +52,7 @@ export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, 
   })
   app.post('/v1/commands', { schema }, ({ raw: request, headers }, reply) => {
     const handler = handlerOf(request)
-    // Raise the batch size limit in step with the configured value limit, so that a value of the maximum size still
-    // fits.
+    // If a cache allows larger values than the default, allow a larger body too, so that such a value fits.
     const bodyBytesMax = batchBytesMax + handler.limits.valueBytesMax - defaultLimits.valueBytesMax
     if (Number(headers['content-length'] ?? 0) > bodyBytesMax) throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE')
     const { raw } = reply
@@ -93,8 +92,8 @@ class ReplyTransport implements SessionTransport {
   readonly #writeCallbacks = new Set<() => void>()
   readonly #onSent: () => void
   /**
-   * The number of unsent bytes. This class keeps its own count, because the count in Node.js is unreliable for a
-   * pipelined response. Node.js emits `drain` only once, before its count has dropped.
+   * The number of bytes that have been written but not sent yet. Node's own count cannot be used: for a pipelined
+   * response, it emits `drain` only once, while the count is still too high.
    */
   #unsentBytes = 0
   #held: Uint8Array[] = []

@@ -22,7 +22,7 @@ export interface SessionHandler {
     sink: HitSink,
     receivedAt: number,
   ) => CommandResult | DeferredResult | undefined
-  /** Prefetches the store's memory for the keys of consecutive commands before they are executed. */
+  /** Loads the store's index entries for the next few keys into the CPU cache, before their commands are executed. */
   readonly ahead: CommandPrefetcher
   /** The clients' subscriptions to key invalidations. */
   readonly watches: Watches
@@ -30,7 +30,7 @@ export interface SessionHandler {
    * Records the start of a traced command and returns a function to call when it ends. Absent if debug logging is off.
    */
   readonly trace?: ((traceparent: string, command: ByteCommand) => () => void) | undefined
-  /** Passes on a client's report that another node does not respond. */
+  /** Tells failure detection that a client gets no response from the named node. */
   readonly reportSilent: (node: string) => void
   /** Returns whether this node may currently serve requests on behalf of the fleet. */
   readonly isServing: () => boolean

@@ -165,8 +165,8 @@ const cachesSchema = {
 
 export interface StatsRouteOptions {
   /**
-   * Returns the statistics that the request's sender may see, listing the named cache, the caches after a name, or the
-   * largest ones.
+   * Returns the node's statistics, without what the client may not see. They list only `cache` if it is given, else the
+   * caches whose names sort after `after`, else the largest caches.
    */
   readonly stats: (cache: string | undefined, request: IncomingMessage, after?: string) => NodeStats
 }

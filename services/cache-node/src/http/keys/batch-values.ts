@@ -85,7 +85,7 @@ export function outcomeTextOf({ status, ...fields }: BatchValue & { readonly sta
   return `${JSON.stringify({ status, ...others }).slice(0, -1)},"value":${value.text}}`
 }
 
-/** The nesting depths in a batch, where the body itself has depth 1. */
+/** The JSON nesting depth of the `commands` array, and below that of each command. The body itself has depth 1. */
 const listDepth = 2
 const commandDepth = 3
 

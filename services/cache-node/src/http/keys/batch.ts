@@ -180,9 +180,9 @@ interface BatchOptions {
 type Result = Outcome | { readonly type: 'error'; readonly error: unknown }
 
 /**
- * Executes the commands of one batch request, and keeps the returned values within `batchBytesMax`. Commands that both
- * read and modify an entry (take and get-and-touch) get a size limit before they run. If the value exceeds that limit,
- * the entry stays unchanged.
+ * Executes the commands of one batch request, and keeps the values in the reply within `batchBytesMax`. A take or
+ * get-and-touch is told in advance how large a value still fits, so that it leaves the entry unchanged if the value
+ * cannot be returned.
  */
 class BatchExecution {
   readonly #options: BatchOptions
@@ -216,7 +216,7 @@ class BatchExecution {
   #admitRead(result: Result): Result {
     if (result.type !== 'hit') return result
     const bytes = result.value.length + (result.tags?.length ?? 0)
-    if (bytes > this.#bytesLeft) return tooMuch()
+    if (bytes > this.#bytesLeft) return replyTooLarge()
     this.#bytesLeft -= bytes
     return result
   }
@@ -224,7 +224,7 @@ class BatchExecution {
   async #executeAlone(command: BatchCommand): Promise<Result> {
     const result = await this.#execute(command, this.#bytesLeft)
     this.#bytesLeft -= valueBytesOf(result)
-    return isTooLarge(result) ? tooMuch() : result
+    return isTooLarge(result) ? replyTooLarge() : result
   }
 
   async #execute(command: BatchCommand, valueBytesMax: number): Promise<Result> {
@@ -234,7 +234,7 @@ class BatchExecution {
       view.valueBytesMax = valueBytesMax
       view.isWhole = includesTags && command.type === 'get'
       const outcome = await executeWithAnyCondition(view, execute)
-      // A get that requests tags also finds stale values, which only `getOrSet` may serve.
+      // The store returns stale values to a `get` that requests tags. Report them as misses, as for any other `get`.
       return view.isWhole && outcome.type === 'hit' ? freshOf(outcome) : outcome
     } catch (error) {
       return { type: 'error', error }
@@ -311,7 +311,7 @@ function fieldsOf(command: BatchCommand): CommandFields {
   return { ...command, type, condition }
 }
 
-function tooMuch(): Result {
+function replyTooLarge(): Result {
   const detail = `the values in one batch reply are limited to ${batchBytesMax} bytes in total; read this key in a separate request`
   return { type: 'error', error: new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail }) }
 }

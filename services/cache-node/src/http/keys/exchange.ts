@@ -101,7 +101,7 @@ function decodedName(segment: string): string {
   }
 }
 
-/** The end of a key's request queue: the promises that later requests for that key must wait for. */
+/** The requests in flight for one key on one connection, as promises that a new request can wait for. */
 interface Tail {
   readonly all: Promise<void>
   /** Resolves when the queued writes have completed. Undefined if the queue holds only reads. */

@@ -52,8 +52,8 @@ export function leaseConditionOf(headers: IncomingHttpHeaders): (Condition & { r
 }
 
 /**
- * Returns the write condition of an increment, touch or take request. If-Match and If-None-Match take precedence over
- * the lease header. A non-numeric lease header is not an error on these routes, but it matches no lease.
+ * Returns the write condition of an increment, touch or take request: that of If-Match and If-None-Match if present,
+ * and otherwise that of the lease header. A malformed lease header gives a condition that always fails.
  */
 export function changeConditionOf(headers: IncomingHttpHeaders): Condition | undefined {
   const field = headers[headerNames.lease]

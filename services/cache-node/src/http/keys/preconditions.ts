@@ -64,7 +64,8 @@ export async function executeWithAnyCondition(
   if (condition === undefined || !('versions' in condition) || condition.versions.length <= conditionVersionsMax) {
     return (await execute(command)).outcome
   }
-  // The first attempt uses an empty version list, which never matches. Its failure reveals the key's current version.
+  // The first attempt is meant to fail, because its error contains the key's current version. An empty list of versions
+  // never matches.
   let expected: Condition = { type: 'version', versions: [] }
   for (let attempt = 0; attempt < longConditionAttemptsMax; attempt++) {
     const narrowed = command.kept()
@@ -78,13 +79,13 @@ export async function executeWithAnyCondition(
 }
 
 /** The result of a read's preconditions: send the value, reply 304, or reply 412. */
-export type ReadAnswer = 'send' | 'not-modified' | 'failed'
+export type PreconditionResult = 'send' | 'not-modified' | 'failed'
 
 /**
  * Returns a function that evaluates the preconditions of a GET or HEAD against an entry's version, in the order of RFC
  * 9110 §13.2.2. Returns undefined if the request has none.
  */
-export function answerTo(headers: ConditionHeaders): ((version: Version) => ReadAnswer) | undefined {
+export function preconditionCheckOf(headers: ConditionHeaders): ((version: Version) => PreconditionResult) | undefined {
   if (headers['if-match'] === undefined && headers['if-none-match'] === undefined) return undefined
   const match = etagsOf(headers, 'if-match')
   const noneMatch = etagsOf(headers, 'if-none-match')

@@ -43,7 +43,7 @@ import {
   tagsFieldOf,
 } from './exchange.ts'
 import { acquireLease, leaseMsMax, leaseMsOf } from './leases.ts'
-import { answerTo, type ReadAnswer } from './preconditions.ts'
+import { type PreconditionResult, preconditionCheckOf } from './preconditions.ts'
 import { entryHeaders, failedCondition, hit as hitReply, miss, nodeHeaders } from './replies.ts'
 import { ValueSink } from './value-sink.ts'
 
@@ -76,14 +76,14 @@ interface HitWithLength extends Omit<Hit, 'type'> {
 }
 
 /** Evaluates a request's preconditions against an entry's version. Undefined if the request has none. */
-type PreconditionCheck = ((version: Version) => ReadAnswer) | undefined
+type PreconditionCheck = ((version: Version) => PreconditionResult) | undefined
 
 /** The state of a read request in flight. */
 interface Read {
   readonly command: GetCommand<Uint8Array>
   readonly origin: Origin
   readonly response: ServerResponse
-  readonly answerTo: PreconditionCheck
+  readonly preconditionCheckOf: PreconditionCheck
   readonly sink: ValueSink
   /** The requested lease duration, or undefined for a plain read. See leases.ts. */
   readonly leaseMs: number | undefined
@@ -168,7 +168,7 @@ export class KeyReads implements FastPath {
     checkHead(request)
     checkCoding(request)
     if (query === 'copy=own') {
-      this.#replyOwn(cache, key, response)
+      this.#replyWithOwnCopy(cache, key, response)
       return
     }
     if (query !== '') {
@@ -193,7 +193,7 @@ export class KeyReads implements FastPath {
   }
 
   /** Replies with this node's local copy, even if another node has a newer one. This is meant for diagnostics. */
-  #replyOwn(cache: string, key: string, response: ServerResponse): void {
+  #replyWithOwnCopy(cache: string, key: string, response: ServerResponse): void {
     checkCacheName(cache)
     checkKey(key)
     const { self, ownCopy } = this.#options
@@ -205,15 +205,24 @@ export class KeyReads implements FastPath {
     }
     const headers = replyHeaders(this.#options, self, `hit; detail=${role}`)
     if (hasTags) addTags(headers, hit.tags)
-    this.#sendHit({ response, answerTo: answerTo(response.req.headers) }, { ...hit, length: hit.value.length }, headers)
+    this.#sendHit(
+      { response, preconditionCheckOf: preconditionCheckOf(response.req.headers) },
+      { ...hit, length: hit.value.length },
+      headers,
+    )
   }
 
   #readOf(command: GetCommand<Uint8Array>, response: ServerResponse): Read {
     const { headers, method } = response.req
-    const check = answerTo(headers)
-    const sink = new ValueSink({ pool: this.#options.pool, response, isWanted: method === 'GET', answerTo: check })
+    const check = preconditionCheckOf(headers)
+    const sink = new ValueSink({
+      pool: this.#options.pool,
+      response,
+      isWanted: method === 'GET',
+      preconditionCheckOf: check,
+    })
     const leaseMs = method === 'GET' ? leaseMsOf(headers) : undefined
-    return { command, origin: originOf(headers), response, answerTo: check, sink, leaseMs }
+    return { command, origin: originOf(headers), response, preconditionCheckOf: check, sink, leaseMs }
   }
 
   #executeLater(read: Read): Promise<void> | undefined {
@@ -235,7 +244,7 @@ export class KeyReads implements FastPath {
   }
 
   #reply(read: Read, { outcome: found, by }: CommandResult): Promise<void> | undefined {
-    // A read that requests tags also finds stale values, which only `getOrSet` may serve.
+    // The store returns stale values to a read that requests tags. Report them as misses, as for any other read.
     const outcome = read.command.isWhole && found.type === 'hit' ? freshOf(found) : found
     if (outcome.type === 'hit') {
       const headers = addTags(replyHeaders(this.#options, by, 'hit'), outcome.tags)
@@ -249,7 +258,10 @@ export class KeyReads implements FastPath {
     return undefined
   }
 
-  /** Answers a miss with a lease, or with the value if another client loads it in the meantime. */
+  /**
+   * Handles a miss of a read that requested a lease. Replies with the lease, or with the value if another client stores
+   * it in the meantime.
+   */
   async #lease(
     read: Read,
     leaseMs: number,
@@ -266,11 +278,11 @@ export class KeyReads implements FastPath {
   }
 
   #sendHit(
-    { response, answerTo }: Pick<Read, 'response' | 'answerTo'>,
+    { response, preconditionCheckOf }: Pick<Read, 'response' | 'preconditionCheckOf'>,
     hit: HitWithLength,
     headers: Record<string, string>,
   ): void {
-    const answer = answerTo?.(hit.version)
+    const answer = preconditionCheckOf?.(hit.version)
     if (answer === 'failed') {
       this.#sendProblem(response, conditionFailed(hit.version), headers)
       return

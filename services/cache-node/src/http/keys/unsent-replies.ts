@@ -67,8 +67,8 @@ export class UnsentReplies {
   }
 
   /**
-   * Starts one waiting request per event-loop iteration. The newest request goes first, because its client is the least
-   * likely to have given up.
+   * Starts one waiting request per event-loop iteration. The newest goes first, because its client is the most likely
+   * to be still waiting.
    */
   #resume(): void {
     if (this.#waiting.length === 0 || this.#bytes > unsentBytesMax) return

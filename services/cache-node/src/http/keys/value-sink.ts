@@ -10,7 +10,7 @@ import { freshOf, type Miss, type Version } from '@ringhold/sdk/protocol'
 import type { BufferPool, PoolUser } from '../../net/buffer-pool.ts'
 import { abortResponse, isAborted, whenClosed } from '../../net/connection-end.ts'
 import { type HitSink, ttlMsLeft } from '../../replication/hit-sink.ts'
-import type { ReadAnswer } from './preconditions.ts'
+import type { PreconditionResult } from './preconditions.ts'
 
 const unpooledBytesMax = 16_384
 /**
@@ -28,7 +28,7 @@ export interface ValueSinkOptions {
   /**
    * Evaluates the request's preconditions. The value is copied only if the result is 'send'. Default: no preconditions.
    */
-  readonly answerTo?: ((version: Version) => ReadAnswer) | undefined
+  readonly preconditionCheckOf?: ((version: Version) => PreconditionResult) | undefined
 }
 
 export class ValueSink implements HitSink, PoolUser {
@@ -46,8 +46,7 @@ export class ValueSink implements HitSink, PoolUser {
   foundTags: Uint8Array | undefined = undefined
   ttlMs: number | undefined = undefined
   /**
-   * Set if the read found an entry that only `getOrSet` may serve, such as a stale value. This miss is then reported
-   * instead of the entry.
+   * The miss to report instead of the entry, if the entry is one that only `getOrSet` may serve, such as a stale value.
    */
   miss: Miss | undefined = undefined
   readonly #options: ValueSinkOptions
@@ -60,11 +59,11 @@ export class ValueSink implements HitSink, PoolUser {
   }
 
   onFound(): void {
-    const { pool, response, isWanted, answerTo } = this.#options
+    const { pool, response, isWanted, preconditionCheckOf } = this.#options
     this.isPutOff = false
     this.ttlMs = ttlMsLeft(this.expiresAt, this.now)
     if (this.isWhole) this.#readTagsAndFreshness()
-    const isSent = isWanted && this.miss === undefined && (answerTo?.(this.version) ?? 'send') === 'send'
+    const isSent = isWanted && this.miss === undefined && (preconditionCheckOf?.(this.version) ?? 'send') === 'send'
     if (!isSent) this.target = nothing
     else if (this.length <= unpooledBytesMax) this.target = Buffer.allocUnsafe(this.length)
     else {
@@ -79,8 +78,8 @@ export class ValueSink implements HitSink, PoolUser {
   }
 
   /**
-   * If a read requests tags, the store also returns stale values and cached "not found" results. This method turns
-   * those entries into misses.
+   * Reads the entry's tags, and turns a stale value or a cached "not found" into a miss. The store normally hides such
+   * entries, but returns them to a read that requests tags.
    */
   #readTagsAndFreshness(): void {
     const { contentType, version, ttlMs, tags } = this

@@ -95,7 +95,10 @@ interface QueuedWrite extends Target {
 
 /** Matches the names of headers that were probably meant to set a TTL, such as `ttl`, `ttl_ms` and `x-ttl-seconds`. */
 const ttlLikeHeader = /^(?:x[-_])?(?:(?:ringhold|cache)[-_])?ttl(?:[-_]?(?:ms|millis|milliseconds|s|secs?|seconds))?$/
-/** A client repeats its mistake with every write, so each misspelling is logged at most once in this interval. */
+/**
+ * The minimum interval between two log lines about the same misspelled TTL header, which a client sends with every
+ * write.
+ */
 const misspellingLogIntervalMs = 60_000
 
 export class KeyWrites {
@@ -138,7 +141,8 @@ export class KeyWrites {
   }
 
   /**
-   * Executes a write after the earlier requests for its key. Calls `sent` once the body's buffer is no longer needed.
+   * Executes a write once the earlier requests for its key have completed. Calls `sent` as soon as the request's body
+   * is no longer needed, so that its buffer can be released.
    */
   async run(request: FastifyRequest, fieldsOf: () => CommandFields, sent = () => {}): Promise<CommandResult> {
     const queued = this.#queued.get(request) as QueuedWrite

@@ -1,4 +1,4 @@
-/** What a Redis command is, and what it is given when it runs. */
+/** The definition of a Redis command, and the client state and arguments that it runs with. */
 import type { AccessRequest } from '../../auth/principal.ts'
 import type { Backend } from '../execution/backend.ts'
 import { Key } from '../execution/key.ts'
@@ -15,7 +15,10 @@ export interface Command {
   readonly arity: number
   /** A description for `COMMAND DOCS` and the `HELP` subcommands. */
   readonly summary: string
-  /** The operation that the client must be allowed to run on the cache. Default: any authenticated client may. */
+  /**
+   * The operation for which the client needs permission on the cache. If absent, any authenticated client may run the
+   * command.
+   */
   readonly access?: AccessRequest['type']
   /** Which arguments are keys: the first one, all of them, or every other one. Default: none. */
   readonly keys?: 'first' | 'all' | 'pairs'
@@ -28,8 +31,8 @@ export interface Command {
   readonly run: (call: Call) => Work
 }
 
-/** The figures that `INFO` and `CONFIG GET` report. */
-export interface ServerFacts {
+/** The statistics and settings that `INFO` and `CONFIG GET` report. */
+export interface ServerInfo {
   readonly release: string
   readonly fleet: string
   readonly runId: string
@@ -66,18 +69,21 @@ export interface ClientState {
     readonly isAuthenticated: boolean
     /** Whether the node has authentication turned off. */
     readonly isUnrestricted: boolean
-    /** Switches to an access token, or to none. Returns false, and keeps the current one, if it is not accepted. */
+    /**
+     * Authenticates the connection with an access token. If the node does not accept it, returns false and changes
+     * nothing.
+     */
     authenticate(token: string): boolean
     reset(): void
     /** Writes the clearing of a cache to the audit log. */
     auditClear(cache: string): void
   }
-  readonly facts: () => ServerFacts
+  readonly facts: () => ServerInfo
 }
 
 export interface Transaction {
   readonly calls: Call[]
-  /** The cache of the next queued command, which a queued `SELECT` changes. */
+  /** The cache that the next queued command will use. A `SELECT` inside the transaction changes it. */
   cache: string
   memoryBytes: number
   /** Whether a command was refused instead of being queued. `EXEC` then runs nothing. */
@@ -91,8 +97,8 @@ export class Call {
   readonly client: ClientState
   readonly cache: string
   /**
-   * Inside `MULTI`, the `EXPIRE` commands that were folded into this write, by the index of their key. An `EXPIRE` has
-   * its own fold here.
+   * For a write inside `MULTI`: the later `EXPIRE` commands whose TTL it sets (see `Fold`), by the argument index of
+   * the key. For such an `EXPIRE`: the same `Fold` object, which shows whether the write has set the TTL.
    */
   folds: Map<number, Fold> | undefined = undefined
 
@@ -103,7 +109,10 @@ export class Call {
     this.cache = cache
   }
 
-  /** The distance between the indexes of the call's keys, which start at 1. It is 0 if the call has no keys. */
+  /**
+   * The distance between two keys in the arguments, such as 2 for `MSET`. The first key has index 1. It is 0 if the
+   * command has no keys.
+   */
   get keyStep(): number {
     const { keys } = this.command
     return keys === undefined ? 0 : keys === 'first' ? this.request.count : keys === 'all' ? 1 : 2

@@ -1,5 +1,5 @@
 /** The commands that set up and check a connection. */
-import { InTurn, type Work } from '../execution/steps.ts'
+import { DeferredReply, type Work } from '../execution/steps.ts'
 import { CommandError, syntaxError, wrongArity } from '../wire/errors.ts'
 import { ok, type Protocol, type Reply, status } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
@@ -9,7 +9,7 @@ import { redisVersion } from './server.ts'
 import { withSubcommands } from './subcommands.ts'
 
 export const clientNameBytesMax = 1_024
-/** No access token is longer, because HTTP headers could not carry it. */
+/** The longest password that is checked. An access token must fit into an HTTP header, so it cannot be longer. */
 const tokenBytes = 16_384
 
 const pong = status('PONG')
@@ -102,7 +102,7 @@ function hello({ request, client }: Call): Work {
 /** Switches the protocol, starting with the given reply. Earlier commands are still answered in the old protocol. */
 function inProtocol(client: ClientState, protocol: Protocol, reply: Reply): Work {
   client.protocol = protocol
-  return new InTurn((output) => {
+  return new DeferredReply((output) => {
     output.protocol = protocol
     return reply
   })

@@ -43,8 +43,8 @@ function add(call: Call, by: bigint): Work {
 }
 
 function* increment(call: Call, key: Key, by: bigint): Script {
-  // Ringhold's counters also accept values such as "007" and " 7", which Redis refuses. The sum does not depend on this
-  // read, so concurrent increments do not conflict.
+  // Read the value first, only to refuse forms such as "007" and " 7" as Redis does; Ringhold's increment would accept
+  // them. The increment itself is still atomic.
   const hit = hitOf(yield key.command('get'))
   if (hit !== undefined && parseInteger(hit.value) === undefined) throw notAnInteger()
   const fold = call.folds?.get(1)
@@ -65,7 +65,7 @@ function addFloat(call: Call): Work {
     if (sum === undefined) throw new CommandError('ERR increment would produce NaN or Infinity')
     const value = Buffer.from(formatLongDouble(sum))
     const entry = modified(call, before, value)
-    // A counter stays a number for the SDK.
+    // Keep the JSON content type of a counter, so that the SDK still reads it as a number.
     const contentType = before?.contentType === jsonType ? jsonType : entry.contentType
     return withFold({ entry: { ...entry, contentType }, reply: value }, call.folds?.get(1))
   })

@@ -103,8 +103,8 @@ function keys(call: Call): Work {
 }
 
 /**
- * A cursor is the number of the next ring token, so it needs no state and works on every node. A page therefore has
- * the keys of whole tokens only.
+ * Runs `SCAN`. The cursor is the number of the next ring token to read, so the node keeps no state and any node can
+ * continue the scan. Each reply therefore has either all keys of a ring token or none.
  */
 function scan(call: Call): Work {
   const { request, client } = call
@@ -129,7 +129,8 @@ function scan(call: Call): Work {
     for (let limit = Math.min(count, pageKeys) + 1; ; limit = Math.min(2 * limit, pageKeys)) {
       const page = await listing.fetch(cursor, limit)
       const next = page.cursor === undefined ? tokenCount : Number.parseInt(page.cursor, 10)
-      // The keys of the token in which the page ends belong to the next page, unless it is the first token.
+      // The page may end partway through a ring token. Leave that token's keys for the next call, which starts there.
+      // If it is the first token of this call, keep them and fetch another page, so that the scan makes progress.
       listing.add(next === first ? page.keys : page.keys.filter((key) => tokenOf(key) < next))
       if (next > first) return [String(next % tokenCount), listing.keys]
       cursor = page.cursor as string

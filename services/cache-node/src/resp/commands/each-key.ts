@@ -1,11 +1,11 @@
 /** Runs a command with several keys as one step per key. The steps are independent, so the command is not atomic. */
 import type { Key } from '../execution/key.ts'
-import { InTurn, type Part, type Script, Scripted, Sequence, type Work } from '../execution/steps.ts'
+import { DeferredReply, type Part, type Script, Scripted, Sequence, type Work } from '../execution/steps.ts'
 import { CommandError } from '../wire/errors.ts'
-import { type Reply, silence } from '../wire/reply.ts'
+import { noReply, type Reply } from '../wire/reply.ts'
 import type { Call } from './command.ts'
 
-/** Returns the script for one key. `index` is the key's position in the request. */
+/** Returns the logic to run for one key of a multi-key command. `index` is the key's position in the request. */
 type ScriptOf = (key: Key, index: number) => Script
 
 /** The combined result of the keys that have been answered so far. */
@@ -26,7 +26,7 @@ class Contribution extends Scripted {
     const total = this.#total
     if (typeof total.reply === 'number' && typeof reply === 'number') total.reply += reply
     else if (!(total.reply instanceof CommandError)) total.reply = reply
-    super.finish(silence)
+    super.finish(noReply)
   }
 }
 
@@ -46,7 +46,9 @@ function* contributions(call: Call, kind: 'read' | 'write', scriptOf: ScriptOf):
     const key = call.key(index)
     yield new Contribution(key, kind, scriptOf(key, index), total)
   }
-  yield new InTurn(() => (kind === 'write' && total.reply instanceof CommandError ? partial(total.reply) : total.reply))
+  yield new DeferredReply(() =>
+    kind === 'write' && total.reply instanceof CommandError ? partial(total.reply) : total.reply,
+  )
 }
 
 /** Returns the error for a write of which some keys failed. It must not claim that nothing was changed. */

@@ -28,8 +28,8 @@ export const expireUnits: ReadonlyMap<string, ExpiryUnit> = new Map<string, Expi
 ])
 
 /**
- * Nodes store durations, so a Unix time comes back shifted by the time that the commands took. `GT` and `LT` treat a
- * Unix time that is this close to the key's expiry as equal to it.
+ * The tolerance with which `EXPIREAT … GT` and `LT` compare expiry times. Nodes store a TTL instead of a Unix time, so
+ * an expiry time that is read back differs by a few milliseconds from the one that was set.
  */
 const sameExpiryMs = 50
 
@@ -86,7 +86,10 @@ export class Expire {
     return this.#conditions.size > 0
   }
 
-  /** Returns whether the conditions hold for a key with this TTL. An undefined TTL counts as infinite. */
+  /**
+   * Returns whether the `NX`, `XX`, `GT` and `LT` options allow changing a key with this TTL. Undefined means no
+   * expiry.
+   */
   allows(currentTtlMs: number | undefined): boolean {
     const given = this.#conditions
     if (currentTtlMs === undefined) return !given.has('xx') && !given.has('gt')
@@ -98,8 +101,9 @@ export class Expire {
 }
 
 /**
- * An `EXPIRE` inside `MULTI` that the preceding write of its key carries out, so that a crash between the two cannot
- * leave the key without its TTL. If the write does not apply the TTL, the `EXPIRE` runs as usual.
+ * An `EXPIRE` inside `MULTI` that is merged (folded) into the preceding write of its key. The write then sets value and
+ * TTL together, so that a crash between the two commands cannot leave the key without its TTL. If the write does not
+ * set the TTL, the `EXPIRE` runs as usual.
  */
 export class Fold {
   isApplied = false
@@ -109,14 +113,18 @@ export class Fold {
     this.#expire = expire
   }
 
-  /** Returns the TTL that replaces the write's own, or undefined if the `EXPIRE` would not set one. */
+  /**
+   * Returns the TTL that the write should set instead of `ownTtlMs`, or undefined if the `EXPIRE` would not set a TTL.
+   */
   ttlMsAfter(ownTtlMs: number | undefined): number | undefined {
     const ttlMs = this.#expire.expiry.ttlMs()
     return ttlMs > 0 && this.#expire.allows(ownTtlMs) ? ttlMs : undefined
   }
 }
 
-/** Returns an update's change with the TTL of a folded `EXPIRE`, if there is one. */
+/**
+ * Returns the change with the TTL of an `EXPIRE` that follows it in the same `MULTI`, or unchanged if there is none.
+ */
 export function withFold(change: Change, fold: Fold | undefined): Change {
   const { entry, reply } = change
   const ttlMs = entry && fold?.ttlMsAfter(entry.ttlMs)

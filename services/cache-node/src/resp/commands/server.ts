@@ -1,7 +1,7 @@
 /** The commands that describe the node, which presents itself as a standalone Redis. */
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import { type Reply, Verbatim } from '../wire/reply.ts'
-import type { Call, Command, ServerFacts } from './command.ts'
+import type { Call, Command, ServerInfo } from './command.ts'
 import { databases } from './databases.ts'
 import { Glob } from './glob.ts'
 import { withSubcommands } from './subcommands.ts'
@@ -30,7 +30,7 @@ export const serverCommands: readonly Command[] = [
 ]
 
 /** The sections of `INFO`, by title. */
-const sections: Readonly<Record<string, (facts: ServerFacts, node: string) => Fields>> = {
+const sections: Readonly<Record<string, (facts: ServerInfo, node: string) => Fields>> = {
   Server: ({ release, fleet, runId, port, uptimeMs }, node) => ({
     redis_version: redisVersion,
     redis_mode: 'standalone',

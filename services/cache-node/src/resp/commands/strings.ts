@@ -11,7 +11,7 @@ import { eachKey } from './each-key.ts'
 import { type Expiry, type ExpiryUnit, expiryUnits, positiveExpiry, withFold } from './expiry.ts'
 import { checkSize, contentTypeOf, defaultTtlMsOf, modified } from './values.ts'
 
-/** What a `SET` or one of its relatives does besides storing the value. */
+/** The options of `SET` and of similar commands, such as `SETEX`, `SETNX` and `GETSET`. */
 interface SetOptions {
   readonly condition?: 'absent' | 'present' | undefined
   readonly expiry?: Expiry | undefined
@@ -29,7 +29,7 @@ interface Words {
   condition: SetOptions['condition']
   returnsOld: boolean
   ttl: (typeof timedWords)[number] | 'keepttl' | 'persist' | undefined
-  /** The index of the argument that follows a timed option. */
+  /** The index of the argument that holds the time of an `EX`, `PX`, `EXAT` or `PXAT` option. */
   timeAt: number
 }
 
@@ -143,7 +143,7 @@ function* getex(call: Call, key: Key, words: Words): Script {
   try {
     ttlMs = expiryOf(call, words)?.ttlMs()
   } catch (error) {
-    // Redis checks the time only if the key exists.
+    // Like Redis, report an invalid expiry time only if the key exists.
     if (hitOf(yield key.command('get')) === undefined) return null
     throw error
   }
@@ -166,7 +166,10 @@ function mset(call: Call): Work {
   return eachKey(call, 'write', (key, index) => store(call, key, index, request.view(index + 1), plain))
 }
 
-/** Stores a value with one command if Ringhold has one that fits, and otherwise with an update. */
+/**
+ * Stores a value. It uses a single Ringhold command if one supports the options, and otherwise a read-modify-write (see
+ * updates.ts).
+ */
 function* store(call: Call, key: Key, keyAt: number, value: Uint8Array, options: SetOptions): Script {
   const { condition, expiry, keepsTtl, replies } = options
   const ttlMs = expiry?.ttlMs()

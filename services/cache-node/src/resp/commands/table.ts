@@ -47,13 +47,13 @@ const groups: Readonly<Record<string, readonly Command[]>> = {
 export const commands: readonly Command[] = Object.values(groups).flat()
 
 const byName = new Map(commands.flatMap((each) => [each, ...(each.subcommands ?? [])]).map((each) => [each.name, each]))
-/** The commands by the hash of their name, so that finding one creates no string. */
+/** The commands by the hash of their name, so that a lookup does not have to decode the name into a string. */
 const byHash = new Map(commands.map((each) => [hashOf(Buffer.from(each.name), 0, each.name.length), each]))
 const longestName = Math.max(...commands.map(({ name }) => name.length))
 
 /**
- * Returns the command or subcommand that a request names. Throws Redis' errors if there is none, and an
- * HttpRequestError for the two names that Redis treats as signs of HTTP.
+ * Returns the command or subcommand that a request names, or throws Redis' error for an unknown one. Throws an
+ * HttpRequestError for `POST` and `Host:`, which show that the client is sending HTTP.
  */
 export function commandOf(request: Request): Command {
   const from = request.from(0)

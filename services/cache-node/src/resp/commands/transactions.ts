@@ -6,12 +6,15 @@ import type { Call, ClientState, Command, Transaction } from './command.ts'
 import { selectedCacheOf } from './databases.ts'
 import { Expire, expireUnits, Fold } from './expiry.ts'
 
-/** The memory for the queued commands of one connection. */
+/** The most memory that the commands queued by one `MULTI` may take. */
 export const transactionBytesMax = 33_554_432
 
 const queued = status('QUEUED')
 const immediate = { arity: 1, isImmediate: true } as const
-/** The reads whose reply would reveal that a later `EXPIRE` has been applied early. */
+/**
+ * The commands that read a TTL. A later `EXPIRE` must not be folded into a write before one of them, because it would
+ * then see the new TTL too early.
+ */
 const ttlReads = new Set(['ttl', 'pttl', 'expiretime', 'pexpiretime'])
 
 export const transactionCommands: readonly Command[] = [
@@ -67,7 +70,7 @@ export function abort(transaction: Transaction): void {
   transaction.calls.length = 0
 }
 
-/** Runs a call. If the command refuses its arguments, the work is the error reply. */
+/** Returns the steps or the reply of a command. If its arguments are invalid, it returns the error as the reply. */
 export function workOf(call: Call): Work {
   try {
     return call.command.run(call)
@@ -92,7 +95,10 @@ function* partsOf(calls: readonly Call[]): Generator<Part> {
   }
 }
 
-/** Links each `EXPIRE` to the last write of its key, unless a command in between depends on the TTL or changes it. */
+/**
+ * Folds each `EXPIRE` into the last write of its key (see `Fold`), unless a command in between reads or changes the
+ * TTL.
+ */
 function foldExpires(calls: readonly Call[]): void {
   if (!calls.some(({ command }) => expireUnits.has(command.name))) return
   const writes = new Map<string, { readonly call: Call; readonly index: number }>()

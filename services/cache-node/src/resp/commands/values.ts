@@ -5,10 +5,15 @@ import { valueBytesMaxOf } from '../../config/caches.ts'
 import type { Entry } from '../execution/updates.ts'
 import type { Call } from './command.ts'
 
-/** From this size on, Node's own check for UTF-8 is faster despite its call overhead. */
+/**
+ * Values of at least this size are checked for UTF-8 by Node's native function. For smaller ones, JavaScript is faster.
+ */
 const nativeCheckBytes = 64
 
-/** Returns the content type with which the SDK reads a value as a string if it is UTF-8, and as bytes otherwise. */
+/**
+ * Returns the content type to store a value with: text if it is valid UTF-8, and binary otherwise. The SDK then returns
+ * it as a string or as bytes.
+ */
 export function contentTypeOf(value: Uint8Array): string {
   const isText = value.length < nativeCheckBytes ? isUtf8(value) : isLargeUtf8(value)
   return isText ? 'text/plain; charset=utf-8' : 'application/octet-stream'

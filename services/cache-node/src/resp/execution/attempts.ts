@@ -12,8 +12,8 @@ import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Backend, Caller } from './backend.ts'
 
 /**
- * How long after a command was accepted the node may start another attempt. A failover takes less, and nodes
- * deduplicate retried writes for this long.
+ * How long the node keeps retrying a command. This is longer than a failover takes, and no longer than nodes remember a
+ * write's idempotency key.
  */
 export const retryMsMax = 10_000
 /** How often a write whose reply was lost is sent again. */
@@ -28,16 +28,16 @@ export interface Receiver {
   /** The monotonic time at which the Redis command was accepted. */
   readonly acceptedAt: number
   /**
-   * Either this method or `reject` is called once, possibly before `submit` returns. A later call comes from inside the
-   * replication engine, so it must not submit another command synchronously.
+   * Delivers the outcome. Exactly one of `resolve` and `reject` is called, possibly before `submit` returns. If the
+   * call comes later, it comes from inside the replication engine, and must not submit another command synchronously.
    */
   resolve(outcome: Outcome): void
   reject(error: unknown): void
 }
 
 /**
- * Starts a command. Returns true, and does not call the receiver, if the command was a local hit that went to `sink`.
- * `now` is the time that a read may use instead of reading the clock.
+ * Starts a command, and reports its result to `receiver`. The exception is a hit in the local store, which is written
+ * to `sink` instead; only then does the function return true. `now` saves a read from reading the clock.
  */
 export function submit(
   backend: Backend,
@@ -88,7 +88,7 @@ class Attempts implements CommandCallback {
   readonly #receiver: Receiver
   #retries = 0
   /** The number of attempts that may have taken effect. */
-  #doubts = 0
+  #uncertainAttempts = 0
 
   constructor(backend: Backend, command: CommandView, receiver: Receiver) {
     this.#backend = backend
@@ -97,8 +97,8 @@ class Attempts implements CommandCallback {
   }
 
   succeed({ outcome, by }: CommandResult): void {
-    if (this.#doubts > 0 && this.#command.condition !== undefined && isConflict(outcome)) {
-      // The earlier attempt may be the very write that changed the key.
+    if (this.#uncertainAttempts > 0 && this.#command.condition !== undefined && isConflict(outcome)) {
+      // The conflict may have been caused by this command's own earlier attempt, so its outcome is unknown.
       const detail = 'the reply to a conditional write was lost, and the key has changed since'
       this.#receiver.reject(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail }))
     } else this.#receiver.resolve(outcome.type === 'hit' && by !== this.#backend.self ? copyOf(outcome) : outcome)
@@ -108,21 +108,22 @@ class Attempts implements CommandCallback {
     const command = this.#command
     const { caller, acceptedAt } = this.#receiver
     const isCoded = error instanceof RingholdError
-    if (isCoded && command.isWrite && error.executed === 'unknown') this.#doubts++
-    // Routing keeps the reserved version in a command that it has forwarded without getting a reply.
-    const isSafe = this.#doubts === 0 || (command.reserved !== 0 && this.#doubts <= resendsMax)
+    if (isCoded && command.isWrite && error.executed === 'unknown') this.#uncertainAttempts++
+    // A write that may have taken effect can be repeated only with the version of its first attempt. Routing leaves
+    // that version in `command.reserved` if it forwarded the write and got no reply.
+    const isSafe = this.#uncertainAttempts === 0 || (command.reserved !== 0 && this.#uncertainAttempts <= resendsMax)
     if (isSafe && mayRetry(error, caller, this.#backend.now() - acceptedAt))
       setTimeout(() => this.#retry(), backoffMs(this.#retries++))
     else if (!isCoded) this.#receiver.reject(error)
-    else if (this.#doubts > 0) this.#receiver.reject(withUnknownOutcome(error))
+    else if (this.#uncertainAttempts > 0) this.#receiver.reject(withUnknownOutcome(error))
     else this.#receiver.reject(new RingholdError(error.code, { ...error.facts, executed: 'no' }))
   }
 
   #retry(): void {
     const command = this.#command
     this.#receiver.caller.checkHangUp()
-    if (this.#doubts === 0) {
-      // A new idempotency key is safe, and the old one could have left the deduplication window.
+    if (this.#uncertainAttempts === 0) {
+      // No attempt has taken effect, so reset the idempotency key. Nodes might refuse the old one as too old.
       command.client = 0
       command.sequence = 0
     }

@@ -53,7 +53,10 @@ export class Key {
   }
 }
 
-/** Returns the Redis key for a stored key. A shortened key stays shortened; it addresses the same entry. */
+/**
+ * Converts a stored key back to a Redis key. A long key that was shortened with a hash cannot be restored, but its
+ * short form addresses the same entry.
+ */
 export function redisKeyOf(stored: string): Uint8Array {
   return unescaped(stored) ?? Buffer.from(stored)
 }
@@ -66,7 +69,7 @@ function storedKeyOf(key: Uint8Array): Uint8Array {
 
 function needsEscape(key: Uint8Array): boolean {
   if (key.length === 0 || !isUtf8(key)) return true
-  // The UTF-8 of every escape character starts with 0xef.
+  // Only a key with the byte 0xef can look like an escaped key, because all escape characters begin with it in UTF-8.
   return key.includes(0xef) && unescaped(Buffer.from(key).toString()) !== undefined
 }
 

@@ -34,7 +34,7 @@ export class Output implements HitSink {
   readonly #options: OutputOptions
   readonly #buffers: ReplyBuffers
   readonly #writer: FrameWriter
-  /** Whether the last check found that the client keeps up, and nothing has been sent since. */
+  /** Caches a positive result of `hasCapacity()` until the next write to the socket. */
   #isKeepingUp = false
 
   constructor(options: OutputOptions) {

@@ -6,19 +6,21 @@
  *
  * Keys are told apart by their ring token. Keys that share a token wait for each other, which is harmless.
  */
-import { bytesOf, type Reply, silence } from '../wire/reply.ts'
+import { bytesOf, noReply, type Reply } from '../wire/reply.ts'
 import type { Backend, Caller } from './backend.ts'
 import type { Output } from './output.ts'
-import { Barrier, InTurn, type Part, Step, type StepHost } from './steps.ts'
+import { Barrier, DeferredReply, type Part, Step, type StepHost } from './steps.ts'
 import type { Updates } from './updates.ts'
 
 /** A connection starts no further step while this many are unanswered. */
 export const stepsMax = 256
-/** The memory for replies that are complete, but wait for an earlier reply. */
+/** The most memory for replies that are complete but cannot be written yet, because an earlier reply is pending. */
 export const heldReplyBytesMax = 2_097_152
-/** A value of up to this size is always held, because `stepsMax` bounds the total. */
+/** Values up to this size are kept regardless of `heldReplyBytesMax`, because `stepsMax` already bounds their total. */
 const smallValueBytes = 4_096
-/** The factor by which the expected size of a value shrinks with each smaller value. */
+/**
+ * The expected value size is a decaying maximum of the recent sizes. Each smaller value multiplies it by this factor.
+ */
 const valueSizeDecay = 7 / 8
 
 export interface PipelineOptions {
@@ -36,7 +38,7 @@ export class Pipeline implements StepHost {
   readonly caller: Caller
   readonly output: Output
   now = 0
-  /** The size of the replies that wait for their turn. */
+  /** The total size of the complete replies that wait for an earlier reply. */
   heldBytes = 0
   readonly #onChange: () => void
   /** The unanswered steps, oldest first. */
@@ -62,12 +64,12 @@ export class Pipeline implements StepHost {
     return this.#steps[0]
   }
 
-  /** Returns whether the connection may add another part. */
+  /** Returns whether the pipeline can take another step or reply, or the connection must wait. */
   hasCapacity(): boolean {
     const steps = this.#steps
     const { length } = steps
     if (length > 0) {
-      const isBlocked = steps[length - 1] instanceof Barrier || (steps[0] as Step).state === 'put-off'
+      const isBlocked = steps[length - 1] instanceof Barrier || (steps[0] as Step).state === 'deferred'
       const bytes = Math.max(this.heldBytes, length * this.#expectedBytes)
       if (isBlocked || length >= stepsMax || bytes >= heldReplyBytesMax) return false
     }
@@ -81,14 +83,14 @@ export class Pipeline implements StepHost {
     else this.#addReply(part, position)
   }
 
-  /** Starts the steps whose predecessors have finished, and writes the replies whose turn has come. */
+  /** Starts the steps whose predecessors have finished, and writes the complete replies in request order. */
   advance(): void {
     this.#isAdvancing = true
     for (;;) {
       for (let step = this.#finished.pop(); step !== undefined; step = this.#finished.pop()) this.#release(step)
       const { first } = this
       if (first === undefined || first.state === 'running' || !this.output.hasCapacity()) break
-      if (first.state === 'put-off') this.#start(first)
+      if (first.state === 'deferred') this.#start(first)
       if (first.state !== 'done') break
       this.#writeFirst()
     }
@@ -105,7 +107,7 @@ export class Pipeline implements StepHost {
 
   changed(step: Step): void {
     const { state, reply, isTracked } = step
-    if (state === 'done' && reply !== silence) this.heldBytes += bytesOf(reply)
+    if (state === 'done' && reply !== noReply) this.heldBytes += bytesOf(reply)
     if (reply instanceof Uint8Array) this.#expect(reply.length)
     if (!isTracked) return
     if (state === 'done' && step.token >= 0) this.#finished.push(step)
@@ -113,7 +115,7 @@ export class Pipeline implements StepHost {
   }
 
   #addReply(reply: Reply, position: number): void {
-    const step = new InTurn(() => reply)
+    const step = new DeferredReply(() => reply)
     this.#accept(step, position)
     this.#start(step)
   }
@@ -147,7 +149,7 @@ export class Pipeline implements StepHost {
 
   #writeFirst(): void {
     const { reply } = this.#steps.shift() as Step
-    if (reply === silence) return
+    if (reply === noReply) return
     this.heldBytes -= bytesOf(reply)
     this.output.write(reply)
   }
@@ -167,7 +169,7 @@ export class Pipeline implements StepHost {
     }
   }
 
-  /** Records the size of a value, and returns it. */
+  /** Updates the expected value size with the size of a value that was read. Returns `bytes` unchanged. */
   #expect(bytes: number): number {
     this.#expectedBytes = Math.max(bytes, Math.floor(this.#expectedBytes * valueSizeDecay))
     return bytes

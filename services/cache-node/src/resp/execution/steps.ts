@@ -4,42 +4,51 @@
  */
 import { type CommandView, freshOf, type Hit, type Miss, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { CommandError, commandErrorOf } from '../wire/errors.ts'
-import { type Reply, silence } from '../wire/reply.ts'
+import { noReply, type Reply } from '../wire/reply.ts'
 import { type Receiver, submit } from './attempts.ts'
 import type { Backend, Caller } from './backend.ts'
 import type { Key } from './key.ts'
 import type { Output } from './output.ts'
 import type { Update, Updater, Updates } from './updates.ts'
 
-/** The pipeline, as its steps see it. */
+/** The parts of a connection's pipeline that its steps use. */
 export interface StepHost {
   readonly backend: Backend
   readonly updates: Updates
   readonly caller: Caller
   readonly output: Output
-  /** A recent reading of the monotonic clock, taken after the current requests arrived. */
+  /** The monotonic time in milliseconds, read after the current requests arrived. */
   readonly now: number
   /** Returns whether all replies before the step's own have been written. */
   isNext(step: Step): boolean
-  /** Records the size of a value that a read has found, and returns whether the step may keep it until its turn. */
+  /**
+   * Returns whether there is enough memory for a step to keep a value of this size until its reply can be written. Also
+   * records the size, to predict that of later values.
+   */
   mayHold(step: Step, bytes: number): boolean
-  /** Called when a step is done or has been put off. */
+  /** Called when a step is done or has been deferred. */
   changed(step: Step): void
 }
 
 export abstract class Step {
-  /** A step that is 'put-off' is started when all earlier replies have been written. */
-  state: 'waiting' | 'running' | 'put-off' | 'done' = 'waiting'
-  reply: Reply = silence
+  /** A 'deferred' step starts only when the replies of all earlier steps have been written. */
+  state: 'waiting' | 'running' | 'deferred' | 'done' = 'waiting'
+  reply: Reply = noReply
   /** The ring token of the step's key, or -1 if the step has no key. */
   readonly token: number
   readonly isWrite: boolean
   /** The pipeline sets the remaining fields when it accepts the step. */
   host!: StepHost
   acceptedAt = 0
-  /** How much input the connection had consumed before the oldest request that the step needs. */
+  /**
+   * The position of the step's request in the connection's input, in bytes. It shows how much input is still held for
+   * unanswered steps.
+   */
   position = 0
-  /** Whether the step outlasted its start, so that later steps on its key may be waiting for it. */
+  /**
+   * Whether the step did not finish synchronously, so that the pipeline must start the steps that wait for it when it
+   * finishes.
+   */
   isTracked = false
 
   constructor(token: number, isWrite: boolean) {
@@ -64,10 +73,13 @@ export abstract class Step {
   }
 }
 
-/** A part of a command's work: a step, or a reply that is known already. */
+/** One part of executing a Redis command: a step to run, or a reply that is already known. */
 export type Part = Step | Reply
 
-/** Work that consists of several parts. The connection takes them one at a time, under backpressure. */
+/**
+ * A command that has several steps or replies, such as `MGET`. The connection takes them one at a time, so that it can
+ * apply backpressure in between.
+ */
 export class Sequence {
   readonly parts: IterableIterator<Part>
 
@@ -87,13 +99,13 @@ export function errorReplyOf(error: unknown, { onFault }: Pick<Backend, 'onFault
 }
 
 /** A step whose reply is computed when all earlier steps have been answered. Later steps do not wait for it. */
-export class InTurn extends Step {
+export class DeferredReply extends Step {
   readonly #replyOf: (output: Output) => Reply
 
   constructor(replyOf: (output: Output) => Reply) {
     super(-1, false)
     this.#replyOf = replyOf
-    this.state = 'put-off'
+    this.state = 'deferred'
   }
 
   start(): void {
@@ -108,7 +120,7 @@ export class Barrier extends Step {
   constructor(run: (step: Barrier) => Promise<Reply>) {
     super(-1, true)
     this.#run = run
-    this.state = 'put-off'
+    this.state = 'deferred'
   }
 
   start(): void {
@@ -120,7 +132,10 @@ export class Barrier extends Step {
   }
 }
 
-/** Replies with a key's value. If there is no memory to hold the value, the key is read again when its turn comes. */
+/**
+ * A step that replies with a key's value. If earlier replies are pending and there is no memory to keep the value, it
+ * reads the key again after they have been written.
+ */
 export class Read extends Step implements Receiver {
   readonly #key: Key
 
@@ -133,8 +148,8 @@ export class Read extends Step implements Receiver {
     const { backend, output, now } = this.host
     const sink = this.host.isNext(this) ? output : undefined
     if (!submit(backend, this.#key.command('get'), this, sink, now)) return
-    if (output.isPutOff) this.state = 'put-off'
-    else this.finish(silence)
+    if (output.isPutOff) this.state = 'deferred'
+    else this.finish(noReply)
   }
 
   resolve(outcome: Outcome): void {
@@ -142,23 +157,26 @@ export class Read extends Step implements Receiver {
     if (hit === undefined) this.finish(null)
     else if (this.host.mayHold(this, hit.value.length)) this.finish(hit.value)
     else {
-      this.state = 'put-off'
+      this.state = 'deferred'
       this.host.changed(this)
     }
   }
 }
 
 /**
- * A command's logic on one key. It yields Ringhold's commands and receives their outcomes. It returns the reply, or an
- * update that produces the reply.
+ * A generator that implements a Redis command for one key. It yields Ringhold commands, such as `get`, and receives
+ * their outcomes. It returns the Redis reply, or a read-modify-write that produces the reply.
  */
 export type Script = Generator<CommandView, Reply | Update, Outcome>
 
-/** Runs a script. It stays synchronous as long as the script's commands do. */
+/** A step that runs a `Script`. It finishes synchronously if all of the script's commands do. */
 export class Scripted extends Step implements Receiver, Updater {
   readonly #key: Key
   readonly #script: Script
-  /** Whether the step is inside its own call of `submit`, as opposed to a callback of the replication engine. */
+  /**
+   * True during this step's call of `submit`. A result that arrives at any other time comes from inside the replication
+   * engine, where the next command must not be started synchronously.
+   */
   #isSubmitting = false
 
   constructor(key: Key, kind: 'read' | 'write', script: Script) {

@@ -22,7 +22,7 @@ import { isConflict, type Receiver, retryMsMax, submit } from './attempts.ts'
 import type { Backend, Caller } from './backend.ts'
 import type { Key } from './key.ts'
 
-/** An entry as an update sees it. */
+/** The parts of an entry that a read-modify-write command can read and change. */
 export interface Entry {
   readonly value: Uint8Array
   readonly contentType: string
@@ -42,7 +42,7 @@ export interface Change {
 /** Computes a change from a key's entry, or throws to refuse the command. It is called again after each conflict. */
 export type Update = (entry: Entry | undefined) => Change
 
-/** A command that waits for its update. */
+/** A Redis command that has queued a read-modify-write and waits for its result. */
 export interface Updater extends Pick<Receiver, 'caller' | 'acceptedAt' | 'reject'> {
   finish(reply: Reply): void
 }
@@ -52,7 +52,7 @@ interface Waiting {
   readonly updater: Updater
 }
 
-/** The most updates that one round applies, which bounds the time that it blocks the event loop. */
+/** The most updates of one key that are combined into one write. This bounds how long they block the event loop. */
 const roundUpdates = 256
 /**
  * A backoff that keeps nodes from starving each other, because the node closest to a key's coordinator would win every
@@ -69,8 +69,8 @@ export class Updates {
   readonly #backend: Backend
   readonly #queues = new Map<string, Waiting[]>()
   /**
-   * The expiry times that this node wrote last. Reads round a TTL up to milliseconds, so a key that is updated several
-   * times per millisecond would never expire if each round wrote back the TTL that it had read.
+   * The exact expiry times that this node last wrote, by key. A read returns the TTL rounded up to a millisecond. If
+   * each update wrote that TTL back, a key that is updated several times per millisecond would never expire.
    */
   readonly #expiries = new Map<string, { readonly version: number; readonly expiresAt: number }>()
 
@@ -112,7 +112,7 @@ export class Updates {
     const now = this.#backend.now()
     const before = found.type === 'hit' ? this.#entryOf(id, found, readAt, now) : undefined
     let entry = before
-    const answers = batch.map(({ update, updater }) => {
+    const replySenders = batch.map(({ update, updater }) => {
       try {
         if (updater.caller.destroyed) throw new RingholdError('RINGHOLD_TIMEOUT', { detail: 'the client disconnected' })
         const change = update(entry)
@@ -132,7 +132,7 @@ export class Updates {
       if (isConflict(outcome)) return 'conflict'
       if (entry?.ttlMs !== undefined) this.#rememberExpiry(id, (outcome as Written).version, now + entry.ttlMs)
     }
-    for (const answer of answers) answer()
+    for (const sendReply of replySenders) sendReply()
     return entry === before ? 'unchanged' : 'written'
   }
 
@@ -141,7 +141,8 @@ export class Updates {
     const { value, contentType, tags, version } = hit
     if (hit.ttlMs === undefined) return { value, contentType, tags, ttlMs: undefined }
     const known = this.#expiries.get(id)
-    // Counting from the start of the read makes up for the time that the write takes to reach the coordinator.
+    // Count the TTL from the start of the read. That errs on the early side, which offsets the delay until the write
+    // reaches the coordinator.
     const estimate = Math.max(readAt + hit.ttlMs - 0.5, now + 0.5)
     const ttlMs = (known?.version === version ? known.expiresAt : estimate) - now
     return ttlMs > 0 ? { value, contentType, tags, ttlMs } : undefined
@@ -160,7 +161,9 @@ export class Updates {
     return false
   }
 
-  /** Executes a command on behalf of a batch. It is abandoned once all the clients of the batch have disconnected. */
+  /**
+   * Executes the read or the write for a batch of updates. It stops retrying once all their clients have disconnected.
+   */
   #execute(command: CommandView, batch: readonly Waiting[]): Promise<Outcome> {
     const { acceptedAt } = (batch[0] as Waiting).updater
     return new Promise((resolve, reject) => {
@@ -185,7 +188,7 @@ class BatchCaller implements Caller {
   }
 }
 
-/** Returns the command that turns one state of a key into another. */
+/** Returns the set, touch or delete that replaces the entry `before` with `entry`. Undefined means a missing key. */
 function writeOf(key: Key, before: Entry | undefined, entry: Entry | undefined): CommandView {
   if (entry === undefined) return key.command('delete')
   const write = key.command(entry.value === before?.value ? 'touch' : 'set')

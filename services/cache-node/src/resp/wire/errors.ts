@@ -26,7 +26,7 @@ export function wrongArity(command: string): CommandError {
   return new CommandError(`ERR wrong number of arguments for '${command}' command`)
 }
 
-/** Converts one of Ringhold's errors to a reply. Errors that Redis has too get Redis' text. */
+/** Converts a RingholdError to a Redis error reply. If Redis has an equivalent error, the reply uses its exact text. */
 export function commandErrorOf(error: RingholdError): CommandError {
   const { code, executed, retryable } = error
   if (code === 'RINGHOLD_NOT_A_NUMBER') return notAnInteger()

@@ -2,10 +2,16 @@
 import { HttpRequestError, ProtocolError } from './errors.ts'
 import { latin1Of, Request } from './request.ts'
 
-/** Matches an HTTP request line or a Host header. Browsers send the header before anything that a page controls. */
+/**
+ * Matches an HTTP request line or a Host header, to detect a web page that makes a browser send commands to this port.
+ * Browsers send these lines before any text that the page controls.
+ */
 const httpLine = /^(?:[a-z-]+ (?:\/|\*|https?:)\S* HTTP\/\d|host:)/i
 const spaces = /[ \t\n\v\f\r]*/y
-/** Matches an unquoted part and an optional quoted part, which together must end at a space or the end of the line. */
+/**
+ * Matches one argument: unquoted text, optionally followed by text in double or single quotes. A space or the end of
+ * the line must follow.
+ */
 const word = /([^ \t\n\r"']*)(?:"((?:\\.|[^"\\])*)"|'((?:\\'|\\(?!')|[^'\\])*)')?(?=[ \t\n\v\f\r]|$)/sy
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' }
 

@@ -29,7 +29,10 @@ const nothing = new Uint8Array(0)
 
 export class RequestParser {
   #bytes: Uint8Array = nothing
-  /** The offsets of the current request, of the first byte that is not parsed yet, and of the end of the input. */
+  /**
+   * The offset in the buffer at which the current request starts. The next two fields are the offsets of the first
+   * unparsed byte and of the end of the input.
+   */
   #start = 0
   #at = 0
   #end = 0
@@ -121,8 +124,8 @@ export class RequestParser {
   }
 
   /**
-   * Parses the number that follows the type byte at `#at` into `#length`. Returns the offset of the next line, or -1 if
-   * the line is incomplete.
+   * Parses a line such as `*2` or `$3` at the current offset, and stores its number in `#length`. Returns the offset of
+   * the next line, or -1 if the line is incomplete.
    */
   #readLength(problem: string): number {
     const bytes = this.#bytes

@@ -4,7 +4,7 @@ import { CommandError } from './errors.ts'
 
 export type Protocol = 2 | 3
 
-/** Text that is sent as it is. */
+/** A reply that is already encoded in RESP, and is sent unchanged. */
 export class Raw {
   readonly text: string
 
@@ -13,7 +13,7 @@ export class Raw {
   }
 }
 
-/** Text for people to read, which is a verbatim string in RESP3. */
+/** A reply of human-readable text, such as that of `INFO`. RESP3 has its own type for it, the verbatim string. */
 export class Verbatim {
   readonly text: string
 
@@ -43,16 +43,18 @@ export function status(text: string): Raw {
   return new Raw(`+${text}\r\n`)
 }
 
-/** Returns the start of an array whose elements follow as separate replies. */
+/**
+ * Returns the header of an array of `count` elements. The caller must send the elements as separate replies after it.
+ */
 export function arrayOf(count: number): Raw {
   return new Raw(`*${count}\r\n`)
 }
 
 export const ok = status('OK')
-/** The reply of a step that contributes only to a later reply. */
-export const silence = new Raw('')
+/** An empty reply, for a step that sends nothing itself, such as one key of a multi-key `DEL`. */
+export const noReply = new Raw('')
 
-/** An upper bound for the bytes that surround a value, or that encode a number. */
+/** The most bytes that RESP adds around a value (type, length and line endings), or needs for a number. */
 export const framingBytes = 32
 
 /** Returns an upper bound for the size of an encoded reply. */
