@@ -85,7 +85,7 @@ function nodeSide(valueBytes) {
     ringChecksum: () => ring.checksum,
     onFault: fail,
   }
-  const port = {
+  const transport = {
     send: () => true,
     isFull: () => false,
     pause() {},
@@ -93,7 +93,7 @@ function nodeSide(valueBytes) {
     end: () => fail(new Error('ended')),
     destroy() {},
   }
-  const session = new Session({ handler, port, loop: new LoopCounter(), now })
+  const session = new Session({ handler, transport, loop: new LoopCounter(), now })
   const writer = new FrameWriter()
   const value = new Uint8Array(valueBytes).fill(0x78)
   const written = () => {

@@ -131,7 +131,7 @@ test('a long poll for the topology is answered when the topology changes', async
     path: '/v1/topology',
     headers: { 'if-none-match': settled, prefer: 'wait=30' },
   })
-  await until(() => second.feed.waiting > 0, 'the long poll is waiting')
+  await until(() => second.topologyFeed.waiting > 0, 'the long poll is waiting')
   await second.stop()
   t.ok([200, 304].includes((await parked).status))
   t.ok(tookMs() < 10_000, 'shutdown does not wait for long polls')

@@ -3,16 +3,19 @@ import type { IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
+import type { Authorizer } from './auth/authorizer.ts'
 import { allowed, type Principal, unrestricted } from './auth/principal.ts'
 import { limitsOf, valueBytesMaxOf } from './config/caches.ts'
+import type { Certificates } from './config/certificates.ts'
+import type { NodeConfig } from './config/config.ts'
 import { type ListenAddress, listenFailure } from './config/start-failures.ts'
 import { documentRoutes, rootRoute } from './http/admin/document-routes.ts'
 import { eventsRoute } from './http/admin/events-route.ts'
 import { explainRoute } from './http/admin/explain-route.ts'
 import { type HealthOptions, healthRoutes } from './http/admin/health-routes.ts'
-import { metricsRoute } from './http/admin/metrics-route.ts'
+import { type Durations, metricsRoute } from './http/admin/metrics-route.ts'
 import { statsRoute } from './http/admin/stats-route.ts'
-import { topologyRoute } from './http/admin/topology-route.ts'
+import { type TopologyFeed, topologyRoute } from './http/admin/topology-route.ts'
 import { batchRoute } from './http/keys/batch.ts'
 import { keyChanges } from './http/keys/changes.ts'
 import { KeyOrder, type RestExecute } from './http/keys/exchange.ts'
@@ -21,19 +24,38 @@ import { KeyReads } from './http/keys/read.ts'
 import { keyRoutes } from './http/keys/routes.ts'
 import { UnsentReplies } from './http/keys/unsent-replies.ts'
 import { KeyWrites } from './http/keys/write.ts'
+import type { PeerMessage } from './membership/membership.ts'
+import type { RingOfView } from './membership/ring-of-view.ts'
+import type { BufferPools } from './net/buffer-pools.ts'
 import { detectHangUp } from './net/connection-end.ts'
 import { ConnectionLimit } from './net/connection-limit.ts'
 import { type ListenerOptions, newListener } from './net/listener.ts'
 import { AcceptBacklog } from './net/load-shedding.ts'
+import type { OpenFiles } from './net/open-files.ts'
 import { commandLog, traceOf } from './net/traces.ts'
-import type { CacheNode } from './node.ts'
-import { RespListener, type RespListenerOptions } from './resp/listener.ts'
+import type { EventLog } from './observability/event-log.ts'
+import type { PeerServer } from './peers/peer-server.ts'
+import type { Replicator } from './peers/replicator.ts'
+import type { Executor } from './replication/commands/executor.ts'
+import { RespListener, type RespListenerOptions, type RespStats } from './resp/listener.ts'
 import type { SharedTimer } from './runtime/shared-timer.ts'
+import type { Scans } from './scans/scans.ts'
 import { commandsRoute } from './session/commands-route.ts'
 import type { SessionHandler } from './session/handler.ts'
 import { Streams } from './session/streams.ts'
 import { commandsOffer, streamRoute, upgradeTo } from './session/upgrade.ts'
-import { explanationOf, membersOf, ownCopyOf, processStats, statsOf, unreadinessOf } from './status.ts'
+import {
+  explanationOf,
+  type FleetSource,
+  membersOf,
+  ownCopyOf,
+  processStats,
+  type ReadinessSource,
+  type StatsSource,
+  statsOf,
+  unreadinessOf,
+} from './status.ts'
+import type { Watches } from './watches/watches.ts'
 
 /** An HTTP server together with the binary streams that its connections were upgraded to. */
 export interface Listener {
@@ -46,21 +68,59 @@ export interface ClientListener extends Listener {
   readonly streams: Streams
 }
 
+/** The parts of a node that every port uses to accept connections. */
+interface PortParts {
+  readonly config: NodeConfig
+  readonly certificates: Certificates | undefined
+  readonly openFiles: OpenFiles
+  readonly authorizer: Authorizer
+}
+
+/** The parts of a node that the health probes report on. */
+interface HealthParts extends ReadinessSource, Pick<PortParts, 'config' | 'authorizer'> {
+  readonly warnings: readonly string[]
+}
+
+/** The parts of a node that the client port and the Redis port use to execute commands. */
+interface CommandParts extends PortParts, StatsSource {
+  readonly executor: Executor
+  readonly scans: Scans
+  readonly pools: BufferPools
+}
+
+/** The parts of a node that the client port uses. */
+interface ClientPortParts extends CommandParts, HealthParts, FleetSource {
+  readonly rings: RingOfView
+  readonly topologyFeed: TopologyFeed
+  readonly events: EventLog
+  readonly watches: Watches
+  readonly replicator: Pick<Replicator, 'reportSilent'>
+  readonly durations: Durations
+  readonly resp: RespStats | undefined
+  readonly isBehind: boolean
+}
+
+/** The parts of a node that the peer port uses. */
+interface PeerPortParts extends PortParts, HealthParts {
+  readonly gossipServer: PeerServer<PeerMessage, PeerMessage>
+  readonly replicator: Pick<Replicator, 'server'>
+}
+
 /** The routes whose replies can be megabytes and do not come from the buffer pool. */
 const largeReplyRoute = /^GET .*\/keys$|^POST .*\/(batch|get-and-touch)$/
 
 /** Creates the listener for clients, with the HTTP API and the upgrade to the binary protocol. */
-export function clientListener(node: CacheNode, logger: FastifyBaseLogger): ClientListener {
+export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger): ClientListener {
   const self = node.config.name
-  const { executor, pools, gate } = node
+  const { executor, pools, authorizer } = node
   const streams = new Streams()
   const handlerOf = sessionHandlerFactory(node, logger, streams)
   const connectionLimit = new ConnectionLimit({ port: 'client', openFiles: node.openFiles, logger })
-  const refusal = gate.refusal.bind(gate)
+  const refusal = authorizer.refusal.bind(authorizer)
   const upgradeRefusal = (request: IncomingMessage) => connectionLimit.refuse(request.socket) ?? refusal(request)
   const offers = [commandsOffer({ streams, refusal: upgradeRefusal, handlerOf })]
   const execute: RestExecute = (request, command, origin, sink) => {
-    gate.enter(request, command)
+    authorizer.authorize(request, command)
     return executor.execute(command, origin, sink)
   }
   const keys = {
@@ -71,19 +131,19 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   }
   const writes = new KeyWrites(keys)
   const backlog = new AcceptBacklog(() => performance.now())
-  const shortcut = new KeyReads({
+  const fastPath = new KeyReads({
     ...keys,
     backlog,
     pool: pools.replies,
     ownCopy: (request, cache, key) => {
-      gate.enter(request, { type: 'get', cache })
+      authorizer.authorize(request, { type: 'get', cache })
       return ownCopyOf(node, cache, key)
     },
     onFault: (error, request) => logger.error({ err: error, ...traceOf(request) }, 'a request failed'),
   })
-  const whenRevoked = gate.whenRevoked.bind(gate)
+  const whenRevoked = authorizer.whenRevoked.bind(authorizer)
   const { config } = node
-  const app = newListener({ self, logger, shortcut, refusal, connectionLimit, ...connectionRulesOf(node) })
+  const app = newListener({ self, logger, fastPath, refusal, connectionLimit, ...clientConnectionOptionsOf(node) })
   app.addHook('preClose', (done) => {
     streams.sendGoodbye()
     done()
@@ -108,25 +168,25 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   app.register(keyChanges, { writes, pool: pools.commands })
   app.register(keysRoutes, {
     enter: (request, action) => {
-      gate.enter(request, action)
+      authorizer.authorize(request, action)
       return node.scans
     },
     localKeys: (request, caller) => node.scans.localKeys(request, caller),
-    mayList: (request, cache) => allowed(gate.principalOf(request), { type: 'keys', cache }),
+    mayList: (request, cache) => allowed(authorizer.principalOf(request), { type: 'keys', cache }),
   })
   app.register(batchRoute, {
     self,
     execute: (request, command, origin) => {
-      gate.enter(request, command)
+      authorizer.authorize(request, command)
       return executor.execute(command, origin)
     },
     pool: pools.commands,
   })
-  app.register(topologyRoute, { feed: node.feed, ringChecksum: () => node.ring.checksum, whenRevoked })
+  app.register(topologyRoute, { feed: node.topologyFeed, ringChecksum: () => node.ring.checksum, whenRevoked })
   app.register(statsRoute, {
     stats: (cache, request, after) => {
       const stats = statsOf(node, cache, after)
-      const principal = gate.principalOf(request)
+      const principal = authorizer.principalOf(request)
       return { ...stats, hotKeys: stats.hotKeys.filter(({ cache }) => allowed(principal, { type: 'get', cache })) }
     },
   })
@@ -146,9 +206,13 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
 }
 
 /** Returns the TLS settings and the connection limit, which are the same on all ports for clients. */
-function connectionRulesOf({ certificates, config, gate }: CacheNode): Pick<ListenerOptions, 'tls' | 'addressLimit'> {
+function clientConnectionOptionsOf({
+  certificates,
+  config,
+  authorizer,
+}: PortParts): Pick<ListenerOptions, 'tls' | 'addressLimit'> {
   const { connectionsPerAddress } = config
-  const onRefused = (address: string) => gate.audit.refused('too many connections', { address })
+  const onRefused = (address: string) => authorizer.audit.refused('too many connections', { address })
   return {
     tls: certificates && config.tls && { ...config.tls, certificates },
     addressLimit: connectionsPerAddress ? { connectionsMax: connectionsPerAddress, onRefused } : undefined,
@@ -157,7 +221,7 @@ function connectionRulesOf({ certificates, config, gate }: CacheNode): Pick<List
 
 /** Creates the listener for Redis clients. Only tests pass `overrides`. */
 export function respListener(
-  node: CacheNode,
+  node: CommandParts,
   logger: FastifyBaseLogger,
   timer: Pick<SharedTimer, 'every'>,
   overrides: Partial<RespListenerOptions> = {},
@@ -175,10 +239,10 @@ export function respListener(
       now: () => clock.now(),
       onFault: (error) => logger.error({ err: error }, 'a Redis command failed'),
     },
-    gate: node.gate,
+    authorizer: node.authorizer,
     pools: node.pools,
     timer,
-    // Some clients send INFO on every connection, so this avoids `statsOf`, which visits all ring tokens.
+    // Some clients send INFO on every connection, so call the expensive `statsOf` only once, for the version.
     facts: () => {
       const now = clock.now()
       const { hits, misses } = counters
@@ -186,17 +250,18 @@ export function respListener(
       return { ...node.store.stats(now), hits, misses, release, fleet: config.fleet, uptimeMs: now - node.startedAt }
     },
     connectionLimit: new ConnectionLimit({ port: 'Redis', openFiles: node.openFiles, logger }),
-    ...connectionRulesOf(node),
+    ...clientConnectionOptionsOf(node),
     ...overrides,
   })
 }
 
 /** Creates the listener for other nodes, which accepts gossip and replication streams. */
-export function peerListener(node: CacheNode, logger: FastifyBaseLogger): Listener {
+export function peerListener(node: PeerPortParts, logger: FastifyBaseLogger): Listener {
   const self = node.config.name
   const { gossipServer } = node
   const { server } = node.replicator
   const connectionLimit = new ConnectionLimit({ port: 'peer', openFiles: node.openFiles, logger })
+  // A peer that completes the handshake stays connected even if the process is short of file descriptors.
   const offers = [gossipServer.offer, server.offer].map((offer) => ({
     ...offer,
     accept: (request: IncomingMessage) => {
@@ -220,11 +285,11 @@ export function peerListener(node: CacheNode, logger: FastifyBaseLogger): Listen
   return { app, streams: { destroy } }
 }
 
-function healthOf(node: CacheNode): HealthOptions {
+function healthOf(node: HealthParts): HealthOptions {
   return {
     unreadiness: () => unreadinessOf(node),
     warnings: () => node.warnings,
-    notices: () => node.gate.notices.map((notice) => ({ ...notice, node: node.config.name })),
+    notices: () => node.authorizer.notices.map((notice) => ({ ...notice, node: node.config.name })),
   }
 }
 
@@ -233,15 +298,15 @@ function healthOf(node: CacheNode): HealthOptions {
  * every command and is retired when the principal's access token is revoked.
  */
 function sessionHandlerFactory(
-  node: CacheNode,
+  node: ClientPortParts,
   logger: FastifyBaseLogger,
   streams: Streams,
 ): (request: IncomingMessage) => SessionHandler {
-  const { gate } = node
+  const { authorizer } = node
   const unrestrictedHandler = sessionHandler(node, logger)
   const byPrincipal = new Map<Principal, SessionHandler>()
   return (request) => {
-    const principal = gate.principalOf(request)
+    const principal = authorizer.principalOf(request)
     if (principal === unrestricted) return unrestrictedHandler
     const known = byPrincipal.get(principal)
     if (known !== undefined) return known
@@ -250,14 +315,14 @@ function sessionHandlerFactory(
       // Revoking an access token closes its streams, but the body of an HTTP request in flight may still deliver
       // commands.
       if (isRevoked) throw new RingholdError('RINGHOLD_UNAUTHORIZED')
-      gate.check(principal, command)
+      authorizer.check(principal, command)
       return unrestrictedHandler.execute(command, origin, sink, receivedAt)
     }
     const handler = { ...unrestrictedHandler, execute }
     byPrincipal.set(principal, handler)
-    gate.whenRevoked(request, () => {
+    authorizer.whenRevoked(request, () => {
       byPrincipal.delete(principal)
-      streams.endOf(handler, () => {
+      streams.closeAllOf(handler, () => {
         isRevoked = true
       })
     })
@@ -265,7 +330,7 @@ function sessionHandlerFactory(
   }
 }
 
-function sessionHandler(node: CacheNode, logger: FastifyBaseLogger): SessionHandler {
+function sessionHandler(node: ClientPortParts, logger: FastifyBaseLogger): SessionHandler {
   const { executor, clock, config } = node
   return {
     self: config.name,
@@ -275,7 +340,7 @@ function sessionHandler(node: CacheNode, logger: FastifyBaseLogger): SessionHand
     ahead: executor,
     watches: node.watches,
     reportSilent: (name) => node.replicator.reportSilent(name),
-    isServing: () => node.answers(clock.now()) === 'yes',
+    isServing: () => node.readiness(clock.now()) === 'yes',
     ringChecksum: () => node.ring.checksum,
     trace: commandLog(logger),
     onFault: (error) => logger.error({ err: error }, 'a command failed'),

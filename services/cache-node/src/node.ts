@@ -33,7 +33,7 @@ import {
 import { type DetectorCounts, Membership, type PeerMessage } from './membership/membership.ts'
 import { RingOfView } from './membership/ring-of-view.ts'
 import type { MembershipSettings } from './membership/settings.ts'
-import { BufferPools, tickEveryMs as roomsEveryMs } from './net/buffer-pools.ts'
+import { BufferPools, tickEveryMs as poolTickMs } from './net/buffer-pools.ts'
 import { connectionsMax } from './net/connection-limit.ts'
 import { OpenFiles } from './net/open-files.ts'
 import { PeerBufferPool } from './net/peer-buffer-pool.ts'
@@ -85,13 +85,13 @@ const emptyView: View = new Map()
 export class CacheNode {
   readonly config: NodeConfig
   readonly counters: Counters = newCounters()
-  readonly gate: Authorizer
+  readonly authorizer: Authorizer
   /** The node's TLS certificates, or undefined if TLS is off. */
   readonly certificates: Certificates | undefined
   readonly store: ByteStore
   readonly pools: BufferPools
   readonly openFiles = new OpenFiles({ members: () => this.ring.members.length })
-  readonly feed = new TopologyFeed(() => topologyOf(this))
+  readonly topologyFeed = new TopologyFeed(() => topologyOf(this))
   readonly executor: Executor
   readonly replicator: Replicator
   readonly scans: Scans
@@ -137,7 +137,7 @@ export class CacheNode {
     })
     this.#observer = new Observer((event) => this.events.add(event))
     this.certificates = config.tls && new Certificates(config.tls)
-    this.gate = new Authorizer({ tokens: config.tokens, hosts: config.hosts, logger })
+    this.authorizer = new Authorizer({ tokens: config.tokens, hosts: config.hosts, logger })
     const [secret0 = 0, secret1 = 0] = getRandomValues(new Uint32Array(2))
     this.store = new ByteStore({
       bytesMax: config.memoryBytesMax,
@@ -167,7 +167,7 @@ export class CacheNode {
       limits: highestLimits,
       counters: this.counters,
       random: Math.random,
-      readiness: (now) => this.answers(now),
+      readiness: (now) => this.readiness(now),
       memory: this.#pool,
       settings: { dedupWritesMax: dedupWritesFor(config.memoryBytesMax), hedgeAfterMs: config.hedgeAfterMs },
     })
@@ -307,16 +307,16 @@ export class CacheNode {
     return this.#clients.streams.unsentBytes + (this.#resp?.unsentBytes ?? 0)
   }
 
-  answers(now: number): Readiness {
+  /** Returns whether the node may execute commands at the given time, or else why not. */
+  readiness(now: number): Readiness {
     return this.#membership?.answers(now + this.clock.suspectedPauseMs) ?? 'joining'
   }
 
   /**
    * Starts listening and joins the fleet. Resolves when the node is a member.
    *
-   * Rejects with RINGHOLD_PORT_IN_USE, RINGHOLD_NAME_TAKEN, RINGHOLD_WRONG_FLEET or RINGHOLD_BAD_CONFIG (the host is
-   * not an address of this machine, or it is reachable from other machines and no secret is set). After a rejection the
-   * caller must still stop the node.
+   * Rejects with RINGHOLD_PORT_IN_USE, RINGHOLD_NAME_TAKEN, RINGHOLD_WRONG_FLEET or RINGHOLD_BAD_CONFIG (see
+   * config/start-failures.ts). After a rejection the caller must still stop the node.
    */
   async start(): Promise<void> {
     const { config, logger, onFatal, membershipSettings } = this.#options
@@ -341,7 +341,7 @@ export class CacheNode {
       client: config.url ?? (await advertisedUrl(scheme, host, clientPort)),
       peer: config.peerUrl ?? (await advertisedUrl(scheme, host, peerPort)),
     }
-    this.gate.serveAs(urls.client)
+    this.authorizer.allowHostOf(urls.client)
     this.#names = new AdvertisedNames({ urls, logger })
     if (config.tokens === undefined && isExposed)
       logger.warn(
@@ -375,11 +375,11 @@ export class CacheNode {
       },
     })
     this.#maintenance.start()
-    this.#stopPoolTicks = this.#timer.every(roomsEveryMs, () => this.pools.tick())
+    this.#stopPoolTicks = this.#timer.every(poolTickMs, () => this.pools.tick())
     this.#stopNameChecks = this.#names.watch(this.#timer)
     this.#stopObserving = this.#timer.every(observeEveryMs, () => this.#observe())
-    this.#stopWatching.push(this.gate.watch(this.#timer))
-    for (const files of [this.certificates?.files, this.gate.files, this.#secretFile])
+    this.#stopWatching.push(this.authorizer.watch(this.#timer))
+    for (const files of [this.certificates?.files, this.authorizer.files, this.#secretFile])
       if (files !== undefined) this.#stopWatching.push(files.watch(this.#timer, logger))
     this.replicator.start()
     await this.#gossiper.join()
@@ -395,7 +395,7 @@ export class CacheNode {
     return this.#stopped
   }
 
-  /** Stops the node immediately without notifying its peers, as a crash would. */
+  /** Simulates a crash: stops the node immediately, without notifying its peers. */
   async cut(): Promise<void> {
     this.#stopped ??= this.#close([this.#clients, this.#peers], 0)
     await this.#stopped
@@ -404,7 +404,7 @@ export class CacheNode {
   async #stop(): Promise<void> {
     await this.#gossiper?.leave()
     await this.#handOver()
-    this.feed.close()
+    this.topologyFeed.close()
     await Promise.all([closeWithin(this.#clients, drainMsMax), this.#resp?.close(drainMsMax)])
     await this.#gossiper?.depart()
     await this.#close([this.#peers], drainMsMax)
@@ -435,7 +435,7 @@ export class CacheNode {
     this.#stopNameChecks()
     this.#stopObserving()
     for (const stop of this.#stopWatching) stop()
-    this.feed.close()
+    this.topologyFeed.close()
     this.replicator.close()
     this.#gossiper?.close()
     this.gossipServer.destroy()
@@ -459,7 +459,7 @@ export class CacheNode {
     const peerUrls = new Set([...view.values()].map(({ urls }) => urls.peer))
     for (const seed of this.config.seeds) peerUrls.add(seed)
     this.#gossiper?.keepOnly(peerUrls)
-    this.feed.changed()
+    this.topologyFeed.changed()
   }
 
   #observe(): void {

@@ -1,17 +1,57 @@
 /** Builds the data for a node's topology, statistics, metrics, explain and health endpoints. */
 import { readFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
+import type { Member, View } from '@ringhold/sdk/membership'
 import type { Topology } from '@ringhold/sdk/protocol'
-import { hash32, tokenCount } from '@ringhold/sdk/ring'
+import { hash32, type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Caches } from './config/caches.ts'
+import type { NodeConfig } from './config/config.ts'
 import type { Explanation } from './http/admin/explain-route.ts'
 import type { Unreadiness } from './http/admin/health-routes.ts'
 import type { ProcessMetrics } from './http/admin/metrics-route.ts'
 import { listedMax, type NodeStats } from './http/admin/stats-route.ts'
 import type { OwnCopy } from './http/keys/read.ts'
-import type { CacheNode } from './node.ts'
+import type { CommandSamples } from './observability/hot-keys.ts'
+import type { Counters } from './replication/commands/local-execution.ts'
 import { ttlMsLeft } from './replication/hit-sink.ts'
+import type { Readiness } from './replication/ownership/decide.ts'
+import type { ReplicationStatus } from './replication/status.ts'
+import type { NodeClock } from './runtime/node-clock.ts'
+import type { ByteStore } from './store/byte-store.ts'
 import type { CacheStats } from './store/store.ts'
+
+/** A node's view of its fleet. */
+export interface FleetSource {
+  readonly config: NodeConfig
+  readonly ring: Ring
+  readonly view: View
+}
+
+/** The parts of a node that are needed to read its store directly. */
+export interface StoreSource extends Pick<FleetSource, 'config' | 'ring'> {
+  readonly store: ByteStore
+  readonly clock: NodeClock
+}
+
+/** The parts of a node that its statistics come from. */
+export interface StatsSource extends StoreSource {
+  readonly self: Member | undefined
+  readonly startedAt: number
+  readonly counters: Counters
+  readonly samples: CommandSamples
+  readonly replication: ReplicationStatus
+  readonly gossip: NodeStats['gossip']
+  readonly streams: number
+  readonly unsentBytes: number
+}
+
+/** The parts of a node that decide whether it is ready for requests. */
+export interface ReadinessSource {
+  readonly self: Member | undefined
+  readonly clock: NodeClock
+  readonly hasClaimed: boolean
+  readiness(now: number): Readiness
+}
 
 /** The package version. The relative path works both from the compiled modules and from the bundle. */
 const { version: release } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8')) as {
@@ -19,7 +59,7 @@ const { version: release } = JSON.parse(readFileSync(new URL('../package.json', 
 }
 
 /** Returns the fleet's topology as this node sees it. */
-export function topologyOf({ config, ring, view }: CacheNode): Topology {
+export function topologyOf({ config, ring, view }: FleetSource): Topology {
   const members = [...view.values()]
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .map(({ name, urls, status, incarnation, zone, weight }) => {
@@ -30,11 +70,11 @@ export function topologyOf({ config, ring, view }: CacheNode): Topology {
 }
 
 /** Returns the node's statistics. They list only the given cache or, if none is given, the largest caches. */
-export function statsOf(node: CacheNode, cache?: string, after?: string): NodeStats {
+export function statsOf(node: StatsSource, cache?: string, after?: string): NodeStats {
   const now = node.clock.now()
   // Take one snapshot, because some of the getters iterate over all ring tokens on every access.
   const copies = { ...node.replication }
-  const { tokens, entries: held } = copies
+  const { tokens, entries: entryCounts } = copies
   const { caches, bytesMax, entries: _entries, bytes, evictions, expirations, ...details } = node.store.stats(now)
   const { bytesByKind, hits: _hits, ...store } = details
   const { cacheReads, ...counters } = node.counters
@@ -47,16 +87,16 @@ export function statsOf(node: CacheNode, cache?: string, after?: string): NodeSt
     incarnation: node.self?.incarnation ?? 0,
     ring: node.ring.checksum,
     uptimeMs: Math.floor(now - node.startedAt),
-    entries: held.coordinated,
+    entries: entryCounts.coordinated,
     bytes,
     evictions,
     expirations,
     store: { ...store, bytes: bytesByKind },
     memoryBytesMax: bytesMax,
     caches: Object.fromEntries(
-      cachesToList(withSettings(caches, node.config.caches), cache, after).map(([name, held]) => {
+      cachesToList(withSettings(caches, node.config.caches), cache, after).map(([name, cacheStats]) => {
         const settings = node.config.caches.get(name)
-        return [name, { ...coordinatedOf(held), ...(settings && { settings }) }]
+        return [name, { ...coordinatedOf(cacheStats), ...(settings && { settings }) }]
       }),
     ),
     cacheCount: caches.size,
@@ -101,7 +141,7 @@ function coordinatedOf({ entries, replicas, bytes }: CacheStats): CacheStats {
 }
 
 /** Counts the members in this node's view of the fleet by status. */
-export function membersOf({ view }: CacheNode): ReadonlyMap<string, number> {
+export function membersOf({ view }: Pick<FleetSource, 'view'>): ReadonlyMap<string, number> {
   const counts = new Map<string, number>()
   for (const { status } of view.values()) counts.set(status, (counts.get(status) ?? 0) + 1)
   return counts
@@ -121,7 +161,7 @@ export function processStats(): ProcessMetrics {
 }
 
 /** Returns a key's hash, ring token and owners. */
-export function explanationOf(node: CacheNode, cache: string, key: string): Explanation {
+export function explanationOf(node: FleetSource, cache: string, key: string): Explanation {
   const { ring, view, config } = node
   const token = ring.token(key)
   const coordinator = ring.coordinator(token)
@@ -143,7 +183,7 @@ export function explanationOf(node: CacheNode, cache: string, key: string): Expl
 }
 
 /** Returns this node's local copy of a key, even if the node is not an owner. The read does not affect eviction. */
-export function ownCopyOf(node: CacheNode, cache: string, key: string): OwnCopy {
+export function ownCopyOf(node: StoreSource, cache: string, key: string): OwnCopy {
   const { ring, config, store } = node
   const token = ring.token(key)
   const now = node.clock.now()
@@ -156,9 +196,9 @@ export function ownCopyOf(node: CacheNode, cache: string, key: string): OwnCopy 
 }
 
 /** Returns the reason why the node is not ready for requests, or undefined if it is ready. */
-export function unreadinessOf(node: CacheNode): Unreadiness {
-  const answers = node.answers(node.clock.now())
-  if (answers !== 'yes') return answers
+export function unreadinessOf(node: ReadinessSource): Unreadiness {
+  const readiness = node.readiness(node.clock.now())
+  if (readiness !== 'yes') return readiness
   const status = node.self?.status
   if (status === 'leaving' || status === 'left') return 'leaving'
   return node.hasClaimed ? undefined : 'joining'

@@ -90,7 +90,7 @@ test('an access token can be rotated under load without failures, and removing o
   const load = (async () => {
     while (!isOver) await Promise.all(Array.from({ length: 20 }, () => client.set(`k${calls++ % 100}`, calls)))
   })()
-  const read = () => node.gate.files?.reload(silent)
+  const read = () => node.authorizer.files?.reload(silent)
   writeFileSync(tokens, `${before}\n${after}`)
   await read()
   token = 'token-2'
@@ -121,7 +121,7 @@ for (const transport of ['stream', 'post'] as const) {
     await client.set('count', 0)
     for (const call of calls) {
       writeFileSync(tokens, lineOf('app', `token-${++current}`, ['admin']))
-      await node.gate.files?.reload(silent)
+      await node.authorizer.files?.reload(silent)
       await call()
     }
     t.equal(await client.get('count'), 10, 'no write was executed twice')
@@ -163,7 +163,7 @@ test('removing an access token ends its streams, subscriptions and long polls, a
   const events = await ask('gone', '/v1/events')
   const kept = (await ask('kept', '/v1/events')).body?.getReader()
   await kept?.read()
-  const { etag } = node.feed.current()
+  const { etag } = node.topologyFeed.current()
   const [wait] = ['gone', 'kept'].map((name) => ask(name, '/v1/topology', { 'if-none-match': etag, prefer: 'wait=30' }))
   const headers = { authorization: 'Bearer token-gone' }
   const stream = new Promise((ended) => {
@@ -176,10 +176,10 @@ test('removing an access token ends its streams, subscriptions and long polls, a
     headers: { ...headers, 'content-type': framesContentType },
   })
   slow.write(Buffer.concat([helloBytes(), bytesOf([commands.get('k')])]))
-  await until(() => node.feed.waiting === 2 && node.streams === 1, 'all connections are open')
+  await until(() => node.topologyFeed.waiting === 2 && node.streams === 1, 'all connections are open')
 
   writeFileSync(tokens, lines[1] as string)
-  await node.gate.files?.reload(silent)
+  await node.authorizer.files?.reload(silent)
   await events.text()
   t.equal((await wait)?.status, 304)
   await stream
@@ -189,7 +189,7 @@ test('removing an access token ends its streams, subscriptions and long polls, a
   for await (const chunk of reply) listener.receive(chunk)
   t.match(listener.frames, [{ said: /^hello/ }, { said: 'miss' }, { said: 'RINGHOLD_UNAUTHORIZED' }])
 
-  t.equal(node.feed.waiting, 1)
+  t.equal(node.topologyFeed.waiting, 1)
   node.events.add({ type: 'cut', cache: 'pages' })
   t.match(Buffer.from((await kept?.read())?.value ?? []).toString(), /pages/)
 })

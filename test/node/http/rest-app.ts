@@ -80,14 +80,14 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
     rings: { ring },
     order: new KeyOrder(),
   }
-  const shortcut = new KeyReads({
+  const fastPath = new KeyReads({
     ...keys,
     pool: pools.replies,
     ownCopy: () => ({ role: 'coordinator', hit: undefined }),
     onFault: (error) => t.fail(String(error)),
   })
   const logger = pino({ level: 'warn' }, { write: (line) => void rest.logged.push(JSON.parse(line).msg) })
-  const app = newListener({ self: 'n1', logger, shortcut })
+  const app = newListener({ self: 'n1', logger, fastPath })
   const writes = new KeyWrites(keys)
   app.register(keyRoutes, { writes, pool: pools.commands, valueBytesMaxOf: () => defaultLimits.valueBytesMax })
   app.register(keyChanges, { writes, pool: pools.commands })

@@ -61,7 +61,7 @@ class FakeClient {
   #unsent: { readonly bytes: Uint8Array; readonly done: (() => void) | undefined }[] = []
 
   constructor(handler: SessionHandler) {
-    this.session = new Session({ handler, port: this, loop: new LoopCounter(), now: () => 0 })
+    this.session = new Session({ handler, transport: this, loop: new LoopCounter(), now: () => 0 })
     this.session.sendHello()
     this.session.receive(helloBytes())
   }

@@ -54,8 +54,8 @@ test('every command needs an access token with its scope, and a refused command 
 test('scopes per cache, quotas and revocation apply, and refusals and clears are audited', async (t) => {
   const { node, tokens, clientOf } = await guardedNode(t, { shop: 'admin db1:read', slow: 'write 1/s' })
   const audited: unknown[] = []
-  node.gate.audit.refused = (code) => void audited.push(code)
-  node.gate.audit.done = (...facts) => void audited.push(facts.join(' '))
+  node.authorizer.audit.refused = (code) => void audited.push(code)
+  node.authorizer.audit.done = (...facts) => void audited.push(facts.join(' '))
   const shop = await clientOf('shop')
   t.match(await shop.all('AUTH wrong', 'FLUSHALL', 'FLUSHDB'), [/^-WRONGPASS/, /^-NOPERM/, /OK/])
   t.strictSame(audited, ['RINGHOLD_UNAUTHORIZED', 'RINGHOLD_FORBIDDEN', 'clear default shop'])
@@ -72,7 +72,7 @@ test('scopes per cache, quotas and revocation apply, and refusals and clears are
   const { port } = await listenerOn(t, node, { timeouts: { ...defaultRespTimeouts, requestMs: 1, checkMs: 1 } })
   await t.resolves(new RedisClient(t, port).closed, 'a client that does not authenticate is disconnected')
   writeFileSync(tokens, lineOf('slow', 'slow-token', ['write', '1/s']))
-  await node.gate.files?.reload(pino({ level: 'silent' }))
+  await node.authorizer.files?.reload(pino({ level: 'silent' }))
   await shop.closed
   t.equal(await slow.one('PING'), '+PONG')
 })

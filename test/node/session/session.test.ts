@@ -40,7 +40,7 @@ function newSession(execute: Execute, options: Partial<SessionOptions> = {}) {
   const listener = new FrameRecorder()
   const log: string[] = []
   const faults: unknown[] = []
-  const port = {
+  const transport = {
     isFullNow: false,
     send: (bytes: Uint8Array, done?: () => void) => {
       log.push('send')
@@ -48,7 +48,7 @@ function newSession(execute: Execute, options: Partial<SessionOptions> = {}) {
       done?.()
       return true
     },
-    isFull: (_bytes: number) => port.isFullNow,
+    isFull: (_bytes: number) => transport.isFullNow,
     pause: () => log.push('pause'),
     resume: () => log.push('resume'),
     end: () => log.push('end'),
@@ -64,8 +64,8 @@ function newSession(execute: Execute, options: Partial<SessionOptions> = {}) {
     ...handlerDefaults,
     onFault: (error) => faults.push(error),
   }
-  const session = new Session({ handler, port, loop: new LoopCounter(), now: () => 0, ...options })
-  return { session, listener, log, port, faults, pools }
+  const session = new Session({ handler, transport, loop: new LoopCounter(), now: () => 0, ...options })
+  return { session, listener, log, transport, faults, pools }
 }
 
 test('all commands of one read are answered in one write', async (t) => {
@@ -101,9 +101,9 @@ test('during a large read, early replies are flushed while the remaining command
 })
 
 test('replies are not flushed early while earlier output is unsent', async (t) => {
-  const { session, log, port } = newSession(() => miss)
+  const { session, log, transport } = newSession(() => miss)
   session.receive(helloBytes())
-  port.isFull = (bytes) => bytes === 0
+  transport.isFull = (bytes) => bytes === 0
   session.receive(bytesOf(Array.from({ length: 300 }, () => commands.get('k'))))
   t.strictSame(log, ['send'])
 })
@@ -213,16 +213,16 @@ test('a few large commands use up the time slice, just as many small ones do', a
 })
 
 test('a session pauses under backpressure, and resumes when the client has read its output', async (t) => {
-  const { session, listener, log, port } = newSession(() => miss)
+  const { session, listener, log, transport } = newSession(() => miss)
   session.receive(helloBytes())
-  port.isFullNow = true
+  transport.isFullNow = true
   session.receive(bytesOf([commands.get('a'), commands.get('b')]))
   t.equal(listener.answers.length, 0)
   t.strictSame(
     log.filter((entry) => entry !== 'send'),
     ['pause'],
   )
-  port.isFullNow = false
+  transport.isFullNow = false
   session.drained()
   t.equal(listener.answers.length, 2)
   t.equal(log.at(-1), 'resume')

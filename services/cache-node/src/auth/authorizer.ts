@@ -100,7 +100,7 @@ export class Authorizer {
   }
 
   /** Adds the host name of an advertised URL to the accepted names. */
-  serveAs(url: string): void {
+  allowHostOf(url: string): void {
     this.#names.add(new URL(url).hostname.toLowerCase())
   }
 
@@ -153,7 +153,7 @@ export class Authorizer {
    * Authorizes a command of an HTTP request, and writes clears and invalidations to the audit log. Throws like `principalOf`
    * and `check`.
    */
-  enter(request: IncomingMessage, access: AccessRequest): void {
+  authorize(request: IncomingMessage, access: AccessRequest): void {
     const principal = this.principalOf(request)
     this.check(principal, access)
     const { type, cache } = access

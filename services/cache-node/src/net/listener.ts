@@ -36,7 +36,7 @@ export interface ListenerOptions {
   readonly self: string
   readonly logger: FastifyBaseLogger
   readonly timeouts?: ListenerTimeouts
-  readonly shortcut?: FastPath
+  readonly fastPath?: FastPath
   /**
    * Returns the error with which to reject a request before routing, or undefined to accept it. Default: accept all.
    */
@@ -84,7 +84,7 @@ const paramCharsMax = 16_384
 
 /** Creates a Fastify instance with Ringhold's parsing rules, timeouts and error handling, but no routes. */
 export function newListener(options: ListenerOptions): FastifyInstance {
-  const { self, logger, shortcut } = options
+  const { self, logger, fastPath } = options
   const timedOut = new TimedOutRequests(self)
   const app = Fastify({
     loggerInstance: logger,
@@ -124,7 +124,7 @@ export function newListener(options: ListenerOptions): FastifyInstance {
     parsed(null)
   })
   answerProblems(app, self)
-  answerUnknownRoutes(app, self, shortcut === undefined ? [] : [shortcut])
+  answerUnknownRoutes(app, self, fastPath === undefined ? [] : [fastPath])
   drainOversizedBodies(app)
   closeConnectionsOnShutdown(app)
   return app
@@ -133,7 +133,7 @@ export function newListener(options: ListenerOptions): FastifyInstance {
 function newServer(routes: RequestListener, options: ListenerOptions): Server {
   const {
     timeouts = defaultListenerTimeouts,
-    shortcut,
+    fastPath,
     tls,
     self,
     refusal,
@@ -162,7 +162,7 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
     if (error !== undefined) {
       const { status, headers, body } = problemReply(error, self)
       response.writeHead(status, headers).end(body)
-    } else if (!shortcut?.take(request, response)) routes(request, response)
+    } else if (!fastPath?.take(request, response)) routes(request, response)
   }
   const server =
     tls === undefined

@@ -6,7 +6,7 @@ import { type AccessRequest, type Principal, unrestricted } from '../auth/princi
 import { CommandError } from './wire/errors.ts'
 
 export class Access {
-  readonly #gate: Authorizer
+  readonly #authorizer: Authorizer
   readonly #socket: Socket
   readonly #onRevoked: () => void
   /** The principal of the client's access token or of anonymous clients, or undefined if there is neither. */
@@ -14,8 +14,8 @@ export class Access {
   #stopWatching = (): void => {}
 
   /** `onRevoked` is called when the connection's principal is removed or its permissions change. */
-  constructor(gate: Authorizer, socket: Socket, onRevoked: () => void) {
-    this.#gate = gate
+  constructor(authorizer: Authorizer, socket: Socket, onRevoked: () => void) {
+    this.#authorizer = authorizer
     this.#socket = socket
     this.#onRevoked = onRevoked
     this.reset()
@@ -51,17 +51,17 @@ export class Access {
 
   /** Authorizes one operation and counts it against the rate limit. Throws like `Authorizer.check`. */
   check(access: AccessRequest): void {
-    this.#gate.check(this.#principal as Principal, access)
+    this.#authorizer.check(this.#principal as Principal, access)
   }
 
   auditClear(cache: string): void {
     const principal = this.#principal
     const isNamed = principal !== undefined && principal !== unrestricted
-    this.#gate.audit.done('clear', cache, isNamed ? principal.name : String(this.#socket.remoteAddress))
+    this.#authorizer.audit.done('clear', cache, isNamed ? principal.name : String(this.#socket.remoteAddress))
   }
 
   auditRefusal(code: string): void {
-    this.#gate.audit.refused(code, { address: this.#socket.remoteAddress })
+    this.#authorizer.audit.refused(code, { address: this.#socket.remoteAddress })
   }
 
   /** Stops watching for the revocation of the access token. */
@@ -72,13 +72,13 @@ export class Access {
   #use(authorization: string | undefined): boolean {
     const credentials = { headers: { authorization }, socket: this.#socket }
     try {
-      this.#principal = this.#gate.principalOf(credentials)
+      this.#principal = this.#authorizer.principalOf(credentials)
     } catch (error) {
       if (error instanceof RingholdError) return false
       throw error
     }
     this.close()
-    this.#stopWatching = this.#gate.whenRevoked(credentials, this.#onRevoked)
+    this.#stopWatching = this.#authorizer.whenRevoked(credentials, this.#onRevoked)
     return true
   }
 }

@@ -65,7 +65,7 @@ export const defaultRespTimeouts: RespTimeouts = {
 /** The objects and settings that all connections of the Redis port share. */
 export interface Shared {
   readonly backend: Backend
-  readonly gate: Authorizer
+  readonly authorizer: Authorizer
   readonly pools: BufferPools
   readonly updates: Updates
   readonly budget: InputBudget
@@ -109,11 +109,11 @@ export class Connection implements Caller, InputHolder {
   #isClosed = false
 
   constructor(socket: Socket, id: number, shared: Shared) {
-    const { backend, gate, pools, updates, overload, loop, counters, facts } = shared
+    const { backend, authorizer, pools, updates, overload, loop, counters, facts } = shared
     const { now } = backend
     const transport = new SocketTransport(socket, now)
     const workSoon = this.onBudget
-    const access = new Access(gate, socket, () => this.quit())
+    const access = new Access(authorizer, socket, () => this.quit())
     const user = { onAvailable: workSoon, evicted: () => this.destroy() }
     this.#shared = shared
     this.#socket = socket

@@ -23,7 +23,7 @@ export type NodeInfo = Omit<ServerInfo, keyof RespStats | 'runId' | 'port' | 'co
 
 export interface RespListenerOptions {
   readonly backend: Backend
-  readonly gate: Authorizer
+  readonly authorizer: Authorizer
   readonly pools: BufferPools
   readonly timer: Pick<SharedTimer, 'every'>
   readonly facts: () => NodeInfo
@@ -66,14 +66,14 @@ export class RespListener {
   #isLeaving = false
 
   constructor(options: RespListenerOptions) {
-    const { backend, gate, pools, tls, connectionLimit, addressLimit, timeouts = defaultRespTimeouts } = options
+    const { backend, authorizer, pools, tls, connectionLimit, addressLimit, timeouts = defaultRespTimeouts } = options
     const loop = new LoopCounter()
     const runId = randomBytes(20).toString('hex')
     this.#options = options
     this.#overload = options.overload ?? new Overload({ loop, now: backend.now })
     this.#shared = {
       backend,
-      gate,
+      authorizer,
       pools,
       loop,
       timeouts,

@@ -87,17 +87,17 @@ export class SocketTransport implements SessionTransport {
 
   send(bytes: Uint8Array, done?: () => void): boolean {
     const isCopied = done === undefined && bytes.length <= copiedBytesMax && this.unsentBytes > 0
-    let isUsedUp = isCopied
+    let mayReuse = isCopied
     this.#sentBytes += bytes.length
     if (done === undefined) this.#socket.write(isCopied ? new Uint8Array(bytes) : bytes)
     else
       this.#socket.write(bytes, () => {
-        if (!isUsedUp) done()
+        if (!mayReuse) done()
       })
     const { unsentBytes } = this
-    isUsedUp ||= unsentBytes === 0
+    mayReuse ||= unsentBytes === 0
     if (unsentBytes > outputBytesMax) this.destroy()
-    return isUsedUp
+    return mayReuse
   }
 
   isFull(bytes: number): boolean {
@@ -132,7 +132,7 @@ export class CommandStream extends SocketTransport {
   constructor({ socket, handler, loop, now }: CommandStreamOptions, head: Uint8Array) {
     super(socket, now)
     this.handler = handler
-    this.session = new Session({ handler, port: this, loop, now })
+    this.session = new Session({ handler, transport: this, loop, now })
     this.listen(this.session)
     this.session.sendHello()
     if (head.length > 0) this.session.receive(head)

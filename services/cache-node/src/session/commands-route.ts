@@ -57,12 +57,17 @@ export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, 
     if (Number(headers['content-length'] ?? 0) > bodyBytesMax) throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE')
     const { raw } = reply
     reply.hijack()
-    const port = new ReplyTransport({ request, raw, ring: handler.ringChecksum(), onSent: () => session.drained() })
+    const transport = new ReplyTransport({
+      request,
+      raw,
+      ring: handler.ringChecksum(),
+      onSent: () => session.drained(),
+    })
     const now = () => performance.now()
-    const session = new Session({ handler, port, loop, now, commandsMax: batchCommandsMax })
+    const session = new Session({ handler, transport, loop, now, commandsMax: batchCommandsMax })
     whenClosed(raw, () => {
       session.abort()
-      port.closed()
+      transport.closed()
     })
     session.sendHello()
     let bytes = 0

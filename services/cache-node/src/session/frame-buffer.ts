@@ -57,7 +57,7 @@ export class FrameBuffer {
     const reader = this.#reader
     while (!reader.next()) {
       if (reader.isWaiting) return false
-      this.#usedUp(reader.chunk)
+      this.#consumed(reader.chunk)
       const chunk = this.#chunks.shift()
       reader.feed(chunk ?? nothing)
       if (chunk === undefined) return false
@@ -81,7 +81,7 @@ export class FrameBuffer {
     else this.#reader.feed(chunk)
   }
 
-  #usedUp(chunk: Uint8Array): void {
+  #consumed(chunk: Uint8Array): void {
     if (chunk !== this.#borrowed) freeRead(chunk, this.commands - this.#commandsBefore)
     this.#commandsBefore = this.commands
   }

@@ -37,35 +37,32 @@ export interface ResponderOptions {
   /** The writer that replies are encoded into. */
   readonly writer: FrameWriter
   /** Called when a reply is written asynchronously, so that the session can schedule a flush. */
-  readonly onAnswer: () => void
+  readonly onReply: () => void
   /** Returns whether the client is keeping up with its output. */
   readonly hasRoom: () => boolean
   /**
-   * Whether a command may block while another client holds a key's lease (the lock for loading a missing value). It is
-   * false if all replies are sent in one HTTP response, because one blocked command would delay all others.
+   * Whether a command may wait until another client releases a key's lease. It is false if all replies are sent in one
+   * HTTP response, because one waiting command would delay all others.
    */
   readonly mayWait: boolean
 }
 
 /**
- * The last ID given to an anonymous client. Each such connection gets its own negative ID, so that its commands stay in
- * order.
+ * The last ID that was assigned to a client whose hello frame had none. Commands are kept in order per client ID, so
+ * each such connection needs its own. These IDs are negative, so that they never equal one that a client chose.
  */
 let lastAnonymousId = 0
 
 export class Responder {
-  /**
-   * `waiting` is the number of unanswered commands. `inFlight` is the same count without the commands that request a
-   * lease (the lock for loading a missing value). Lease requests are excluded because they cost nothing while they
-   * wait.
-   */
+  /** The number of commands that have not been answered yet. */
   waiting = 0
+  /** The unanswered commands that count towards backpressure. Lease requests do not, because their wait costs nothing. */
   inFlight = 0
   #handler: SessionHandler
   readonly #reader: FrameReader
   readonly #names: Names
   readonly #writer: FrameWriter
-  readonly #onAnswer: () => void
+  readonly #onReply: () => void
   readonly #hasRoom: () => boolean
   readonly #mayWait: boolean
   readonly #hit: HitFrame
@@ -78,12 +75,12 @@ export class Responder {
   blocked: CommandView | undefined
   #isClosed = false
 
-  constructor({ handler, reader, names, writer, onAnswer, hasRoom, mayWait }: ResponderOptions) {
+  constructor({ handler, reader, names, writer, onReply, hasRoom, mayWait }: ResponderOptions) {
     this.#handler = handler
     this.#reader = reader
     this.#names = names
     this.#writer = writer
-    this.#onAnswer = onAnswer
+    this.#onReply = onReply
     this.#hasRoom = hasRoom
     this.#mayWait = mayWait
     this.#hit = new HitFrame(writer)
@@ -124,14 +121,14 @@ export class Responder {
     if (trace === undefined) return
     const execute: SessionHandler['execute'] = (command, ...rest) => {
       this.#handler = handler
-      const ended = trace(traceparent, command)
+      const onCompleted = trace(traceparent, command)
       let executed: ReturnType<SessionHandler['execute']>
       try {
         executed = handler.execute(command, ...rest)
         return executed
       } finally {
-        if (executed instanceof DeferredResult) executed.onEnd(ended)
-        else ended()
+        if (executed instanceof DeferredResult) executed.onEnd(onCompleted)
+        else onCompleted()
       }
     }
     this.#handler = { ...handler, execute }
@@ -147,8 +144,8 @@ export class Responder {
   }
 
   /**
-   * Answers a client's ping by confirming that the node has sent it all key invalidations so far. A node that is not
-   * currently serving requests cannot know that, and does not reply.
+   * Answers the ping of a near cache, and so confirms that the client has received all invalidations so far. A node
+   * that is not ready may have missed some, so it does not answer.
    */
   confirm(id: number): void {
     if (this.#handler.isServing()) this.#hit.watch?.confirm(id)
@@ -165,7 +162,7 @@ export class Responder {
     return this.#handler.watches.open({
       writer: this.#writer,
       hasRoom,
-      onWritten: this.#onAnswer,
+      onWritten: this.#onReply,
       acceptsTags: this.#acceptsTags,
     })
   }
@@ -185,27 +182,27 @@ export class Responder {
       if (executed === undefined) {
         if (this.#hit.isPutOff) this.blocked = command.kept()
       } else if (executed instanceof DeferredResult) this.#wait(id, executed, command.type)
-      else this.#answer(id, executed.outcome, command.type)
+      else this.#reply(id, executed.outcome, command.type)
     } catch (error) {
       this.#refuse(id, error, isHedge ? undefined : command)
     }
   }
 
-  #wait(id: number, later: DeferredResult, type: CommandView['type']): void {
+  #wait(id: number, deferred: DeferredResult, type: CommandView['type']): void {
     this.waiting++
     if (type !== 'lease') this.inFlight++
-    later.deliverTo(new AwaitedReply(id, type, this.#completed))
+    deferred.deliverTo(new AwaitedReply(id, type, this.#completed))
   }
 
   readonly #completed = ({ id, type }: AwaitedReply, outcome: Outcome | undefined, error?: RingholdError): void => {
     if (outcome === undefined) this.#refuse(id, error)
-    else this.#answer(id, outcome, type)
+    else this.#reply(id, outcome, type)
     this.waiting--
     if (type !== 'lease') this.inFlight--
-    this.#onAnswer()
+    this.#onReply()
   }
 
-  #answer(id: number, outcome: Outcome, type: CommandView['type']): void {
+  #reply(id: number, outcome: Outcome, type: CommandView['type']): void {
     if (this.#isClosed) return
     const { valueBytesMax } = this.#hit
     if (outcome.type === 'hit' && outcome.value.length > valueBytesMax) {
@@ -257,17 +254,15 @@ export function codedError(error: unknown, { onFault }: SessionHandler): Ringhol
   return new RingholdError('RINGHOLD_INTERNAL')
 }
 
-/**
- * The client's clock and the node's clock are assumed to drift apart by at most 1 ms per this many milliseconds. The
- * estimated offset between the clocks may grow at that rate.
- */
-const driftOf = 1_000
+/** The clocks of a client and a node are assumed to drift apart by at most 1 ms in this many milliseconds. */
+const msPerDriftMs = 1_000
 
 /**
- * Converts the deadline of a client's write (its send time plus the time left) to this node's clock.
+ * Converts the deadline of a client's write from the client's clock to this node's clock.
  *
- * The fastest frame seen so far gives the offset between the two clocks. Any extra delay of another frame counts
- * against its deadline, including time spent in a socket while this node was paused.
+ * Each write carries its send time and the time left until its deadline. The frame that arrived fastest so far gives
+ * the offset between the two clocks. If another frame takes longer, for example because this node was paused, the extra
+ * delay is subtracted from its time left.
  *
  *      sent ────► received          the fastest so far, which defines the clock offset
  *      sent ────────────► received  this frame is late by the difference
@@ -283,7 +278,7 @@ export class ClientClock {
   dueAt({ sentMs, leftMs }: Pick<CommandView, 'sentMs' | 'leftMs'>, receivedAt: number): number {
     const offset = (Math.trunc(receivedAt) - sentMs) | 0
     let lateMs = (offset - (this.#offset ?? offset)) | 0
-    const driftMs = Math.trunc((receivedAt - this.#seenAt) / driftOf)
+    const driftMs = Math.trunc((receivedAt - this.#seenAt) / msPerDriftMs)
     if (lateMs <= driftMs || this.#offset === undefined) {
       this.#offset = offset
       lateMs = 0

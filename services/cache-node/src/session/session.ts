@@ -37,7 +37,7 @@ import { codedError, Responder } from './responder.ts'
 
 export interface SessionOptions {
   readonly handler: SessionHandler
-  readonly port: SessionTransport
+  readonly transport: SessionTransport
   readonly loop: LoopCounter
   /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
@@ -87,7 +87,7 @@ export class Session {
   #client: Hello | undefined
   #isPaused = false
   #isScheduled = false
-  /** The time of the last clock check. It serves as the arrival time of the commands executed until the next check. */
+  /** When the session last read the clock. Commands use it as their arrival time, to avoid a clock read for each. */
   #checkedAt = 0
   /** Whether the session has used up its time slice for this event-loop iteration. */
   #isSliceExhausted = false
@@ -97,9 +97,9 @@ export class Session {
 
   constructor(options: SessionOptions) {
     this.#options = options
-    const { handler, port } = options
+    const { handler, transport } = options
     const { pools } = handler
-    const user = { onAvailable: () => this.#workSoon(), evicted: () => port.destroy() }
+    const user = { onAvailable: () => this.#workSoon(), evicted: () => transport.destroy() }
     this.#commandBuffers = new CommandBuffers(pools, user)
     this.#replyBuffers = new ReplyBuffers(pools, user)
     const writer = new FrameWriter(undefined, this.#replyBuffers)
@@ -114,9 +114,9 @@ export class Session {
     this.#frameBuffer = new FrameBuffer(reader)
     this.#slice = new TimeSlice(options)
     const mayWait = options.commandsMax === undefined
-    const onAnswer = () => this.#workSoon()
-    const hasRoom = () => writer.length < outputBytes && !port.isFull(outputBytes)
-    this.#responder = new Responder({ handler, reader, names, writer, mayWait, onAnswer, hasRoom })
+    const onReply = () => this.#workSoon()
+    const hasRoom = () => writer.length < outputBytes && !transport.isFull(outputBytes)
+    this.#responder = new Responder({ handler, reader, names, writer, mayWait, onReply, hasRoom })
     this.#names = names
   }
 
@@ -219,8 +219,12 @@ export class Session {
     let frames = 0
     let taken = 0
     this.#checkedAt = this.#options.now()
-    const mayGoOn = () => (left < commandsBetweenChecks && this.#hasCapacity()) || this.#mayGoOn()
-    while (mayGoOn() && (this.#responder.blocked === undefined || this.#retryBlocked()) && this.#frameBuffer.next()) {
+    const mayContinue = () => (left < commandsBetweenChecks && this.#hasCapacity()) || this.#mayContinue()
+    while (
+      mayContinue() &&
+      (this.#responder.blocked === undefined || this.#retryBlocked()) &&
+      this.#frameBuffer.next()
+    ) {
       bytes += this.#reader.end - this.#reader.at
       if (taken === frames) {
         frames = this.#prefetch()
@@ -247,32 +251,36 @@ export class Session {
    * only queue behind that output.
    */
   #shouldFlushEarly(bytesSinceCheck: number): boolean {
-    return this.#reader.unread >= bytesSinceCheck && !this.#options.port.isFull(0)
+    return this.#reader.unread >= bytesSinceCheck && !this.#options.transport.isFull(0)
   }
 
-  /** Prefetches the store's memory for the keys of the next few frames, and returns the number of frames covered. */
+  /**
+   * Loads the store's index entries for the keys of the next few frames into the CPU cache. Returns the number of
+   * frames that it looked at.
+   */
   #prefetch(): number {
     const { ahead } = this.#options.handler
     const { keysAhead } = ahead
     keysAhead.visit(this.#reader, this.#names)
-    // Prefetching helps by overlapping the cache misses of several keys, so a single frame gains nothing.
+    // Prefetching saves time by overlapping the CPU cache misses of several keys, so it is useless for one key.
     if (keysAhead.frames > 1) ahead.prepare()
     return keysAhead.frames
   }
 
   /**
-   * Returns whether the session may execute another command without applying backpressure. This cheap check is valid
-   * only if the full check, `#mayGoOn()`, returned true and nothing has been sent since.
+   * Returns whether the session may execute another command. It is a cheaper form of `#mayContinue()` that does not
+   * look at the transport, so it is valid only if `#mayContinue()` returned true and nothing has been sent since.
    */
   #hasCapacity(): boolean {
     return this.#writer.length < outputBytesTight && this.#responder.inFlight < waitingMax && !this.#isClosed
   }
 
-  #mayGoOn(): boolean {
+  /** Returns whether the session may execute another command, or must apply backpressure. Flushes a full buffer. */
+  #mayContinue(): boolean {
     const bytes = highWaterMarkOf(this.#options.handler.pools)
     if (this.#writer.length >= bytes) this.#flush()
-    if (!this.#isClosed && this.#responder.inFlight < waitingMax && !this.#options.port.isFull(bytes)) return true
-    // A session under backpressure leaves the buffer pools' wait queues.
+    if (!this.#isClosed && this.#responder.inFlight < waitingMax && !this.#options.transport.isFull(bytes)) return true
+    // The session cannot use a buffer until its client catches up, so it must not hold up others that wait for one.
     this.#commandBuffers.leave()
     this.#replyBuffers.leave()
     return false
@@ -318,18 +326,18 @@ export class Session {
     this.#reader.close()
     writeError(this.#writer, 0, codedError(error, this.#options.handler))
     this.#flush()
-    this.#options.port.end()
+    this.#options.transport.end()
     this.abort()
   }
 
   #flush(): void {
     if (this.#writer.length === 0 || this.#isClosed) return
-    const { port } = this.#options
+    const { transport } = this.#options
     if (this.#writer.isLent) {
       const { bytes, buffer } = this.#writer.handOver()
       const give = () => this.#replyBuffers.give(buffer)
-      if (port.send(bytes, give)) give()
-    } else if (port.send(this.#writer.bytes)) this.#writer.clear()
+      if (transport.send(bytes, give)) give()
+    } else if (transport.send(this.#writer.bytes)) this.#writer.clear()
     else this.#writer.take()
   }
 
@@ -350,7 +358,7 @@ export class Session {
   #finishIfDone(): void {
     if (!this.#isFinished || this.#isClosed || this.#hasMore() || this.#responder.waiting > 0) return
     this.#reader.finish()
-    this.#options.port.end()
+    this.#options.transport.end()
     this.abort()
   }
 
@@ -360,11 +368,11 @@ export class Session {
   }
 
   #setPause(): void {
-    const isBehind = !this.#isClosed && (this.#hasMore() || !this.#mayGoOn())
+    const isBehind = !this.#isClosed && (this.#hasMore() || !this.#mayContinue())
     if (isBehind === this.#isPaused) return
     this.#isPaused = isBehind
-    if (isBehind) this.#options.port.pause()
-    else this.#options.port.resume()
+    if (isBehind) this.#options.transport.pause()
+    else this.#options.transport.resume()
   }
 }
 
@@ -376,7 +384,8 @@ export interface SessionTransport {
    */
   send(bytes: Uint8Array, done?: () => void): boolean
   /**
-   * Returns whether more than `bytes` are unsent. The transport calls `Session.drained()` when the client catches up.
+   * Returns whether more than the given number of bytes are waiting to be sent. The transport calls `Session.drained()`
+   * when the client catches up.
    */
   isFull(bytes: number): boolean
   /** Stops delivering input chunks until `resume` is called. */

@@ -80,13 +80,13 @@ export class Streams {
     for (const { session } of this.#open) session.notifyRingChange(ring)
   }
 
-  /** Closes all streams that use `handler`, after a grace period for commands in flight, and then calls `ended`. */
-  endOf(handler: SessionHandler, ended: () => void): void {
+  /** Closes all streams that use `handler`, after a grace period for commands in flight, and then calls `onClosed`. */
+  closeAllOf(handler: SessionHandler, onClosed: () => void): void {
     const ending = [...this.#open].filter((stream) => stream.handler === handler)
     for (const { session } of ending) session.sendGoodbye()
     setTimeout(() => {
       for (const stream of ending) stream.destroy()
-      ended()
+      onClosed()
     }, closeGraceMs).unref()
   }
 

@@ -18,7 +18,10 @@ export interface EventsRouteOptions {
   readonly whenRevoked: (request: IncomingMessage, end: () => void) => () => void
 }
 
-/** The most concurrent event subscribers. Further clients get the events that they missed, and must reconnect. */
+/**
+ * The most clients that can keep an event stream open. Further clients get the events so far, and their stream then
+ * ends.
+ */
 export const followersMax = 64
 /**
  * The most unread bytes that an event subscriber may have. Beyond that it is disconnected, and can resume with
