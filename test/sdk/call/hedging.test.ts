@@ -72,10 +72,11 @@ test('a read of a silent node goes to the replica first', async (t) => {
 
 test('hedges that the replica declines use up the budget, even if the coordinator is silent', async (t) => {
   const { cache, coordinator, hedges } = await slowFleet(t)
-  coordinator.deaf = true
   const read = () => void cache.get('k').catch(() => {})
   const requests = () => cache.stats().nodes[coordinator.name]?.requests
   await until(() => {
+    // Repeat this, because a stream that is still connecting resumes its socket.
+    coordinator.deaf = true
     const before = requests()
     read()
     return requests() === before
