@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { test } from 'tap'
+import { filesOfArea, testFilesIn } from './suite/plan.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 const pages = [
@@ -39,12 +40,12 @@ test('every link between documents has an existing target', async (t) => {
 
 test('every npm script and every test that a document names exists', async (t) => {
   const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { scripts: object }
+  const tests = testFilesIn(readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' }))
   for (const page of pages) {
     const text = readFileSync(join(root, page), 'utf8')
     for (const [, name = ''] of text.matchAll(/npm run ([a-z0-9:]+)/g))
       t.ok(name in scripts, `${page}: npm run ${name}`)
-    for (const [path, name = ''] of text.matchAll(/test\/dist\/([\w/-]+)\.test\.js/g)) {
-      t.ok(existsSync(join(root, `test/${name}.test.ts`)), `${page}: ${path}`)
-    }
+    for (const [command, area = ''] of text.matchAll(/(?:npm test -- |test\/dist\/)(\w[\w/.-]*)/g))
+      t.doesNotThrow(() => filesOfArea(tests, area), `${page}: ${command}`)
   }
 })
