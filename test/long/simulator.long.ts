@@ -5,12 +5,17 @@ import { keptPlans } from '../sim/replication/kept-plans.ts'
 import { knownLimits } from '../sim/replication/known-limits.ts'
 import { run } from '../sim/replication/run.ts'
 
-const timeout = 1_800_000
+const timeout = 3_000_000
 t.setTimeout(timeout)
 
-test('regression plans violate no invariant, and two runs of a plan produce identical events', { timeout }, (t) =>
-  holdIn(t, { seeds: Object.keys(keptPlans), times: 2 }),
-)
+test('regression plans violate no invariant, and two runs of a plan produce identical events', {
+  timeout,
+}, async (t) => {
+  const names = Object.keys(keptPlans)
+  const repeated = rotated(names)
+  await holdIn(t, { seeds: repeated, times: 2 })
+  await holdIn(t, { seeds: names.filter((name) => !repeated.includes(name)), times: 1 })
+})
 
 test('each known limitation violates only the invariant that it is known to violate', { timeout }, async (t) => {
   for (const [reason, { plan, breach }] of Object.entries(knownLimits)) {

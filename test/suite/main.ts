@@ -6,7 +6,7 @@
  */
 import { readdirSync } from 'node:fs'
 import { constants } from 'node:os'
-import { join, relative, resolve, sep } from 'node:path'
+import { join, relative, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { filesOfArea, filesOfTier, type Group, groupsOf, type Lane, lanes, PlanError, testFilesIn } from './plan.ts'
 import { runGroup } from './run-group.ts'
@@ -101,7 +101,7 @@ function plan(): { groups: Group[]; isSampled: boolean } {
   if (values.lane !== undefined && !lanes.includes(values.lane as Lane))
     throw new PlanError(`there is no lane ${JSON.stringify(values.lane)}; use one of ${lanes.join(', ')}`)
   const paths = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
-  const files = testFilesIn(paths.map((path) => path.replaceAll(sep, '/')))
+  const files = testFilesIn(paths)
   const tier = values.rest ? 'rest' : values.all ? 'all' : 'quick'
   const chosen =
     areas.length === 0

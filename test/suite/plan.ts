@@ -47,7 +47,9 @@ const commonKinds = ['test', 'long', 'proof']
 
 /** Returns the test files among the paths below test/. Throws for a kind that no command would run. */
 export function testFilesIn(paths: readonly string[]): string[] {
-  const files = paths.filter((path) => /\.\w+\.ts$/.test(path) && !/(^|\/)(dist|node_modules)\/|\.d\.ts$/.test(path))
+  const files = paths
+    .map((path) => path.replaceAll('\\', '/'))
+    .filter((path) => /\.\w+\.ts$/.test(path) && !/(^|\/)(dist|node_modules)\/|\.d\.ts$/.test(path))
   return files.sort().map((path) => {
     const file = path.slice(0, -'.ts'.length)
     if (commonKinds.includes(kindOf(file)) || hasKindOfFolder(file)) return file

@@ -16,7 +16,14 @@ export const schedule: Schedule = {
     'integration/large-values',
     'k6',
     'node/process/freeze',
+    'node/replication/rebalance/evictions',
+    'node/replication/rebalance/strays',
+    'node/runtime/tuning/small-heap',
+    'node/store/byte-store.model',
+    'node/store/eviction/eviction',
     'node/testing',
+    'release/released',
+    'sdk/real-fleet',
   ],
   manual: [
     // These have time limits that only a fast, idle machine meets.

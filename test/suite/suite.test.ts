@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve, sep } from 'node:path'
 import { type Test, test } from 'tap'
+import { rotated } from '../sample.ts'
 import { filesOfArea, filesOfTier, groupsOf, isListed, kindOf, type Schedule, testFilesIn } from './plan.ts'
 import { type Result, runGroup } from './run-group.ts'
 import { schedule } from './schedule.ts'
@@ -51,6 +52,13 @@ test('the tests of a folder share a process, and a new long test has the machine
     { name: 'a/timers', lane: 'real-time', files: ['a/timers.test'] },
     { name: 'long/new', lane: 'exclusive', files: ['long/new.long'] },
   ])
+})
+
+test('the parts of a rotation together have every case once', async (t) => {
+  const cases = [1, 2, 3, 4, 5, 6, 7]
+  t.strictSame(['1/3', '2/3', '3/3'].flatMap((part) => rotated(cases, part)).sort(), cases)
+  t.strictSame(rotated(cases, '1/1'), cases)
+  for (const part of ['0/3', '4/3', 'all']) t.throws(() => rotated(cases, part), /ROTATION must name a part/, part)
 })
 
 test('every entry of the schedule names existing tests', async (t) => {

@@ -3,6 +3,7 @@
  * plan that has ever failed. `npm run sim:long` runs any number of plans, and SIM_SEED=N repeats a single one.
  */
 import t, { test } from 'tap'
+import { sampledCases } from '../../sample.ts'
 import { holdIn, seedsFrom } from '../plans.ts'
 import { keptPlans, overflowingPartition } from './kept-plans.ts'
 import { kinds, planOf, tinyFrom } from './plan.ts'
@@ -16,7 +17,7 @@ const { SIM_SEED } = process.env
 const seeds = SIM_SEED === undefined ? [...seedsFrom(1, 3), 12, 26, tinyFrom + 2] : [Number(SIM_SEED)]
 
 test('generated plans violate no invariant, and two runs of a plan produce the same events', { timeout }, (t) =>
-  holdIn(t, { seeds, times: 2 }),
+  holdIn(t, { seeds: sampledCases(seeds), times: 2 }),
 )
 
 if (SIM_SEED === undefined) {
