@@ -53,7 +53,7 @@ export interface ClientStats extends Readonly<Counters> {
   readonly ring: string | undefined
   readonly inFlight: number
   readonly inFlightBytes: number
-  /** The tokens left in the retry budget. A full budget has 500. */
+  /** The remaining retry budget. A full budget is 500. */
   readonly retryTokens: number
   /** The number of topology fetches, and how many of them failed. */
   readonly refreshes: number

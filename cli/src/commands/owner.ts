@@ -44,6 +44,6 @@ export async function findOwners(context: Context, key: string): Promise<Report>
   const columns = ['OWNER', 'ROLE', 'STATUS', 'URL'].map((title) => ({ title }))
   return {
     document: { key, hash, token, ring: ring.checksum, accordingTo: view.node, owners },
-    text: `hash ${hash.toString(16).padStart(8, '0')}, token ${token}\n\n${tableOf(columns, rows)}`,
+    text: `hash ${hash.toString(16).padStart(8, '0')}, ring token ${token}\n\n${tableOf(columns, rows)}`,
   }
 }

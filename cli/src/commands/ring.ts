@@ -12,9 +12,9 @@ import { tableOf } from '../output/table.ts'
 export function addRing(program: Command, shell: Shell): void {
   program
     .command('ring')
-    .summary('show the token distribution and verify the ring')
+    .summary('show the distribution of ring tokens and verify the ring')
     .description(
-      "Recomputes the ring from each node's member list, and verifies that every token has all its owners and that every node reports the same, correct checksum. Exits with code 4 if a check fails, or if a member is dead or unreachable.",
+      "Recomputes the ring from each node's member list, and verifies that every ring token has all its owners and that every node reports the same, correct checksum. Exits with code 4 if a check fails, or if a member is dead or unreachable.",
     )
     .addHelpText('before', examples('ringhold ring', "ringhold ring --json | jq '.faults'"))
     .action((_options, command: Command) => shell.run(command, auditRing))
@@ -35,7 +35,7 @@ export async function auditRing(context: Context): Promise<Report> {
 function tableText({ shares, tokens }: Audit): string {
   const columns = [
     { title: 'NODE' },
-    { title: 'TOKENS', align: 'right' },
+    { title: 'RING TOKENS', align: 'right' },
     { title: 'SHARE', align: 'right' },
     { title: 'VS MEAN', align: 'right' },
     { title: 'REPLICAS', align: 'right' },
@@ -52,5 +52,5 @@ function tableText({ shares, tokens }: Audit): string {
 
 function verdict({ faults, ring, tokens }: Audit, nodes: number): string {
   if (faults.length > 0) return ['The ring check failed:', ...faults.map((fault) => `  ${fault}`)].join('\n')
-  return `All ${countText(tokens)} tokens are assigned. The locally computed checksum ${ring} matches on ${plural(nodes, 'node')}.`
+  return `All ${countText(tokens)} ring tokens are assigned. The locally computed checksum ${ring} matches on ${plural(nodes, 'node')}.`
 }

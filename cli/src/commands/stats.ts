@@ -31,7 +31,7 @@ export function addStats(program: Command, shell: Shell): void {
     .command('stats')
     .summary('show entries and memory per node, rebalancing and hot keys')
     .description(
-      'Shows how many entries each node coordinates (ENTRIES) and holds as a replica (REPLICAS). During rebalancing, it also shows the tokens moving to each node (MOVING), the entries still to transfer (LEFT) and the transfer rate (RATE). A second table lists the hot keys. Exits with code 4 if a member is dead or unreachable.',
+      'Shows how many entries each node coordinates (ENTRIES) and holds as a replica (REPLICAS). During rebalancing, it also shows the ring tokens moving to each node (MOVING), the entries still to transfer (LEFT) and the transfer rate (RATE). A second table lists the hot keys. Exits with code 4 if a member is dead or unreachable.',
     )
     .option('--cache <name>', 'count only this cache')
     .addHelpText(

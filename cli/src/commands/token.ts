@@ -22,22 +22,22 @@ export function addToken(program: Command, shell: Shell): void {
     )
     .argument('<name>', 'name of the client that will use the access token')
     .argument(
-      '[rights...]',
-      'permissions: read, write or admin; CACHE:write limits one to a cache; 500/s sets a rate limit in commands per second',
+      '[permissions...]',
+      'read, write or admin; CACHE:write limits one to a cache; 500/s sets a rate limit in commands per second',
     )
     .option('--file <path>', 'append the line to this file instead of printing it')
     .addHelpText(
       'before',
       examples('ringhold token shop write --file tokens', 'ringhold token reports stock:read 500/s'),
     )
-    .action((name: string, rights: string[], options: TokenOptions, command: Command) =>
-      shell.run(command, async () => newToken(name, rights, options)),
+    .action((name: string, permissions: string[], options: TokenOptions, command: Command) =>
+      shell.run(command, async () => newToken(name, permissions, options)),
     )
 }
 
-function newToken(name: string, rights: readonly string[], { file }: TokenOptions): Report {
+function newToken(name: string, permissions: readonly string[], { file }: TokenOptions): Report {
   const token = `rh_${randomBytes(32).toString('base64url')}`
-  const line = usable(() => lineOf(name, token, rights))
+  const line = usable(() => lineOf(name, token, permissions))
   if (file === undefined) return { document: { name, token, line }, text: token, note: line }
   const before = withFile(file, () => (existsSync(file) ? readFileSync(file) : Buffer.alloc(0)))
   const added = appendedLine(before, line)

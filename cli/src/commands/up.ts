@@ -258,7 +258,7 @@ function membersTable(nodes: readonly NodeRecord[], view: Topology, paint: Paint
     { title: 'CLIENT URL' },
     { title: 'PEER URL' },
     { title: 'PID', align: 'right' },
-    { title: 'TOKENS', align: 'right' },
+    { title: 'RING TOKENS', align: 'right' },
   ] as const
   const rows = nodes.map(({ name, url, peerUrl, pid }) => [
     name,

@@ -41,10 +41,11 @@ export function auditOf(views: readonly Topology[]): Audit {
     const computed = view === first ? ring : ringOf(view)
     if (computed.checksum !== view.ring)
       faults.push(`${view.node} reports checksum ${view.ring}, but its member list gives ${computed.checksum}`)
-    if (view.tokens !== tokenCount) faults.push(`${view.node} reports ${view.tokens} tokens instead of ${tokenCount}`)
+    if (view.tokens !== tokenCount)
+      faults.push(`${view.node} reports ${view.tokens} ring tokens instead of ${tokenCount}`)
   }
   const unowned = unownedOf(ring)
-  if (unowned > 0) faults.push(`${unowned} tokens are missing at least one owner`)
+  if (unowned > 0) faults.push(`${unowned} ring tokens are missing at least one owner`)
   return {
     ring: checksums.size === 1 ? first.ring : undefined,
     tokens: tokenCount,

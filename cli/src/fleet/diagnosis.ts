@@ -125,7 +125,7 @@ function copies({ survey, stats }: Evidence): Finding[] {
   const tokens = lacking.reduce((sum, [, { copies }]) => sum + copies.underReplicatedTokens, 0)
   const advice =
     'Do not stop any node until this count reaches 0. If it does not decrease, check the logs and the memory use of the nodes.'
-  return [problem('copies-missing', namesOf(lacking), `${tokens} of 16384 tokens may be under-replicated`, advice)]
+  return [problem('copies-missing', namesOf(lacking), `${tokens} of 16384 ring tokens may be under-replicated`, advice)]
 }
 
 function ownWarnings({ health }: Evidence): Finding[] {

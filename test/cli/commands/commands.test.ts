@@ -41,7 +41,7 @@ test('commands work against a running fleet', async (t) => {
     const document = await fleet.json<{ shares: { node: string; tokens: number }[] }>(['ring'])
     t.match(document, { ring: topology.ring, tokens: 16_384, unowned: 0, faults: [], checkedNodes: names })
     t.same(new Map(document.shares.map(({ node, tokens }) => [node, tokens])), ringOf(topology).tokensOf())
-    t.match((await fleet.call(['ring'])).stdout, /NODE +TOKENS +SHARE[\s\S]+All 16,384 tokens are assigned/)
+    t.match((await fleet.call(['ring'])).stdout, /NODE +RING TOKENS +SHARE[\s\S]+All 16,384 ring tokens are assigned/)
   })
 
   t.test('top shows statistics per node and the hot keys', async (t) => {
@@ -90,7 +90,7 @@ test('commands work against a running fleet', async (t) => {
     t.match(await fleet.json(['owner', key]), { key, hash, token, owners: expected, ring: topology.ring })
     t.match(
       (await fleet.call(['owner', key])).stdout,
-      new RegExp(`token ${token}\n\nOWNER +ROLE[\\s\\S]+${expected[0]?.url}`),
+      new RegExp(`ring token ${token}\n\nOWNER +ROLE[\\s\\S]+${expected[0]?.url}`),
     )
   })
 

@@ -27,7 +27,7 @@ test('the audit detects a checksum that does not match the member list', async (
 })
 
 test('a ring without members leaves every token unassigned', async (t) => {
-  t.match(auditOf([topologyOf('a', { a: 'leaving' })]), { unowned: 16_384, shares: [], faults: [/16384 tokens/] })
+  t.match(auditOf([topologyOf('a', { a: 'leaving' })]), { unowned: 16_384, shares: [], faults: [/16384 ring tokens/] })
   t.match(auditOf([]), { unowned: 16_384, faults: ['no node responded'] })
 })
 

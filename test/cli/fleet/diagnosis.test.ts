@@ -60,7 +60,7 @@ test('each kind of problem produces one finding with advice', async (t) => {
       /c is not responding at http:\/\/c.test: ENOTFOUND/,
     ],
     [{ member: { view: topologyOf('c', { c: 'alive' }) } }, 'rings-differ', 'problem', /ring checksums differ/],
-    [{ stats: { copies: { underReplicatedTokens: 7 } } }, 'copies-missing', 'problem', /^7 of 16384 tokens/],
+    [{ stats: { copies: { underReplicatedTokens: 7 } } }, 'copies-missing', 'problem', /^7 of 16384 ring tokens/],
     [{ health: { unready: 'the node is fenced' } }, 'not-ready', 'problem', /c is not ready: the node is fenced/],
     [{ health: { warnings: ['cannot resolve x: set Y'] } }, 'advertised-name', 'problem', /^c: cannot resolve x$/],
     [{ health: { clockLeadMs: 60_000 } }, 'clocks-apart', 'problem', /clock skew: c is 60.00 s ahead of a/],

@@ -18,7 +18,7 @@ const sentences: Readonly<Record<string, (event: never) => string>> = {
   member: ({ name, status }: { name: string; status: string }) =>
     status === 'left' ? `${name} left the fleet.` : `${name} is ${status}.`,
   ring: ({ members, node, tokens }: { members: number; node: string; tokens: number }) =>
-    `The ring has ${plural(members, 'node')}; ${node} owns ${countText(tokens)} tokens.`,
+    `The ring has ${plural(members, 'node')}; ${node} owns ${countText(tokens)} ring tokens.`,
   move: ({ state, node, entries, ms }: Burst & { node: string }) =>
     state === 'begun'
       ? `Rebalancing to ${node} started.`

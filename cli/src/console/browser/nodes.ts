@@ -13,7 +13,7 @@ const lines: readonly (readonly [title: string, of: (node: NodeSnapshot) => stri
   ['Keys', ({ figures }) => (figures ? countText(figures.entries) : '–')],
   ['Replicas', ({ figures }) => (figures ? countText(figures.replicas) : '–')],
   ['Hit ratio', (node) => ratioText(hitRatioOf([node]))],
-  ['Under-replicated', ({ figures }) => (figures ? `${countText(figures.missing)} tokens` : '–')],
+  ['Under-replicated', ({ figures }) => (figures ? `${countText(figures.missing)} ring tokens` : '–')],
   ['Zone, weight', ({ zone, weight }) => `${zone || 'none'}, ${weight}`],
 ]
 

@@ -46,8 +46,8 @@ const figures: readonly (readonly [title: string, of: (fleet: FleetSnapshot) => 
       `of ${bytesText(sumOf(nodes, ({ memoryBytesMax }) => memoryBytesMax))}`,
     ],
   ],
-  ['Under-replicated', ({ nodes }) => [countText(sumOf(nodes, ({ missing }) => missing)), 'tokens']],
-  ['Rebalancing', ({ nodes }) => [countText(sumOf(nodes, ({ moving }) => moving)), 'tokens']],
+  ['Under-replicated', ({ nodes }) => [countText(sumOf(nodes, ({ missing }) => missing)), 'ring tokens']],
+  ['Rebalancing', ({ nodes }) => [countText(sumOf(nodes, ({ moving }) => moving)), 'ring tokens']],
 ]
 
 /** The chart options that all latency charts share. */

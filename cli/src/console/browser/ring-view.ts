@@ -14,7 +14,7 @@ interface TokenShare {
 }
 
 const legendText =
-  'Tokens run clockwise from the top. Each band is the share of them that one node coordinates. A pale band is a node that does not respond, and the dot marks the token of the key that you enter.'
+  'Ring tokens run clockwise from the top. Each band is the share of them that one node coordinates. A pale band is a node that does not respond, and the dot marks the ring token of the key that you enter.'
 
 /** Creates the Ring view. The page computes the ring from the member list, as every node and client does. */
 export function ringView(live: Live): Component<FleetSnapshot> {
@@ -62,7 +62,7 @@ export function ringView(live: Live): Component<FleetSnapshot> {
     const key = input.value
     const token = key === '' || ring.members.length === 0 ? undefined : ring.token(key)
     picture.emphasise({ node: focused, token, silent })
-    setText(middle, token === undefined ? `${countText(tokenCount)} tokens` : `token ${countText(token)}`)
+    setText(middle, token === undefined ? `${countText(tokenCount)} ring tokens` : `ring token ${countText(token)}`)
     way.replaceChildren(...(token === undefined ? [] : routeStepsOf(live, ring, key)))
   }
 
@@ -83,8 +83,8 @@ export function ringView(live: Live): Component<FleetSnapshot> {
         el('label', { for: 'ring-key' }, 'Key'),
         input,
         way,
-        el('h2', {}, 'Token ownership'),
-        el('table', {}, el('thead', {}, headOf('Node', 'Tokens', 'Share')), rows),
+        el('h2', {}, 'Ring token ownership'),
+        el('table', {}, el('thead', {}, headOf('Node', 'Ring tokens', 'Share')), rows),
         lastChange,
       ),
     ),
@@ -102,7 +102,7 @@ export function ringView(live: Live): Component<FleetSnapshot> {
         shares.update(input.members.map(({ name }) => ({ name, tokens: counts.get(name) ?? 0 })))
         picture.canvas.setAttribute(
           'aria-label',
-          `Ring diagram: ${countText(tokenCount)} tokens on ${plural(input.members.length, 'node')}. The table lists each node's share.`,
+          `Ring diagram: ${countText(tokenCount)} ring tokens on ${plural(input.members.length, 'node')}. The table lists each node's share.`,
         )
         if (before) setText(lastChange, changeText(before, ring))
       }
@@ -146,5 +146,5 @@ function changeText(before: Ring, after: Ring): string {
   )
   const what = [...come.map((name) => `${name} joined`), ...gone.map((name) => `${name} was removed`)].join(', ')
   const where = gone.length > 0 ? ` ${countText(ready)} of them moved to a node that was already their replica.` : ''
-  return `Last change: ${what || 'weights or zones changed'}. ${countText(count)} tokens (${percentText(count / tokenCount)}) changed owner.${where}`
+  return `Last change: ${what || 'weights or zones changed'}. ${countText(count)} ring tokens (${percentText(count / tokenCount)}) changed owner.${where}`
 }

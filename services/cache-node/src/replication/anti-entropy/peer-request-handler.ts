@@ -138,7 +138,7 @@ export class PeerRequestHandler {
 
   #notOwnerError(): RingholdError {
     return new RingholdError('RINGHOLD_RING_UNSETTLED', {
-      detail: `${this.#context.self} does not own all of these tokens`,
+      detail: `${this.#context.self} does not own all of these ring tokens`,
     })
   }
 

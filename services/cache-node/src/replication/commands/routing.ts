@@ -230,7 +230,7 @@ export class Routing {
     const { ownership } = this.#options
     const coordinator = this.#context.ring.coordinator(pending.token)
     if (ownership.count('provisional') === 0)
-      this.#context.log('info', 'failing over tokens of an unreachable coordinator', { coordinator })
+      this.#context.log('info', 'failing over ring tokens of an unreachable coordinator', { coordinator })
     ownership.set(pending.token, 'provisional')
     return this.#route(pending)
   }

@@ -352,7 +352,10 @@ export class Claims {
         if (!hasReplied) waitsFor.add(`${name}: ${lastResult}`)
     }
     const tokens = this.#ownership.count('claiming')
-    this.#context.log('warn', 'token claim is slow: some peers have not replied', { tokens, waitsFor: [...waitsFor] })
+    this.#context.log('warn', 'ring token claim is slow: some peers have not replied', {
+      tokens,
+      waitsFor: [...waitsFor],
+    })
   }
 
   #claim(tokens: TokenSet, requiredReplies: RequiredReplies): void {
@@ -465,7 +468,7 @@ export class Claims {
     }
     this.#announce(tokens)
     this.#sync.claimed(tokens, digests, holder)
-    this.#context.log('debug', 'tokens claimed', { tokens: tokens.size, left: claim.tokens.size })
+    this.#context.log('debug', 'ring tokens claimed', { tokens: tokens.size, left: claim.tokens.size })
   }
 
   /**

@@ -295,7 +295,7 @@ export class TokenSync implements PullListener {
     if (purpose !== 'sync' || syncing?.sources[0]?.peers[0] !== source) return
     syncing.sources[0].peers.shift()
     if (syncing.sources[0].peers.length === 0) {
-      this.#context.log('debug', 'lost a sync source, and no other peer has the same entries for the token', {
+      this.#context.log('debug', 'lost a sync source, and no other peer has the same entries for the ring token', {
         token,
         source,
       })
