@@ -56,7 +56,7 @@ const caches = Type.Optional(Type.String({ description: 'Cache names, separated 
 const end = Type.Optional(Type.String({ pattern: '^\\d{1,5}$', title: 'an integer from 0 to 16384' }))
 const localListSchema = {
   operationId: 'listLocalKeys',
-  description: 'Requires the read scope for every cache that is named or has keys on the page.',
+  description: 'Requires the read permission for every cache that is named or has keys on the page.',
   summary: 'List the keys that this node coordinates, in all caches, one page at a time',
   querystring: Type.Object({ caches, end, prefix, limit, cursor, stale }, strict),
   parsedQuery: Type.Object({
