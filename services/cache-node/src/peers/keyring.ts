@@ -24,8 +24,8 @@ import { type MacKeys, MacSigner, MacVerifier } from './mac.ts'
 const hash = 'sha256'
 const keyBytes = 32
 /**
- * The suffix of every handshake nonce. This node ignores it, but without it a peer that is too old computes other MACs
- * (see mac.ts). The two nodes could then not gossip, and would form two fleets instead of logging that one is too old.
+ * The suffix of every handshake nonce. Current nodes ignore it, but a peer that is too old needs it to compute the same
+ * MACs. Gossip with such a peer must work, so that the mistake is logged instead of silently forming two fleets.
  */
 const shortMacMarker = Buffer.from('+short/1')
 const nonceHeader = 'ringhold-nonce'

@@ -135,21 +135,13 @@ export class ReplicationEngine {
     const { sync, repair, evictions } = data
     const waiting = new WaitingCommands(shared)
     const invalidator = new Invalidator(shared)
-    const claims = new Claims({ ...shared, sync, invalidator, readiness: readiness })
+    const claims = new Claims({ ...shared, sync, invalidator })
     const hints = new HintedHandoff({ ...shared, repair, onMissed: (replica) => this.#permits.missed(replica) })
-    const permits = new Permits({
-      ...shared,
-      onFenceLifted: (takenOver) => this.#fenceLifted(takenOver),
-    })
+    const permits = new Permits({ ...shared, onFenceLifted: (takenOver) => this.#fenceLifted(takenOver) })
     const replicas = new ReplicaLogs({ ...shared, hints, memory })
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
     const writes = new Writes({ ...shared, replicas, evictions, permits, resume })
-    const execution = new LocalExecution({
-      ...shared,
-      writes,
-      retries: new Retries({ ...shared, replicas }),
-      waiting,
-    })
+    const execution = new LocalExecution({ ...shared, writes, retries: new Retries({ ...shared, replicas }), waiting })
     const replicaReads = new ReplicaReads({ ...shared, execution, evictions })
     this.#context = context
     this.#rpc = shared.rpc

@@ -28,7 +28,7 @@ const busyProbeGapMs = 1_000
 const unresponsiveMs = 3_000
 /** How long routing skips a peer after a forwarded command found that peer unreachable. */
 const unreachableMs = 250
-/** How long the two sides of a partition count as merging after a dead member returns. */
+/** For this long after a dead member returns, this node assumes that the two sides of a partition are still merging. */
 const mergeWindowMs = 60_000
 const never = Number.NEGATIVE_INFINITY
 

@@ -117,7 +117,7 @@ export class ReplicaProgress {
   permittedTokens(replica: string): TokenSet | undefined {
     if (this.#withHints.has(replica)) return undefined
     const tokens = this.#isPermitted.setAmong(this.#ownership.coordinated, replica)
-    // Until a token is acquired, its state may be left over from an earlier ring.
+    // Leave out the tokens that are still being claimed, because their state may date from an earlier ring.
     return tokens.without(this.#ownership.tokensInState('claiming'))
   }
 

@@ -22,7 +22,7 @@ export class StaleSweep {
   #startedAt = 0
   #nextSweepAt = Number.NEGATIVE_INFINITY
 
-  /** Returns whether an index scan for stale values is in progress, after starting one if it is due. */
+  /** Starts an index scan for stale values if one is due, and returns whether a scan is in progress. */
   hasWork(now: number): boolean {
     if (this.#isRequested && this.#isOver && now >= this.#nextSweepAt) this.#begin(now)
     return !this.#isOver

@@ -17,7 +17,10 @@ import type { EvictionNotices } from '../rebalance/evictions.ts'
 import { TokenSet } from '../token-set.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest } from '../wire/messages.ts'
 
-/** The largest value that a replica returns to a hedged read. Larger values are slow to send, wherever they are. */
+/**
+ * The largest value that a replica returns to a hedged read. A larger value is slow to send from any node, so hedging
+ * would gain nothing.
+ */
 export const hedgedValueBytesMax = 262_144
 /**
  * How long a replica ignores its permits after it has stalled. That leaves a coordinator the time to reconnect and to
@@ -140,7 +143,10 @@ export class ReplicaReads {
     this.#suspendedUntil = this.#context.now + suspensionMs
   }
 
-  /** Forgets the permits of members that have left the view, whose names may return with a lower incarnation. */
+  /**
+   * Forgets the permits of members that are no longer in the view. A new node could reuse such a name, and its permits
+   * would then look older than the stored one.
+   */
   viewChanged(): void {
     for (const name of this.#permits.keys()) if (!this.#context.view.has(name)) this.#permits.delete(name)
   }

@@ -49,8 +49,8 @@
  */
 
 /**
- * The maximum size of a peer frame in bytes. Coordinators periodically send their replicas the keys and versions that
- * they have evicted, and this size fits the longest such list with space to spare.
+ * The maximum size of a peer frame in bytes. It has ample space for the longest list of evicted keys that a coordinator
+ * sends to a replica.
  */
 export const messageBytesMax = 16_777_216
 
