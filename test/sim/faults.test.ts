@@ -57,7 +57,7 @@ test('a frozen or unreachable node is declared dead everywhere within 7 s, but n
     else victim.freeze()
     const start = fleet.now
     fleet.msUntil(() => fleet.up.some((process) => process.status('node-2') === 'dead'), 10_000)
-    if (victim.membership.answers(fleet.now) !== 'fenced')
+    if (victim.membership.readiness(fleet.now) !== 'fenced')
       t.fail(say(`declared dead ${fleet.now - start} ms after it froze`))
     fleet.msUntil(() => allSee(fleet, 'node-2', 'dead'), 10_000)
     times.push(fleet.now - start)
@@ -75,11 +75,11 @@ test('a node that was declared dead while frozen learns of that before it serves
     fleet.msUntil(() => allSee(fleet, 'node-2', 'dead'), 10_000)
     fleet.run(fleet.random() * 20_000)
     const wokenAt = fleet.now
-    if (victim.membership.answers(fleet.now) !== 'fenced') t.fail(say('fenced even before its first callback'))
+    if (victim.membership.readiness(fleet.now) !== 'fenced') t.fail(say('fenced even before its first callback'))
     victim.thaw(seed % 2 ? fleet.random() : 1)
-    if (victim.membership.answers(fleet.now) !== 'fenced')
+    if (victim.membership.readiness(fleet.now) !== 'fenced')
       t.fail(say('messages that arrived during the freeze do not open the fence'))
-    const servesMs = fleet.msUntil(() => victim.membership.answers(fleet.now) === 'yes', 5_000)
+    const servesMs = fleet.msUntil(() => victim.membership.readiness(fleet.now) === 'yes', 5_000)
     if (servesMs === undefined) t.fail(say('serves again'), { views: describe(fleet.processes) })
     const [heardAt] = victim.happened('declared-dead')
     if (heardAt === undefined || heardAt < wokenAt)

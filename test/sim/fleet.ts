@@ -257,8 +257,8 @@ export class SimProcess {
   }
 
   /** Whether the process would serve commands right now. */
-  get answers(): ReturnType<Membership['answers']> {
-    return this.membership.answers(this.clock.now() + this.clock.suspectedPauseMs)
+  get readiness(): ReturnType<Membership['readiness']> {
+    return this.membership.readiness(this.clock.now() + this.clock.suspectedPauseMs)
   }
 
   /** Returns the times at which the process emitted an effect of the given type. */

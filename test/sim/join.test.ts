@@ -96,17 +96,17 @@ test('nodes that join simultaneously form a fleet even if one seed does not resp
 test('a node without seeds, or with only itself as a seed, immediately forms a fleet by itself', async (t) => {
   const fleet = new SimFleet({ seed: 1 })
   const alone = fleet.start('node-1')
-  t.equal(alone.membership.answers(0), 'yes')
+  t.equal(alone.membership.readiness(0), 'yes')
   const self = fleet.start('node-2', { seeds: [urlOf('node-2')] })
-  t.equal(self.membership.answers(0), 'yes')
+  t.equal(self.membership.readiness(0), 'yes')
   const alias = fleet.create('node-3', { seeds: ['http://localhost:7101'] })
   fleet.byUrl.set('http://localhost:7101', alias)
   alias.perform(alias.membership.start(fleet.now))
   alias.tickLater(10)
-  t.equal(alias.membership.answers(0), 'joining')
+  t.equal(alias.membership.readiness(0), 'joining')
   fleet.run(defaultSettings.aloneAfterMs + 100)
   t.equal(
-    alias.membership.answers(fleet.now),
+    alias.membership.readiness(fleet.now),
     'yes',
     'a seed that is an alias of its own address is not treated as a peer',
   )
@@ -120,12 +120,12 @@ test('a node whose seeds do not respond starts alone, warns periodically and kee
   const silent = fleet.start('node-3', { seeds: [urlOf('node-8')] })
   fleet.run(14_900)
   t.equal(
-    refused.membership.answers(fleet.now),
+    refused.membership.readiness(fleet.now),
     'joining',
     'the node waits for the join timeout, since a seed may still start',
   )
   fleet.run(300)
-  for (const process of [refused, silent]) t.equal(process.membership.answers(fleet.now), 'yes')
+  for (const process of [refused, silent]) t.equal(process.membership.readiness(fleet.now), 'yes')
   fleet.run(120_000)
   t.match(refused.logged('warn'), Array(3).fill({ code: 'RINGHOLD_SEEDS_UNREACHABLE', seeds: ['http://a:1'] }))
   fleet.start('node-2')
@@ -190,7 +190,7 @@ test('if two processes with the same name meet after a partition, exactly one st
     const neighbour = urlOf('node-2')
     fleet.cuts.add(`${neighbour}>${second.url}`).add(`${second.url}>${neighbour}`)
     fleet.run(15_000)
-    if (second.membership.answers(fleet.now) !== 'yes')
+    if (second.membership.readiness(fleet.now) !== 'yes')
       t.fail(say('the second one joined'), { views: describe(fleet.up) })
     fleet.heal()
     fleet.run(30_000)

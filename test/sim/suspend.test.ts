@@ -5,7 +5,7 @@ import { describe, five, runningFleet, underSeeds } from './scenario.ts'
 const minute = 60_000
 const witnesses: readonly RevealingClock[] = ['uptime', 'wall clock', 'nothing']
 
-const serves = (process: SimProcess) => process.answers === 'yes'
+const serves = (process: SimProcess) => process.readiness === 'yes'
 
 /** Returns the names of the nodes that dropped their entries, sorted, with one element per drop. */
 function dropped(fleet: SimFleet): string[] {

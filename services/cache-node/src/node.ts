@@ -309,7 +309,7 @@ export class CacheNode {
 
   /** Returns whether the node may execute commands at the given time, or else why not. */
   readiness(now: number): Readiness {
-    return this.#membership?.answers(now + this.clock.suspectedPauseMs) ?? 'joining'
+    return this.#membership?.readiness(now + this.clock.suspectedPauseMs) ?? 'joining'
   }
 
   /**

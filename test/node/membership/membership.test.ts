@@ -202,7 +202,7 @@ test('a stopped node emits no more effects, except that it rejects requests', as
     { type: 'reply', requestId: 9, message: { type: 'refusal' } },
   ])
   t.same([membership.tick(2_100), membership.leave(2_200)], [[], []])
-  t.equal(membership.answers(2_200), 'fenced')
+  t.equal(membership.readiness(2_200), 'fenced')
 })
 
 test('the constructor throws for a member record that peers would reject', async (t) => {

@@ -117,7 +117,7 @@ export class SmallNode {
   readonly store: ByteStore
   readonly engine: ReplicationEngine
   readonly counters = newCounters()
-  answers: Readiness = 'yes'
+  readiness: Readiness = 'yes'
   incarnation = 1
   /** How far this node's wall clock is ahead of the correct time. */
   aheadMs = 0
@@ -148,7 +148,7 @@ export class SmallNode {
       limits: highestLimits,
       counters: this.counters,
       random: () => 0.5,
-      readiness: () => this.answers,
+      readiness: () => this.readiness,
       ...(memory && { memory }),
     }
     this.engine = new ReplicationEngine(settings === undefined ? options : { ...options, settings }, parts)

@@ -303,9 +303,6 @@ test('a value too large for the client is answered with an error', async (t) => 
   session.receive(helloBytes(100))
   session.receive(bytesOf([commands.get('k')]))
   t.match(listener.answers, [{ said: 'RINGHOLD_VALUE_TOO_LARGE', detail: /101 bytes, more than the 100/ }])
-  session.receive(bytesOf([{ type: 'take', cache: 'default', key: 'k' }]))
-  const said = listener.answers.map(({ mayHaveRun }) => mayHaveRun)
-  t.strictSame(said, [undefined, true], 'a coordinator of an older version has deleted the value of a take')
 })
 
 test('at the end of input, a session closes after all replies, or with an error if a frame is incomplete', async (t) => {

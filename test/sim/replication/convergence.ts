@@ -23,7 +23,7 @@ function divergenceOfFleet({ running, coordination, oracle, now }: World): strin
   for (const node of running) {
     const members = node.ring.members.map(({ name }) => name).join(' ')
     if (members !== names) return `${node.name} has ${members} on its ring, not ${names}`
-    const answers = node.membership.answers(node.localNow)
+    const answers = node.membership.readiness(node.localNow)
     if (answers !== 'yes') return `${node.name} is not serving (${answers})`
     const { tokens, underReplicatedTokens, syncingTokens, strayTokens, entries, waiting } = node.engine.status
     const own = tokensOf(node.ring).get(node.name) ?? 0

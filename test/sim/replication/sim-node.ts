@@ -148,7 +148,7 @@ export class SimNode implements Server {
       counters: newCounters(),
       settings: replicationSettings(plan),
       random,
-      readiness: (now) => this.membership.answers(now),
+      readiness: (now) => this.membership.readiness(now),
       memory: poisoningMemory,
     })
   }

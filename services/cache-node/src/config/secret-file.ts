@@ -60,7 +60,7 @@ export function readSecretFile(bytes: Buffer, before?: SecretFile): SecretFile {
   }
   const warnings = lines.flatMap((line, at) => warningsOf(line, at + 1, before))
   if (wasValid && encodingOf(bytes) !== 'utf-8') {
-    // Version 0.1.0 takes the byte-order mark and the zero bytes of UTF-16 for a part of the secret.
+    // Earlier versions prefer, and may only have, secrets that include the byte-order mark and zero bytes of UTF-16.
     const misread = words.filter((word) => !hasComments || secrets.includes(word.replace(/[\0\ufffd]/g, '')))
     return { secrets: [...misread, ...secrets].slice(0, secretsMax), ambiguous: [], warnings }
   }

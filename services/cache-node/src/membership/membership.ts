@@ -185,7 +185,7 @@ export class Membership {
   }
 
   /** Returns whether this node may serve commands right now. It is cheap enough to call for every request. */
-  answers(now: number): 'yes' | 'joining' | 'fenced' {
+  readiness(now: number): 'yes' | 'joining' | 'fenced' {
     if (this.#servingState !== 'fleet') return this.#servingState
     return this.#fence.isClosed(now) ? 'fenced' : 'yes'
   }

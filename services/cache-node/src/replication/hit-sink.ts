@@ -11,7 +11,7 @@ export interface HitSink extends ReadTarget {
    * Whether the connection's output buffer had no space for the value. The command must then be executed again once
    * there is space.
    */
-  readonly isPutOff: boolean
+  readonly isDeferred: boolean
   /**
    * Called when the metadata of a hit is known, before its value is copied. It must set `target` and `at` to the
    * value's destination.

@@ -34,7 +34,7 @@ export class HitFrame implements HitSink {
   /** The largest value that the client accepts, in bytes. */
   valueBytesMax = 0
   /** Whether no buffer was available for the value. Nothing was written, and the command must be retried later. */
-  isPutOff = false
+  isDeferred = false
   readonly #writer: FrameWriter
 
   constructor(writer: FrameWriter) {
@@ -43,7 +43,7 @@ export class HitFrame implements HitSink {
 
   onFound(): void {
     const { id, cache, token, version, isWatching } = this.command
-    this.isPutOff = false
+    this.isDeferred = false
     this.ttlMs = ttlMsLeft(this.expiresAt, this.now)
     this.flags = 0
     if (isWatching && this.watch !== undefined) {
@@ -61,8 +61,8 @@ export class HitFrame implements HitSink {
       writeError(this.#writer, id, tooLarge(this.length, this.valueBytesMax))
       return
     }
-    this.isPutOff = this.length > smallBytesMax && !this.#writer.reserveOrWait(this.length + frameOverheadBytesMax)
-    if (this.isPutOff) {
+    this.isDeferred = this.length > smallBytesMax && !this.#writer.reserveOrWait(this.length + frameOverheadBytesMax)
+    if (this.isDeferred) {
       this.target = nowhere
       return
     }

@@ -18,7 +18,6 @@ import {
   type Names,
   type Outcome,
   RingholdError,
-  withUnknownOutcome,
   writeError,
   writeOutcome,
 } from '@ringhold/sdk/protocol'
@@ -180,9 +179,9 @@ export class Responder {
     try {
       const executed = this.#handler.execute(command, origin, this.#hit, receivedAt)
       if (executed === undefined) {
-        if (this.#hit.isPutOff) this.blocked = command.kept()
+        if (this.#hit.isDeferred) this.blocked = command.kept()
       } else if (executed instanceof DeferredResult) this.#wait(id, executed, command.type)
-      else this.#reply(id, executed.outcome, command.type)
+      else this.#reply(id, executed.outcome)
     } catch (error) {
       this.#refuse(id, error, isHedge ? undefined : command)
     }
@@ -196,20 +195,17 @@ export class Responder {
 
   readonly #completed = ({ id, type }: AwaitedReply, outcome: Outcome | undefined, error?: RingholdError): void => {
     if (outcome === undefined) this.#refuse(id, error)
-    else this.#reply(id, outcome, type)
+    else this.#reply(id, outcome)
     this.waiting--
     if (type !== 'lease') this.inFlight--
     this.#onReply()
   }
 
-  #reply(id: number, outcome: Outcome, type: CommandView['type']): void {
+  #reply(id: number, outcome: Outcome): void {
     if (this.#isClosed) return
     const { valueBytesMax } = this.#hit
     if (outcome.type === 'hit' && outcome.value.length > valueBytesMax) {
-      // A coordinator that runs an older version ignores the client's limit on value sizes. The command may therefore
-      // have changed the entry already, although its result is too large to return.
-      const error = tooLarge(outcome.value.length, valueBytesMax)
-      this.#refuse(id, type === 'get' ? error : withUnknownOutcome(error))
+      this.#refuse(id, tooLarge(outcome.value.length, valueBytesMax))
     } else writeOutcome(this.#writer, id, outcome)
   }
 

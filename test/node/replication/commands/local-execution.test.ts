@@ -10,10 +10,10 @@ class Sink implements HitSink {
   version = 0
   expiresAt: number | undefined = undefined
   now = 0
-  isPutOff = true
+  isDeferred = true
 
   onFound(): void {
-    this.target = new Uint8Array(this.isPutOff ? 0 : this.length)
+    this.target = new Uint8Array(this.isDeferred ? 0 : this.length)
   }
 }
 
@@ -29,7 +29,7 @@ test('a hit that is deferred for lack of buffer space is counted once, when it i
   get()
   get()
   t.equal(a.counters.hits, 0)
-  sink.isPutOff = false
+  sink.isDeferred = false
   t.equal(get(), 'hit-in-sink')
   t.equal(Buffer.from(sink.target).toString(), 'value')
   t.equal(a.counters.hits, 1)

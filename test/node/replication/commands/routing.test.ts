@@ -185,7 +185,7 @@ test('a command forwarded to a node with a different ring is retried until the r
 test('a fenced or joining node rejects commands, including forwarded ones', async (t) => {
   const net = fleet(['a', 'b'])
   const key = net.keyOf('b', ['a', 'b'])
-  net.node('a').answers = 'fenced'
+  net.node('a').readiness = 'fenced'
   t.match(net.node('a').get(key).answer, { code: 'RINGHOLD_NOT_READY' })
   const box = net.node('b').get(key)
   net.run(settings.plainTimeoutMs + 100)

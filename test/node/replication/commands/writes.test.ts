@@ -310,7 +310,7 @@ test('a node that was paused or fenced does not acknowledge the writes that were
   t.match(box.answer, { code: 'RINGHOLD_OWNER_TIMEOUT', executed: 'unknown' })
   const fenced = a.set(net.keyOf('a', ['a', 'b'], 1), 'x')
   net.run(10)
-  a.answers = 'fenced'
+  a.readiness = 'fenced'
   net.run(300)
   t.match(fenced.answer, { code: 'RINGHOLD_OWNER_TIMEOUT' })
 })

@@ -233,7 +233,7 @@ export class KeyReads implements FastPath {
   #execute(read: Read): Promise<void> | undefined {
     const { command, origin, sink, response } = read
     const executed = this.#options.execute(response.req, command, origin, sink)
-    if (executed === undefined && sink.isPutOff) return sink.waitForBuffer().then(() => this.#executeLater(read))
+    if (executed === undefined && sink.isDeferred) return sink.waitForBuffer().then(() => this.#executeLater(read))
     sink.leave()
     if (executed instanceof Promise) return executed.then((later) => this.#reply(read, later))
     if (executed !== undefined) return this.#reply(read, executed)

@@ -40,7 +40,7 @@ export class ValueSink implements HitSink, PoolUser {
   expiresAt: number | undefined = undefined
   now = 0
   isWhole = false
-  isPutOff = false
+  isDeferred = false
   /** The entry's tags. The store sets them only for the duration of `onFound`, and only if the read requested them. */
   tags: Uint8Array | undefined = undefined
   foundTags: Uint8Array | undefined = undefined
@@ -60,7 +60,7 @@ export class ValueSink implements HitSink, PoolUser {
 
   onFound(): void {
     const { pool, response, isWanted, preconditionCheckOf } = this.#options
-    this.isPutOff = false
+    this.isDeferred = false
     this.ttlMs = ttlMsLeft(this.expiresAt, this.now)
     if (this.isWhole) this.#readTagsAndFreshness()
     const isSent = isWanted && this.miss === undefined && (preconditionCheckOf?.(this.version) ?? 'send') === 'send'
@@ -68,7 +68,7 @@ export class ValueSink implements HitSink, PoolUser {
     else if (this.length <= unpooledBytesMax) this.target = Buffer.allocUnsafe(this.length)
     else {
       const borrowed = pool.take(this.length, this)
-      this.isPutOff = borrowed === undefined
+      this.isDeferred = borrowed === undefined
       this.target = borrowed ?? nothing
       this.#isWaiting = borrowed === undefined
       if (borrowed === undefined) return

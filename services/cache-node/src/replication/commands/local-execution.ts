@@ -138,7 +138,7 @@ export class LocalExecution {
       this.#counters.cacheReads.of(command.cache).misses++
       return { outcome: misses[found], by: self }
     }
-    if (!sink.isPutOff) {
+    if (!sink.isDeferred) {
       this.#counters.hits++
       this.#counters.cacheReads.of(command.cache).hits++
     }
@@ -151,7 +151,7 @@ export class LocalExecution {
  * value into a newly allocated buffer.
  */
 class CopyingSink implements HitSink {
-  readonly isPutOff = false
+  readonly isDeferred = false
   readonly at = 0
   target: Uint8Array = noBytes
   length = 0

@@ -30,7 +30,7 @@ export class Output implements HitSink {
   now = 0
   isWhole = false
   tags: Uint8Array | undefined = undefined
-  isPutOff = false
+  isDeferred = false
   readonly #options: OutputOptions
   readonly #buffers: ReplyBuffers
   readonly #writer: FrameWriter
@@ -62,8 +62,8 @@ export class Output implements HitSink {
   onFound(): void {
     const writer = this.#writer
     const bytes = this.length + framingBytes
-    this.isPutOff = this.length > smallValueBytes && !writer.reserveOrWait(bytes)
-    if (this.isPutOff) this.target = nowhere
+    this.isDeferred = this.length > smallValueBytes && !writer.reserveOrWait(bytes)
+    if (this.isDeferred) this.target = nowhere
     else {
       writer.reserve(bytes)
       this.at = writeBulkFrame(writer, this.length)

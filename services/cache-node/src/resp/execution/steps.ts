@@ -148,7 +148,7 @@ export class Read extends Step implements Receiver {
     const { backend, output, now } = this.host
     const sink = this.host.isNext(this) ? output : undefined
     if (!submit(backend, this.#key.command('get'), this, sink, now)) return
-    if (output.isPutOff) this.state = 'deferred'
+    if (output.isDeferred) this.state = 'deferred'
     else this.finish(noReply)
   }
 
