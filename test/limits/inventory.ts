@@ -377,7 +377,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'sim/partition': {
     'after a partition of more than five minutes, the smaller side drops its entries before the fleet converges': [
-      'membership/settings#apartMsMax',
+      'membership/settings#outageMsMax',
     ],
   },
 }

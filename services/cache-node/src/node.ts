@@ -354,7 +354,7 @@ export class CacheNode {
       seeds: config.seeds.filter((seed) => seed !== urls.peer),
       joinTimeoutMs,
       random: Math.random,
-      settings: { apartMsMax: defaultReplicationSettings.tombstoneGraceMs / 2, ...membershipSettings },
+      settings: { outageMsMax: defaultReplicationSettings.tombstoneGraceMs / 2, ...membershipSettings },
     })
     this.#gossiper = new Gossiper({
       membership: this.#membership,

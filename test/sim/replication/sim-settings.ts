@@ -7,7 +7,7 @@ import type { ReplicationSettings } from '#node/replication/settings.js'
 import type { Plan } from './plan.ts'
 
 export function membershipSettings({ tombstoneGraceMs }: Plan): Partial<MembershipSettings> {
-  return { reconnectMs: 3_000, apartMsMax: tombstoneGraceMs / 2 }
+  return { reconnectMs: 3_000, outageMsMax: tombstoneGraceMs / 2 }
 }
 
 export function replicationSettings({

@@ -1,6 +1,6 @@
 /**
  * Estimates how long this node was cut off from the fleet, once it learns that it was declared dead. The node may have
- * missed deletes during that outage. An outage longer than `apartMsMax` makes its entries outdated, unless the node was
+ * missed deletes during that outage. An outage longer than `outageMsMax` makes its entries outdated, unless the node was
  * on the larger side of a network partition.
  *
  *       a pause          The outage is the length of the pause, regardless of the other nodes.
@@ -82,7 +82,7 @@ export class PartitionTracker {
   reportedDown(ms: number): boolean {
     if (this.#possibleSuspend !== undefined)
       this.#possibleSuspend.reportedMs = Math.max(this.#possibleSuspend.reportedMs ?? 0, ms)
-    else if (ms >= this.#core.settings.apartMsMax && !this.#noticedOutage(ms)) {
+    else if (ms >= this.#core.settings.outageMsMax && !this.#noticedOutage(ms)) {
       this.woke(ms)
       return true
     }
@@ -133,8 +133,8 @@ export class PartitionTracker {
     const goneAt = this.#othersGoneAt()
     const partitionedMs = goneAt === undefined ? 0 : now - goneAt
     const isOutdated =
-      pausedMs >= settings.apartMsMax ||
-      (goneAt !== undefined && partitionedMs >= settings.apartMsMax && this.#isSmallerThan(this.#otherSide(goneAt)))
+      pausedMs >= settings.outageMsMax ||
+      (goneAt !== undefined && partitionedMs >= settings.outageMsMax && this.#isSmallerThan(this.#otherSide(goneAt)))
     return { ms: Math.max(pausedMs, partitionedMs), isOutdated }
   }
 

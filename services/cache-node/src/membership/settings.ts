@@ -87,7 +87,7 @@ export interface MembershipSettings {
    * This is half the lifetime of a tombstone. A higher value keeps entries through longer outages, at the risk of
    * resurrecting deleted ones.
    */
-  readonly apartMsMax: number
+  readonly outageMsMax: number
   /**
    * How long members that died or left stay in the member list, in milliseconds of real time, so that old gossip cannot
    * revive them.
@@ -160,7 +160,7 @@ export const defaultSettings: MembershipSettings = {
   staleAfterMs: 2_000,
   healthMax: 8,
   fenceAfterMs: 2_500,
-  apartMsMax: 300_000,
+  outageMsMax: 300_000,
   rememberMs: 86_400_000,
   reconnectMs: 10_000,
   reconnectsPerSecond: 4,
