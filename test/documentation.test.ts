@@ -8,7 +8,7 @@ import { filesOfArea, testFilesIn } from './suite/plan.ts'
 const root = resolve(import.meta.dirname, '../..')
 const pages = [
   ...['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'],
-  ...['sdk/README.md', 'services/cache-node/README.md', 'cli/README.md', 'examples/README.md'],
+  ...['sdk', 'services/cache-node', 'cli', 'examples', 'bench', 'chaos', 'k6'].map((folder) => `${folder}/README.md`),
   ...readdirSync(join(root, 'docs')).flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : [])),
 ]
 
