@@ -1,6 +1,6 @@
 /** Encodes and decodes response frames: the outcome of a command, or an error. See frame-layout.ts for the format. */
 import { type Hit, type Miss, type MissReason, missReasons, type Outcome, type Version } from './command.ts'
-import { type ErrorCode, type ErrorFacts, isErrorCode, RingholdError } from './errors.ts'
+import { type ErrorCode, type ErrorFacts, isErrorCode, RingholdError, saysOutcomeForgotten } from './errors.ts'
 import { contentTypeBytes, contentTypeNumber, readContentType, writeContentType } from './frame-content-type.ts'
 import { frameFlags, frameTypes } from './frame-layout.ts'
 import type { FrameReader } from './frame-reader.ts'
@@ -110,8 +110,8 @@ export function writeHitHead(writer: FrameWriter, id: number, head: HitHead, val
  * connection.
  */
 export function writeError(writer: FrameWriter, id: number, error: RingholdError): void {
-  const { detail, node, ring, owner, version, retryAfterMs } = error.facts
-  const facts = { detail: detail?.slice(0, detailCharsMax), node, ring, owner, version, retryAfterMs }
+  const { detail, node, ring, owner, version, retryAfterMs, outcomeForgotten } = error.facts
+  const facts = { detail: detail?.slice(0, detailCharsMax), node, ring, owner, version, retryAfterMs, outcomeForgotten }
   const json = new TextEncoder().encode(JSON.stringify({ code: error.code, executed: error.executed, ...facts }))
   writer.begin(frameTypes.error, id, 0, json.length)
   writer.raw(json)
@@ -236,6 +236,7 @@ function readError(reader: FrameReader): RingholdError {
     ...(Number.isSafeInteger(version) && { version: version as number }),
     ...(Number.isFinite(retryAfterMs) && { retryAfterMs: Math.max(0, retryAfterMs as number) }),
     ...((executed === 'no' || executed === 'unknown') && { executed }),
+    ...(saysOutcomeForgotten(json) && { outcomeForgotten: true }),
   }
   return new RingholdError(code satisfies ErrorCode, facts)
 }

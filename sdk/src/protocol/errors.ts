@@ -302,6 +302,11 @@ export interface ErrorFacts {
   readonly copies?: number
   /** For `RINGHOLD_KEY_NOT_FOUND`: why the key is missing, if the node knows. */
   readonly reason?: MissReason
+  /**
+   * For `RINGHOLD_OWNER_TIMEOUT`: the node no longer remembers the outcome of the write's first attempt, so every retry
+   * of this write would get the same error.
+   */
+  readonly outcomeForgotten?: true
   /** How long to wait before retrying, in milliseconds. */
   readonly retryAfterMs?: number
   /**
@@ -354,6 +359,15 @@ export function withUnknownOutcome(error: RingholdError): RingholdError {
   return error.executed === 'unknown' ? error : new RingholdError(error.code, { ...error.facts, executed: 'unknown' })
 }
 
+/** The wording of the `outcomeForgotten` errors of version 0.2.0 and earlier, whose nodes do not send that field. */
+const forgottenDetail = /^(the write is older than|an earlier attempt has executed) /
+
+/** Returns whether the JSON of an error that a node has sent means `outcomeForgotten`. */
+export function saysOutcomeForgotten({ code, detail, outcomeForgotten }: Readonly<Record<string, unknown>>): boolean {
+  if (typeof outcomeForgotten === 'boolean') return outcomeForgotten
+  return code === 'RINGHOLD_OWNER_TIMEOUT' && typeof detail === 'string' && forgottenDetail.test(detail)
+}
+
 /** Returns whether a value is one of the codes in `errorTable`. */
 export function isErrorCode(text: unknown): text is ErrorCode {
   return typeof text === 'string' && Object.hasOwn(errorTable, text)
@@ -377,12 +391,14 @@ export interface Problem {
   readonly owner?: string
   /** Why the key is missing, if the node knows. */
   readonly reason?: MissReason
+  /** Present if the node no longer remembers the outcome of the write's first attempt. */
+  readonly outcomeForgotten?: true
 }
 
 /** Converts an error to the body of an HTTP error response. */
 export function problemOf(error: RingholdError, node?: string): Problem {
   const { title, advice } = errorTable[error.code]
-  const { ring, owner, reason } = error.facts
+  const { ring, owner, reason, outcomeForgotten } = error.facts
   return {
     type: `urn:ringhold:error:${error.code}`,
     title,
@@ -396,5 +412,6 @@ export function problemOf(error: RingholdError, node?: string): Problem {
     ...(ring !== undefined && { ring }),
     ...(owner !== undefined && { owner }),
     ...(reason !== undefined && { reason }),
+    ...(outcomeForgotten && { outcomeForgotten }),
   }
 }

@@ -3,7 +3,7 @@ import { test } from 'tap'
 import { Retries } from '#node/replication/commands/retries.js'
 import { batchInFlightMax } from '#sdk/call/batch.js'
 import { Ringhold, RingholdError } from '#sdk/index.js'
-import { allCapabilities, problemOf } from '#sdk/protocol/index.js'
+import { allCapabilities, errorOf, problemOf } from '#sdk/protocol/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
 
@@ -74,25 +74,48 @@ testEachTransport('a rate-limited call succeeds if a retry is admitted in time',
   t.strictSame([await cache.get('a'), cache.stats().retries], [1, 2])
 })
 
+/** Returns the errors with which the node's own code refuses a write whose outcome it has forgotten. */
+function forgottenErrors(): RingholdError[] {
+  const dedup = { mayBeForgotten: () => true, typeOf: () => 'deleted', versionOf: () => 1, savedReplyOf: () => {} }
+  const retries = new Retries({ context: { self: 'node-1' }, dedup } as never)
+  const take = { type: 'take' } as never
+  return [() => retries.checkIsNew(take), () => retries.firstOutcome(1, take)].map((refuse) => {
+    try {
+      refuse()
+    } catch (error) {
+      return error as RingholdError
+    }
+    throw new Error('the node did not refuse the write')
+  })
+}
+
+const releasedDetails = [
+  'the write is older than the deduplication window, and may have been executed already',
+  'an earlier attempt has executed the take, and its value is no longer available',
+]
+
+test('the errors for a forgotten outcome have a field, and keep the wording that released SDKs match', async (t) => {
+  t.match(
+    forgottenErrors().map((error) => problemOf(error)),
+    releasedDetails.map((detail) => ({ code: 'RINGHOLD_OWNER_TIMEOUT', detail, outcomeForgotten: true })),
+  )
+})
+
 testEachTransport('a write whose outcome the node has forgotten is not retried', async (t, transport) => {
   const fleet = await fakeFleet(t, 1)
   const node = fleet.owner('a')
   node.knows = allCapabilities
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
-  // The client recognizes these refusals by their text, so the test takes them from the node's own code.
-  const dedup = { mayBeForgotten: () => true, typeOf: () => 'deleted', versionOf: () => 1, savedReplyOf: () => {} }
-  const retries = new Retries({ context: { self: node.name }, dedup } as never)
-  const take = { type: 'take' } as never
-  for (const refuse of [() => retries.checkIsNew(take), () => retries.firstOutcome(1, take)]) {
+  const reworded = { detail: 'any other wording', outcomeForgotten: true } as const
+  for (const facts of [reworded, ...releasedDetails.map((detail) => ({ detail }))]) {
+    const error = new RingholdError('RINGHOLD_OWNER_TIMEOUT', facts)
     node.onCommand = (exchange) => {
-      try {
-        refuse()
-      } catch (error) {
-        exchange.answer(error as RingholdError)
-      }
+      exchange.answer(error)
       return true
     }
-    await t.rejects(cache.take('a'), { code: 'RINGHOLD_OWNER_TIMEOUT', executed: 'unknown' })
+    const expected = { code: error.code, executed: 'unknown', facts: { outcomeForgotten: true } }
+    await t.rejects(cache.take('a'), expected, facts.detail)
+    t.match(errorOf({ status: 504, headers: {}, body: Buffer.from(JSON.stringify(problemOf(error))) }), expected)
   }
   t.equal(cache.stats().retries, 0)
 })

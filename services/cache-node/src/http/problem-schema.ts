@@ -20,4 +20,7 @@ export const problemFields = {
   ring: Type.Optional(text('The checksum of the ring on that node.')),
   owner: Type.Optional(text('For RINGHOLD_WRONG_OWNER, the node that coordinates the key.')),
   reason: Type.Optional(Type.Enum([...missReasons], { description: 'Why the key is absent, if the node remembers.' })),
+  outcomeForgotten: Type.Optional(
+    Type.Boolean({ description: 'True if the node no longer remembers the outcome of a write that was retried.' }),
+  ),
 } satisfies Record<keyof Problem, TSchema>
