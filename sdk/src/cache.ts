@@ -1,6 +1,7 @@
 /** The methods that applications call on a named cache. */
 
 import { type BatchOptions, executeMany } from './call/batch.ts'
+import type { ResultDecoder } from './call/result-decoder.ts'
 import {
   type CacheOptions,
   type CacheSettings,
@@ -38,7 +39,7 @@ import {
   takeCommand,
   touchCommand,
 } from './commands.ts'
-import type { Engine, ResultDecoder } from './engine.ts'
+import type { Engine } from './engine.ts'
 import { badOption } from './fleet/fleet.ts'
 import {
   clear,
@@ -50,12 +51,12 @@ import {
   pagesOf,
 } from './listing.ts'
 import {
-  type Given,
   getOrSet,
   getOrSetMany,
   type LoadContext,
   type LoadedValues,
   type LoadOptions,
+  type NoInference,
   type WrapOptions,
 } from './loading/get-or-set.ts'
 import type { NearCache } from './near-cache/near-cache.ts'
@@ -289,7 +290,7 @@ export class Cache<Value = unknown> {
   getOrSet<T = Value>(
     key: string,
     load: (context: LoadContext) => T | Promise<T>,
-    options: LoadOptions<Given<T>> = noOptions,
+    options: LoadOptions<NoInference<T>> = noOptions,
   ): Promise<T> {
     return getOrSet<T, []>(this.#context, key, load, { options: options as LoadOptions<T>, args: [] })
   }
@@ -301,7 +302,7 @@ export class Cache<Value = unknown> {
   getOrSetMany<T = Value>(
     keys: Iterable<string>,
     loadMissing: (keys: string[], context: LoadContext) => LoadedValues<T> | Promise<LoadedValues<T>>,
-    options: LoadOptions<Given<T>, [key: string]> = noOptions,
+    options: LoadOptions<NoInference<T>, [key: string]> = noOptions,
   ): Promise<T[]> {
     return getOrSetMany(this.#context, keys, loadMissing, options as LoadOptions<T, [string]>)
   }
@@ -312,7 +313,7 @@ export class Cache<Value = unknown> {
    */
   wrap<Args extends unknown[], T>(
     load: (...args: Args) => T | Promise<T>,
-    options: WrapOptions<Args, Given<T>>,
+    options: WrapOptions<Args, NoInference<T>>,
   ): (...args: Args) => Promise<T> {
     const { key, ...others } = options ?? {}
     if (typeof load !== 'function' || typeof key !== 'function') {

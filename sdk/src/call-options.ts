@@ -4,7 +4,6 @@
  */
 import { type Codec, checkCodec } from './codecs/codec.ts'
 import { badOption } from './fleet/fleet.ts'
-import type { NearCacheOptions } from './near-cache/near-cache.ts'
 import { checkTtlMs } from './protocol/index.ts'
 
 /** The options that every call accepts. */
@@ -37,6 +36,17 @@ export interface EntryOptions extends CallOptions {
 export interface ManyOptions {
   /** Called with the number of completed keys, after every 1,000 keys and at the end. */
   readonly onProgress?: ((progress: { readonly done: number; readonly total: number }) => void) | undefined
+}
+
+/** The limits of a near cache. */
+export interface NearCacheOptions {
+  /**
+   * The limit for keys and values in their stored form; parsed objects take several times as much memory. Default:
+   * 67,108,864 (64 MiB).
+   */
+  readonly bytesMax?: number | undefined
+  /** Milliseconds after which a value is revalidated by its version, even without an invalidation. Default: 60,000. */
+  readonly ttlMs?: number | undefined
 }
 
 /** The options of a cache. They apply to every call that does not override them. */

@@ -197,7 +197,8 @@ export function importCommand(
   if (ttlMs !== undefined && ttlMs <= 0) return undefined
   const { cache, limits } = target
   const encoded = encode(value, { contentType, limits })
-  // This is a literal, because extending the result of `setCommand` with spread syntax slows a restore by a quarter.
+  // Build the command as one object literal. Spreading the result of `setCommand` instead makes `ringhold restore` a
+  // quarter slower.
   return {
     type: 'set',
     cache,

@@ -7,16 +7,18 @@ import { Backlog } from './call/backlog.ts'
 import { Admission, Call, type CallDependencies, type Counters } from './call/call.ts'
 import { Hedging } from './call/hedging.ts'
 import { KeyOrder } from './call/key-order.ts'
+import { KeyedMutex } from './call/keyed-mutex.ts'
 import { LateDeletes } from './call/late-deletes.ts'
 import { PlainCalls } from './call/plain-calls.ts'
 import { Recovery } from './call/recovery.ts'
+import type { ResultDecoder } from './call/result-decoder.ts'
 import { RetryBudget } from './call/retry-budget.ts'
 import type { CallSettings } from './call-options.ts'
 import { decodeShared } from './codecs/codec.ts'
-import { Events } from './events.ts'
+import { type ClientStatus, Events } from './events.ts'
 import { Fleet, type NodeStats } from './fleet/fleet.ts'
 import type { Routes } from './fleet/router.ts'
-import { TopologyWatch } from './fleet/topology-watch.ts'
+import { TopologyRefresher } from './fleet/topology-refresher.ts'
 import { Loads } from './loading/singleflight.ts'
 import { type NearCacheStats, NearCaches } from './near-cache/near-caches.ts'
 import type { Settings } from './options.ts'
@@ -27,7 +29,6 @@ import {
   type DeleteCommand,
   defaultLimits,
   type Limits,
-  type OutcomeOf,
   RingholdError,
 } from './protocol/index.ts'
 import { hash32 } from './ring/index.ts'
@@ -38,13 +39,6 @@ import { type Connection, openConnection } from './transport/connection.ts'
 import { Credentials } from './transport/credentials.ts'
 import { BusyWait } from './tuning/busy-wait.ts'
 import { keepTicksFast } from './tuning/ticks.ts'
-import { KeyedMutex } from './update.ts'
-
-/**
- * The status of a client. 'idle': no call has been made yet. 'connecting': the client has not fetched a topology yet.
- * 'away': no node has served a request for two seconds.
- */
-export type ClientStatus = 'idle' | 'connecting' | 'ready' | 'away' | 'closing' | 'closed'
 
 /** The current state of a client, and its counters since it was created. */
 export interface ClientStats extends Readonly<Counters> {
@@ -66,14 +60,6 @@ export interface ClientStats extends Readonly<Counters> {
   readonly nearCache: NearCacheStats
   /** Statistics for each node, keyed by node name. */
   readonly nodes: Readonly<Record<string, NodeStats>>
-}
-
-/** Converts the outcome of a command into the result that the caller receives. */
-export interface ResultDecoder<C extends Command, R> {
-  /** Converts the node's reply to the value that the application gets. An error thrown here rejects the call. */
-  readonly read: (outcome: OutcomeOf<C>, command: C) => R
-  /** The result to return if the fleet is unreachable and the call fails open. */
-  readonly whenUnreachable: R
 }
 
 export class Engine implements CallDependencies {
@@ -106,7 +92,7 @@ export class Engine implements CallDependencies {
   readonly loads = new Loads()
   readonly near: NearCaches
   readonly updateMutex = new KeyedMutex()
-  readonly #watch: TopologyWatch
+  readonly #refresher: TopologyRefresher
   /** A random client ID, which lets a node recognize that several connections belong to the same client. */
   readonly #clientId = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
   readonly #credentials: Credentials
@@ -129,7 +115,7 @@ export class Engine implements CallDependencies {
       open: (url) => this.#open(url),
       onAway: (isAway) => this.#onAway(isAway),
     })
-    this.#watch = new TopologyWatch({
+    this.#refresher = new TopologyRefresher({
       fleet: this.fleet,
       deadlines: this.deadlines,
       seeds,
@@ -140,7 +126,7 @@ export class Engine implements CallDependencies {
     })
     this.admission = new Admission(inFlightMax, inFlightBytesMax)
     const { fleet, budget, counters, lateDeletes, order } = this
-    this.recovery = new Recovery({ fleet, watch: this.#watch, budget, counters, lateDeletes, order })
+    this.recovery = new Recovery({ fleet, refresher: this.#refresher, budget, counters, lateDeletes, order })
     const route = (call: Call) => void this.recovery.route(call)
     this.hedging = new Hedging({ afterMs: settings.hedgeAfterMs, fleet, counters, lateDeletes, route })
     const awakeMs = availableParallelism() > 1 ? awakeUs / 1_000 : 0
@@ -162,15 +148,15 @@ export class Engine implements CallDependencies {
   async connect(): Promise<void> {
     this.begin()
     if (this.fleet.routes) return
-    await this.#watch.refresh()
+    await this.#refresher.refresh()
     if (this.fleet.routes) return
     if (this.#isClosingOrClosed()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
-    if (!this.settings.failOpen) throw this.#watch.lastError
+    if (!this.settings.failOpen) throw this.#refresher.lastError
   }
 
   /** Fetches the topology again. The promise resolves even if the fetch fails. */
   refresh(): Promise<void> {
-    return this.#watch.refresh()
+    return this.#refresher.refresh()
   }
 
   /**
@@ -228,7 +214,7 @@ export class Engine implements CallDependencies {
       inFlight: admission.calls,
       inFlightBytes: admission.bytes,
       retryTokens: budget.tokens,
-      ...this.#watch.counts,
+      ...this.#refresher.counts,
       failedOpen: this.#failedOpen,
       lateDeletes: this.lateDeletes.size,
       nearCache: this.near.stats(),
@@ -248,7 +234,7 @@ export class Engine implements CallDependencies {
   async destroy(): Promise<void> {
     if (this.#status === 'closed') return
     this.#setStatus('closed')
-    this.#watch.stop()
+    this.#refresher.stop()
     this.lateDeletes.giveUp()
     this.deadlines.expireAll()
     await this.fleet.destroy()
@@ -277,7 +263,7 @@ export class Engine implements CallDependencies {
 
   #open(url: string): Connection {
     const { transport, streams, connectionsMax, connectTimeoutMs, tls } = this.settings
-    const onRing = (ring: string) => this.#watch.noteRing(ring, url)
+    const onRing = (ring: string) => this.#refresher.noteRing(ring, url)
     const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.#clientId }
     const access = { credentials: this.#credentials, tls }
     return openConnection({ url, transport, ...limits, ...access, near: this.near, inFlight: this.admission, onRing })

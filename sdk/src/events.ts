@@ -1,8 +1,13 @@
 import { EventEmitter } from 'node:events'
 import type { LateDelete } from './call/late-deletes.ts'
-import type { ClientStatus } from './engine.ts'
 import type { RingholdError } from './protocol/index.ts'
 import { now, soon } from './time/timers.ts'
+
+/**
+ * The status of a client. 'idle': no call has been made yet. 'connecting': the client has not fetched a topology yet.
+ * 'away': no node has served a request for two seconds.
+ */
+export type ClientStatus = 'idle' | 'connecting' | 'ready' | 'away' | 'closing' | 'closed'
 
 /** The events that a client emits, with the arguments of their listeners. */
 export interface RingholdEvents {

@@ -1,6 +1,6 @@
 export type { Cache } from './cache.ts'
 export type { LateDelete } from './call/late-deletes.ts'
-export type { CacheOptions, CallOptions, EntryOptions, ManyOptions } from './call-options.ts'
+export type { CacheOptions, CallOptions, EntryOptions, ManyOptions, NearCacheOptions } from './call-options.ts'
 export { Ringhold } from './client.ts'
 export type { Codec } from './codecs/codec.ts'
 export { typedJson } from './codecs/json.ts'
@@ -14,12 +14,11 @@ export type {
   TouchOptions,
   WriteOptions,
 } from './commands.ts'
-export type { ClientStats, ClientStatus } from './engine.ts'
-export type { RingholdEvents } from './events.ts'
+export type { ClientStats } from './engine.ts'
+export type { ClientStatus, RingholdEvents } from './events.ts'
 export type { AddressMap, NodeStats } from './fleet/fleet.ts'
 export type { KeysOptions, ListOptions } from './listing.ts'
 export type { LoadContext, LoadedValues, LoadOptions, WrapOptions } from './loading/get-or-set.ts'
-export type { NearCacheOptions } from './near-cache/near-cache.ts'
 export type { NearCacheStats } from './near-cache/near-caches.ts'
 export type { RingholdOptions } from './options.ts'
 export {

@@ -3,10 +3,10 @@
  * created.
  */
 
+import type { NearCacheOptions } from './call-options.ts'
 import { checkFailOpen, timeoutMsMax } from './call-options.ts'
 import { type Codec, checkCodec } from './codecs/codec.ts'
 import { type AddressMap, badOption, originOf } from './fleet/fleet.ts'
-import type { NearCacheOptions } from './near-cache/near-cache.ts'
 import { checkTtlMs, defaultLimits } from './protocol/index.ts'
 import type { TransportName } from './transport/connection.ts'
 import { bearerTokenOf, type Token } from './transport/credentials.ts'

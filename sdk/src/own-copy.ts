@@ -2,8 +2,10 @@
  * Reads the copy of a key that one specific node stores, even if that node does not own the key. It is used to inspect
  * replication.
  */
+
+import type { ResultDecoder } from './call/result-decoder.ts'
 import type { CallSettings } from './call-options.ts'
-import type { Engine, ResultDecoder } from './engine.ts'
+import type { Engine } from './engine.ts'
 import { badOption } from './fleet/fleet.ts'
 import { errorOf, type GetCommand, type Hit, headerNames, keyPath, RingholdError } from './protocol/index.ts'
 import { tracedHttp } from './tracing/channels.ts'
@@ -30,9 +32,9 @@ export async function ownCopy<T extends object>(
   const path = `${keyPath(cache, key)}?copy=own`
   const reply = await tracedHttp({ command: 'get', cache, keys: [key] }, (headers) =>
     engine.plainCalls.run(settings, async (signal) => {
-      const peer = engine.fleet.node(node)
-      if (peer === undefined) throw badOption(`the fleet has no node named ${JSON.stringify(node)}`)
-      const answer = await peer.connection.exchange({ method: 'GET', path, headers }, signal)
+      const endpoint = engine.fleet.node(node)
+      if (endpoint === undefined) throw badOption(`the fleet has no node named ${JSON.stringify(node)}`)
+      const answer = await endpoint.connection.exchange({ method: 'GET', path, headers }, signal)
       if (answer.type === 'aborted') throw new RingholdError('RINGHOLD_TIMEOUT', { node, executed: 'no' })
       if (answer.type !== 'answered') throw answer.error
       if (answer.reply.status !== 200 && answer.reply.status !== 404) throw translateError(errorOf(answer.reply), node)

@@ -1,7 +1,8 @@
 /** The result types of the SDK's methods, and the decoders that convert command outcomes into those results. */
+
+import type { ResultDecoder } from './call/result-decoder.ts'
 import { type Codec, copyOf, decodeHit } from './codecs/codec.ts'
 import type { CountedSet, WithMinCopies } from './commands.ts'
-import type { ResultDecoder } from './engine.ts'
 import type { CopyRole } from './own-copy.ts'
 import {
   type DeleteCommand,
@@ -180,15 +181,15 @@ export const bytesDecoder: ResultDecoder<GetCommand, Entry<Uint8Array> | undefin
   whenUnreachable: undefined,
 }
 /**
- * Returns the decoder of `exportEntry`. It counts the remaining TTL from `askedAt`, the start of the call, so that a
+ * Returns the decoder of `exportEntry`. It counts the remaining TTL from `startedAt`, the start of the call, so that a
  * slow reply never extends an entry's life.
  */
-export function exportDecoder(askedAt: number): ResultDecoder<GetCommand, ExportedEntry | undefined> {
+export function exportDecoder(startedAt: number): ResultDecoder<GetCommand, ExportedEntry | undefined> {
   return {
     read: (outcome) => {
       if (outcome.type !== 'hit') return undefined
       const { value, contentType, ttlMs, tags } = outcome
-      const expiresAt = ttlMs === undefined ? undefined : askedAt + ttlMs
+      const expiresAt = ttlMs === undefined ? undefined : startedAt + ttlMs
       return { value: Buffer.from(value), contentType, expiresAt, tags: tags && unpackTags(tags) }
     },
     whenUnreachable: undefined,
@@ -266,8 +267,8 @@ export class RingholdPartialError extends RingholdError {
     super('RINGHOLD_PARTIAL', { detail, cause: first?.[1] })
     this.failures = failures
     this.values = values
-    // Node.js prints all enumerable properties of an uncaught error, which would include the stack trace of every
-    // failed key.
+    // Make these properties non-enumerable. Otherwise Node.js would print the stack trace of every failed key if the
+    // error is not caught.
     for (const name of ['failures', 'values', 'facts']) Object.defineProperty(this, name, { enumerable: false })
   }
 }

@@ -61,9 +61,9 @@ export async function update<T>(
     isRefused: false,
     number: 0,
   }
-  const late = () =>
+  const timeoutDetail = () =>
     `the update timed out after ${call.timeoutMs} ms and ${round.number} conflicts with other writes to the key`
-  const limit = { timeoutMs: call.timeoutMs, signal: call.signal, late, executed: 'unknown' } as const
+  const limit = { timeoutMs: call.timeoutMs, signal: call.signal, timeoutDetail, executed: 'unknown' } as const
   const work = (signal: AbortSignal) =>
     engine.updateMutex.take(`${cache}/${id}`, round.task, () =>
       repeat(context, round, { ...call, signal, failOpen: false }),
@@ -75,7 +75,8 @@ export async function update<T>(
     return await result
   } catch (error) {
     if (round.isComputing) throw error
-    // Without a conflict to explain a timeout, the time went into retries of rate-limited commands.
+    // If the update timed out without any write conflict, a rate limit may have used up its time. Report that instead
+    // of the timeout.
     const isUnexplained = error instanceof RingholdError && error.code === 'RINGHOLD_TIMEOUT' && round.number === 0
     const rateLimit = isUnexplained ? engine.recovery.rateLimitSince(startedMs) : undefined
     engine.failOpen(rateLimit ? withUnknownOutcome(rateLimit) : error, undefined, {
@@ -107,7 +108,7 @@ interface Round<T> {
    * `failOpen` must not suppress it.
    */
   isComputing: boolean
-  /** The task that all queued updates of the key share, for deadlock detection. */
+  /** Represents all queued updates of this key in the wait-for graph that detects deadlocks. */
   readonly task: Task
   /** Whether the call was rejected while the update was queued, so that it must not run. */
   isRefused: boolean
@@ -147,26 +148,4 @@ async function tryOnce<T>(
 
 function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
-}
-
-/** A mutex per ID: functions with the same ID run one at a time, in arrival order. */
-export class KeyedMutex {
-  readonly #last = new Map<string, { readonly finished: Promise<unknown>; readonly task: Task }>()
-
-  /** Returns the task that stands for the work under an ID in the wait-for graph, or a new one if there is no work. */
-  taskOf(id: string): Task {
-    return this.#last.get(id)?.task ?? new Task()
-  }
-
-  /** Runs `work` after all earlier work with the same ID have finished. */
-  async take<T>(id: string, task: Task, work: () => Promise<T>): Promise<T> {
-    const result = (this.#last.get(id)?.finished ?? Promise.resolve()).then(work)
-    const finished = result.catch(() => {})
-    this.#last.set(id, { finished, task })
-    try {
-      return await result
-    } finally {
-      if (this.#last.get(id)?.finished === finished) this.#last.delete(id)
-    }
-  }
 }

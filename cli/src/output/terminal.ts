@@ -8,7 +8,6 @@ import type { Writable } from 'node:stream'
 import { styleText } from 'node:util'
 import type { Status } from '@ringhold/sdk/membership'
 import { SingleBar } from 'cli-progress'
-import type { Context } from '../context.ts'
 import { isTerminal, trusted, unescaped, unicodeEscapeOf } from './escaping.ts'
 
 type Style = Parameters<typeof styleText>[0]
@@ -52,9 +51,15 @@ export function printable(key: string): string {
   return JSON.stringify(key).replace(harmfulAll, unicodeEscapeOf)
 }
 
+/** The parts of a command's context that decide where and how progress is shown. */
+interface ProgressOutput {
+  readonly format: string
+  readonly terminal: { readonly stderr: Writable }
+}
+
 /** Starts a progress bar on stderr. Returns undefined with `--json`, or if stderr is not a terminal. */
 export function progressBar(
-  { format, terminal }: Context,
+  { format, terminal }: ProgressOutput,
   total: number,
   layout = '{bar} {value}/{total}',
 ): SingleBar | undefined {
@@ -77,7 +82,7 @@ const progressLineEveryMs = 5_000
  * not at all with `--json`. `state` returns the work done so far and an estimate of the total.
  */
 export async function withProgress<T>(
-  context: Context,
+  context: ProgressOutput,
   { label, state }: { readonly label: string; readonly state: () => readonly [done: number, total: number] },
   task: () => Promise<T>,
 ): Promise<T> {

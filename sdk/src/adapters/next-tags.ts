@@ -46,8 +46,8 @@ interface Invalidation {
 /** A tag's latest invalidation. */
 interface Marker extends Invalidation {
   /**
-   * The most recent of the tag's previous invalidations that has already expired its entries. It is kept so that
-   * marking the tag as stale does not bring those entries back.
+   * The latest earlier invalidation of this tag that has already made its entries expire. Without it, a new
+   * invalidation that only marks entries as stale would make those entries usable again.
    */
   readonly earlier?: Invalidation | undefined
 }

@@ -9,13 +9,14 @@
  * Otherwise a silent node would delay the call by one timeout for every `batchInFlightMax` keys.
  */
 import type { CallSettings, ManyOptions } from '../call-options.ts'
-import type { Engine, ResultDecoder } from '../engine.ts'
+import type { Engine } from '../engine.ts'
 import { type Command, type OutcomeOf, RingholdError, withUnknownOutcome } from '../protocol/index.ts'
 import { now, soon } from '../time/timers.ts'
 import { isTraced, traced } from '../tracing/channels.ts'
 import { cancel } from '../transport/attempt.ts'
 import type { WaitingBatch, WaitingCommand } from './backlog.ts'
 import { Call, type CallDependencies } from './call.ts'
+import type { ResultDecoder } from './result-decoder.ts'
 
 /** How long a batch waits before checking again when other calls have used up the client's in-flight limit. */
 const capacityPollMs = 10
@@ -110,31 +111,40 @@ class Batch<C extends Command, R> implements WaitingBatch {
   readonly #dependencies: CallDependencies
   readonly #settings: CallSettings
   readonly #ownSettings: BatchOptions<C, R>['ownSettings']
-  /** The index of the next call to start in turn, and the number of calls started so far, in turn or ahead of it. */
+  /**
+   * `#next` is the index of the next call to start. `#started` counts the started calls, including those that were
+   * started early to keep a key's commands in order.
+   */
   #next = 0
   #started = 0
   #inFlight = 0
   #bytesInFlight = 0
   readonly #onProgress: ManyOptions['onProgress']
   readonly #doneBefore: number
-  /** Whether the batch has had to wait for capacity, and the calls in flight that were started after that. */
+  /**
+   * Whether the in-flight limits have made the batch wait. `#delayedCalls` holds the calls in flight that were started
+   * after such a wait.
+   */
   #hasWaited = false
-  readonly #lateCalls = new Set<Call<C, R>>()
-  /** Once the batch has timed out, an aborted signal whose reason is the error for the commands that were not sent. */
+  readonly #delayedCalls = new Set<Call<C, R>>()
+  /**
+   * Set when the batch times out. The remaining commands are started with this aborted signal, so they fail at once
+   * with its reason.
+   */
   #timedOut: AbortSignal | undefined
   #isBeginning = false
-  #isOver = false
+  #hasEnded = false
   #resolve: () => void = () => {}
   #reject: (reason: unknown) => void = () => {}
   readonly #succeeded = (_value: R, call: Call<C, R>) => this.#ended(call)
   readonly #failed = (error: unknown, call: Call<C, R>) => {
     if (error instanceof RingholdError && error.code !== 'RINGHOLD_CLOSED') this.failures.set(call.command.key, error)
     else {
-      this.#isOver = true
+      this.#hasEnded = true
       this.#dependencies.backlog.delete(this)
       this.#reject(error)
     }
-    this.#lateCalls.delete(call)
+    this.#delayedCalls.delete(call)
     if (isPastDeadline(error) && this.#sharesTimeout(call.settings)) this.#timeOut(error)
     this.#ended(call)
   }
@@ -173,7 +183,7 @@ class Batch<C extends Command, R> implements WaitingBatch {
     if (this.#isBeginning) return
     this.#isBeginning = true
     const { admission, backlog } = this.#dependencies
-    while (this.#next < this.#calls.length && !this.#isOver) {
+    while (this.#next < this.#calls.length && !this.#hasEnded) {
       const call = this.#calls[this.#next] as Call<C, R>
       if (call.number !== 0) {
         this.#next++
@@ -211,7 +221,7 @@ class Batch<C extends Command, R> implements WaitingBatch {
     this.#started++
     this.#inFlight++
     this.#bytesInFlight += call.bytes
-    if (this.#hasWaited) this.#lateCalls.add(call)
+    if (this.#hasWaited) this.#delayedCalls.add(call)
     call.begin(settings, this.#succeeded, this.#failed, true)
   }
 
@@ -250,7 +260,10 @@ class Batch<C extends Command, R> implements WaitingBatch {
     }
   }
 
-  /** Fails the commands that have not been started, and those in flight that were started after a wait. */
+  /**
+   * Gives up on the rest of the batch after a timeout. It fails the unstarted commands, and the commands in flight
+   * whose start was delayed by the in-flight limits.
+   */
   #timeOut(cause?: RingholdError): void {
     if (this.#timedOut !== undefined || !this.#hasWaited) return
     const isRateLimited = cause?.code === 'RINGHOLD_QUOTA_EXCEEDED'
@@ -260,18 +273,18 @@ class Batch<C extends Command, R> implements WaitingBatch {
       : new RingholdError('RINGHOLD_TIMEOUT', { detail, executed: 'no', cause })
     const sent = withUnknownOutcome(unsent)
     this.#timedOut = AbortSignal.abort(unsent)
-    for (const call of this.#lateCalls) {
+    for (const call of this.#delayedCalls) {
       if (this.#sharesTimeout(call.settings)) call.end(cancel(call) || call.mayHaveRun ? sent : unsent)
     }
   }
 
   #ended(call: Call<C, R>): void {
-    if (this.#hasWaited) this.#lateCalls.delete(call)
+    if (this.#hasWaited) this.#delayedCalls.delete(call)
     this.#inFlight--
     this.#bytesInFlight -= call.bytes
     this.#reportProgress()
     if (this.#isBeginning) return
-    if (this.#next < this.#calls.length && !this.#isOver) void this.#begin()
+    if (this.#next < this.#calls.length && !this.#hasEnded) void this.#begin()
     else this.#endIfDone()
   }
 

@@ -9,14 +9,14 @@
  * this object and its promise. A multi-key call is a list of calls.
  */
 import type { CallSettings } from '../call-options.ts'
-import type { Fleet, Peer } from '../fleet/fleet.ts'
-import { type Attempts, noAttempts, type Routes } from '../fleet/router.ts'
+import type { Endpoint, Fleet } from '../fleet/fleet.ts'
+import { noAttempts, type RetryHistory, type Routes } from '../fleet/router.ts'
 import type { NearCaches } from '../near-cache/near-caches.ts'
 import { ackOf, type Command, type Outcome, type OutcomeOf, RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import type { Deadlines, Timed } from '../time/deadlines.ts'
 import { now, Waiters } from '../time/timers.ts'
-import { type Attempt, type Carrier, cancel, type Unanswered } from '../transport/attempt.ts'
+import { type Attempt, type AttemptFailure, type Carrier, cancel } from '../transport/attempt.ts'
 import type { BusyWait } from '../tuning/busy-wait.ts'
 import type { Backlog } from './backlog.ts'
 import type { Hedge, Hedging } from './hedging.ts'
@@ -60,17 +60,17 @@ export interface CallDependencies {
     readonly queuedKeys: number
     mustQueue(call: Call): boolean
     route(call: Call): Promise<void>
-    recover(call: Call, failure: Unanswered): Promise<void>
+    recover(call: Call, failure: AttemptFailure): Promise<void>
     requeue(call: Call): Promise<void>
-    leave(call: Call, answeredBy: Peer | undefined): void
+    leave(call: Call, answeredBy: Endpoint | undefined): void
     timedOut(call: Call, isSent: boolean): RingholdError
   }
   readonly isDestroyed: boolean
 }
 
 /**
- * How long a write may wait before it gets a new sequence number. Nodes refuse a sequence number that is older than
- * their deduplication window. A write is renumbered only if it has certainly not been executed.
+ * A write that has waited this long gets a new sequence number before it is sent, because nodes refuse a number that is
+ * older than their deduplication window. That is safe only if no earlier attempt can have been executed.
  */
 const renumberAfterMs = 1_000
 /**
@@ -98,12 +98,12 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
    * The node that the current attempt was sent to, or undefined between attempts. `routes` and `sentMs` record the ring
    * that was used and the send time.
    */
-  peer: Peer | undefined = undefined
+  endpoint: Endpoint | undefined = undefined
   routes: Routes | undefined = undefined
   sentMs = 0
   /** The ring token of the key, or -1 if the call began before the client had a topology. */
   token = -1
-  /** The attempt that asks a replica, if this is a read that was hedged. */
+  /** The extra request to a replica, if this is a read whose coordinator was slow (a hedged read). */
   hedge: Hedge | undefined = undefined
   /** The position of this call in the order in which the client started its calls. */
   number = 0
@@ -114,7 +114,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   /** The sequence number by which nodes deduplicate a retried write. It is 0 for a read. */
   sequence = 0
   /** Retry state: the attempts so far, the error of the last one, and whether any of them may have been executed. */
-  attempts: Attempts = noAttempts
+  attempts: RetryHistory = noAttempts
   lastError: RingholdError | undefined = undefined
   mayHaveRun = false
   /** The per-key queue that this call has entered, if any. */
@@ -150,8 +150,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   }
 
   /**
-   * Starts the call. Exactly one of `resolve` and `reject` is called when it ends. `inBatch` is set for a call of a
-   * batch, which has already checked the in-flight limits and the order with other batches.
+   * Starts the call. Exactly one of `resolve` and `reject` is called when it ends. `inBatch` skips the checks that a
+   * multi-key call makes itself: the in-flight limits, and the order with the keys of other multi-key calls.
    */
   begin(
     settings: CallSettings,
@@ -186,26 +186,26 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     if (signal !== undefined) this.#listen(signal)
     this.token = fleet.tokenOf(this.command.key)
     if (this.token >= 0 && !this.skipsQueue) order.add(this as unknown as Call, this.token)
-    const peer = fleet.coordinatorAt(this.token)
+    const endpoint = fleet.coordinatorAt(this.token)
     if (this.#isWrite) hedging.writes.began(this.token)
-    else if (peer?.connection.isPinged && hedging.tryFirst(this as unknown as Call, peer)) return
+    else if (endpoint?.connection.isPinged && hedging.tryFirst(this as unknown as Call, endpoint)) return
     const isUnblocked =
       lateDeletes.size === 0 && (recovery.queuedKeys === 0 || !recovery.mustQueue(this as unknown as Call))
-    if (peer?.breaker.failures === 0 && isUnblocked) {
-      this.send(peer)
+    if (endpoint?.breaker.failures === 0 && isUnblocked) {
+      this.send(endpoint)
       if (admission.calls === 1) busyWait.begin(this.sentMs)
     } else void recovery.route(this as unknown as Call)
   }
 
   /** Sends one attempt to the given node. */
-  send(peer: Peer, isDirect = true): void {
+  send(endpoint: Endpoint, isDirect = true): void {
     if (this.sentMs - this.#startedMs >= renumberAfterMs && this.sequence !== 0 && !this.mayHaveRun)
       this.#takeSequence()
-    this.peer = peer
+    this.endpoint = endpoint
     this.routes = this.#dependencies.fleet.routes
     this.isDirect = isDirect
-    peer.requests++
-    peer.connection.submit(this)
+    endpoint.requests++
+    endpoint.connection.submit(this)
   }
 
   withdraw(): boolean {
@@ -220,7 +220,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     // A read that has overtaken a refused write may have returned the old value, so it is repeated after that write.
     if (this.queue !== undefined && this.command.type === 'get' && !this.isCancelled && this.withdraw()) return
     const { fleet, admission, budget, busyWait } = this.#dependencies
-    const { breaker } = this.peer as Peer
+    const { breaker } = this.endpoint as Endpoint
     if (breaker.failures > 0) breaker.succeeded()
     if (fleet.availability.isInDoubt) fleet.availability.served()
     if (budget.tokens < tokensMax) budget.succeeded()
@@ -230,7 +230,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
 
   /** Ends the call with an outcome, which it decodes for the caller. */
   complete(outcome: Outcome): void {
-    this.#leave(this.peer, outcome)
+    this.#leave(this.endpoint, outcome)
     try {
       this.value = this.#read(outcome as OutcomeOf<C>, this.command)
     } catch (error) {
@@ -242,9 +242,9 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   }
 
   /** Ends a read with a replica's answer, and abandons the attempt at the coordinator. */
-  answeredBy(replica: Peer, outcome: Outcome): void {
+  answeredBy(replica: Endpoint, outcome: Outcome): void {
     cancel(this)
-    this.peer = replica
+    this.endpoint = replica
     this.succeed(outcome)
   }
 
@@ -252,7 +252,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     this.#dependencies.hedging.slow(this as unknown as Call)
   }
 
-  fail(failure: Unanswered): void {
+  fail(failure: AttemptFailure): void {
     this.id = 0
     this.carrier = undefined
     void this.#dependencies.recovery.recover(this as unknown as Call, failure)
@@ -268,7 +268,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   }
 
   /** Rejects the call with the given error. */
-  end(error: unknown, refusedBy?: Peer): void {
+  end(error: unknown, refusedBy?: Endpoint): void {
     this.#leave(refusedBy)
     this.#failed(error)
   }
@@ -282,8 +282,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     const { counters, lateDeletes } = this.#dependencies
     const { command, settings } = this
     counters.failures++
-    // Only the application's own deletes enter the retry queue here. A background retry is either still in the queue,
-    // or was dropped because the queue is full. Adding it back would push out another delete.
+    // If the caller will not see that its delete failed, retry the delete in the background. Do not add a delete that
+    // is itself a background retry (`skipsQueue`): it is still queued, or was dropped to make space for a newer one.
     const isSwallowed = !this.skipsQueue && (settings.failOpen || ackOf(command) === 'none')
     const isObsolete = this.overtaker !== undefined && isOverwrite(this.overtaker.command)
     if (isSwallowed && command.type === 'delete' && isOverwrite(command) && !isObsolete && isRetryable(error))
@@ -291,7 +291,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     this.#reject(error, this)
   }
 
-  #leave(answeredBy?: Peer, outcome?: Outcome): void {
+  #leave(answeredBy?: Endpoint, outcome?: Outcome): void {
     const { admission, deadlines, near, hedging, order, recovery } = this.#dependencies
     deadlines.remove(this)
     order.remove(this as unknown as Call, outcome)

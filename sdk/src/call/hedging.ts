@@ -8,7 +8,7 @@
  * Writes are not hedged. For a slow write, the client tells the key's replica that the coordinator is silent. The
  * replica then starts probing, and is ready to take over by the time that the client gives up on the connection.
  */
-import type { Fleet, Peer } from '../fleet/fleet.ts'
+import type { Endpoint, Fleet } from '../fleet/fleet.ts'
 import { RecentWrites } from '../fleet/recent-writes.ts'
 import { capabilities, type GetCommand, HedgeBudget, type Outcome } from '../protocol/index.ts'
 import { now } from '../time/timers.ts'
@@ -38,7 +38,7 @@ export class Hedging {
    * Sends a new read to a replica instead of its silent coordinator. Returns false, and does nothing, if the call must
    * take its normal route. The call also takes that route later if the replica declines or is slow too.
    */
-  tryFirst(call: Call, coordinator: Peer): boolean {
+  tryFirst(call: Call, coordinator: Endpoint): boolean {
     if (!this.#isSilent(coordinator, call.sentMs)) return false
     // Keep pinging, because no call may reach the coordinator to find out that it has recovered.
     coordinator.connection.ping()
@@ -47,14 +47,17 @@ export class Hedging {
     return replica !== undefined
   }
 
-  /** Handles a call that has been waiting for `afterMs`. It is called repeatedly until the call ends. */
+  /**
+   * Reacts to a call that has waited longer than `afterMs`: pings its node and, for a read, also asks a replica. It is
+   * called on every timer tick until the call ends.
+   */
   slow(call: Call): void {
     const { fleet } = this.#options
     const { hedge, command } = call
     // A lease request can wait for another client, so its delay says nothing about the node.
     if (command.type === 'lease') return
     if (hedge !== undefined) {
-      if (hedge.isPending) hedge.peer.connection.ping()
+      if (hedge.isPending) hedge.endpoint.connection.ping()
       hedge.fallBack()
       return
     }
@@ -71,7 +74,7 @@ export class Hedging {
     if (replica !== undefined) this.#send(call, replica, { isPaid: !isSilent, route: undefined })
   }
 
-  #isSilent({ connection }: Peer, nowMs: number): boolean {
+  #isSilent({ connection }: Endpoint, nowMs: number): boolean {
     return connection.silentMs(nowMs) >= this.#options.afterMs
   }
 
@@ -82,19 +85,20 @@ export class Hedging {
   }
 
   /** Returns the first replica of a call's key that responds and supports hedged reads. */
-  #replicaOf({ token }: Call, nowMs: number): Peer | undefined {
+  #replicaOf({ token }: Call, nowMs: number): Endpoint | undefined {
     const { fleet } = this.#options
     for (const name of fleet.routes?.ring.owners(token).slice(1) ?? []) {
-      const peer = fleet.node(name)
-      if (peer === undefined || !peer.breaker.allows(nowMs) || this.#isSilent(peer, nowMs)) continue
-      // The capabilities are 0 before the handshake. An older node treats a hedged read as a normal one.
-      const known = peer.connection.capabilities
-      if (known === 0 || (known & capabilities.hedges) !== 0) return peer
+      const endpoint = fleet.node(name)
+      if (endpoint === undefined || !endpoint.breaker.allows(nowMs) || this.#isSilent(endpoint, nowMs)) continue
+      // Before the handshake, the replica's capabilities are unknown (0). Trying it anyway is safe, because a node
+      // without hedging treats the request as a normal read.
+      const known = endpoint.connection.capabilities
+      if (known === 0 || (known & capabilities.hedges) !== 0) return endpoint
     }
     return undefined
   }
 
-  #send(call: Call, replica: Peer, { isPaid, route }: Pick<HedgeOptions, 'isPaid' | 'route'>): void {
+  #send(call: Call, replica: Endpoint, { isPaid, route }: Pick<HedgeOptions, 'isPaid' | 'route'>): void {
     const { counters } = this.#options
     counters.hedgedReads++
     replica.requests++
@@ -105,7 +109,7 @@ export class Hedging {
 }
 
 interface HedgeOptions {
-  /** Whether the hedge has been charged to the budget. */
+  /** Whether this hedged read has already been counted against the budget that limits hedged reads. */
   readonly isPaid: boolean
   /** Sends the call to its coordinator. It is undefined if that has happened already. */
   readonly route: (() => void) | undefined
@@ -113,10 +117,10 @@ interface HedgeOptions {
   readonly budget: HedgeBudget
 }
 
-/** The attempt that carries a read to a replica, beside the call's own attempts. */
+/** A hedged read: an extra request to a replica, which runs in parallel with the call's request to the coordinator. */
 export class Hedge implements Attempt {
   readonly command: GetCommand
-  readonly peer: Peer
+  readonly endpoint: Endpoint
   readonly isDirect = true
   readonly isHedge = true
   readonly sequence = 0
@@ -133,11 +137,11 @@ export class Hedge implements Attempt {
   #route: (() => void) | undefined
   #isPaid: boolean
 
-  constructor(call: Call, peer: Peer, { isPaid, route, counters, budget }: HedgeOptions) {
+  constructor(call: Call, endpoint: Endpoint, { isPaid, route, counters, budget }: HedgeOptions) {
     // Only the coordinator reports changes to a near cache, so the hedge does not subscribe to them.
     const { cache, key, isWhole } = call.command as GetCommand
     this.command = { type: 'get', cache, key, isWhole }
-    this.peer = peer
+    this.endpoint = endpoint
     this.#call = call
     this.#route = route
     this.#isPaid = isPaid
@@ -151,7 +155,7 @@ export class Hedge implements Attempt {
       this.isPending = false
       this.#counters.hedgeWins++
       if (this.#route !== undefined) this.#budget.earn()
-      this.#call.answeredBy(this.peer, outcome)
+      this.#call.answeredBy(this.endpoint, outcome)
     }
   }
 

@@ -20,7 +20,10 @@ import {
   type Written,
 } from '../protocol/index.ts'
 
-/** The number of lists. Keys whose ring tokens share a list only make each other's searches longer. */
+/**
+ * Calls in flight are spread over this many lists by ring token. Different keys can share a list, which only makes
+ * searching it slower.
+ */
 const listCount = 4_096
 
 /** A write that a node has executed, with its outcome. */
@@ -117,7 +120,8 @@ export function resolveOvertaken(command: Command, later: ExecutedWrite): Outcom
   if (!isAckSufficient) return 'fail'
   const { version = 1, copies = 1 } = outcome as Written | Deleted
   const existed = outcome.type === 'replaced' || outcome.type === 'deleted'
-  // The version is lower than the entry's, so that a write that is conditional on it fails, as it must.
+  // Report a version just below the later write's. If the caller passes it as `ifVersion`, that condition then
+  // correctly fails.
   const written = { version: version - 1, copies }
   if (command.type === 'set') return { type: existed ? 'replaced' : 'created', ...written }
   return { type: existed ? 'deleted' : 'absent', ...written }
@@ -145,13 +149,17 @@ function markOvertaken(call: OrderedCall, outcome: Outcome): void {
   for (let other = call.previous; other !== undefined; other = other.previous) {
     if (!isWrite(other.command) || !hasSameKey(other.command, command)) continue
     const known = other.overtaker?.command
-    // All writes before a marked one are marked too. Stopping here keeps the cost constant for a hot key.
+    // If this write is already marked as overtaken, so are all earlier ones. Stopping here avoids walking the whole
+    // list for a hot key.
     if (known !== undefined && (commutes(known, command) || !commutes(other.command, known))) return
     other.overtaker = overtaker
   }
 }
 
-/** Storing a loaded value does not count, because the application's earlier write must win over that value. */
+/**
+ * Returns whether a command has changed its key. A value stored by `getOrSet` does not count, so that an earlier write
+ * of the application is still retried and replaces it.
+ */
 function hasChangedKey(command: Command, { type }: Outcome): boolean {
   return isWrite(command) && type !== 'condition-failed' && type !== 'miss' && conditionOf(command)?.type !== 'lease'
 }

@@ -50,7 +50,7 @@ export class KeyQueue<C extends QueuedCall> {
   readonly #failedReads = new Set<C>()
   readonly #waiting: { readonly call: C; readonly resolve: (result: WaitResult) => void }[] = []
   readonly #onDrained: () => void
-  /** The call whose route the waiting calls will reuse, if it gets a response. */
+  /** The call that was released last. If a node answers it, the waiting calls are sent to that same node. */
   #leader: C | undefined
   #isDrained = false
 

@@ -15,7 +15,7 @@ import { keyIdOf } from './key-order.ts'
 export const lateDeletesMax = 10_000
 const retryMs = 250
 /** Number of failed deletes that are retried concurrently, once a first retry has got through to a node. */
-const sentAtOnce = 256
+const retryConcurrency = 256
 
 /**
  * A state change of a failed delete that the client retries in the background. The state is first `'waiting'` and then
@@ -96,8 +96,8 @@ export class LateDeletes {
       await new Promise((resolve) => setTimeout(resolve, retryMs).unref())
       const [first, ...others] = this.#commands.values()
       if (first === undefined || !(await this.send(first))) continue
-      for (let at = 0; at < others.length; at += sentAtOnce)
-        await Promise.all(others.slice(at, at + sentAtOnce).map((command) => this.send(command)))
+      for (let at = 0; at < others.length; at += retryConcurrency)
+        await Promise.all(others.slice(at, at + retryConcurrency).map((command) => this.send(command)))
     }
     this.#isRetrying = false
   }

@@ -28,23 +28,23 @@ export class PlainCalls {
    * Connects the client and runs `work`, which must reject with `RINGHOLD_TIMEOUT` when the signal passed to it is
    * aborted.
    */
-  async run<T>({ timeoutMs, signal }: CallSettings, work: (over: AbortSignal) => Promise<T>): Promise<T> {
+  async run<T>({ timeoutMs, signal }: CallSettings, work: (ended: AbortSignal) => Promise<T>): Promise<T> {
     const client = this.#client
-    const over = new AbortController()
-    const alarm = new Alarm(() => over.abort())
+    const ended = new AbortController()
+    const alarm = new Alarm(() => ended.abort())
     this.calls++
     try {
       signal?.throwIfAborted()
       client.deadlines.add(alarm, timeoutMs, now())
       if (signal) onAbort(signal, alarm.expire)
-      await Promise.race([client.connect(), new Promise((resolve) => over.signal.addEventListener('abort', resolve))])
-      if (over.signal.aborted) {
+      await Promise.race([client.connect(), new Promise((resolve) => ended.signal.addEventListener('abort', resolve))])
+      if (ended.signal.aborted) {
         const detail = `no node sent its topology within ${timeoutMs} ms`
         throw new RingholdError('RINGHOLD_TIMEOUT', { detail, executed: 'no' })
       }
-      return await work(over.signal)
+      return await work(ended.signal)
     } catch (error) {
-      if (over.signal.aborted) this.#throwIfEnded(signal)
+      if (ended.signal.aborted) this.#throwIfEnded(signal)
       throw error
     } finally {
       client.deadlines.remove(alarm)

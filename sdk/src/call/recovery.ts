@@ -9,19 +9,19 @@
  * retried.
  */
 
-import type { Fleet, Peer } from '../fleet/fleet.ts'
+import type { Endpoint, Fleet } from '../fleet/fleet.ts'
 import {
+  backoffOf,
   type Decision,
   decide,
   executedOf,
   noAttempts,
-  pauseOf,
   type RoutedCall,
   type Routes,
   type Step,
   stepOf,
 } from '../fleet/router.ts'
-import type { TopologyWatch } from '../fleet/topology-watch.ts'
+import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
 import {
   type Command,
   capabilities,
@@ -32,7 +32,7 @@ import {
 } from '../protocol/index.ts'
 import { now, soon } from '../time/timers.ts'
 import { retryChannel } from '../tracing/channels.ts'
-import type { Unanswered } from '../transport/attempt.ts'
+import type { AttemptFailure } from '../transport/attempt.ts'
 import type { Call, Counters } from './call.ts'
 import { type KeyOrder, keyIdOf, resolveOvertaken } from './key-order.ts'
 import { KeyQueue, type KnownRoute } from './key-queue.ts'
@@ -41,7 +41,7 @@ import type { RetryBudget } from './retry-budget.ts'
 
 export interface RecoveryOptions {
   readonly fleet: Fleet
-  readonly watch: TopologyWatch
+  readonly refresher: TopologyRefresher
   readonly budget: RetryBudget
   readonly counters: Counters
   readonly lateDeletes: LateDeletes
@@ -54,8 +54,8 @@ export interface RecoveryOptions {
  */
 const bypassAfterMs = 600
 /**
- * How long a key's queued writes are sent one at a time after a node without `orderedRefusals` has throttled the key.
- * Such a node could refuse one of several pipelined writes and execute the next.
+ * An older node can refuse one pipelined write and execute the next. After such a node has refused a key because of its
+ * rate limit or load, the key's writes are therefore sent one at a time for this long.
  */
 const throttledForMs = 2_000
 
@@ -85,15 +85,15 @@ export class Recovery {
   }
 
   /** Handles a failed attempt by retrying the call or rejecting it. */
-  async recover(call: Call, failure: Unanswered): Promise<void> {
+  async recover(call: Call, failure: AttemptFailure): Promise<void> {
     const { fleet, counters } = this.#options
-    const peer = call.peer as Peer
-    const node = peer.name ?? peer.url
+    const endpoint = call.endpoint as Endpoint
+    const node = endpoint.name ?? endpoint.url
     const ringSent = call.routes?.ring.checksum ?? ''
-    this.#note(call, failure)
-    call.peer = undefined
-    // A node reports a timeout for a retry that arrives after its deadline. The rate limit remains the cause of the
-    // delay.
+    this.#recordFailure(call, failure)
+    call.endpoint = undefined
+    // If a rate limit delayed the retry until the node reported a timeout, keep the rate limit error, which is the real
+    // cause.
     if (failure.error.code !== 'RINGHOLD_TIMEOUT' || !isRateLimit(call.lastError)) call.lastError = failure.error
     if (executedOf(failure) === 'unknown') call.mayHaveRun = true
     // From here on, this client's other calls on the same key queue behind this one.
@@ -110,10 +110,10 @@ export class Recovery {
     const ringNow = fleet.routes?.ring.checksum ?? ''
     const situation = { call: this.#routed(call), ringSent, ringNow, random: Math.random() }
     const decision = decide({ ...failure, node }, situation)
-    if (decision.type === 'give-up' || isOutcomeForgotten(failure.error)) {
+    if (decision.type === 'give-up' || failure.error.facts.outcomeForgotten) {
       const isPermanent = failure.type === 'reply' && !failure.error.retryable
       const mayBeApplied = call.mayHaveRun && call.command.type !== 'get'
-      call.end(mayBeApplied ? withUnknownOutcome(failure.error) : failure.error, isPermanent ? peer : undefined)
+      call.end(mayBeApplied ? withUnknownOutcome(failure.error) : failure.error, isPermanent ? endpoint : undefined)
       return
     }
     call.attempts = decision.attempts
@@ -142,12 +142,12 @@ export class Recovery {
 
   /** Makes a call wait for its turn in its key's queue, and then sends it. */
   async requeue(call: Call): Promise<void> {
-    call.peer = undefined
+    call.endpoint = undefined
     if ((await this.#enter(call).wait(call)) === 'alone') await this.#sendWhenPossible(call)
   }
 
   /** Removes an ended call from its key's queue. `answeredBy` is the node that sent a result or a permanent error. */
-  leave(call: Call, answeredBy: Peer | undefined): void {
+  leave(call: Call, answeredBy: Endpoint | undefined): void {
     call.queue?.leave(call, answeredBy && this.#routeOf(call, answeredBy))
   }
 
@@ -167,17 +167,20 @@ export class Recovery {
   }
 
   /**
-   * Returns the step that sends a call to a replica if its coordinator has lost a connection and is still silent.
-   * Connecting to a paused node would use up the call's time.
+   * If the key's coordinator has lost a connection and still does not respond, returns the decision to send the call to
+   * a replica instead. Connecting to a paused node would use up the call's time.
    */
-  #stepAround({ ring }: Routes, { command, attempts }: Call): Step | undefined {
+  #bypassStep({ ring }: Routes, { command, attempts }: Call): Step | undefined {
     const { fleet } = this.#options
     const [coordinator, ...replicas] = ring.owners(ring.token(command.key)).map((name) => fleet.node(name))
-    const isGone = (peer: Peer | undefined) => (peer?.connection.silentMs(now()) ?? 0) >= bypassAfterMs
-    if (coordinator === undefined || coordinator.breaker.failures === 0 || !isGone(coordinator)) return undefined
+    const isSilent = (endpoint: Endpoint | undefined) => (endpoint?.connection.silentMs(now()) ?? 0) >= bypassAfterMs
+    if (coordinator === undefined || coordinator.breaker.failures === 0 || !isSilent(coordinator)) return undefined
     coordinator.connection.ping()
-    const isUsable = (peer: Peer | undefined) =>
-      peer?.name !== undefined && !isGone(peer) && !attempts.failedNodes.includes(peer.name) && this.#allows(peer.name)
+    const isUsable = (endpoint: Endpoint | undefined) =>
+      endpoint?.name !== undefined &&
+      !isSilent(endpoint) &&
+      !attempts.failedNodes.includes(endpoint.name) &&
+      this.#allows(endpoint.name)
     const node = replicas.find(isUsable)?.name
     return node === undefined ? undefined : { type: 'send', node, isDirect: true }
   }
@@ -191,17 +194,17 @@ export class Recovery {
         if (await this.#isConnected(call)) continue
         return
       }
-      // A call that began before the first topology had no ring token to be tracked by.
+      // A call that began before the client had a topology had no ring token then, so it is registered only now.
       if (call.list < 0 && !call.skipsQueue) order.add(call, fleet.tokenOf(call.command.key))
       const late = lateDeletes.before(call.command)
-      const isFree = late === undefined || (await lateDeletes.send(late))
+      const isUnblocked = late === undefined || (await lateDeletes.send(late))
       if (call.isCancelled || this.#endIfOvertaken(call)) return
-      const step = this.#stepAround(routes, call) ?? stepOf(routes, this.#routed(call), this.#allows)
-      if (step.type === 'send' && isFree) {
-        const peer = fleet.node(step.node) as Peer
+      const step = this.#bypassStep(routes, call) ?? stepOf(routes, this.#routed(call), this.#allows)
+      if (step.type === 'send' && isUnblocked) {
+        const endpoint = fleet.node(step.node) as Endpoint
         call.sentMs = now()
-        peer.breaker.sent(call.sentMs)
-        call.send(peer, step.isDirect)
+        endpoint.breaker.sent(call.sentMs)
+        call.send(endpoint, step.isDirect)
         return
       }
       const { availability } = fleet
@@ -212,7 +215,7 @@ export class Recovery {
         call.end(this.#unreachable(call))
         return
       }
-      await this.#perform({ ...pauseOf(call.attempts, Math.random()), refresh: true, isFree: true }, call)
+      await this.#perform({ ...backoffOf(call.attempts, Math.random()), refresh: true, isFree: true }, call)
     }
   }
 
@@ -222,68 +225,69 @@ export class Recovery {
    */
   timedOut(call: Call, isSent: boolean): RingholdError {
     const { budget, counters } = this.#options
-    const { peer, lastError: cause, settings } = call
+    const { endpoint, lastError: cause, settings } = call
     const delay = cause ?? call.queue?.lastError
-    // An unanswered attempt counts as a timeout only if the node had at least half of the call's time to respond.
-    if (isRateLimit(delay) && (peer === undefined || call.leftMs < settings.timeoutMs / 2))
+    // Report the rate limit instead of a timeout, unless the last attempt was sent early enough to give the node half
+    // of the call's time.
+    if (isRateLimit(delay) && (endpoint === undefined || call.leftMs < settings.timeoutMs / 2))
       return isSent ? withUnknownOutcome(delay) : delay
-    if (peer !== undefined) {
-      this.#noteSilence(peer, call.sentMs)
-      peer.connection.distrust(call.sentMs)
+    if (endpoint !== undefined) {
+      this.#noteSilence(endpoint, call.sentMs)
+      endpoint.connection.distrust(call.sentMs)
     }
     counters.timeouts++
     if (isSent) budget.timedOut()
-    const node = peer?.name ?? peer?.url ?? cause?.facts.node ?? 'any node'
+    const node = endpoint?.name ?? endpoint?.url ?? cause?.facts.node ?? 'any node'
     const before = cause ? `; previous error: ${cause.facts.detail ?? cause.code}` : ''
     const detail = `no response from ${node} within ${settings.timeoutMs} ms${before}`
     return new RingholdError('RINGHOLD_TIMEOUT', { detail, node, executed: isSent ? 'unknown' : 'no', cause })
   }
 
   /** Updates the node's circuit breaker and the fleet's availability after a failed attempt. */
-  #note(call: Call, failure: Unanswered): void {
+  #recordFailure(call: Call, failure: AttemptFailure): void {
     const { routes, sentMs } = call
-    const peer = call.peer as Peer
-    const { url, breaker } = peer
+    const endpoint = call.endpoint as Endpoint
+    const { url, breaker } = endpoint
     if (failure.type === 'reply') {
       breaker.succeeded()
       if (isRateLimit(failure.error)) this.#rateLimit = { error: failure.error, atMs: now() }
       const { availability } = this.#options.fleet
       if (failure.error.code === 'RINGHOLD_NOT_READY') {
-        peer.lastError = failure.error
+        endpoint.lastError = failure.error
         availability.refused(now())
       } else availability.served()
       if (failure.ring !== undefined && failure.ring !== routes?.ring.checksum) {
-        this.#options.watch.noteRing(failure.ring, url)
+        this.#options.refresher.noteRing(failure.ring, url)
       }
       return
     }
-    peer.lastError = failure.error
-    this.#noteSilence(peer, sentMs)
+    endpoint.lastError = failure.error
+    this.#noteSilence(endpoint, sentMs)
   }
 
-  #noteSilence(peer: Peer, sentMs: number): void {
-    peer.failures++
-    peer.breaker.failed(sentMs, now())
+  #noteSilence(endpoint: Endpoint, sentMs: number): void {
+    endpoint.failures++
+    endpoint.breaker.failed(sentMs, now())
     this.#options.fleet.availability.failed(now())
   }
 
   async #perform(decision: Exclude<Decision, { type: 'give-up' }>, call: Call, url?: string): Promise<void> {
-    const { watch, fleet, budget } = this.#options
+    const { refresher, fleet, budget } = this.#options
     const before = fleet.routes?.ring
     call.attempts = decision.attempts
     if (decision.type === 'refresh') {
-      void watch.refresh(url)
-      return watch.refreshed.wait()
+      void refresher.refresh(url)
+      return refresher.refreshed.wait()
     }
-    if (decision.refresh) void watch.refresh(url)
-    if (decision.type === 'pause') await watch.changed.wait(decision.pauseMs)
+    if (decision.refresh) void refresher.refresh(url)
+    if (decision.type === 'backoff') await refresher.changed.wait(decision.backoffMs)
     if (decision.isFree) return
     this.#countRetry(call)
     // If the retry budget is exhausted, wait until it refills or the ring changes. Failing immediately would turn the
     // loss of one node into an error for every call that was in flight to it.
-    for (let pauses = 0; !call.isCancelled; pauses++) {
+    for (let backoffs = 0; !call.isCancelled; backoffs++) {
       if (fleet.routes?.ring !== before || budget.take(now())) return
-      await watch.changed.wait(pauseOf({ ...noAttempts, pauses }, Math.random()).pauseMs)
+      await refresher.changed.wait(backoffOf({ ...noAttempts, backoffs }, Math.random()).backoffMs)
     }
   }
 
@@ -294,11 +298,11 @@ export class Recovery {
 
   /** Waits for the first topology. If it cannot be fetched, rejects the call and returns false. */
   async #isConnected(call: Call): Promise<boolean> {
-    const { fleet, watch } = this.#options
-    void watch.refresh()
-    if (!watch.isDown) await watch.refreshed.wait()
+    const { fleet, refresher } = this.#options
+    void refresher.refresh()
+    if (!refresher.isDown) await refresher.refreshed.wait()
     if (fleet.routes !== undefined) return true
-    if (!call.isCancelled) call.end(watch.lastError)
+    if (!call.isCancelled) call.end(refresher.lastError)
     return false
   }
 
@@ -324,24 +328,27 @@ export class Recovery {
   }
 
   /** Returns the route on which a call got its response, or undefined if queued calls cannot safely reuse it. */
-  #routeOf({ command, routes, isDirect, queue }: Call, peer: Peer): KnownRoute<Call> | undefined {
+  #routeOf({ command, routes, isDirect, queue }: Call, endpoint: Endpoint): KnownRoute<Call> | undefined {
     const { fleet, lateDeletes } = this.#options
-    const isOutdated = routes?.ring !== fleet.routes?.ring || peer.name === undefined
+    const isOutdated = routes?.ring !== fleet.routes?.ring || endpoint.name === undefined
     if (isOutdated || lateDeletes.before(command) !== undefined) return undefined
     return {
-      isDefault: peer === fleet.coordinatorOf(command.key),
+      isDefault: endpoint === fleet.coordinatorOf(command.key),
       canPipeline:
-        (peer.connection.capabilities & capabilities.orderedRefusals) !== 0 ||
+        (endpoint.connection.capabilities & capabilities.orderedRefusals) !== 0 ||
         now() - (queue?.throttledAtMs ?? 0) >= throttledForMs,
       send: (call) => {
         if (this.#endIfOvertaken(call)) return
         call.sentMs = now()
-        call.send(peer, isDirect || !this.#routed(call).isRepeatable)
+        call.send(endpoint, isDirect || !this.#routed(call).isRepeatable)
       },
     }
   }
 
-  /** Describes a call for the router. Every write is safe to retry if all nodes deduplicate writes. */
+  /**
+   * Returns the facts about a call that the router needs. If all nodes deduplicate writes, every write counts as safe
+   * to retry.
+   */
   #routed({ command, attempts }: Call): RoutedCall {
     return {
       key: command.key,
@@ -351,8 +358,8 @@ export class Recovery {
   }
 
   #unreachable(call: Call): RingholdError {
-    const { fleet, watch } = this.#options
-    void watch.refresh()
+    const { fleet, refresher } = this.#options
+    void refresher.refresh()
     const reports: string[] = []
     for (const { name } of fleet.routes?.ring.members ?? []) {
       const url = fleet.urls.get(name)
@@ -360,7 +367,7 @@ export class Recovery {
         reports.push(`${name} (no usable address)`)
         continue
       }
-      const { facts } = fleet.peer(url).lastError ?? { facts: { detail: 'timed out' } }
+      const { facts } = fleet.endpoint(url).lastError ?? { facts: { detail: 'timed out' } }
       reports.push(`${name} ${url} (${facts.detail})`)
     }
     return new RingholdError('RINGHOLD_NO_NODES', {
@@ -378,12 +385,4 @@ function isIdempotent(command: Command): boolean {
 
 function isRateLimit(error: RingholdError | undefined): error is RingholdError & { code: 'RINGHOLD_QUOTA_EXCEEDED' } {
   return error?.code === 'RINGHOLD_QUOTA_EXCEEDED'
-}
-
-/**
- * Returns whether a node refused a write because its outcome has left the deduplication table. Every retry would
- * get the same answer. The refusal shares its code with temporary failures, so only its text identifies it.
- */
-function isOutcomeForgotten({ code, facts: { detail = '' } }: RingholdError): boolean {
-  return code === 'RINGHOLD_OWNER_TIMEOUT' && /^(the write is older than|an earlier attempt has executed) /.test(detail)
 }

@@ -19,8 +19,8 @@ export const tokensPerMs = 2
 export class RetryBudget {
   tokens = tokensMax
   /**
-   * The time from which an exhausted retry budget earns its next tokens. It lies in the future until the refill delay
-   * has passed. Undefined if the budget has not run out since it was last full.
+   * The time up to which the refill has been credited. When the budget runs out, it is set to `refillDelayMs` in the
+   * future. It is undefined while the budget has not run out.
    */
   #filledUntil: number | undefined
 

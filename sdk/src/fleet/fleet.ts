@@ -11,7 +11,7 @@ import { Availability, Breaker, type BreakerState } from './health.ts'
 import { type Routes, routesOf } from './router.ts'
 
 /** A node address together with its connection, circuit breaker and counters. */
-export interface Peer {
+export interface Endpoint {
   readonly url: string
   /** Name of the ring member that currently has this address, or undefined if none has. */
   name: string | undefined
@@ -41,15 +41,15 @@ export interface FleetOptions {
 
 export class Fleet {
   readonly #options: FleetOptions
-  readonly #peers = new Map<string, Peer>()
+  readonly #endpoints = new Map<string, Endpoint>()
   /** Connections to addresses that have left the topology, kept until their in-flight commands have ended. */
   readonly #departing = new Set<Connection>()
   #urls = new Map<string, string>()
   /** The latest topology and its ring. Undefined until the first topology has been fetched. */
   routes: Routes | undefined = undefined
   readonly availability: Availability
-  /** The peer of each ring member, in the ring's order, or undefined if that node has no usable address. */
-  #members: readonly (Peer | undefined)[] = []
+  /** The endpoint of each ring member, in the ring's order, or undefined if that node has no usable address. */
+  #members: readonly (Endpoint | undefined)[] = []
 
   constructor(options: FleetOptions) {
     this.#options = options
@@ -65,7 +65,7 @@ export class Fleet {
    * Returns the node that coordinates a key. Returns undefined if there is no topology yet or that node has no usable
    * address.
    */
-  coordinatorOf(key: string): Peer | undefined {
+  coordinatorOf(key: string): Endpoint | undefined {
     return this.coordinatorAt(this.tokenOf(key))
   }
 
@@ -75,7 +75,7 @@ export class Fleet {
   }
 
   /** Returns the node that coordinates a ring token, like `coordinatorOf`. */
-  coordinatorAt(token: number): Peer | undefined {
+  coordinatorAt(token: number): Endpoint | undefined {
     return token < 0 ? undefined : this.#members[(this.routes as Routes).ring.coordinatorIndex(token)]
   }
 
@@ -85,28 +85,28 @@ export class Fleet {
     return ring?.coordinator(ring.token(key))
   }
 
-  /** Returns the peer for a ring member's name, or undefined if the member is unknown or has no usable address. */
-  node(name: string): Peer | undefined {
+  /** Returns the endpoint for a ring member's name, or undefined if the member is unknown or has no usable address. */
+  node(name: string): Endpoint | undefined {
     const url = this.#urls.get(name)
-    return url === undefined ? undefined : this.peer(url)
+    return url === undefined ? undefined : this.endpoint(url)
   }
 
   /** Returns whether every ring member has announced the given capability (see protocol/capabilities.ts). */
   supports(capability: number): boolean {
-    return [...this.#urls.values()].every((url) => (this.peer(url).connection.capabilities & capability) !== 0)
+    return [...this.#urls.values()].every((url) => (this.endpoint(url).connection.capabilities & capability) !== 0)
   }
 
   /** Resolves when the handshake with every ring member has completed or timed out. */
   async handshakeAll(): Promise<void> {
-    await Promise.all([...this.#urls.values()].map((url) => this.peer(url).connection.handshake()))
+    await Promise.all([...this.#urls.values()].map((url) => this.endpoint(url).connection.handshake()))
   }
 
-  /** Returns the peer for an address, creating it if necessary. */
-  peer(url: string): Peer {
-    let peer = this.#peers.get(url)
-    if (!peer) {
+  /** Returns the endpoint for an address, creating it if necessary. */
+  endpoint(url: string): Endpoint {
+    let endpoint = this.#endpoints.get(url)
+    if (!endpoint) {
       const connection = this.#options.open(url)
-      peer = {
+      endpoint = {
         url,
         name: undefined,
         connection,
@@ -115,9 +115,9 @@ export class Fleet {
         failures: 0,
         lastError: undefined,
       }
-      this.#peers.set(url, peer)
+      this.#endpoints.set(url, endpoint)
     }
-    return peer
+    return endpoint
   }
 
   /**
@@ -137,11 +137,11 @@ export class Fleet {
     }
     this.routes = routes
     const problems = this.#readAddresses(topology)
-    for (const peer of this.#peers.values()) peer.name = undefined
+    for (const endpoint of this.#endpoints.values()) endpoint.name = undefined
     this.#members = routes.ring.members.map(({ name }) => {
-      const peer = this.node(name)
-      if (peer) peer.name = name
-      return peer
+      const endpoint = this.node(name)
+      if (endpoint) endpoint.name = name
+      return endpoint
     })
     this.#closeDeparted()
     return problems
@@ -151,14 +151,14 @@ export class Fleet {
     const nowMs = now()
     const stats: [string, NodeStats][] = []
     for (const [name, address] of this.#urls) {
-      const { url, requests, failures, breaker } = this.peer(address)
+      const { url, requests, failures, breaker } = this.endpoint(address)
       stats.push([name, { url, requests, failures, breaker: breaker.state(nowMs) }])
     }
     return Object.fromEntries(stats)
   }
 
   async destroy(): Promise<void> {
-    const connections = [...this.#peers.values()].map(({ connection }) => connection)
+    const connections = [...this.#endpoints.values()].map(({ connection }) => connection)
     await Promise.all([...connections, ...this.#departing].map((connection) => connection.destroy()))
   }
 
@@ -187,9 +187,9 @@ export class Fleet {
 
   #closeDeparted(): void {
     const wanted = new Set([...this.#options.seeds, ...this.#urls.values()])
-    for (const [url, { connection }] of this.#peers) {
+    for (const [url, { connection }] of this.#endpoints) {
       if (wanted.has(url)) continue
-      this.#peers.delete(url)
+      this.#endpoints.delete(url)
       // Close gracefully: commands in flight on this connection still end with their response or their deadline.
       this.#departing.add(connection)
       const forget = () => this.#departing.delete(connection)

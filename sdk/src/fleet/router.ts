@@ -24,8 +24,8 @@ export const candidatesMax = 3
  * agree on the ring.
  */
 export const redirectsMax = 2
-export const pauseBaseMs = 25
-export const pauseMaxMs = 400
+export const backoffBaseMs = 25
+export const backoffMaxMs = 400
 
 /** A topology together with the ring computed from it. */
 export interface Routes {
@@ -39,7 +39,7 @@ export function routesOf(topology: Topology): Routes {
 }
 
 /** The retry history of a call. */
-export interface Attempts {
+export interface RetryHistory {
   /** Names of the nodes that have failed in the current round. */
   readonly failedNodes: readonly string[]
   /**
@@ -48,17 +48,17 @@ export interface Attempts {
    */
   readonly retriedNode: string | undefined
   readonly redirects: number
-  readonly pauses: number
+  readonly backoffs: number
 }
 
 /** The retry history of a call that has not been sent yet. */
-export const noAttempts: Attempts = { failedNodes: [], retriedNode: undefined, redirects: 0, pauses: 0 }
+export const noAttempts: RetryHistory = { failedNodes: [], retriedNode: undefined, redirects: 0, backoffs: 0 }
 
 /** The router's choice for the next attempt: send to a node, or back off. */
 export type Step =
   | { readonly type: 'send'; readonly node: string; readonly isDirect: boolean }
   /** Every candidate in this round has failed or has an open circuit breaker. */
-  | { readonly type: 'pause' }
+  | { readonly type: 'backoff' }
 
 /** The fields of a call that the router uses. */
 export interface RoutedCall {
@@ -68,7 +68,7 @@ export interface RoutedCall {
    * write if all nodes deduplicate.
    */
   readonly isRepeatable: boolean
-  readonly attempts: Attempts
+  readonly attempts: RetryHistory
 }
 
 /**
@@ -81,7 +81,7 @@ export function stepOf(
 ): Step {
   const token = ring.token(key)
   const coordinator = ring.coordinator(token)
-  if (coordinator === undefined) return { type: 'pause' }
+  if (coordinator === undefined) return { type: 'backoff' }
   const isUsable = (name: string) => !attempts.failedNodes.includes(name) && allows(name)
   if (isUsable(coordinator)) return { type: 'send', node: coordinator, isDirect: true }
   if (attempts.failedNodes.length < candidatesMax) {
@@ -90,7 +90,7 @@ export function stepOf(
     const node = otherCandidate(ring, token, isUsable)
     if (node !== undefined) return { type: 'send', node, isDirect: !isRepeatable }
   }
-  return { type: 'pause' }
+  return { type: 'backoff' }
 }
 
 /**
@@ -133,14 +133,14 @@ export interface RetryContext {
 export type Decision =
   | { readonly type: 'give-up' }
   /** Retry immediately. If `refresh` is set, also fetch the topology in the background. */
-  | { readonly type: 'resend'; readonly attempts: Attempts; readonly refresh: boolean; readonly isFree: boolean }
+  | { readonly type: 'resend'; readonly attempts: RetryHistory; readonly refresh: boolean; readonly isFree: boolean }
   /** Fetch the topology from the node that responded, then retry. */
-  | { readonly type: 'refresh'; readonly attempts: Attempts; readonly isFree: boolean }
-  /** Wait until the ring changes or `pauseMs` has passed. If `refresh` is set, fetch the topology in the meantime. */
+  | { readonly type: 'refresh'; readonly attempts: RetryHistory; readonly isFree: boolean }
+  /** Wait until the ring changes or `backoffMs` has passed. If `refresh` is set, fetch the topology in the meantime. */
   | {
-      readonly type: 'pause'
-      readonly attempts: Attempts
-      readonly pauseMs: number
+      readonly type: 'backoff'
+      readonly attempts: RetryHistory
+      readonly backoffMs: number
       readonly refresh: boolean
       readonly isFree: boolean
     }
@@ -165,11 +165,11 @@ export function decide(failure: Failure, context: RetryContext): Decision {
     case 'RINGHOLD_OWNER_UNREACHABLE':
     case 'RINGHOLD_OWNER_TIMEOUT':
     case 'RINGHOLD_TIMEOUT':
-      return { ...pauseOf(attempts, context.random), refresh: true }
+      return { ...backoffOf(attempts, context.random), refresh: true }
     case 'RINGHOLD_QUOTA_EXCEEDED':
     case 'RINGHOLD_OVERLOADED': {
-      const pause = pauseOf(attempts, context.random)
-      return { ...pause, pauseMs: pause.pauseMs + (failure.error.facts.retryAfterMs ?? 0) }
+      const backoff = backoffOf(attempts, context.random)
+      return { ...backoff, backoffMs: backoff.backoffMs + (failure.error.facts.retryAfterMs ?? 0) }
     }
     default:
       return { type: 'give-up' }
@@ -177,10 +177,10 @@ export function decide(failure: Failure, context: RetryContext): Decision {
 }
 
 /** Returns the backoff at the end of a round: capped exponential backoff with full jitter. */
-export function pauseOf(attempts: Attempts, random: number): Extract<Decision, { type: 'pause' }> {
-  const longestMs = Math.min(pauseMaxMs, pauseBaseMs * 2 ** attempts.pauses)
-  const next = { ...noAttempts, redirects: attempts.redirects, pauses: attempts.pauses + 1 }
-  return { type: 'pause', attempts: next, pauseMs: random * longestMs, refresh: false, isFree: false }
+export function backoffOf(attempts: RetryHistory, random: number): Extract<Decision, { type: 'backoff' }> {
+  const longestMs = Math.min(backoffMaxMs, backoffBaseMs * 2 ** attempts.backoffs)
+  const next = { ...noAttempts, redirects: attempts.redirects, backoffs: attempts.backoffs + 1 }
+  return { type: 'backoff', attempts: next, backoffMs: random * longestMs, refresh: false, isFree: false }
 }
 
 function redirect(failure: Failure, { call: { attempts }, ringSent, ringNow, random }: RetryContext): Decision {
@@ -188,10 +188,10 @@ function redirect(failure: Failure, { call: { attempts }, ringSent, ringNow, ran
   if (ringNow !== ringSent) return { type: 'resend', attempts: redirected, refresh: false, isFree: true }
   if (attempts.redirects < redirectsMax && failure.ring !== ringNow)
     return { type: 'refresh', attempts: redirected, isFree: true }
-  return { ...pauseOf(redirected, random), refresh: true, isFree: true }
+  return { ...backoffOf(redirected, random), refresh: true, isFree: true }
 }
 
-function resend(attempts: Attempts): Extract<Decision, { type: 'resend' }> {
+function resend(attempts: RetryHistory): Extract<Decision, { type: 'resend' }> {
   return { type: 'resend', attempts, refresh: true, isFree: false }
 }
 

@@ -12,10 +12,11 @@
  */
 import { runAll } from '../call/batch.ts'
 import { Task } from '../call/deadlocks.ts'
+import type { ResultDecoder } from '../call/result-decoder.ts'
 import { type CacheSettings, type CallOptions, callSettingsOf, checkNames, checkTimeoutMs } from '../call-options.ts'
 import { copyOfEncoded, jsonType } from '../codecs/codec.ts'
 import { type CacheContext, getWithTagsCommand, listOf } from '../commands.ts'
-import type { Engine, ResultDecoder } from '../engine.ts'
+import type { Engine } from '../engine.ts'
 import { badOption } from '../fleet/fleet.ts'
 import { frozen } from '../near-cache/near-cache.ts'
 import {
@@ -83,7 +84,7 @@ export interface LoadOptions<T = unknown, Args extends unknown[] = []> extends O
 type OfValue<T, Args extends unknown[], R> = { derive(value: T, ...args: Args): R | undefined }['derive']
 
 /** Keeps TypeScript from inferring `T` from the options. It works like `NoInfer`, which needs TypeScript 5.4. */
-export type Given<T> = [T][T extends unknown ? 0 : never]
+export type NoInference<T> = [T][T extends unknown ? 0 : never]
 
 /**
  * What the loader of `getOrSetMany` returns: an array in the order of the keys that it was given, or a Map or object by
@@ -130,7 +131,7 @@ interface CachedValue {
 type Found = CachedValue | undefined | 'unreachable'
 
 /** One key of a call, with the result of its latest read. */
-interface Wanted {
+interface RequestedKey {
   readonly key: string
   readonly command: GetCommand
   reader: Reader
@@ -148,23 +149,23 @@ export async function getOrSet<T, Args extends unknown[]>(
   const settings = loadSettingsOf(options, context.settings, () => args)
   const { engine, near } = context
   const command = getWithTagsCommand(context.target, key)
-  const wanted: Wanted = { key, command, reader: engine.loads.enter(command), found: undefined }
+  const requested: RequestedKey = { key, command, reader: engine.loads.enter(command), found: undefined }
   try {
     const decoder = cachedValueDecoder(context)
     try {
-      wanted.found = await (near?.read(engine, command, settings.call, decoder) ??
+      requested.found = await (near?.read(engine, command, settings.call, decoder) ??
         engine.run(command, settings.call, decoder))
     } catch (error) {
-      wanted.found = readFailed(engine, error)
+      requested.found = readFailed(engine, error)
     }
-    const { found } = wanted
+    const { found } = requested
     if (found instanceof Object && found.value !== undefined && found.freshMs > 0) return found.value.is as T
     const loadOne: LoadRequest['load'] = async (_keys, signal) => [await load({ signal })]
-    const caller = new Caller({ context, settings, load: loadOne, isBatch: false }, wanted.reader.enteredAt)
-    const values = await caller.valuesOf([wanted])
+    const caller = new Caller({ context, settings, load: loadOne, isBatch: false }, requested.reader.enteredAt)
+    const values = await caller.valuesOf([requested])
     return values.get(key) as T
   } finally {
-    engine.loads.leave(wanted.reader)
+    engine.loads.leave(requested.reader)
   }
 }
 
@@ -178,9 +179,9 @@ export async function getOrSetMany<T>(
   if (typeof loadMissing !== 'function')
     throw badOption('`getOrSetMany` requires a function that loads the missing values')
   const settings = loadSettingsOf(options, context.settings, (key): [string] => [key])
-  const requested = listOf(keys, 'keys')
+  const allKeys = listOf(keys, 'keys')
   const { engine, target } = context
-  const commands = [...new Set(requested)].map((key) => ({ key, command: getWithTagsCommand(target, key) }))
+  const commands = [...new Set(allKeys)].map((key) => ({ key, command: getWithTagsCommand(target, key) }))
   engine.begin()
   const load: LoadRequest['load'] = (missing, signal) => {
     const onReordered = () => {
@@ -190,15 +191,15 @@ export async function getOrSetMany<T>(
     return loadBatch(missing, (argument) => loadMissing(argument, { signal }), onReordered)
   }
   const caller = new Caller({ context, settings, load, isBatch: true }, nextTime())
-  const wanted = commands.map(
-    (each): Wanted => ({ ...each, reader: engine.loads.enter(each.command), found: undefined }),
+  const requested = commands.map(
+    (each): RequestedKey => ({ ...each, reader: engine.loads.enter(each.command), found: undefined }),
   )
   try {
-    await caller.read(wanted)
-    const values = await caller.valuesOf(wanted)
-    return requested.map((key) => values.get(key) as T)
+    await caller.read(requested)
+    const values = await caller.valuesOf(requested)
+    return allKeys.map((key) => values.get(key) as T)
   } finally {
-    for (const { reader } of wanted) engine.loads.leave(reader)
+    for (const { reader } of requested) engine.loads.leave(reader)
   }
 }
 
@@ -229,40 +230,40 @@ class Caller {
   }
 
   /** Reads the keys from the near cache or the fleet, and sets their `found`. */
-  async read(keys: readonly Wanted[]): Promise<void> {
+  async read(keys: readonly RequestedKey[]): Promise<void> {
     const { context, settings } = this.#request
     const { engine, near } = context
     const decoder = cachedValueDecoder(context)
     settings.call.signal?.throwIfAborted()
-    const remote = keys.filter((wanted) => {
-      const kept = near?.find(wanted.command.key)
-      if (kept !== undefined) wanted.found = decoder.read(kept, wanted.command)
-      return kept === undefined
+    const remote = keys.filter((requested) => {
+      const nearEntry = near?.find(requested.command.key)
+      if (nearEntry !== undefined) requested.found = decoder.read(nearEntry, requested.command)
+      return nearEntry === undefined
     })
     const commands = remote.map(({ command }) => near?.watchedGet(command) ?? command)
     const onError = (error: unknown) => readFailed(engine, error)
     const found = await runAll(engine, commands, settings.call, { ...(near?.caching(decoder) ?? decoder), onError })
-    for (const [at, wanted] of remote.entries()) wanted.found = found[at]
+    for (const [at, requested] of remote.entries()) requested.found = found[at]
   }
 
   /** Returns the values of keys that have been read, by key. */
-  async valuesOf(keys: readonly Wanted[]): Promise<ReadonlyMap<string, unknown>> {
+  async valuesOf(keys: readonly RequestedKey[]): Promise<ReadonlyMap<string, unknown>> {
     const { context, settings } = this.#request
     const { loads } = context.engine
     try {
-      for (let open = keys; ; ) {
-        const flights = this.#join(open)
+      for (let unresolved = keys; ; ) {
+        const flights = this.#join(unresolved)
         const parent = flights.size === 0 ? undefined : Task.current()
-        const waits = [...flights].map(([wanted, flight]) => this.#wait(wanted, flight, parent))
+        const waits = [...flights].map(([requested, flight]) => this.#wait(requested, flight, parent))
         await untilAborted(Promise.all(waits), settings.call.signal)
-        open = open.filter(({ key }) => !this.#values.has(key))
-        if (open.length === 0) return this.#values
-        for (const wanted of open) {
-          loads.leave(wanted.reader)
-          wanted.reader = loads.enter(wanted.command)
+        unresolved = unresolved.filter(({ key }) => !this.#values.has(key))
+        if (unresolved.length === 0) return this.#values
+        for (const requested of unresolved) {
+          loads.leave(requested.reader)
+          requested.reader = loads.enter(requested.command)
         }
-        // A second read of an unreachable key would only delay its load.
-        await this.read(open.filter(({ found }) => found !== 'unreachable'))
+        // Do not read a key again if its node was unreachable, because that would only delay loading it.
+        await this.read(unresolved.filter(({ found }) => found !== 'unreachable'))
       }
     } finally {
       clearTimeout(this.#softTimer)
@@ -270,18 +271,18 @@ class Caller {
   }
 
   /** Serves the values that need no waiting, and starts or joins loads. Returns the loads to wait for. */
-  #join(keys: readonly Wanted[]): Map<Wanted, Flight> {
+  #join(keys: readonly RequestedKey[]): Map<RequestedKey, Flight> {
     const { context, settings } = this.#request
     const { staleMs, staleIfErrorMs, errorBackoffMs, tags } = settings
     const { loads } = context.engine
-    const awaited = new Map<Wanted, Flight>()
+    const awaited = new Map<RequestedKey, Flight>()
     const missing: MissingKey[] = []
-    for (const wanted of keys) {
-      const { key, command, reader, found } = wanted
+    for (const requested of keys) {
+      const { key, command, reader, found } = requested
       const version = found instanceof Object ? found.version : undefined
       const canServeStale = isWithin(found, Math.max(staleMs, staleIfErrorMs))
       if (isWithin(found, 0) || (canServeStale && loads.hasFailedWithin(command, version as Version, errorBackoffMs))) {
-        this.#serveCached(wanted)
+        this.#serveCached(requested)
         continue
       }
       let flight = (this.#failedJoins.get(key) ?? 0) < failedJoinsMax ? loads.flightFor(reader) : undefined
@@ -289,30 +290,30 @@ class Caller {
         flight = loads.begin(reader, typeof tags === 'function' ? [] : tags)
         missing.push({ key, command, flight, isReachable: found !== 'unreachable', version, canServeStale })
       }
-      if (isWithin(found, staleMs)) this.#serveCached(wanted)
-      else awaited.set(wanted, flight)
+      if (isWithin(found, staleMs)) this.#serveCached(requested)
+      else awaited.set(requested, flight)
     }
     if (missing.length > 0) void loadAll(this.#request, missing)
     return awaited
   }
 
   /** Waits for the load of a key and records its value. It records nothing if the key must be read again. */
-  async #wait(wanted: Wanted, flight: Flight, parent: Task | undefined): Promise<void> {
+  async #wait(requested: RequestedKey, flight: Flight, parent: Task | undefined): Promise<void> {
     const { context, settings } = this.#request
-    const hasFallback = isWithin(wanted.found, settings.staleIfErrorMs)
+    const hasFallback = isWithin(requested.found, settings.staleIfErrorMs)
     const loading = flight.resultFor(this.#begunAt)
     const isBounded = hasFallback && settings.softTimeoutMs !== undefined
     const waiting = isBounded ? Promise.race([loading, this.#whenSoftTimeout()]) : loading
-    if (!isBounded) parent?.waitFor(flight.task, untilAborted(waiting, settings.call.signal), wanted.key)
+    if (!isBounded) parent?.waitFor(flight.task, untilAborted(waiting, settings.call.signal), requested.key)
     const result = await waiting
     if (result?.type === 'failed' && !this.#shares(result))
-      this.#failedJoins.set(wanted.key, (this.#failedJoins.get(wanted.key) ?? 0) + 1)
-    else if (result === undefined || (result.type === 'failed' && hasFallback)) this.#serveCached(wanted)
+      this.#failedJoins.set(requested.key, (this.#failedJoins.get(requested.key) ?? 0) + 1)
+    else if (result === undefined || (result.type === 'failed' && hasFallback)) this.#serveCached(requested)
     else if (result.type === 'failed') throw result.error
     else if (result.type === 'loaded') {
       const { value } = result
       this.#values.set(
-        wanted.key,
+        requested.key,
         value && shared(context, copyOfEncoded(value, context.target.codec), value.contentType),
       )
     }
@@ -328,7 +329,7 @@ class Caller {
     return cause === 'loader' || this.#request.settings.loadTimeoutMs <= by.settings.loadTimeoutMs
   }
 
-  #serveCached({ key, found }: Wanted): void {
+  #serveCached({ key, found }: RequestedKey): void {
     this.#values.set(key, (found as CachedValue).value?.is)
   }
 

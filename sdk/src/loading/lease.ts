@@ -9,7 +9,7 @@
  */
 import { runAll } from '../call/batch.ts'
 import type { Engine } from '../engine.ts'
-import type { Peer } from '../fleet/fleet.ts'
+import type { Endpoint } from '../fleet/fleet.ts'
 import {
   type Condition,
   capabilities,
@@ -56,13 +56,16 @@ export class Lease {
   readonly #engine: Engine
   readonly #base: Pick<LeaseCommand, 'type' | 'cache' | 'key' | 'lease' | 'waitMs'>
   readonly #seen: Condition
-  #coordinator: Peer | undefined
-  /** Whether the coordinator can record a load that has no lease. It is assumed until the node says otherwise. */
+  #coordinator: Endpoint | undefined
+  /**
+   * Whether the coordinator supports recording a load whose client does not hold the lease. It is assumed to until it
+   * refuses such a request.
+   */
   #hasRecords: boolean
   /** Whether the client has stopped waiting for the holder of the lease. */
   #isDoneWaiting = false
 
-  /** `seen` is the state in which the client last read the key. */
+  /** `seen` describes what the client last read: that the key was absent, or the version of its stale value. */
   constructor(engine: Engine, { cache, key }: GetCommand, seen: Condition) {
     const lease = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
     const announced = engine.fleet.coordinatorOf(key)?.connection.capabilities ?? 0
@@ -91,7 +94,10 @@ export class Lease {
     this.#isDoneWaiting = true
   }
 
-  /** Returns the next command that asks for permission. `loadMs` is how long loading and storing may take. */
+  /**
+   * Returns the next command that requests the right to load the key. `loadMs` is how long loading and storing may
+   * take.
+   */
   request(loadMs: number, mayWait: boolean): LeaseCommand {
     const command = { ...this.#base, condition: this.#seen, loadMs: this.#hasRecords ? loadMs : undefined }
     if (!this.#isDoneWaiting) return { ...command, ttlMs: leaseMs, waitMs: mayWait ? waitMs : 0 }

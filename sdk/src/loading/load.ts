@@ -91,7 +91,7 @@ interface Loaded {
 /** The delay before the next lease request if a node answered 'held' without waiting. */
 const backoffMs = 50
 
-/** Loads the keys and ends their flights. It never rejects. */
+/** Loads the keys, and passes each result to the callers that wait for it. It never rejects. */
 export async function loadAll(request: LoadRequest, keys: readonly MissingKey[]): Promise<void> {
   const { engine } = request.context
   const { loadTimeoutMs, call } = request.settings
@@ -103,16 +103,19 @@ export async function loadAll(request: LoadRequest, keys: readonly MissingKey[])
     return { ...key, lease: new Lease(engine, key.command, seen) }
   })
   const timeoutMs = call.timeoutMs + waitMs
-  // The record of a load must outlast the lease requests of its batch, the loader and the write.
+  // The coordinator must remember the load for as long as the lease requests, the loader and the final write can take
+  // together.
   const loadMs = Math.ceil(timeoutMs + loadTimeoutMs + call.timeoutMs)
   const renewals = new Renewals(request)
   let ready = loads.filter(({ isReachable }) => !isReachable)
   let waiting = loads.filter(({ isReachable }) => isReachable)
-  // The first requests of a batch do not wait, so that held keys do not delay the others.
+  // In a batch, the first round of lease requests returns at once, so that keys that another client is loading do not
+  // delay the others.
   for (let mayWait = loads.length === 1; waiting.length + ready.length > 0; mayWait = true) {
     const sentMs = now()
     if (sentMs >= request.untilMs) for (const { lease } of waiting) lease.stopWaiting()
-    // Requests beyond `batchInFlightMax` are sent later. If they waited too, they would delay the granted keys further.
+    // Only the first `batchInFlightMax` requests may wait at the node. The others are sent after those, and their
+    // waiting would add up.
     const commands = waiting.map(({ lease }, at) => lease.request(loadMs, mayWait && at < batchInFlightMax))
     const steps: ReturnType<Lease['answered']>[] = []
     let isAnyHeld = false
@@ -176,12 +179,12 @@ function callLoader(
     flight.task.waitFor(task, flight.result, key)
   }
   const keys = loads.map(({ key }) => key)
-  const late = () => {
+  const timeoutDetail = () => {
     onTimeout()
     return `the load did not finish within \`loadTimeoutMs\` (${timeoutMs} ms)`
   }
   const work = (signal: AbortSignal) => task.run(() => load(keys, signal), signal)
-  return withTimeout(context.engine, work, { timeoutMs, executed: 'no', late })
+  return withTimeout(context.engine, work, { timeoutMs, executed: 'no', timeoutDetail })
 }
 
 /**
@@ -302,7 +305,10 @@ function ttlMsOf({ ttlMs }: LoadSettings, value: unknown, key: string): number |
   return rounded
 }
 
-/** Sends the writes and ends the flights. Returns the values that were not stored. A failure is emitted as `error`. */
+/**
+ * Stores the loaded values, and passes them to the waiting callers. Returns the values that were not stored. A failure
+ * is emitted as `error`.
+ */
 async function store({ context: { engine }, settings }: LoadRequest, loaded: readonly Loaded[]): Promise<Loaded[]> {
   const sent = loaded.filter(({ load, write }) => write !== undefined && !load.flight.isSuperseded)
   const commands = sent.map(({ write }) => write as SetCommand | DeleteCommand)
@@ -334,7 +340,10 @@ async function store({ context: { engine }, settings }: LoadRequest, loaded: rea
   return unstored
 }
 
-/** Releases the leases of values that were not stored. The replies show which values later callers may still use. */
+/**
+ * Releases the leases of values that were not stored. A successful release proves that the key was not invalidated
+ * during the load, so callers that arrived during the load may use the value.
+ */
 async function release({ context: { engine }, settings }: LoadRequest, unstored: readonly Loaded[]): Promise<void> {
   const recorded = unstored.filter(({ load }) => load.lease.isRecorded)
   const commands = recorded.map(({ load, tags }) => load.lease.release(tags === 'unknown' ? undefined : tags))

@@ -84,14 +84,20 @@ export class Flight {
     return begunAt < (await this.#confirmedAt.promise) ? this.result : changed
   }
 
-  /** Ends the load. For a loaded value, `confirm` must be called too. Only the first result counts. */
+  /**
+   * Ends the load with a result, unless it has one already. After a loaded value, the caller must also call `confirm`,
+   * which releases the calls that began during the load.
+   */
   end(result: LoadResult): void {
     this.endedAt = Math.min(this.endedAt, nextTime())
     this.#result.resolve(result)
     if (result.type !== 'loaded') this.confirm(Number.POSITIVE_INFINITY)
   }
 
-  /** Shares the result with all calls that began before the given logical time. Only the first time counts. */
+  /**
+   * Records that the loaded value was still current at logical time `at`, so calls that began earlier may use it. Later
+   * confirmations are ignored.
+   */
   confirm(at: number): void {
     this.#confirmedAt.resolve(at)
   }
@@ -153,7 +159,10 @@ export class Loads {
     return flight
   }
 
-  /** Supersedes the loads in a cache that is being cleared: all, or those with a key prefix or one of `tags`. */
+  /**
+   * Marks the loads in flight as outdated because their cache is being cleared. `prefix` or `tags` limit that to the
+   * matching keys.
+   */
   supersedeAll(cache: string, { prefix = '', tags }: { prefix?: string | undefined; tags?: readonly string[] }): void {
     const start = keyIdOf({ cache, key: prefix })
     for (const { id, flight } of this.#keys.values()) {
@@ -162,7 +171,7 @@ export class Loads {
     }
   }
 
-  /** Supersedes the load of a key that is being written or deleted. */
+  /** Marks the load of a key as outdated, because the key is being written or deleted. */
   supersede(key: KeyOfCache): void {
     // Fast path: usually no load is in flight, so avoid building the ID.
     if (this.#keys.size > 0) this.#keys.get(keyIdOf(key))?.flight?.supersede()

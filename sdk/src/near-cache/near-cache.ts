@@ -8,8 +8,8 @@
  *                                                   └─► miss      ─► remove the entry
  */
 import { LRUCache } from 'lru-cache'
-import type { CallSettings } from '../call-options.ts'
-import type { ResultDecoder } from '../engine.ts'
+import type { ResultDecoder } from '../call/result-decoder.ts'
+import type { CallSettings, NearCacheOptions } from '../call-options.ts'
 import {
   type GetCommand,
   type Hit,
@@ -23,17 +23,6 @@ import { now } from '../time/timers.ts'
 import { nearCacheChannel } from '../tracing/channels.ts'
 import type { InvalidationStream } from '../transport/invalidation-stream.ts'
 import type { NearCaches } from './near-caches.ts'
-
-/** The limits of a near cache. */
-export interface NearCacheOptions {
-  /**
-   * The limit for keys and values in their stored form; parsed objects take several times as much memory. Default:
-   * 67,108,864 (64 MiB).
-   */
-  readonly bytesMax?: number | undefined
-  /** Milliseconds after which a value is revalidated by its version, even without an invalidation. Default: 60,000. */
-  readonly ttlMs?: number | undefined
-}
 
 /** The options of a near cache, with defaults applied. */
 export type NearCacheSettings = Readonly<Record<keyof NearCacheOptions, number>>
@@ -124,7 +113,10 @@ export class NearCache {
     const kept = this.#entries.peek(command.key)
     const isKnown = kept !== undefined && kept.expiresMs > requestedMs
     this.misses++
-    const watch = new PendingGet(isKnown ? kept : undefined, { requestedMs, order: this.#dependencies.all.order })
+    const watch = new PendingGet(isKnown ? kept : undefined, {
+      requestedMs,
+      logicalTime: this.#dependencies.all.logicalTime,
+    })
     return { ...command, isWhole: true, watch }
   }
 
@@ -136,14 +128,14 @@ export class NearCache {
     }
   }
 
-  #isValid({ order, slot, tagSlots, stream, requestedMs, checkMs }: NearEntry, nowMs: number): boolean {
+  #isValid({ logicalTime, slot, tagSlots, stream, requestedMs, checkMs }: NearEntry, nowMs: number): boolean {
     const { all } = this.#dependencies
     return (
       nowMs < checkMs &&
-      order >= this.clearedAt &&
-      order >= (stream as InvalidationStream).doubtedAt &&
-      order >= all.changedAt(slot) &&
-      (tagSlots === undefined || !all.isAnyTagInvalidated(tagSlots, order)) &&
+      logicalTime >= this.clearedAt &&
+      logicalTime >= (stream as InvalidationStream).lastGapAt &&
+      logicalTime >= all.changedAt(slot) &&
+      (tagSlots === undefined || !all.isAnyTagInvalidated(tagSlots, logicalTime)) &&
       (stream as InvalidationStream).isTrusted(nowMs, requestedMs)
     )
   }
@@ -195,7 +187,7 @@ export class NearCache {
 /** The state of a near cache get in flight: the entry that is being revalidated, and when the request was sent. */
 class PendingGet implements Watching {
   readonly kept: NearEntry | undefined
-  readonly requested: { readonly requestedMs: number; readonly order: number }
+  readonly requested: { readonly requestedMs: number; readonly logicalTime: number }
   heardBy: InvalidationStream | undefined = undefined
 
   constructor(kept: NearEntry | undefined, requested: PendingGet['requested']) {
@@ -211,12 +203,12 @@ class PendingGet implements Watching {
 const nothing = new Uint8Array(0)
 
 /**
- * Describes the request that fetched a near cache value. `requestedMs` is its send time. `order` is its time on the
+ * Describes the request that fetched a near cache value. `requestedMs` is its send time. `logicalTime` is its time on the
  * logical clock that orders requests and invalidations. `stream` delivers later invalidations of the value.
  */
 export interface FetchOrigin {
   readonly requestedMs: number
-  readonly order: number
+  readonly logicalTime: number
   readonly stream: InvalidationStream
 }
 
@@ -234,13 +226,16 @@ export class NearEntry implements Hit {
   readonly value: Uint8Array
   /** This key's index in the hash table that records when keys were last invalidated. */
   readonly slot: number
-  /** The indexes of this entry's tags in the corresponding table for tags, or undefined if it has no tags. */
+  /**
+   * The indexes of this entry's tags in the hash table that records when tags were last invalidated. Undefined if it
+   * has no tags.
+   */
   readonly tagSlots: readonly number[] | undefined
   /** When the entry was last requested, when it expires, and when it must be revalidated at the latest. */
   requestedMs = 0
   expiresMs = 0
   checkMs = 0
-  order = 0
+  logicalTime = 0
   stream: InvalidationStream | undefined = undefined
 
   constructor({ contentType, version, tags }: Hit, decoded: unknown, slot: number, tagSlots?: readonly number[]) {
@@ -262,11 +257,15 @@ export class NearEntry implements Hit {
    * Records that the node reported this value as current, with the given TTL. The expiry and the next revalidation are
    * counted from the time at which the request was sent.
    */
-  renew({ requestedMs, order, stream }: FetchOrigin, ttlMs = Number.POSITIVE_INFINITY, checkAfterMs = ttlMs): void {
+  renew(
+    { requestedMs, logicalTime, stream }: FetchOrigin,
+    ttlMs = Number.POSITIVE_INFINITY,
+    checkAfterMs = ttlMs,
+  ): void {
     this.requestedMs = requestedMs
     this.expiresMs = requestedMs + ttlMs
     this.checkMs = requestedMs + Math.min(ttlMs, checkAfterMs)
-    this.order = order
+    this.logicalTime = logicalTime
     this.stream = stream
   }
 }

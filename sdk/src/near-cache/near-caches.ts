@@ -5,9 +5,11 @@
  *       request ──► invalidation ──► reply      the reply may predate the change, so the next read revalidates it
  *       invalidation ──► request ──► reply      the reply is served until the next invalidation
  */
+
+import type { NearCacheOptions } from '../call-options.ts'
 import { checkTtlMs, RingholdError, tagHashSeed, tagsIn } from '../protocol/index.ts'
 import { hash32, hash32Bytes } from '../ring/index.ts'
-import { NearCache, type NearCacheDependencies, type NearCacheOptions, type NearCacheSettings } from './near-cache.ts'
+import { NearCache, type NearCacheDependencies, type NearCacheSettings } from './near-cache.ts'
 
 /** The counters of all near caches of a client, added together. */
 export interface NearCacheStats {
@@ -34,13 +36,16 @@ const defaultTtlMs = 60_000
 
 export class NearCaches {
   /** The logical clock, which advances with every invalidation. */
-  order = 0
+  logicalTime = 0
   /**
    * A table, indexed by key hash, that holds the logical time of the last invalidation in each slot. It is allocated
    * when the first near cache is created.
    */
   #changeTable: Float64Array | undefined
-  /** The same kind of table for tags. It is allocated when the first tag is invalidated. */
+  /**
+   * A table, indexed by tag hash, that holds the logical time of the last invalidation in each slot. It is allocated
+   * when the first tag is invalidated.
+   */
   #tagTable: Float64Array | undefined
   readonly #caches = new Map<string, NearCache>()
   readonly #hashOf: (key: string) => number
@@ -73,7 +78,7 @@ export class NearCaches {
 
   /** Advances the logical clock and returns the new time. */
   next(): number {
-    return ++this.order
+    return ++this.logicalTime
   }
 
   /** Invalidates a key that this client is writing or has just written. */
@@ -101,11 +106,11 @@ export class NearCaches {
     return tagsIn(packed).map((tag) => hash32Bytes(tag, tagHashSeed) & (slots - 1))
   }
 
-  /** Returns whether a tag in any of these slots was invalidated after the logical time `order`. */
-  isAnyTagInvalidated(tagSlots: readonly number[], order: number): boolean {
+  /** Returns whether a tag in any of these slots was invalidated after the logical time `logicalTime`. */
+  isAnyTagInvalidated(tagSlots: readonly number[], logicalTime: number): boolean {
     const table = this.#tagTable
     if (table === undefined) return false
-    for (const slot of tagSlots) if ((table[slot] as number) > order) return true
+    for (const slot of tagSlots) if ((table[slot] as number) > logicalTime) return true
     return false
   }
 
@@ -113,18 +118,18 @@ export class NearCaches {
   cleared(name: string, tags?: readonly number[]): void {
     const near = this.#caches.get(name)
     if (near === undefined) return
-    const order = this.next()
+    const logicalTime = this.next()
     if (tags === undefined) {
-      near.clearedAt = order
+      near.clearedAt = logicalTime
       return
     }
     this.#tagTable ??= new Float64Array(slots)
-    for (const hash of tags) this.#tagTable[hash & (slots - 1)] = order
+    for (const hash of tags) this.#tagTable[hash & (slots - 1)] = logicalTime
   }
 
   /**
-   * Invalidates a near cache, or its entries with `tags`, both before and after this client's clear or tag
-   * invalidation, because a read during that operation may still return an old value.
+   * Invalidates the near cache's entries (all, or those with `tags`) for this client's own `clear` or `invalidateTag`.
+   * It does so again when `done` settles, because a read in between may have cached an old value.
    */
   async clearing(name: string, done: Promise<void>, tags?: readonly string[]): Promise<void> {
     // Skip tags that are not strings. The `done` promise already rejects for such a tag.

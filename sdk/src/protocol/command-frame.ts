@@ -6,7 +6,7 @@ import {
   conditionTypes,
   frameFlags,
   frameTypes,
-  identityBytes,
+  idempotencyKeyBytes,
   wideOperands,
 } from './frame-layout.ts'
 import type { FrameWriter } from './frame-writer.ts'
@@ -54,10 +54,10 @@ export function writeCommand(writer: FrameWriter, command: Command<string | Uint
     const condition = conditionOf(command)
     const identity = sequence === 0 ? 0 : frameFlags.identity
     const flags = direct | identity | (condition === undefined ? 0 : frameFlags.condition) | ackFlag(command.ack)
-    const more = identityBytes + (condition === undefined ? 0 : conditionBytes(condition))
+    const more = idempotencyKeyBytes + (condition === undefined ? 0 : conditionBytes(condition))
     if (command.type === 'delete') {
       writeKey(writer, command, { type: frameTypes.delete, id, flags, more })
-      if (identity !== 0) writeIdentity(writer, sending)
+      if (identity !== 0) writeIdempotencyKey(writer, sending)
       if (condition !== undefined) writeCondition(writer, condition)
     } else if (command.type === 'set') {
       writeSet(writer, command, sending, { flags: flags | (command.neverExpires ? frameFlags.neverExpires : 0), more })
@@ -87,7 +87,7 @@ function writeDerivedCommand(
     flags: flags | limit | copies | load | (ttlMs === undefined ? 0 : frameFlags.ttl),
     more: more + u53Bytes + amountsBytes + tagsBytes(tags),
   })
-  if ((flags & frameFlags.identity) !== 0) writeIdentity(writer, sending)
+  if ((flags & frameFlags.identity) !== 0) writeIdempotencyKey(writer, sending)
   if (ttlMs !== undefined) writer.u53(ttlMs)
   if (command.condition !== undefined) writeCondition(writer, command.condition)
   if (valueBytesMax !== undefined) writer.u32(valueBytesMax)
@@ -111,7 +111,7 @@ function writeOperand(writer: FrameWriter, operand: bigint, wide: number): void 
   if (wide !== 0) writer.i64(operand >> 64n)
 }
 
-function writeIdentity(writer: FrameWriter, { sequence = 0, sentMs = 0, leftMs = 0 }: Sending): void {
+function writeIdempotencyKey(writer: FrameWriter, { sequence = 0, sentMs = 0, leftMs = 0 }: Sending): void {
   writer.u32(sequence)
   writer.u32(sentMs)
   writer.u32(leftMs)
@@ -135,7 +135,7 @@ function writeSet(
       contentType: number,
     },
   )
-  if ((flags & frameFlags.identity) !== 0) writeIdentity(writer, sending)
+  if ((flags & frameFlags.identity) !== 0) writeIdempotencyKey(writer, sending)
   if (ttlMs !== undefined) writer.u53(ttlMs)
   if (condition !== undefined) writeCondition(writer, condition)
   if (tags !== undefined) writeTags(writer, tags)

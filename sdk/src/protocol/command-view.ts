@@ -41,7 +41,7 @@ export class CommandView {
   isBorrowed = false
   /** The ring token of the key, or -1 if it has not been computed yet. */
   token = -1
-  /** The store's prefetch handle for the key, or -1 if the key was not prefetched. */
+  /** The handle under which the node's store has looked up this key in advance, or -1 if it has not. */
   ticket = -1
   /**
    * For a get: whether the client wants invalidation messages for the key. `version` is then the version in the
@@ -83,8 +83,8 @@ export class CommandView {
   /** The deadline for starting the command, in milliseconds on the node's monotonic clock. */
   dueAt: number = Number.POSITIVE_INFINITY
   /**
-   * The version to assign to a write that another node may already have executed. It is lower than any version that the
-   * other node could have assigned. 0 means that the write gets the next version as usual.
+   * A version chosen in advance for a forwarded write that the other node may already have executed. It is lower than
+   * any version from that node, so repeating the write cannot overwrite newer data. 0 means that none was chosen.
    */
   reserved = 0
   /**

@@ -152,7 +152,7 @@ export const commandHeadBytes = 4
 export const wideOperands = 8
 
 /** Size of a write's sequence number, send time and remaining time, in bytes. */
-export const identityBytes = 12
+export const idempotencyKeyBytes = 12
 
 /** The most bytes that a frame can contain besides its value: cache name, key, condition, tags and content type. */
 export const frameOverheadBytesMax = 102_912

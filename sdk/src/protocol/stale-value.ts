@@ -13,8 +13,8 @@ import type { Hit, Miss, MissReason } from './command.ts'
 const staleMark = '; stale-ms='
 export const missingType = 'application/json; missing=true'
 /**
- * Length of the longest common content type, `text/plain; charset=utf-8`. Every type with a marker is longer, so
- * shorter ones need no search.
+ * The length of `text/plain; charset=utf-8`. Every content type with a `stale-ms` or `missing` parameter is longer than
+ * this, so shorter ones are not searched.
  */
 const unmarkedCharsMax = 25
 

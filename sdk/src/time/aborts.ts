@@ -1,7 +1,6 @@
 /** Helpers for AbortSignal: shared abort listeners, and running application code with a timeout. */
-import type { Engine } from '../engine.ts'
 import { RingholdError } from '../protocol/index.ts'
-import { Alarm } from './deadlines.ts'
+import { Alarm, type Deadlines } from './deadlines.ts'
 import { now } from './timers.ts'
 
 /**
@@ -41,7 +40,7 @@ export interface TimeLimit {
   /** An optional signal with which the caller can abort the work before it times out. */
   readonly signal?: AbortSignal | undefined
   /** Returns the detail message for the RINGHOLD_TIMEOUT error. */
-  readonly late: () => string
+  readonly timeoutDetail: () => string
   readonly executed: 'no' | 'unknown'
 }
 
@@ -49,23 +48,23 @@ export interface TimeLimit {
  * Runs application code with a signal that is aborted on timeout. The work continues if the client is closed meanwhile.
  */
 export async function withTimeout<T>(
-  engine: Engine,
+  client: { readonly deadlines: Deadlines; readonly isDestroyed: boolean },
   work: (signal: AbortSignal) => Promise<T>,
-  { timeoutMs, signal, late, executed }: TimeLimit,
+  { timeoutMs, signal, timeoutDetail, executed }: TimeLimit,
 ): Promise<T> {
   const abort = new AbortController()
   const alarm = new Alarm(() => {
-    if (!engine.isDestroyed) abort.abort(new RingholdError('RINGHOLD_TIMEOUT', { detail: late(), executed }))
+    if (!client.isDestroyed) abort.abort(new RingholdError('RINGHOLD_TIMEOUT', { detail: timeoutDetail(), executed }))
   })
   const leave = () => abort.abort(signal?.reason)
-  engine.deadlines.add(alarm, timeoutMs, now())
+  client.deadlines.add(alarm, timeoutMs, now())
   if (signal?.aborted) leave()
   else if (signal !== undefined) onAbort(signal, leave)
   try {
     return await untilAborted(work(abort.signal), abort.signal)
   } finally {
     if (signal !== undefined) offAbort(signal, leave)
-    engine.deadlines.remove(alarm)
+    client.deadlines.remove(alarm)
   }
 }
 

@@ -121,9 +121,9 @@ export class Deadlines {
   #tick(): void {
     const realMs = now()
     this.#clock.tick(realMs)
-    const wakingMs = this.#clock.at(realMs)
+    const clockMs = this.#clock.at(realMs)
     for (const list of this.#lists.values()) {
-      this.#expireUntil(list, wakingMs)
+      this.#expireUntil(list, clockMs)
       if (this.#slowMs > 0) this.#reportSlow(list)
       if (list.later !== list) continue
       this.#lists.delete(list.timeoutMs)
@@ -131,7 +131,7 @@ export class Deadlines {
       // expire.
       if (this.#last === list) this.#last = undefined
     }
-    this.#lastTickMs = wakingMs
+    this.#lastTickMs = clockMs
     if (this.#lists.size > 0) return
     clearInterval(this.#timer)
     this.#timer = undefined
@@ -148,11 +148,11 @@ export class Deadlines {
       timed.slow?.()
   }
 
-  #expireUntil(list: List, wakingMs: number): void {
+  #expireUntil(list: List, clockMs: number): void {
     // Stop at the current last item. Otherwise an expiry callback that starts a new call could keep this loop running
     // forever.
     const { earlier: last } = list
-    while (list.later !== list && list.later.dueMs <= wakingMs) {
+    while (list.later !== list && list.later.dueMs <= clockMs) {
       const first = list.later
       this.remove(first)
       first.expire()

@@ -13,11 +13,11 @@ export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeou
 /** Returns `performance.now()`, even if a test has replaced that function. */
 export const now: () => number = performance.now.bind(performance)
 
-const settled = Promise.resolve()
+const resolved = Promise.resolve()
 
 /** Runs a task in a separate microtask. */
 export function soon(task: () => void): void {
-  void settled.then(task)
+  void resolved.then(task)
 }
 
 /**

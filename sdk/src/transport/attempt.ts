@@ -35,15 +35,15 @@ export interface Attempt {
   /** The request id on the connection that the attempt was sent on, or 0 if it has not been sent. */
   id: number
   /**
-   * The sequence number by which nodes deduplicate a retried write. The node must start the write within `leftMs`
-   * milliseconds of `sentMs`, the time when this attempt was submitted.
+   * `sequence` is the number by which nodes deduplicate a retried write. `sentMs` is when this attempt was submitted,
+   * and the node must start the write within `leftMs` milliseconds of that.
    */
   readonly sequence: number
   readonly sentMs: number
   readonly leftMs: number
   /** Whether the attempt was cancelled. A transport then skips it, or discards its response. */
   isCancelled: boolean
-  /** The HTTP request to notify if the attempt is cancelled, if any. */
+  /** The POST request that carries this attempt, if any. It is notified when the attempt is cancelled. */
   carrier: Carrier | undefined
   /**
    * Called just before the attempt is sent. Returns true if the call has withdrawn it, because it would overtake an
@@ -55,11 +55,11 @@ export interface Attempt {
    * method returns, so copy anything that must live longer.
    */
   succeed(outcome: Outcome): void
-  fail(failure: Unanswered): void
+  fail(failure: AttemptFailure): void
 }
 
 /** Describes why sending a command to a node produced no result: an error response, or a connection failure. */
-export type Unanswered =
+export type AttemptFailure =
   /** The node responded with an error. */
   | { readonly type: 'reply'; readonly error: RingholdError; readonly ring: string | undefined }
   /**
@@ -116,13 +116,13 @@ export interface Transport {
 
 /**
  * Returns the frame fields for sending a command to a node with the given capabilities. For a get that fills a near
- * cache, it also records `feed` as the stream that will deliver the key's invalidations. No stream is recorded if the
+ * cache, it also records `invalidations` as the stream that will deliver the key's invalidations. No stream is recorded if the
  * node cannot send invalidations.
  */
-export function sendingOf(attempt: Attempt, supported: number, feed?: object): Sending {
+export function sendingOf(attempt: Attempt, supported: number, invalidations?: object): Sending {
   const { command } = attempt
   if (command.type === 'get' && command.watch !== undefined)
-    command.watch.heardBy = (supported & capabilities.watches) === 0 ? undefined : feed
+    command.watch.heardBy = (supported & capabilities.watches) === 0 ? undefined : invalidations
   if ((supported & capabilities.identity) !== 0) return attempt
   const { id, isDirect, isHedge = false } = attempt
   return { id, isDirect, isHedge }
@@ -163,7 +163,7 @@ export function cancel(attempt: Attempt): boolean {
 export function connectionFailure(
   url: string,
   { isSent, cause }: { readonly isSent: boolean; readonly cause: Error | undefined },
-): Unanswered {
+): AttemptFailure {
   const reason = reasonOf(cause)
   const error = new RingholdError('RINGHOLD_CONNECTION_LOST', {
     detail: isSent ? `connection lost before the response arrived: ${reason}` : `could not connect: ${reason}`,
@@ -179,7 +179,7 @@ export function connectionFailure(
  * fails all pending commands with that error. If the node could not parse a frame, the client cannot tell which command
  * was at fault, so all of them fail as if the connection had been lost.
  */
-export function protocolFailure(url: string, error: RingholdError): Unanswered {
+export function protocolFailure(url: string, error: RingholdError): AttemptFailure {
   if (error.code === 'RINGHOLD_BAD_REPLY') return { type: 'reply', error, ring: undefined }
   return connectionFailure(url, { isSent: true, cause: error })
 }

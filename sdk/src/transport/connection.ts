@@ -25,7 +25,7 @@ import {
 } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { now, setImmediate, soon, Waiters } from '../time/timers.ts'
-import type { Attempt, TransportOptions, Unanswered } from './attempt.ts'
+import type { Attempt, AttemptFailure, TransportOptions } from './attempt.ts'
 import { connectionFailure } from './attempt.ts'
 import { Credentials } from './credentials.ts'
 import { type Exchanged, type ExchangeRequest, HttpExchange, HttpPool } from './http.ts'
@@ -33,7 +33,7 @@ import { PostTransport } from './post-transport.ts'
 import { StreamTransport } from './stream-transport.ts'
 
 /** The result of a topology request. `'aborted'` means that its signal was aborted. */
-export type TopologyAnswer = { readonly type: 'topology'; readonly reply: TopologyReply } | Unanswered | Aborted
+export type TopologyAnswer = { readonly type: 'topology'; readonly reply: TopologyReply } | AttemptFailure | Aborted
 
 interface Aborted {
   readonly type: 'aborted'
@@ -129,7 +129,7 @@ class NodeConnection implements Connection {
   #valueBytesMax = defaultLimits.valueBytesMax
   /** Commands that are held back until the handshake with the node completes, or undefined if there are none. */
   #held: Attempt[] | undefined
-  #postHandshake: Promise<Unanswered | undefined> | undefined
+  #postHandshake: Promise<AttemptFailure | undefined> | undefined
   /** The time at which to try a connection upgrade again, after the server or a proxy declined the last one. */
   #retryMs = Number.POSITIVE_INFINITY
 
@@ -297,7 +297,7 @@ class NodeConnection implements Connection {
   }
 
   /** Performs the handshake. Returns the failure, or undefined if it succeeded. */
-  async #handshake(timeoutMs: number): Promise<Unanswered | undefined> {
+  async #handshake(timeoutMs: number): Promise<AttemptFailure | undefined> {
     if (this.#usesStreams) {
       this.#streams.connect()
       await this.#helloWaiters.wait(timeoutMs)
@@ -311,7 +311,7 @@ class NodeConnection implements Connection {
   }
 
   /** Performs the handshake with an empty POST request, to which the node responds with only its hello frame. */
-  async #handshakeByPost(timeoutMs: number): Promise<Unanswered | undefined> {
+  async #handshakeByPost(timeoutMs: number): Promise<AttemptFailure | undefined> {
     // Wait one event-loop iteration, so that the socket that has just delivered the topology can be reused.
     await new Promise((resolve) => setImmediate(resolve))
     const request = { method: 'POST', path: '/v1/commands', headers: { 'content-type': framesContentType } } as const
@@ -328,7 +328,7 @@ class NodeConnection implements Connection {
     }
   }
 
-  #handshakeFailure(cause = new Error('the node did not complete the handshake')): Unanswered {
+  #handshakeFailure(cause = new Error('the node did not complete the handshake')): AttemptFailure {
     return connectionFailure(this.url, { isSent: false, cause })
   }
 

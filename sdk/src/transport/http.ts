@@ -5,7 +5,7 @@
 import type { Dispatcher, Pool } from 'undici'
 import { type HttpReply, RingholdError } from '../protocol/index.ts'
 import { clearTimeout, setTimeout } from '../time/timers.ts'
-import { connectionFailure, type Unanswered } from './attempt.ts'
+import { type AttemptFailure, connectionFailure } from './attempt.ts'
 import { type Credentials, renewalsMax, type TokenHeaders } from './credentials.ts'
 
 /** Loads undici on first use, because importing it takes longer than importing the rest of the SDK. */
@@ -87,7 +87,7 @@ export interface HttpTarget {
 }
 
 /** The result of an HTTP request: a complete response, or a failure. */
-export type Exchanged = { readonly type: 'answered'; readonly reply: HttpReply } | Unanswered
+export type Exchanged = { readonly type: 'answered'; readonly reply: HttpReply } | AttemptFailure
 
 /**
  * Sends one HTTP request through a pool, and streams its response or buffers it up to a size limit. If the node rejects
@@ -99,7 +99,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
   readonly #request: ExchangeRequest
   readonly #onEnd: (exchanged: Exchanged) => void
   #controller: Dispatcher.DispatchController | undefined
-  #isOver = false
+  #hasEnded = false
   #status = 0
   #headers: HttpReply['headers'] = {}
   #receive: ((chunk: Uint8Array) => void) | undefined
@@ -126,13 +126,13 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
 
   /** Aborts the request and discards any response. */
   abort(): void {
-    this.#isOver = true
+    this.#hasEnded = true
     this.#controller?.abort(aborted)
   }
 
   onRequestStart(controller: Dispatcher.DispatchController): void {
     this.#controller = controller
-    if (this.#isOver) controller.abort(aborted)
+    if (this.#hasEnded) controller.abort(aborted)
   }
 
   onResponseStart(_controller: Dispatcher.DispatchController, status: number, headers: HttpReply['headers']): void {
@@ -142,7 +142,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
   }
 
   onResponseData(controller: Dispatcher.DispatchController, chunk: Uint8Array): void {
-    if (this.#isOver) return
+    if (this.#hasEnded) return
     if (this.#receive !== undefined) {
       this.#receive(chunk)
       return
@@ -159,7 +159,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
     const [first = noBytes] = this.#chunks
     const body = this.#chunks.length > 1 ? Buffer.concat(this.#chunks, this.#bytes) : first
     const answered = { type: 'answered', reply: { status: this.#status, headers: this.#headers, body } } as const
-    if (this.#status !== 401 || this.#isOver || this.#renewals++ === renewalsMax) {
+    if (this.#status !== 401 || this.#hasEnded || this.#renewals++ === renewalsMax) {
       this.#end(answered)
       return
     }
@@ -177,15 +177,15 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
   }
 
   #send(token: TokenHeaders): void {
-    if (this.#isOver) return
+    if (this.#hasEnded) return
     this.#token = token
     const { method, path, headers, body = null } = this.#request
     this.#target.pool.dispatch({ method, path, headers: { ...headers, ...token }, body }, this)
   }
 
   #end(exchanged: Exchanged): void {
-    if (this.#isOver) return
-    this.#isOver = true
+    if (this.#hasEnded) return
+    this.#hasEnded = true
     this.#onEnd(exchanged)
   }
 }

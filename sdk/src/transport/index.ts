@@ -4,7 +4,7 @@
  */
 
 export { keepTicksFast } from '../tuning/ticks.ts'
-export { type Attempt, type Carrier, cancel, type Unanswered } from './attempt.ts'
+export { type Attempt, type AttemptFailure as Unanswered, type Carrier, cancel } from './attempt.ts'
 export {
   /** @deprecated Ringhold no longer uses this export. Use the `Ringhold` client instead. */
   StreamTransport as StreamLane,

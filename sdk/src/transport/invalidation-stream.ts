@@ -17,7 +17,7 @@ export const staleMsMax = 1_000
  * The delay before the client polls a node for missed near cache invalidations. It counts from the send time of the
  * last poll that the node answered.
  */
-const askAfterMs = 250
+const pollAfterMs = 250
 
 /** The receiver of invalidation messages, which is the client's set of near caches. */
 export interface InvalidationListener {
@@ -37,23 +37,23 @@ export class InvalidationStream {
    * The logical time at which this connection may last have missed an invalidation message. Near cache values that were
    * requested earlier over this connection must be revalidated.
    */
-  doubtedAt = 0
+  lastGapAt = 0
   readonly #near: InvalidationListener
-  readonly #ask: (id: number) => void
+  readonly #poll: (id: number) => void
   #number = 0
   /**
-   * The ID of the last poll that checks for missed invalidations, when it was sent, and whether it is still unanswered.
+   * The state of the latest poll for missed invalidations: its ID, its send time, and whether its reply is outstanding.
    */
   #id = 0
-  #askedMs = 0
-  #isAsked = false
+  #polledMs = 0
+  #isPolling = false
   /** When the last answered poll was sent. The node has reported every change up to that time. */
   #confirmedMs = 0
 
-  /** `ask` sends the node a poll that checks for missed invalidations. The node echoes the given ID in its reply. */
-  constructor(near: InvalidationListener, ask: (id: number) => void) {
+  /** `poll` sends the node a poll that checks for missed invalidations. The node echoes the given ID in its reply. */
+  constructor(near: InvalidationListener, poll: (id: number) => void) {
     this.#near = near
-    this.#ask = ask
+    this.#poll = poll
   }
 
   /**
@@ -71,22 +71,22 @@ export class InvalidationStream {
    * recently or is still in flight.
    */
   pollIfDue(nowMs: number): void {
-    if (nowMs - this.#confirmedMs <= askAfterMs || (this.#isAsked && nowMs - this.#askedMs <= staleMsMax)) return
-    this.#isAsked = true
-    this.#askedMs = nowMs
-    this.#ask(++this.#id)
+    if (nowMs - this.#confirmedMs <= pollAfterMs || (this.#isPolling && nowMs - this.#polledMs <= staleMsMax)) return
+    this.#isPolling = true
+    this.#polledMs = nowMs
+    this.#poll(++this.#id)
   }
 
   take({ number, hash, cache, tags, id }: News): void {
     const isNews = hash !== undefined || cache !== undefined
     const expected = isNews ? (this.#number + 1) >>> 0 : this.#number
     this.#number = number
-    if (number !== expected) this.doubtedAt = this.#near.next()
+    if (number !== expected) this.lastGapAt = this.#near.next()
     if (hash !== undefined) this.#near.changed(hash)
     if (cache !== undefined) this.#near.cleared(cache, tags)
-    if (id !== this.#id || !this.#isAsked) return
-    this.#isAsked = false
-    this.#confirmedMs = this.#askedMs
+    if (id !== this.#id || !this.#isPolling) return
+    this.#isPolling = false
+    this.#confirmedMs = this.#polledMs
   }
 
   /**
@@ -94,6 +94,6 @@ export class InvalidationStream {
    * again without revalidation.
    */
   end(): void {
-    this.doubtedAt = Number.POSITIVE_INFINITY
+    this.lastGapAt = Number.POSITIVE_INFINITY
   }
 }

@@ -27,7 +27,7 @@ export interface PendingRequestsOptions {
   readonly onRing: (ring: string) => void
   readonly onGoodbye?: () => void
   /** Called with each invalidation message for the client's near caches. */
-  readonly onNews?: (news: News) => void
+  readonly onInvalidation?: (news: News) => void
   /** Called with the node's hello frame. */
   readonly onHello?: ((hello: Hello) => void) | undefined
 }
@@ -120,7 +120,7 @@ export class PendingRequests {
       this.#options.onRing(hello.ring)
     } else if (reader.type === frameTypes.ring) this.#options.onRing(readRing(reader))
     else if (reader.type === frameTypes.changed || reader.type === frameTypes.cleared)
-      this.#options.onNews?.(readNews(reader))
+      this.#options.onInvalidation?.(readNews(reader))
     else if (reader.type === frameTypes.goodbye) this.#options.onGoodbye?.()
     else if (reader.type !== frameTypes.pong) throw reader.bad('a client does not accept this frame type')
   }

@@ -24,6 +24,7 @@ import { hash32, hash32Bytes } from '../ring/index.ts'
 import { now, soon } from '../time/timers.ts'
 import {
   type Attempt,
+  type AttemptFailure,
   type Carrier,
   connectionFailure,
   failIfUnsupported,
@@ -31,7 +32,6 @@ import {
   sendingOf,
   type Transport,
   type TransportOptions,
-  type Unanswered,
   writeAttempt,
 } from './attempt.ts'
 import { Credentials } from './credentials.ts'
@@ -153,15 +153,15 @@ export class PostTransport implements Transport {
     writeHello(writer, { limits, name: '', ring: '', client })
     if (((this.capabilities ?? 0) & capabilities.orderedRefusals) !== 0) writeResume(writer, 0)
     let taken = 0
-    const later: Attempt[] = []
-    const keysLater = new KeysInFlight()
+    const deferred: Attempt[] = []
+    const deferredKeys = new KeysInFlight()
     for (const attempt of this.#queue) {
       if (pending.size === batchCommandsMax || writer.length > bodyBytesHigh) break
       taken++
       if (attempt.isCancelled || attempt.withdraw?.()) continue
-      if (keys.mustWait(attempt, post) || keysLater.mustWait(attempt, post)) {
-        later.push(attempt)
-        keysLater.add(attempt, later)
+      if (keys.mustWait(attempt, post) || deferredKeys.mustWait(attempt, post)) {
+        deferred.push(attempt)
+        deferredKeys.add(attempt, deferred)
         continue
       }
       if (failIfUnsupported(attempt, this.capabilities ?? allCapabilities, this.#options.url)) continue
@@ -170,7 +170,7 @@ export class PostTransport implements Transport {
       attempt.carrier = post
       writeAttempt(writer, attempt, this.capabilities ?? 0, sendingOf(attempt, this.capabilities ?? 0))
     }
-    this.#queue = [...later, ...this.#queue.slice(taken)]
+    this.#queue = [...deferred, ...this.#queue.slice(taken)]
     if (pending.size === 0) return false
     this.#active++
     const { url, credentials = new Credentials() } = this.#options
@@ -205,7 +205,7 @@ class Post implements Carrier {
   readonly pending: PendingRequests
   readonly #options: PostOptions
   #exchange: HttpExchange | undefined
-  #isOver = false
+  #hasEnded = false
 
   constructor(options: PostOptions) {
     this.#options = options
@@ -244,7 +244,7 @@ class Post implements Carrier {
   }
 
   /** Returns the failure of the commands that are still unanswered when the request ends. */
-  #failureOf(exchanged: Exchanged): Unanswered {
+  #failureOf(exchanged: Exchanged): AttemptFailure {
     if (exchanged.type !== 'answered') return exchanged
     if (isOfFrames(exchanged.reply)) {
       const cause = new Error('the response ended before all commands were answered')
@@ -254,9 +254,9 @@ class Post implements Carrier {
     return { type: 'reply', error, ring: error.facts.ring }
   }
 
-  #end(failure: Unanswered | undefined): void {
-    if (this.#isOver) return
-    this.#isOver = true
+  #end(failure: AttemptFailure | undefined): void {
+    if (this.#hasEnded) return
+    this.#hasEnded = true
     for (const attempt of this.pending.clear()) {
       if (attempt.isCancelled) continue
       this.#options.keys.delete(attempt)

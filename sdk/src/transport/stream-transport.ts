@@ -7,7 +7,7 @@
 
 import { hash32, hash32Bytes } from '../ring/index.ts'
 import { now, soon } from '../time/timers.ts'
-import type { Attempt, Transport, TransportOptions, Unanswered } from './attempt.ts'
+import type { Attempt, AttemptFailure, Transport, TransportOptions } from './attempt.ts'
 import { connectionFailure } from './attempt.ts'
 import { Stream } from './stream.ts'
 import { type Opened, type Upgraded, upgrade } from './upgrade.ts'
@@ -125,7 +125,7 @@ export class StreamTransport implements Transport {
   }
 
   #open(opened: Opened): void {
-    const stream = new Stream(opened, { ...this.#options, onGone: (gone) => this.#lose(gone) })
+    const stream = new Stream(opened, { ...this.#options, onRetired: (gone) => this.#lose(gone) })
     if (this.#isClosed) {
       this.#refuse(closed)
       void stream.destroy()
@@ -154,11 +154,11 @@ export class StreamTransport implements Transport {
     for (const attempt of this.#waiting.splice(0)) this.#fail(attempt, failure)
   }
 
-  #fail(attempt: Attempt, failure: Unanswered): void {
+  #fail(attempt: Attempt, failure: AttemptFailure): void {
     if (!attempt.isCancelled) attempt.fail(failure)
   }
 
-  #refusal(cause: Error): Unanswered {
+  #refusal(cause: Error): AttemptFailure {
     return connectionFailure(this.#options.url, { isSent: false, cause })
   }
 }

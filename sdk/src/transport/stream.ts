@@ -29,12 +29,12 @@ import { clearInterval, now, setImmediate, setInterval } from '../time/timers.ts
 import { flushMin, flushSizeOf } from '../tuning/flush-size.ts'
 import {
   type Attempt,
+  type AttemptFailure,
   connectionFailure,
   failIfUnsupported,
   protocolFailure,
   sendingOf,
   type TransportOptions,
-  type Unanswered,
   writeAttempt,
 } from './attempt.ts'
 import { InvalidationStream } from './invalidation-stream.ts'
@@ -53,8 +53,8 @@ export const checkMs = 200
  */
 export const silentChecksMax = 3
 /**
- * Extends the ping timeout on slow links. The timeout grows by one liveness check interval for each block of this size
- * that was sent since the node last sent data.
+ * On a slow link, a ping waits behind the data that was sent before it. The ping timeout therefore grows by one check
+ * interval for each block of this many unacknowledged bytes.
  */
 const bytesPerExtraCheck = 262_144
 /** Number of liveness checks after which an idle stream sends a keep-alive ping. */
@@ -62,7 +62,7 @@ const idleChecksMax = 75
 
 export interface StreamOptions extends Omit<TransportOptions, 'connectTimeoutMs' | 'credentials' | 'tls'> {
   /** Called once, when the stream stops accepting attempts because the node is leaving or the connection is closing. */
-  readonly onGone: (stream: Stream) => void
+  readonly onRetired: (stream: Stream) => void
 }
 
 export class Stream {
@@ -77,7 +77,7 @@ export class Stream {
     this.#flush()
     if (this.#isClosing) this.#endWhenDone()
   }
-  readonly #feed: InvalidationStream | undefined
+  readonly #invalidations: InvalidationStream | undefined
   #queue: Attempt[] = []
   /** Bit mask of the node's capabilities. Undefined until the handshake, before which no commands are sent. */
   #capabilities: number | undefined
@@ -85,7 +85,7 @@ export class Stream {
   #isCurrent = false
   #sweepAt = pendingMax
   #isScheduled = false
-  #isGone = false
+  #isRetired = false
   #isClosing = false
   /** Number of periodic liveness checks since data was last received or a ping was sent. */
   #silentChecks = 0
@@ -93,7 +93,7 @@ export class Stream {
   #receivedMs = now()
   /** Number of bytes written to the socket since data was last received from the node. */
   #bytesSinceInput = 0
-  /** The silent nodes that have been reported since the last liveness check. */
+  /** The names of the unresponsive nodes that this client has reported on this stream since the last liveness check. */
   readonly #reported: string[] = []
   readonly #closed: Promise<void>
 
@@ -101,7 +101,7 @@ export class Stream {
     this.#socket = socket
     this.#head = head
     this.#options = options
-    this.#feed = options.near && new InvalidationStream(options.near, (id) => this.#ask(id))
+    this.#invalidations = options.near && new InvalidationStream(options.near, (id) => this.#poll(id))
     this.#pending = new PendingRequests({
       valueBytesMax: options.limits.valueBytesMax,
       onRing: options.onRing,
@@ -112,7 +112,7 @@ export class Stream {
         options.onHello?.(hello)
       },
       onGoodbye: () => this.#leave(),
-      onNews: (news) => this.#feed?.take(news),
+      onInvalidation: (message) => this.#invalidations?.take(message),
     })
     // Run the check in setImmediate, after pending input was read, so that a stall of this process is not mistaken for
     // a silent node.
@@ -133,7 +133,7 @@ export class Stream {
 
   /**
    * Processes the bytes that arrived with the upgrade response. They may contain the node's goodbye frame, which
-   * triggers `onGone`, so the caller must register this stream before calling this method.
+   * triggers `onRetired`, so the caller must register this stream before calling this method.
    */
   begin(): void {
     if (this.#head.length > 0) this.#receive(this.#head)
@@ -261,11 +261,19 @@ export class Stream {
     this.#pending.add(attempt)
     const { command } = attempt
     const isPlain = this.#isCurrent && (command.type !== 'get' || command.watch === undefined)
-    writeAttempt(this.#writer, attempt, supported, isPlain ? attempt : sendingOf(attempt, supported, this.#feed))
+    writeAttempt(
+      this.#writer,
+      attempt,
+      supported,
+      isPlain ? attempt : sendingOf(attempt, supported, this.#invalidations),
+    )
     return true
   }
 
-  /** Confirms the errors received so far, so that the node accepts commands for their keys again. */
+  /**
+   * Tells the node how many error responses have arrived. After refusing a command, the node blocks its key until it
+   * knows that the client has seen the error.
+   */
   #resume(): void {
     if (((this.#capabilities ?? 0) & capabilities.orderedRefusals) === 0 || this.#socket.writableEnded) return
     writeResume(this.#writer, this.#pending.errors)
@@ -273,7 +281,7 @@ export class Stream {
   }
 
   /** Polls the node, to check that no invalidation message for the near caches was missed. */
-  #ask(id: number): void {
+  #poll(id: number): void {
     writeAsk(this.#writer, id)
     this.#write()
   }
@@ -339,7 +347,7 @@ export class Stream {
   /** Stops accepting attempts, and closes the socket once all responses have arrived. */
   #leave(): void {
     this.#isClosing = true
-    this.#goneOnce()
+    this.#retire()
     this.#endWhenDone()
   }
 
@@ -347,17 +355,17 @@ export class Stream {
     if (this.load === 0 && !this.#socket.writableEnded) this.#socket.end()
   }
 
-  #goneOnce(): void {
-    if (this.#isGone) return
-    this.#isGone = true
-    this.#options.onGone(this)
+  #retire(): void {
+    if (this.#isRetired) return
+    this.#isRetired = true
+    this.#options.onRetired(this)
   }
 
   #break(cause?: Error): void {
     clearInterval(this.#checks)
-    this.#feed?.end()
+    this.#invalidations?.end()
     this.#socket.destroy()
-    this.#goneOnce()
+    this.#retire()
     const sent = this.#pending.clear()
     const queued = this.#queue
     this.#queue = []
@@ -365,7 +373,7 @@ export class Stream {
     for (const attempt of queued) if (!attempt.isCancelled) attempt.fail(this.#failureOf(false, cause))
   }
 
-  #failureOf(isSent: boolean, cause: Error | undefined): Unanswered {
+  #failureOf(isSent: boolean, cause: Error | undefined): AttemptFailure {
     const { url } = this.#options
     return isSent && cause instanceof RingholdError
       ? protocolFailure(url, cause)

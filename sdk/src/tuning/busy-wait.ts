@@ -30,8 +30,7 @@ export const trialIntervalMax = 32
  */
 const worthwhile = 0.9
 /**
- * The slowdown at which the client compares busy-waiting and sleeping again. It is relative to the latency that the
- * current mode had when it last won that comparison.
+ * The client compares busy-waiting and sleeping again when latency has grown by this factor since the last comparison.
  */
 const slowdownFactor = 1.5
 /**
@@ -64,8 +63,8 @@ export class BusyWait {
   #calls = 0
   #tookMs = 0
   /**
-   * Total latencies of the preferred wait mode (busy-waiting or sleeping). The first is from its latest measurement
-   * round. The second is from the round in which it last beat the other mode.
+   * The summed call latency of the preferred mode (busy-waiting or sleeping) in its latest measurement round. The next
+   * field holds the same sum for the round in which that mode last beat the other.
    */
   #preferredMs = Number.POSITIVE_INFINITY
   #wonMs = Number.POSITIVE_INFINITY

@@ -11,9 +11,8 @@
 import { AsyncResource, executionAsyncResource } from 'node:async_hooks'
 
 /**
- * An empty async context for the `process.nextTick` object that this module keeps forever. Such an object references
- * the context that created it. In the caller's context, it would keep the caller's request from being garbage
- * collected.
+ * The retained tick object is created in this empty async context. In the caller's context, it would keep the caller's
+ * request in memory forever.
  */
 const emptyScope = new AsyncResource('RINGHOLD')
 let kept: object | undefined

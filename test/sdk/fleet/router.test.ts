@@ -1,15 +1,15 @@
 import fc from 'fast-check'
 import { test } from 'tap'
 import {
-  type Attempts,
+  backoffBaseMs,
+  backoffMaxMs,
+  backoffOf,
   candidatesMax,
   type Decision,
   decide,
   type Failure,
   noAttempts,
-  pauseBaseMs,
-  pauseMaxMs,
-  pauseOf,
+  type RetryHistory,
   redirectsMax,
   routesOf,
   stepOf,
@@ -36,7 +36,7 @@ const [owner, replica] = routes.ring.owners(routes.ring.token(key)) as [string, 
 const all = () => true
 
 function step(
-  attempts: Partial<Attempts>,
+  attempts: Partial<RetryHistory>,
   { allows = all, isRepeatable = true }: { allows?: (name: string) => boolean; isRepeatable?: boolean } = {},
 ) {
   return stepOf(routes, { key, isRepeatable, attempts: { ...noAttempts, ...attempts } }, allows)
@@ -62,15 +62,15 @@ test('a command tries three nodes and then backs off', async (t) => {
   t.match(third, { type: 'send', isDirect: false })
   t.notOk(passed.includes((third as { node: string }).node))
   t.equal(candidatesMax, 3)
-  t.strictSame(step({ failedNodes: [...passed, 'x'] }), { type: 'pause' })
+  t.strictSame(step({ failedNodes: [...passed, 'x'] }), { type: 'backoff' })
 })
 
 test('a command backs off when all circuits are open or the ring is empty', async (t) => {
-  t.strictSame(step({}, { allows: () => false }), { type: 'pause' })
+  t.strictSame(step({}, { allows: () => false }), { type: 'backoff' })
   t.strictSame(stepOf(routesOf(topologyOf()), { key, isRepeatable: true, attempts: noAttempts }, all), {
-    type: 'pause',
+    type: 'backoff',
   })
-  t.strictSame(step({ failedNodes: [owner] }, { allows: (name) => name === owner }), { type: 'pause' })
+  t.strictSame(step({ failedNodes: [owner] }, { allows: (name) => name === owner }), { type: 'backoff' })
 })
 
 test('a command is never routed to a node that has failed or whose circuit is open', async (t) => {
@@ -84,13 +84,13 @@ test('a command is never routed to a node that has failed or whose circuit is op
         { key: any, isRepeatable: true, attempts: { ...noAttempts, failedNodes: passed } },
         (name) => !shut.includes(name),
       )
-      if (next.type === 'pause') return passed.length >= candidatesMax || [...passed, ...shut].length >= 5
+      if (next.type === 'backoff') return passed.length >= candidatesMax || [...passed, ...shut].length >= 5
       return !passed.includes(next.node) && !shut.includes(next.node)
     }),
   )
 })
 
-type Situation = { isRepeatable?: boolean; attempts?: Partial<Attempts>; ringNow?: string; random?: number }
+type Situation = { isRepeatable?: boolean; attempts?: Partial<RetryHistory>; ringNow?: string; random?: number }
 
 function decision(failure: Partial<Failure> & { code?: ErrorCode }, situation: Situation = {}): Decision {
   const { isRepeatable = true, attempts = {}, ringNow = 'r1', random = 0.5 } = situation
@@ -112,10 +112,10 @@ test('each kind of failure leads to the right decision for repeatable and non-re
     ['nothing was sent', { type: 'refused' }, 'resend', 'resend'],
     ['the connection broke', { type: 'lost' }, 'resend', 'give-up'],
     ['not ready', { code: 'RINGHOLD_NOT_READY' }, 'resend', 'resend'],
-    ['rings disagree', { code: 'RINGHOLD_RING_UNSETTLED' }, 'pause', 'pause'],
-    ['overloaded', { code: 'RINGHOLD_OVERLOADED' }, 'pause', 'pause'],
-    ['forwarding failed', { code: 'RINGHOLD_OWNER_UNREACHABLE' }, 'pause', 'give-up'],
-    ['forwarding took too long', { code: 'RINGHOLD_OWNER_TIMEOUT' }, 'pause', 'give-up'],
+    ['rings disagree', { code: 'RINGHOLD_RING_UNSETTLED' }, 'backoff', 'backoff'],
+    ['overloaded', { code: 'RINGHOLD_OVERLOADED' }, 'backoff', 'backoff'],
+    ['forwarding failed', { code: 'RINGHOLD_OWNER_UNREACHABLE' }, 'backoff', 'give-up'],
+    ['forwarding took too long', { code: 'RINGHOLD_OWNER_TIMEOUT' }, 'backoff', 'give-up'],
     ['wrong owner', { code: 'RINGHOLD_WRONG_OWNER', ring: 'r2' }, 'refresh', 'refresh'],
     ['the node failed', { code: 'RINGHOLD_INTERNAL' }, 'give-up', 'give-up'],
     ['an invalid reply', { code: 'RINGHOLD_BAD_REPLY' }, 'give-up', 'give-up'],
@@ -129,7 +129,7 @@ test('each kind of failure leads to the right decision for repeatable and non-re
 
 test('the executed field from a node overrides the default in the error table', async (t) => {
   const error = new RingholdError('RINGHOLD_OWNER_UNREACHABLE', { executed: 'no' })
-  t.equal(decision({ error }, { isRepeatable: false }).type, 'pause')
+  t.equal(decision({ error }, { isRepeatable: false }).type, 'backoff')
 })
 
 test('a node that refuses the connection or is not ready is skipped, and a lost connection is retried once first', async (t) => {
@@ -148,26 +148,26 @@ test('a 421 is retried a limited number of times without using the budget, after
     attempts: { redirects: 1 },
   })
   t.match(decision(wrong), { type: 'refresh', attempts: { redirects: 1 } })
-  t.match(decision(wrong, { attempts: { redirects: redirectsMax } }), { type: 'pause', refresh: true, isFree: true })
+  t.match(decision(wrong, { attempts: { redirects: redirectsMax } }), { type: 'backoff', refresh: true, isFree: true })
   t.match(
     decision({ ...wrong, ring: 'r1' }),
-    { type: 'pause' },
+    { type: 'backoff' },
     'a 421 from a node with the same ring causes a backoff',
   )
 })
 
 test('backoff grows with full jitter up to a limit, and each new round starts at the coordinator', async (t) => {
   const attempts = { ...noAttempts, failedNodes: ['a'], retriedNode: 'b', redirects: 1 }
-  t.match(pauseOf(attempts, 1), {
-    pauseMs: pauseBaseMs,
-    attempts: { failedNodes: [], retriedNode: undefined, redirects: 1, pauses: 1 },
+  t.match(backoffOf(attempts, 1), {
+    backoffMs: backoffBaseMs,
+    attempts: { failedNodes: [], retriedNode: undefined, redirects: 1, backoffs: 1 },
   })
-  t.equal(pauseOf({ ...attempts, pauses: 2 }, 0.5).pauseMs, pauseBaseMs * 2)
-  t.equal(pauseOf({ ...attempts, pauses: 2000 }, 1).pauseMs, pauseMaxMs)
-  t.equal(pauseOf(attempts, 0).pauseMs, 0)
+  t.equal(backoffOf({ ...attempts, backoffs: 2 }, 0.5).backoffMs, backoffBaseMs * 2)
+  t.equal(backoffOf({ ...attempts, backoffs: 2000 }, 1).backoffMs, backoffMaxMs)
+  t.equal(backoffOf(attempts, 0).backoffMs, 0)
 })
 
 test('a retry waits for the retry-after time of an overloaded node', async (t) => {
   const error = new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 3000 })
-  t.match(decision({ error }, { random: 0 }), { type: 'pause', pauseMs: 3000, refresh: false })
+  t.match(decision({ error }, { random: 0 }), { type: 'backoff', backoffMs: 3000, refresh: false })
 })

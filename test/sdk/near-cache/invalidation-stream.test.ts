@@ -52,15 +52,15 @@ test('a gap in the sequence numbers invalidates all earlier entries', async (t) 
   for (const [what, messages, isDoubted] of rows) {
     const { stream } = newStream()
     for (const each of messages) stream.take(each)
-    t.equal(stream.doubtedAt > 0, isDoubted, what)
+    t.equal(stream.lastGapAt > 0, isDoubted, what)
   }
 })
 
 test('an invalidation affects only its own key, and only values requested before it', async (t) => {
   const { near, stream } = newStream()
-  const before = near.order
+  const before = near.logicalTime
   stream.take({ number: 1, hash: 7 })
   t.ok(near.changedAt(near.slotOf('7')) > before)
   t.equal(near.changedAt(near.slotOf('8')), 0)
-  t.ok(near.changedAt(near.slotOf('7')) <= near.order)
+  t.ok(near.changedAt(near.slotOf('7')) <= near.logicalTime)
 })

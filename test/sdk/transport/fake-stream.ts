@@ -48,7 +48,7 @@ export function fakeStream({ callsInFlight, onWrite = (done) => done() }: FakeSt
       },
     },
     onRing: () => {},
-    onGone: () => {
+    onRetired: () => {
       gone++
     },
   })

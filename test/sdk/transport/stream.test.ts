@@ -3,7 +3,7 @@ import type { AddressInfo, Socket } from 'node:net'
 import { type Test, test } from 'tap'
 import { Ringhold, type RingholdError } from '#sdk/index.js'
 import { defaultLimits, FrameWriter, writeOutcome, writeSignal } from '#sdk/protocol/index.js'
-import { cancel, type Unanswered } from '#sdk/transport/attempt.js'
+import { type AttemptFailure, cancel } from '#sdk/transport/attempt.js'
 import { openConnection } from '#sdk/transport/connection.js'
 import { pendingMax } from '#sdk/transport/pending-requests.js'
 import { checkMs, silentChecksMax } from '#sdk/transport/stream.js'
@@ -69,7 +69,7 @@ test('commands in a failed socket write count as not sent, even if earlier write
   })
   const ends: string[] = []
   const submit = (name: string) => {
-    const attempt = { ...attemptOf('k'), fail: ({ type }: Unanswered) => ends.push(`${name} ${type}`) }
+    const attempt = { ...attemptOf('k'), fail: ({ type }: AttemptFailure) => ends.push(`${name} ${type}`) }
     stream.submit(attempt)
     return attempt
   }
@@ -87,7 +87,7 @@ test('commands in a failed socket write count as not sent, even if earlier write
 
 test('a single call whose socket write fails counts as not sent', async (t) => {
   const { stream } = fakeStream({ onWrite: (done) => done(new Error('write ECONNRESET')) })
-  const failure = new Promise<Unanswered>((resolve) => stream.submit({ ...attemptOf('k'), fail: resolve }))
+  const failure = new Promise<AttemptFailure>((resolve) => stream.submit({ ...attemptOf('k'), fail: resolve }))
   t.match(await failure, { type: 'refused', error: { code: 'RINGHOLD_CONNECTION_LOST', executed: 'no' } })
 })
 
@@ -96,7 +96,7 @@ test('commands submitted after the node has ended the stream count as not sent',
   const ends: string[] = []
   socket.on('end', () => {
     for (let submitted = 0; submitted < 3; submitted++) {
-      stream.submit({ ...attemptOf('k'), fail: ({ type }: Unanswered) => ends.push(type) })
+      stream.submit({ ...attemptOf('k'), fail: ({ type }: AttemptFailure) => ends.push(type) })
     }
   })
   socket.push(null)
@@ -360,7 +360,7 @@ test('a silent stream with a pending command is pinged, and closed after about 1
   const { stream, written, gone } = fakeStream({})
   const alive = setTimeout(() => {}, patienceMs)
   const begunMs = performance.now()
-  const failure = new Promise<Unanswered>((resolve) => stream.submit({ ...attemptOf('k'), fail: resolve }))
+  const failure = new Promise<AttemptFailure>((resolve) => stream.submit({ ...attemptOf('k'), fail: resolve }))
   const before = written()
   t.match(await failure, { type: 'lost', error: { code: 'RINGHOLD_CONNECTION_LOST' } })
   clearTimeout(alive)

@@ -7,11 +7,11 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import { Breaker } from '#sdk/fleet/health.js'
 import {
+  backoffOf,
   decide,
   executedOf,
   type Failure,
   noAttempts,
-  pauseOf,
   type RoutedCall,
   type Routes,
   stepOf,
@@ -186,9 +186,9 @@ export class SimClient implements End {
     const step = stepOf(routes, call, (node) => this.#breaker(node).allows(this.#world.now))
     if (step.type !== 'send') {
       this.refresh()
-      const { attempts, pauseMs } = pauseOf(call.attempts, this.#random())
+      const { attempts, backoffMs } = backoffOf(call.attempts, this.#random())
       call.attempts = attempts
-      return this.#pause(call, pauseMs + 1)
+      return this.#pause(call, backoffMs + 1)
     }
     this.#send(call, routes, step)
   }
@@ -262,7 +262,7 @@ export class SimClient implements End {
       return this.refresh(failure.node)
     }
     if (decision.refresh) this.refresh(failure.type === 'reply' ? failure.node : undefined)
-    if (decision.type === 'pause') this.#pause(call, decision.pauseMs)
+    if (decision.type === 'backoff') this.#pause(call, decision.backoffMs)
     else this.#step(call)
   }
 

@@ -28,7 +28,7 @@ const checkJitter = 0.2
 /** Number of randomly chosen members that a fetch may try in addition to the seeds. */
 const membersTriedMax = 5
 
-export interface TopologyWatchOptions {
+export interface TopologyRefresherOptions {
   readonly fleet: Fleet
   readonly deadlines: Deadlines
   readonly seeds: readonly string[]
@@ -40,12 +40,12 @@ export interface TopologyWatchOptions {
   onError(error: RingholdError): void
 }
 
-export class TopologyWatch {
+export class TopologyRefresher {
   /** Notified when a fetch ends, whether or not it succeeded. */
   readonly refreshed = new Waiters()
   /** Notified when the ring changes. */
   readonly changed = new Waiters()
-  readonly #options: TopologyWatchOptions
+  readonly #options: TopologyRefresherOptions
   #flight: Promise<void> | undefined
   #preferred: string | undefined
   #source: TopologySource | undefined
@@ -59,7 +59,7 @@ export class TopologyWatch {
   #refreshes = 0
   #failures = 0
 
-  constructor(options: TopologyWatchOptions) {
+  constructor(options: TopologyRefresherOptions) {
     this.#options = options
   }
 
@@ -269,7 +269,7 @@ async function fetchFrom(
   url: string,
   { abort: { signal }, fleet, source, timeoutMs }: FetchOptions,
 ): Promise<FetchedTopology | RingholdError | string> {
-  const { connection, breaker } = fleet.peer(url)
+  const { connection, breaker } = fleet.endpoint(url)
   const etag = source?.url === url ? source.etag : undefined
   const answer = await connection.topology(etag, signal)
   if (answer.type === 'aborted') return `no response within ${timeoutMs} ms`
