@@ -1,9 +1,10 @@
 #!/usr/bin/env node
 /**
  * Measures a node's peak resident memory under writes of 1 byte to 1 MiB, overwrites, deletes and expiry. The result is
- * compared with the documented bound of RINGHOLD_MEMORY × 1.15 + 100 MiB.
+ * compared with the documented bound of RINGHOLD_MEMORY × 1.15 + 100 MiB. `--in-flight` adds the documented allowance for
+ * large values in flight, which Node.js 24 needs.
  *
- *       npm run bench:memory [-- --seconds <number>] [--memory <size,…>] [--case <part of its name>]
+ *       npm run bench:memory [-- --seconds <number>] [--memory <size,…>] [--case <part of its name>] [--in-flight]
  *
  *       client process ─► node process ─► /proc/<pid>/status, every 50 ms
  *
@@ -15,6 +16,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { optionsOf } from '../../chaos/dist/options.js'
+import { rssBoundMiB } from '../../chaos/dist/soak/resources.js'
 import { freePorts } from '../../test/support/dist/free-ports.js'
 import { until } from '../../test/support/dist/until.js'
 import { start } from '../peers/processes.js'
@@ -26,11 +28,12 @@ if (process.platform !== 'linux') {
 }
 
 const values = optionsOf(
-  'npm run bench:memory [-- --seconds <number>] [--memory <size,…>] [--case <part of its name>]',
+  'npm run bench:memory [-- --seconds <number>] [--memory <size,…>] [--case <part of its name>] [--in-flight]',
   {
     seconds: { type: 'string', default: '30' },
     memory: { type: 'string', default: '64MiB,256MiB' },
     case: { type: 'string', default: '' },
+    'in-flight': { type: 'boolean', default: false },
   },
 )
 const seconds = Number(values.seconds)
@@ -71,7 +74,9 @@ async function run({ name, clients, inFlight, transport, nodes: count }, memory)
   })
   const [result] = await Promise.race([once(client, 'message'), once(client, 'exit').then(() => [undefined])])
   clearInterval(timer)
-  const bound = bytesOf(memory) * 1.15 + 100 * mebibyte
+  const bound = values['in-flight']
+    ? rssBoundMiB(bytesOf(memory) / mebibyte, 1) * mebibyte
+    : bytesOf(memory) * 1.15 + 100 * mebibyte
   const isOver = most > bound
   if (isOver || result === undefined || result.wrong > 0) isWrong = true
   const done =
