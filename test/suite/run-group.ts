@@ -30,15 +30,15 @@ export interface Result {
 const timeoutSeconds = 1_800
 const lowPriority = 10
 
-export async function runGroup({ files, lane }: Group, options: RunOptions): Promise<Result> {
+export async function runGroup({ name, files, lane }: Group, options: RunOptions): Promise<Result> {
   const { compiled, log, env, flags, signal } = options
   const paths = files.map((file) => join(compiled, `${file}.js`))
-  const words = paths.length > 1 ? [join(import.meta.dirname, 'group.js'), ...paths] : paths
+  const words = paths.length > 1 ? [join(import.meta.dirname, 'group.js'), lane, name] : paths
   mkdirSync(dirname(log), { recursive: true })
   // A file is used instead of a pipe, which a process that a test left behind would keep open.
   const descriptor = openSync(log, 'w')
   const child = spawn(process.execPath, [...flags, ...words], {
-    env: { TAP_TIMEOUT: String(timeoutSeconds), ...env },
+    env: { TAP_TIMEOUT: String(timeoutSeconds), ...env, GROUP_FILES: JSON.stringify(paths) },
     stdio: ['ignore', descriptor, descriptor],
   })
   closeSync(descriptor)
@@ -53,7 +53,7 @@ export async function runGroup({ files, lane }: Group, options: RunOptions): Pro
 
   const output = readFileSync(log, 'utf8')
   const totals = output.match(/^# \{ total: .*$/gm)?.at(-1) ?? ''
-  const count = (name: string) => Number(new RegExp(`${name}: (\\d+)`).exec(totals)?.[1] ?? 0)
+  const count = (figure: string) => Number(new RegExp(`${figure}: (\\d+)`).exec(totals)?.[1] ?? 0)
   const counts = { pass: count('pass'), fail: count('fail'), skip: count('skip') + count('todo') }
   if (counts.fail > 0 || (code === 0 && count('total') > 0)) return { ...counts, output }
   const reason = code === 0 ? 'made no assertion' : `ended with ${code ?? ending}`

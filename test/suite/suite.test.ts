@@ -96,5 +96,7 @@ test('a group fails if an assertion fails, if its process crashes, or if it asse
   const passing = "import { test } from 'tap'; test('a', async (t) => t.pass())"
   t.match(await run(t, passing, passing.replace('pass', 'fail')), { pass: 3, fail: 1 })
   t.match(await run(t, 'console.log("# { total: 1, pass: 1 }"); process.exit(3)'), { fail: 1, output: /ended with 3/ })
+  const withFolder = passing.replace('t.pass()', 't.ok(t.testdir())')
+  t.match(await run(t, withFolder, '', '', ''), { pass: 5, fail: 0 }, 'a large group can use t.testdir()')
   t.match(await run(t, ''), { fail: 1, output: /made no assertion/ })
 })
