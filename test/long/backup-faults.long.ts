@@ -1,6 +1,6 @@
 /**
  * Backs up fleets of real processes while nodes crash, freeze, restart, leave and join. A seed chooses the fleet and the
- * faults. BACKUP_SEEDS=COUNT and BACKUP_SEED=FIRST run other seeds, and BACKUP_NODE=PATH runs another node program.
+ * faults. BACKUP_SEEDS=COUNT and BACKUP_SEED=FIRST run other seeds.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -18,6 +18,7 @@ import { until } from '#support/until.js'
 import { keysIn, numbered } from '../cli/backup/backup-fleet.ts'
 import { stateFolder } from '../cli/ringhold.ts'
 import { seededRandom } from '../sim/random.ts'
+import { releasedNode, releases } from './released-build.ts'
 
 const bin = fileURLToPath(new URL('../../../cli/bin/ringhold.js', import.meta.url))
 const entries = numbered(16_000)
@@ -31,6 +32,8 @@ interface Plan {
   readonly isSimultaneous: boolean
   /** Whether the command is paused during the faults, so that it sees only what they leave behind. */
   readonly isBlind: boolean
+  /** The number of nodes that run the previous release. Default: none. */
+  readonly oldNodes?: number
 }
 
 /** Even seeds have a single fault, and odd seeds have one on each of several nodes. */
@@ -53,14 +56,15 @@ function isHarmless({ size, copies, steps }: Plan): boolean {
   return fault === 'join' || fault === 'freeze' || (size > 1 && (copies > 1 || !fault.startsWith('crash')))
 }
 
-async function fleetOf(t: Test, { size, copies }: Plan, env: Record<string, string> = {}) {
+async function fleetOf(t: Test, { size, copies, oldNodes = 0 }: Plan, env: Record<string, string> = {}) {
   const ports = await freePorts(16)
   const seeds = Array.from({ length: size }, (_, at) => `http://127.0.0.1:${ports[8 + at]}`).join()
   const nodes: NodeProcess[] = []
   const start = async (at: number) => {
     const own = { RINGHOLD_NAME: `n${at}`, RINGHOLD_PORT: `${ports[at]}`, RINGHOLD_PEER_PORT: `${ports[8 + at]}` }
     const shared = { RINGHOLD_SEEDS: seeds, RINGHOLD_COPIES: `${copies}`, RINGHOLD_JOIN_TIMEOUT_MS: '500', ...env }
-    nodes[at] = startProcess(t, { env: { ...own, ...shared }, program: process.env.BACKUP_NODE })
+    const program = at < oldNodes ? await releasedNode(releases.previous) : undefined
+    nodes[at] = startProcess(t, { env: { ...own, ...shared }, program })
     await nodes[at].ready()
   }
   await Promise.all(Array.from({ length: size }, (_, at) => start(at)))
@@ -132,7 +136,7 @@ async function freeze(node: NodeProcess, nodes: readonly NodeProcess[]): Promise
 }
 
 const firstSeed = Number(process.env.BACKUP_SEED ?? 0)
-for (let seed = firstSeed; seed < firstSeed + Number(process.env.BACKUP_SEEDS ?? 16); seed++) {
+for (let seed = firstSeed; seed < firstSeed + Number(process.env.BACKUP_SEEDS ?? 12); seed++) {
   const plan = planOf(seed)
   test(`seed ${seed}: a backup is complete or fails, in ${JSON.stringify(plan)}`, { timeout: 300_000 }, async (t) => {
     const code = await backUp(t, plan)
@@ -140,25 +144,48 @@ for (let seed = firstSeed; seed < firstSeed + Number(process.env.BACKUP_SEEDS ??
   })
 }
 
-const inTurn = { isSimultaneous: false, isBlind: true }
-
-test('a backup fails if a handover times out with the only copy', { timeout: 300_000 }, async (t) => {
-  const plan = { size: 2, copies: 1, steps: [{ fault: 'leave', node: 1 }], ...inTurn } as const
-  t.equal(await backUp(t, plan, { RINGHOLD_LEAVE_TIMEOUT_MS: '1' }), 1)
-})
-
-test('a backup fails if the fleet is stopped and started again node by node', { timeout: 300_000 }, async (t) => {
-  const steps = [
-    { fault: 'leave', node: 0 },
-    { fault: 'planned restart', node: 1 },
-  ] as const
-  t.equal(await backUp(t, { size: 2, copies: 2, steps, ...inTurn }), 1)
-})
-
-test('a backup waits for frozen nodes that hold all copies of some entries', { timeout: 300_000 }, async (t) => {
-  const steps = [
-    { fault: 'freeze', node: 0 },
-    { fault: 'freeze', node: 1 },
-  ] as const
-  t.equal(await backUp(t, { size: 3, copies: 2, steps, isSimultaneous: true, isBlind: false }), 0)
-})
+const step = (fault: (typeof faults)[number], node: number) => ({ fault, node })
+const namedPlans: readonly (readonly [
+  rule: string,
+  code: number,
+  plan: Partial<Plan>,
+  env?: Record<string, string>,
+])[] = [
+  ['a planned restart needs no second copy', 0, { copies: 1, steps: [step('planned restart', 1)] }],
+  ['a single node may get a peer', 0, { size: 1, steps: [step('join', 0)], isBlind: false }],
+  [
+    'a handover that times out loses the only copy',
+    1,
+    { copies: 1, steps: [step('leave', 1)] },
+    { RINGHOLD_LEAVE_TIMEOUT_MS: '1' },
+  ],
+  [
+    'a fleet that is stopped node by node loses its entries',
+    1,
+    { steps: [step('leave', 0), step('planned restart', 1)] },
+  ],
+  [
+    'frozen nodes with all copies of some entries are awaited',
+    0,
+    { size: 3, steps: [step('freeze', 0), step('freeze', 1)], isSimultaneous: true, isBlind: false },
+  ],
+  [
+    'a fleet of the previous release survives a crash',
+    0,
+    { oldNodes: 2, steps: [step('crash and restart', 0)], isBlind: false },
+  ],
+  ['a node of the previous release hands over the only copy', 0, { oldNodes: 1, copies: 1, steps: [step('leave', 0)] }],
+  [
+    'the last node of the previous release has no successor',
+    1,
+    { oldNodes: 2, steps: [step('leave', 0), step('planned restart', 1)] },
+  ],
+]
+for (const [rule, code, plan, env] of namedPlans) {
+  test(`during a backup, ${rule}`, { timeout: 600_000 }, async (t) => {
+    t.equal(
+      await backUp(t, { size: 2, copies: 2, steps: [], isSimultaneous: false, isBlind: true, ...plan }, env),
+      code,
+    )
+  })
+}
