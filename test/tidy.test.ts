@@ -39,6 +39,33 @@ function sourceOf(path: string, text: string): ts.SourceFile {
 
 type Graph = Map<string, Set<string>>
 
+/** Returns the import graph, including the imports of types. */
+function allImportsOf(sources: readonly ts.SourceFile[]): Graph {
+  return new Map(
+    sources.map(({ fileName, text }) => {
+      const relatives = ts.preProcessFile(text).importedFiles.filter((file) => file.fileName.startsWith('.'))
+      return [fileName, new Set(relatives.map((file) => normalize(join(dirname(fileName), file.fileName))))]
+    }),
+  )
+}
+
+/** The most files that may import each other, directly or indirectly, when imports of types count too. */
+const cycleFilesMax = 3
+
+/** Returns each group of more than `cycleFilesMax` files in which every file can reach every other one. */
+function largeCycles(graph: Graph): string[][] {
+  const reachable: Graph = new Map()
+  for (const [file, targets] of graph) {
+    const found = new Set(targets)
+    for (const next of found) for (const target of graph.get(next) ?? []) found.add(target)
+    reachable.set(file, found)
+  }
+  return [...reachable].flatMap(([file, found]) => {
+    const group = [...found].filter((other) => reachable.get(other)?.has(file)).sort()
+    return group.length > cycleFilesMax && group[0] === file ? [group] : []
+  })
+}
+
 /** Returns the runtime import graph. Type-only imports are left out, because the compiler erases them. */
 function importsOf(sources: readonly ts.SourceFile[]): Graph {
   const graph: Graph = new Map()
@@ -126,6 +153,7 @@ for (const place of packages) {
     t.ok(sources.length > 0, 'the sources were found')
     const files = importsOf(sources)
     t.equal(findCycle(files), undefined, 'no cycle between files')
+    t.strictSame(largeCycles(allImportsOf(sources)), [], 'no cycle of more than three files, counting types')
     if (layered.has(place)) t.equal(findCycle(foldersOf(files)), undefined, 'no cycle between folders')
     const others = sources.filter(({ fileName }) => !fileName.includes('/tuning/'))
     t.strictSame(others.flatMap(internalApiUses), [])
@@ -155,6 +183,11 @@ test('the checks detect import cycles and uses of internals', async (t) => {
   )
   t.equal(findCycle(apart), undefined)
   t.strictSame(findCycle(foldersOf(apart)), ['a', 'b', 'a'])
+
+  const circleOf = (...names: string[]) =>
+    allImportsOf(names.map((name, at) => sourceOf(name, `import type { T } from './${names.at(at - 1)}'`)))
+  t.strictSame(largeCycles(circleOf('a', 'b', 'c')), [])
+  t.strictSame(largeCycles(circleOf('a', 'b', 'c', 'd')), [['a', 'b', 'c', 'd']])
 
   const rows: [code: string, name: string | undefined][] = [
     ["setFlagsFromString('--no-maglev')", 'setFlagsFromString'],
