@@ -265,6 +265,11 @@ export class CacheNode {
     return this.#engine.status
   }
 
+  /** The released name of `replication`. */
+  get copies(): ReplicationStatus {
+    return this.replication
+  }
+
   get durations(): Durations {
     const { reads, writes } = this.samples
     return { reads, writes, delays: this.#timer.delays }
