@@ -45,6 +45,7 @@ async function bundle() {
     // Bundled CommonJS packages need `require` to load Node.js built-in modules.
     banner: { js: "import { createRequire } from 'node:module'\nconst require = createRequire(import.meta.url)" },
     minifyWhitespace: true,
+    minifySyntax: true,
     sourcemap: 'inline',
     sourcesContent: false,
     metafile: true,
