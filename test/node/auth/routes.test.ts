@@ -47,6 +47,7 @@ const needs: Readonly<Record<string, RequiredScope>> = {
   [`POST ${key}/get-and-touch`]: { scope: 'write', body: { ttlMs: 60_000 } },
   [`POST ${key}/take`]: { scope: 'write' },
   'GET /v1/caches/:cache/keys': { scope: 'read' },
+  'GET /v1/keys': { scope: 'read' },
   'GET /v1/caches/:cache/count': { scope: 'read' },
   'DELETE /v1/caches/:cache/keys': { scope: 'admin' },
   'POST /v1/caches/:cache/tags/:tags/invalidate': { scope: 'write' },
