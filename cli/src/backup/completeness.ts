@@ -181,7 +181,7 @@ function disagreementIn(reports: readonly NodeReport[], members: readonly Topolo
     .filter(({ name }) => !reports.some(({ topology }) => topology.node === name))
     .map(({ name }) => name)
   if (absent.length > 0) return `${listOf(absent)} did not respond`
-  if (!serving.some(({ status }) => isOnRing(status))) return 'no node is on the ring'
+  if (!serving.some(({ status }) => isOnRing(status))) return 'no node that responded is on the ring'
   const expected = recordsOf(members)
   const others = reports.filter(({ topology, stats }) => {
     return stats.ring !== topology.ring || recordsOf(mergeMembers([topology])) !== expected

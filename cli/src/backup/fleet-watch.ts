@@ -69,13 +69,13 @@ export class FleetWatch {
     }
   }
 
-  /** Polls until the fleet is settled. Rejects with RINGHOLD_INCOMPLETE after `timeoutMs`, or if entries may be lost. */
+  /** Polls until the fleet is settled. Rejects with RINGHOLD_TIMEOUT after `timeoutMs`, or as `run` does. */
   async settled(timeoutMs: number): Promise<SettledFleet> {
     const endAt = performance.now() + timeoutMs
     for (;;) {
       const fleet = await this.#poll()
       if (typeof fleet !== 'string') return fleet
-      if (performance.now() > endAt) throw new RingholdError('RINGHOLD_INCOMPLETE', { detail: fleet })
+      if (performance.now() > endAt) throw new RingholdError('RINGHOLD_TIMEOUT', { detail: fleet })
       await sleep(waitingPollMs, undefined, { signal: this.#stop.signal })
     }
   }

@@ -2,6 +2,7 @@
 import type { Cache, ExportedEntry } from '@ringhold/sdk'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Context } from '../context.ts'
+import { errorCodeOf } from '../exit-code.ts'
 import type { FleetAccess } from '../fleet/with-cache.ts'
 import { bytesText, plural, secondsText } from '../output/format.ts'
 import { withProgress } from '../output/terminal.ts'
@@ -50,7 +51,10 @@ export async function saveBackup(context: Context, file: string, options: SaveOp
   } catch (error) {
     if (options.signal.aborted)
       throw new RingholdError('RINGHOLD_INCOMPLETE', { detail: 'the backup was interrupted, and no file was written' })
-    throw failureOf(error, { hasStarted: writer.bytes > 0, outcome: 'the backup failed, and no file was written' })
+    throw failureOf(error, {
+      hasStarted: writer.bytes > 0 || errorCodeOf(error) === 'RINGHOLD_TIMEOUT',
+      outcome: 'the backup failed, and no file was written',
+    })
   } finally {
     writer.close()
   }
