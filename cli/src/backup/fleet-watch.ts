@@ -172,6 +172,7 @@ async function isHandedOverIn(name: string, events: AsyncIterable<Record<string,
     if (event.type === 'ring') hasSuccessor = event.members !== 0
     if (event.type === 'member' && event.name === name && event.status === 'leaving') leavingSince = performance.now()
   }
-  // A node of version 0.2.0 ends the stream in an orderly way when its handover is over or has timed out.
+  // A node of version 0.2.0 sends no `handover` event. Its handover counts as complete if another node was on the ring,
+  // and if its event stream ended well before the default leave timeout.
   return hasSuccessor && leavingSince !== undefined && performance.now() - leavingSince < leaveTimeoutMs * 0.9
 }

@@ -34,8 +34,8 @@ const worthwhile = 0.9
  */
 const slowdownFactor = 1.5
 /**
- * The cap on one call's measured latency, in milliseconds. It is roughly the scheduling delay on a busy machine; longer
- * delays have other causes.
+ * The most milliseconds that one call adds to the latency by which the client decides whether busy-waiting helps. It is
+ * roughly the scheduling delay on a busy machine, and busy-waiting cannot shorten a longer delay.
  */
 export const countedMsMax = 4
 

@@ -19,7 +19,7 @@ export const flushMin = 32
 /** The largest number of commands that the client buffers before it writes to the socket. */
 export const flushMax = 256
 
-/** Returns the flush size for the given number of calls in flight. */
+/** Returns how many commands to buffer before a socket write, given the number of calls in flight. */
 export function flushSizeOf(inFlight: number): number {
   return Math.min(flushMax, Math.max(flushMin, Math.round(inFlight / writesInRound / flushMin) * flushMin))
 }

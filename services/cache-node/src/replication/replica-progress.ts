@@ -76,7 +76,7 @@ export class ReplicaProgress {
     return state === 'behind' || state === 'differing'
   }
 
-  /** Returns how many of a token's replicas do not count as a copy. */
+  /** Returns how many of a token's replicas are not known to hold all of its entries. */
   lackingReplicas(token: number): number {
     return this.#isCopy.countUnset(token)
   }

@@ -156,7 +156,7 @@ export class RespListener {
     for (const stop of this.#stopTasks) stop()
   }
 
-  /** Keeps a new socket until it closes, and counts it if it exceeds a connection limit. */
+  /** Adds a new socket to the set of open ones, and counts it as refused if it exceeds a connection limit. */
   #track(socket: Socket): void {
     // Socket errors need no handling, because a `close` event always follows.
     socket.on('error', () => {})

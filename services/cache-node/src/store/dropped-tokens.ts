@@ -21,7 +21,7 @@ const generationsMax = 255
 export class DroppedTokens {
   /** The current generation of each ring token. Entries with another generation have been dropped. */
   readonly generations = new Uint8Array(tokenCount)
-  /** The number of dropped entries and tombstones whose memory has not been freed yet. */
+  /** The number of entries and tombstones that were discarded with their ring token, but still take up memory. */
   count = 0
   readonly #counts = new Uint32Array(tokenCount)
   /**

@@ -166,7 +166,10 @@ export class VersionFloors {
     this.#exemptUpTo[token] = this.#lastMergedInvalidation
   }
 
-  /** Returns the version of the latest delete in a ring token, or of the latest missed tag invalidation if higher. */
+  /**
+   * Returns the version of the latest delete in a ring token. A tag invalidation that some member missed counts as a
+   * delete too, because it may have removed entries of any token.
+   */
   lastDeletion(token: number): Version {
     const deleted = Math.max(this.#dropped[token] as number, this.#lastDelete[token] as number)
     const isExempt = this.#lastMissedInvalidation <= (this.#exemptUpTo[token] as number)

@@ -133,8 +133,8 @@ export class DedupTable {
     this.#heads[head] = number
     this.#clients[at] = client
     this.#sequences[at] = sequence
-    // A replicated increment can arrive attached to the record of a later increment of the same counter. Use the
-    // version in the increment's saved reply, not the version of that record.
+    // A replica can learn an increment's outcome together with a later value of the counter, and `version` is then that
+    // value's. A retry must get the increment's own version, which is in its saved reply.
     this.#versions[at] = savedReply?.type === 'counted' ? savedReply.version : version
     this.#tokens[at] = token
     this.#types[at] = outcomeTypes.indexOf(type)

@@ -90,7 +90,7 @@ export class Output implements HitSink {
     this.#buffers.leave()
   }
 
-  /** Discards the unsent replies and returns their buffer. */
+  /** Discards the unsent replies and releases their buffer. */
   close(): void {
     this.#writer.clear()
     this.stopWaiting()
