@@ -104,7 +104,7 @@ async function nsOf(call, ms) {
 
 /** Creates an SDK engine that is connected to fake nodes in this process. */
 function newEngine() {
-  const settings = settingsOf({ nodes: ['http://node-1'], awakeUs: 0 })
+  const settings = settingsOf({ nodes: ['http://node-1'], awakeUs: 0, hedgeAfterMs: 0 })
   const engine = new Engine(settings)
   const fleet = new Fleet({ seeds: settings.seeds, addressMap: {}, open: openConnection })
   const names = [1, 2, 3, 4, 5].map((number) => `node-${number}`)

@@ -60,8 +60,8 @@ function nodeSide(valueBytes) {
   const now = () => performance.now() + 1_000
   const store = new ByteStore({ bytesMax: memoryBytes, secret: [1, 2], now: 0 })
   const fleet = { seed: seedOfFleet('bench'), copies: 1 }
-  const answers = () => 'yes'
-  const core = { self: 'a', fleet, store, limits: defaultLimits, random: Math.random, answers }
+  const readiness = () => 'yes'
+  const core = { self: 'a', fleet, store, limits: defaultLimits, random: Math.random, readiness }
   const copies = new ReplicationEngine({ ...core, clock: new HybridClock('a'), counters: newCounters() })
   const urls = { client: 'http://a', peer: 'http://a' }
   const member = { name: 'a', urls, incarnation: 1, status: 'alive', zone: '', weight: 1, instance: 'a' }
