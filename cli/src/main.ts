@@ -1,7 +1,8 @@
 /** Entry point of the `ringhold` command: runs the command line and sets the process exit code. */
 import { exitOnUnhandledStopSignals } from './local-fleet/stop-signals.ts'
 
-// This comes before the other modules load, because process 1 would lose a signal that arrives meanwhile.
+// Install the signal handlers before the other modules load. As process 1 of a container, the CLI would lose any signal
+// that arrives while it has no handler.
 if (process.pid === 1) exitOnUnhandledStopSignals()
 
 const { processTerminal } = await import('./output/process-terminal.ts')

@@ -69,7 +69,7 @@ export async function run(words: readonly string[], streams: Terminal, env: Node
     return shell.exitCode
   } catch (error) {
     if (error instanceof CommanderError) return usageCodeOf(error, terminal)
-    // The stream's own error listener decides whether that is a failure; see process-terminal.ts.
+    // Writing to stdout has failed. The stream's error listener in process-terminal.ts sets the exit code if necessary.
     if (error instanceof OutputEnded) return exitCodes.ok
     terminal.stderr.write(errorLine(error))
     return exitCodeOf(error)

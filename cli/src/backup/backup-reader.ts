@@ -1,6 +1,6 @@
 /**
- * Reads and verifies a backup file in bounded memory. The file stays open between verification and loading, so both see
- * the same data even if a newer backup takes its name meanwhile.
+ * Reads and verifies a backup file in bounded memory. The file stays open between verification and loading, so both
+ * passes see the same data even if a newer backup replaces the file meanwhile.
  */
 import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
@@ -68,7 +68,10 @@ export class BackupReader {
     return this.#header as BackupHeader
   }
 
-  /** Yields the entries from the start of the file, in batches. The last step checks them against the trailer. */
+  /**
+   * Yields the entries from the start of the file, in batches. At the end, it checks them against the entry count and
+   * checksum in the file's last line.
+   */
   async *batches(): AsyncGenerator<BackupEntry[]> {
     const hash = createHash('sha256')
     let lines = 0
@@ -154,7 +157,8 @@ export class BackupReader {
 
   #parseHeader(line: string): BackupHeader {
     const { format, version, createdAt, fleet, key } = fieldsOf(line.trim())
-    // Windows tools make these changes when they copy or redirect an uncompressed file as text.
+    // Detect a byte-order mark or UTF-16, which Windows tools introduce when they copy or redirect an uncompressed
+    // backup as text.
     if (line.replaceAll('\0', '').includes(`"${formatName}"`) && /^\ufeff|\0|\r/.test(line))
       throw this.#bad('was converted as text (line endings, byte-order mark or UTF-16), so it cannot be verified')
     if (format !== formatName) {

@@ -63,7 +63,8 @@ export class BackupWriter {
     try {
       fsyncSync(this.#descriptor as number)
       this.#closeDescriptor()
-      // A directory that fails to flush is usually found here, while the earlier file still exists.
+      // Flush the directory before the rename too. If flushing fails, the backup then fails before it has replaced an
+      // earlier file of that name.
       syncFolderOf(this.#destination)
       renameSync(this.#temporary, this.#destination)
     } catch (error) {

@@ -27,9 +27,12 @@ export interface NodeReport {
 }
 
 export interface Poll {
-  /** The result for each node that was polled. A `silent` node may still run, and a `stopped` one refused to connect. */
+  /**
+   * The result of polling each node. A `silent` node did not respond but may still be running. A `stopped` node refused
+   * the connection.
+   */
   readonly nodes: ReadonlyMap<string, NodeReport | 'silent' | 'stopped'>
-  /** The nodes whose latest ended process handed over all its entries before it stopped. */
+  /** The nodes that shut down gracefully, and handed over all their entries to other nodes first. */
   readonly handedOver: ReadonlySet<string>
 }
 
@@ -43,7 +46,7 @@ export type Verdict =
   | { readonly state: 'unsettled'; readonly reason: string }
   | { readonly state: 'lost'; readonly reason: string }
 
-/** A node that was away from its fleet for this long rejoins empty. */
+/** A node that was cut off from its fleet for this long drops all its entries when it rejoins. */
 const absenceMsMax = 300_000
 /** The allowance for rounding and drift when a node's uptime is compared with the local clock. */
 const uptimeSlackMs = 50
@@ -52,25 +55,34 @@ export class Completeness {
   /** The nodes that crashed or stopped responding without a loss of entries. */
   readonly failed = new Set<string>()
   readonly #begunAt: number
-  /** For each process that may hold entries, its last report or, before its first one, a time at which it ran. */
+  /**
+   * The nodes whose running process may hold entries. The value is the node's last reply to a poll. If it has not
+   * replied yet, the value is a time at which its process was running.
+   */
   readonly #processes = new Map<string, NodeReport | number>()
   /** The latest record of each member. */
   readonly #members = new Map<string, TopologyMember>()
-  /** The nodes that have ended since the checkpoint. */
+  /**
+   * The nodes that have crashed or left since the checkpoint, which is the last poll at which every ring token was
+   * fully replicated.
+   */
   readonly #ended = new Map<string, 'crashed' | 'left'>()
-  /** The nodes that the fleet has suspected or declared dead since the checkpoint. */
+  /** The nodes that the fleet has suspected or declared dead since it was last seen fully replicated. */
   readonly #suspected = new Set<string>()
-  /** The number of copies that every ring token had at the checkpoint. */
+  /** The number of copies that every ring token had when the fleet was last seen fully replicated. */
   #copies = 1
-  /** Counts the changes of member records and processes, including those that a later change has undone. */
+  /**
+   * Counts how often a node has started, stopped or changed its status. Equal counts at two polls show that nothing
+   * changed between them.
+   */
   #changes = 0
 
-  /** `begunAt` is the time from which no entry may be lost. */
+  /** `begunAt` is the start time of the backup. Entries that are lost after that time make the backup incomplete. */
   constructor(begunAt: number) {
     this.#begunAt = begunAt
   }
 
-  /** The members to poll next: those that may hold entries, and those that the fleet takes for running. */
+  /** The members to poll next: those that may hold entries, and those that have neither died nor left. */
   get members(): TopologyMember[] {
     return [...this.#members.values()].filter(({ name, status }) => !isGone(status) || this.#processes.has(name))
   }
@@ -96,15 +108,17 @@ export class Completeness {
     for (const name of [...crashed, ...silent]) this.failed.add(name)
     const [{ topology }] = reports as [NodeReport]
     if (isFullyReplicated(reports)) this.#checkpoint(topology, silent)
-    // While all owners of a ring token were away, another node took it over without its entries. Only repair adds them.
+    // If all owners of a ring token were suspected, another node may have taken the token over without its entries.
+    // Reads could miss those entries until anti-entropy repair has copied them.
     else if (this.#suspected.size >= this.#copies)
       return { state: 'unsettled', reason: `the fleet has not repaired the ring tokens of ${listOf(this.#suspected)}` }
     return { state: 'complete', epoch: this.#changes, topology }
   }
 
   /**
-   * Handles the first poll. A fault that has just happened counts only if it can have removed all copies of an entry,
-   * which is why the nodes that do not respond are then expected back.
+   * Handles the first poll, and checks for faults that may just have removed all copies of an entry. If at least as
+   * many nodes are unresponsive as an entry has copies, the backup has to wait for them. If all responding nodes have
+   * restarted since the backup began, they count as crashed.
    */
   #begin(reports: readonly NodeReport[], members: readonly TopologyMember[]): void {
     const onRing = members.filter(({ status }) => isOnRing(status))
@@ -115,7 +129,10 @@ export class Completeness {
       for (const { topology } of reports) this.#end(topology.node, 'crashed')
   }
 
-  /** Finds the nodes that were suspected, and the processes that have started since the last poll. */
+  /**
+   * Compares the members' incarnation numbers and statuses with those of the last poll, to find the nodes that were
+   * suspected, started or crashed between the two polls.
+   */
   #noteUnseenProcesses(members: readonly TopologyMember[], now: number): void {
     for (const { name, incarnation, status } of members) {
       const before = this.#members.get(name)
@@ -163,8 +180,8 @@ export class Completeness {
 }
 
 /**
- * Returns whether a report comes from a process that started after an earlier report or time, or from one that has
- * dropped its entries since.
+ * Returns whether the node that sent `report` has restarted, or dropped its entries, since `before`. That is an earlier
+ * report of the node, or a time.
  */
 function hasRestarted(before: NodeReport | number, report: NodeReport): boolean {
   const { stats, sentAt, receivedAt } = report
@@ -190,7 +207,10 @@ function disagreementIn(reports: readonly NodeReport[], members: readonly Topolo
   return `${listOf(others.map(({ topology }) => topology.node))} disagreed with the other nodes about the members`
 }
 
-/** Returns the records of the members that run, as one string. Nodes forget the others at different times. */
+/**
+ * Returns the names, incarnations and statuses of the live members as one string, for comparing the nodes' views. Dead
+ * and departed members are left out, because nodes forget them at different times.
+ */
 function recordsOf(members: readonly TopologyMember[]): string {
   const running = members.filter(({ status }) => !isGone(status))
   return running.map(({ name, incarnation, status }) => `${name} ${incarnation} ${status}`).join()

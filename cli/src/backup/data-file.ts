@@ -43,12 +43,18 @@ export class DataFile {
     return new DataFile(context, path, isPresent ? await openBackup(context, path) : undefined)
   }
 
-  /** The path of a file that an earlier run restored and did not replace, if there is one. */
+  /**
+   * The path of `FILE.restored`, if it exists. An earlier run leaves it behind if it loaded the data file but did not
+   * save all entries again, for example because it crashed.
+   */
   get leftOver(): string | undefined {
     return existsSync(this.#restoredPath) ? this.#restoredPath : undefined
   }
 
-  /** Restores the file and retires it. Returns undefined if there is no file. If it rejects, the file is unchanged. */
+  /**
+   * Loads the data file into the fleet, and renames it to `FILE.restored` so that it is not loaded twice. Returns
+   * undefined if there is no file. If it rejects, the file is unchanged.
+   */
   async restore(fleet: FleetAccess, signal: AbortSignal): Promise<Loaded | undefined> {
     if (this.#backup === undefined) return undefined
     const loaded = await loadBackup(this.#context, this.#backup, { fleet, signal })

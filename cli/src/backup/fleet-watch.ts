@@ -16,7 +16,7 @@ import { surveyFleet } from '../fleet/survey.ts'
 import type { FleetAccess } from '../fleet/with-cache.ts'
 import { Completeness, type NodeReport, type Verdict } from './completeness.ts'
 
-/** The pause between two polls while a reader waits for the fleet to settle, and at all other times. */
+/** The pause between two polls: short while the backup waits for the fleet to converge, and longer otherwise. */
 const waitingPollMs = 50
 const backgroundPollMs = 500
 /** The timeout for a member that the fleet has declared dead, and for the last events of a node that has stopped. */
@@ -26,7 +26,7 @@ const leaveTimeoutMs = 10_000
 
 /** A fleet in which every ring token can be read from a complete copy. */
 export interface SettledFleet {
-  /** Stays the same as long as no member starts, stops or changes its status. */
+  /** A change counter. It stays the same as long as no member starts, stops or changes its status. */
   readonly epoch: number
   readonly topology: Topology
   /** The nodes that responded, with the addresses at which the CLI reaches them. */
@@ -44,10 +44,16 @@ export class FleetWatch {
   readonly #stop = new AbortController()
   /** The event stream of each node's latest known process. */
   readonly #departures = new Map<string, Departure>()
-  /** The latest poll. Polls run one at a time, and all later ones reject once one has. */
+  /**
+   * The promise of the latest poll. Each poll is chained to the previous one, so after one poll has rejected, all later
+   * polls reject too.
+   */
   #last: Promise<SettledFleet | string> | undefined
 
-  /** `begunAt` is the `performance.now()` from which no entry may be lost. Always call `close` afterwards. */
+  /**
+   * `begunAt` is the `performance.now()` at which the backup began. Entries that are lost after that time make the
+   * backup incomplete. Always call `close` afterwards.
+   */
   constructor(access: FleetAccess, begunAt: number) {
     // Every node's event stream listens to the signal.
     setMaxListeners(0, this.#stop.signal)
@@ -69,7 +75,10 @@ export class FleetWatch {
     }
   }
 
-  /** Polls until the fleet is settled. Rejects with RINGHOLD_TIMEOUT after `timeoutMs`, or as `run` does. */
+  /**
+   * Polls until every ring token can be read from a complete copy. Rejects with RINGHOLD_TIMEOUT after `timeoutMs`, and
+   * with RINGHOLD_INCOMPLETE if entries may be lost.
+   */
   async settled(timeoutMs: number): Promise<SettledFleet> {
     const endAt = performance.now() + timeoutMs
     for (;;) {
@@ -84,7 +93,10 @@ export class FleetWatch {
     this.#stop.abort()
   }
 
-  /** Starts a new poll after the latest one. Returns the fleet, or the reason why it is not settled. */
+  /**
+   * Polls all nodes once the previous poll has finished. Returns the fleet if every ring token can be read from a
+   * complete copy, and otherwise the reason why not.
+   */
   #poll(): Promise<SettledFleet | string> {
     this.#last = Promise.resolve(this.#last).then(async () => {
       this.#stop.signal.throwIfAborted()
@@ -110,7 +122,8 @@ export class FleetWatch {
     const departure = this.#departures.get(name)
     if (departure !== undefined) {
       const isNewProcess = typeof report === 'object' && report.sentAt - report.stats.uptimeMs > departure.openedAt
-      // The last events of a process may still be unread when a request shows that it has ended.
+      // If the node's process has ended, wait briefly for the rest of its event stream. The last events say whether it
+      // handed over all its entries.
       if (isNewProcess || report === 'stopped')
         await Promise.race([departure.ended, sleep(lateReplyMs, undefined, { ref: false })])
       if (departure.isHandedOver) handedOver.add(name)

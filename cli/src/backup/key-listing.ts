@@ -33,7 +33,7 @@ export interface ListingOptions extends KeySelection {
   readonly retrying: <T>(request: () => Promise<T>) => Promise<T>
 }
 
-/** Yields the keys of a range. A key can appear twice while the fleet has nodes of version 0.2.0. */
+/** Yields the keys in a range of ring tokens. A key can appear twice while the fleet has nodes of version 0.2.0. */
 export async function* keysIn(
   fleet: SettledFleet,
   range: TokenRange,
@@ -57,12 +57,15 @@ async function* keysOfNode(url: string, caches: string | undefined, range: Token
   }
 }
 
-/** Lists one cache after another, which is all that nodes of version 0.2.0 can do. Each cache costs a pass. */
+/**
+ * Lists the keys in a range of ring tokens one cache at a time. This is the slower fallback for nodes of version 0.2.0,
+ * which cannot list several caches in one request.
+ */
 async function* keysByCache(fleet: SettledFleet, { start, end }: TokenRange, options: ListingOptions) {
   const ring = ringOf(fleet.topology)
   const [url] = coordinatorsOf(fleet)
   for (const cache of options.caches ?? (await cachesOf(fleet, options.requestOptions))) {
-    // A cursor starts with its ring token.
+    // A paging cursor starts with the number of a ring token, so `parseInt` shows when the listing has left the range.
     for (let cursor: string | undefined = String(start); cursor !== undefined && Number.parseInt(cursor, 10) < end; ) {
       const path = `${url}/v1/caches/${cache}/keys`
       const page: { keys: string[]; cursor?: string } = await fetchPage(path, { cursor }, options)

@@ -111,7 +111,7 @@ function notADump(what: 'a backup' | 'compressed'): RingholdError {
   return new RingholdError('RINGHOLD_BAD_OPTION', { detail })
 }
 
-/** Counts findings, and keeps only those with the lowest line numbers. */
+/** Counts the failures or warnings of an import, and keeps those with the lowest line numbers for the report. */
 class FirstLines<Finding extends { readonly line: number }> {
   count = 0
   readonly first: Finding[] = []

@@ -81,7 +81,10 @@ export class Pipeline {
   }
 }
 
-/** Returns the error for a transfer that a fleet's failure stopped. Other errors are returned unchanged. */
+/**
+ * Converts a retryable error, such as a timeout, that ended a backup or restore into RINGHOLD_INCOMPLETE. `outcome`
+ * starts the message. Other errors are returned unchanged.
+ */
 export function incomplete(error: unknown, outcome: string): unknown {
   if (!(error instanceof RingholdError) || !error.retryable) return error
   const detail = `${outcome}: ${error.facts.detail ?? error.message.split('. ')[0]} (${error.code})`

@@ -18,9 +18,15 @@ import { FleetWatch, type SettledFleet } from './fleet-watch.ts'
 import { type KeySelection, keysIn, type TokenRange } from './key-listing.ts'
 import { incomplete, Pipeline } from './pipeline.ts'
 
-/** The approximate number of keys in a range. The keys of one range are kept in memory. */
+/**
+ * The fleet is read one range of ring tokens at a time. This is the approximate number of keys in such a range, all of
+ * which are kept in memory.
+ */
 const rangeKeys = 50_000
-/** The assumed size of a value until the first replies have arrived. It keeps the first reads few. */
+/**
+ * The assumed size of a value until the first replies have arrived. It is high so that only a few reads start before
+ * the real sizes are known.
+ */
 const firstGuessBytes = 1_048_576
 const rereadDelayMs = 100
 
@@ -49,7 +55,7 @@ export async function readFleet<Entry extends Value>(options: ReadOptions<Entry>
   signal?.addEventListener('abort', close)
   try {
     const read = (client: Ringhold) => Promise.race([new FleetReader(client, watch, options).readAll(), watch.run()])
-    // A replica that answers a hedged read can lack a write that was acknowledged with one copy.
+    // Turn hedged reads off, because the replica that answers one may not have received an acknowledged write yet.
     return await withClient(access, read, signal, { hedgeAfterMs: 0 })
   } finally {
     signal?.removeEventListener('abort', close)
@@ -68,7 +74,7 @@ class FleetReader<Entry extends Value> {
   readonly #client: Ringhold
   readonly #watch: FleetWatch
   readonly #options: ReadOptions<Entry>
-  /** The entries of the current range that were passed on, as `cache/key`. */
+  /** The entries of the current range of ring tokens that have been passed to `onEntry`, as `cache/key`. */
   #found = new Set<string>()
   /** The number of times that the client has switched to another ring. */
   #ringChanges = 0
@@ -101,7 +107,10 @@ class FleetReader<Entry extends Value> {
     ]
   }
 
-  /** Reads a range until one attempt has met no change of the fleet. Returns the fleet as it was afterwards. */
+  /**
+   * Reads the entries in a range of ring tokens, and repeats the read until the membership stays unchanged during a
+   * whole attempt. Returns the state of the fleet after that attempt.
+   */
   async #readRange(first: SettledFleet, range: TokenRange): Promise<SettledFleet> {
     const { retryMs } = this.#options
     this.#found = new Set()
@@ -112,7 +121,8 @@ class FleetReader<Entry extends Value> {
       const failure = await this.#tryRange(before, range)
       if (this.#found.size > found) progressAt = performance.now()
       const after = await this.#watch.settled(retryMs)
-      // The client could have followed a restarted node that takes itself for a whole fleet.
+      // Check the client's ring too. The client may have switched to the ring of a restarted node that had not yet
+      // found the other members.
       const isSameRing = this.#ringChanges === ringChanges && this.#client.topology?.ring === after.topology.ring
       if (failure === undefined && after.epoch === before.epoch && isSameRing) return after
       if (performance.now() - progressAt > retryMs)
@@ -122,7 +132,10 @@ class FleetReader<Entry extends Value> {
     }
   }
 
-  /** Reads the keys of a range that have not been found yet. Returns the reason if a node could not list them. */
+  /**
+   * Reads the entries in a range of ring tokens, except those that an earlier attempt has read. Returns the reason if a
+   * node could not list its keys.
+   */
   async #tryRange(fleet: SettledFleet, range: TokenRange): Promise<string | undefined> {
     const { access, retryMs } = this.#options
     const pipeline = new Pipeline(retryMs)

@@ -45,7 +45,8 @@ async function backup(context: Context, file: string, { cache: caches, overwrite
     throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
   }
   const stop = new StopSignals()
-  // Exit at once, because the backup may be waiting for a node that does not respond. That removes the temporary file.
+  // Exit at once, because the backup may be waiting for a node that does not respond. An exit handler removes the
+  // temporary file.
   void stop.received().then(() => {
     const detail = 'the backup was interrupted, and no file was written'
     context.terminal.stderr.write(errorLine(new RingholdError('RINGHOLD_INCOMPLETE', { detail })))

@@ -53,7 +53,8 @@ export async function bringUp(context: Context, start: () => Promise<Change>): P
     deadlineMs: context.convergenceTimeoutMs,
   })
   const ms = Math.round(performance.now() - startedAt)
-  // The process and the RESP port change if the node finds that port in use.
+  // Read the node's record again. If its RESP port was in use, the node has been restarted with another port and
+  // process ID.
   const current = context.stateFolder.read()?.nodes.find(({ name }) => name === node.name)
   const { name, url, pid, respPort } = current ?? node
   const document = { node: name, url, respPort, pid, changed, settled: seenBy !== undefined, nodes: seenBy, ms }

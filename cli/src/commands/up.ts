@@ -122,7 +122,8 @@ async function superviseFleet(context: Context, options: UpOptions, data: DataFi
   const killed = new AbortController()
   let isSaving = false
   const stop = new StopSignals((name) => {
-    // Only Ctrl-C abandons the backup. The other signals also arrive twice when a parent such as npm forwards them.
+    // While the backup is being saved, only a second Ctrl-C kills the nodes. Other signals can arrive twice by
+    // accident, because a parent process such as npm forwards them.
     if (isSaving && name !== 'SIGINT') return
     killed.abort()
     fleet.killAll()

@@ -66,8 +66,8 @@ export class ConsoleServer {
   readonly #streams = new Set<ServerResponse>()
   #port = 0
   /**
-   * Whether the console has ever held an access token or a client certificate. It stays true, because the feed keeps
-   * data that it has read.
+   * Whether the console has ever held an access token or a client certificate. If so, viewing cache contents requires
+   * the console key. It never resets, because the console keeps data that it has read with those credentials.
    */
   #isRestricted: boolean
 
@@ -161,7 +161,7 @@ export class ConsoleServer {
 
   #allows(access: Access, hasKey: boolean): boolean {
     if (hasKey || access === 'public') return true
-    // A local fleet that starts after the console brings its own TLS files.
+    // Check for a client certificate again, because a local fleet that starts after the console may provide one.
     this.#isRestricted ||= hasClientCertificate()
     return access === 'read' && !this.#isRestricted
   }
@@ -231,8 +231,8 @@ export class ConsoleServer {
   }
 
   /**
-   * Streams the feed to a browser. Events are dropped for a slow reader, because the next snapshot contains the full
-   * state.
+   * Streams the fleet's status to a browser as server-sent events. Events are dropped for a slow reader, because the
+   * next snapshot contains the full state.
    */
   #feedTo(response: ServerResponse, hasKey: boolean): void {
     response.writeHead(200, { ...fixedHeaders, 'content-type': 'text/event-stream' })

@@ -10,7 +10,10 @@ export interface Latency {
   readonly writes?: Percentiles | undefined
 }
 
-/** Returns the commands that a node recorded between two readings. A count that decreased means a restart. */
+/**
+ * Returns the latency histograms of the commands that a node executed between two polls. If a count has decreased, the
+ * node has restarted, and its current histograms are returned.
+ */
 export function recordedBetween(before: LatencyHistograms, now: LatencyHistograms): LatencyHistograms {
   const since = (kind: 'reads' | 'writes') => now[kind].map((count, at) => count - (before[kind][at] ?? 0))
   const [reads, writes] = [since('reads'), since('writes')]

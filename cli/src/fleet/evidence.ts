@@ -19,7 +19,8 @@ export async function gatherEvidence(seeds: readonly string[], requestOptions: R
     return new Map(replies.flat())
   }
   const responding = survey.members.filter(({ view }) => view !== undefined)
-  // A member that refuses the access token still sends its health report.
+  // Also request the health report of a member that failed without a timeout. It may only have refused the access
+  // token, which the health report does not require.
   const refusing = survey.members.filter(
     (member) => shownStatus(member) === 'unreachable' && member.silence !== timedOutReason,
   )

@@ -17,8 +17,8 @@ export interface TextLine {
 /** Yields the non-blank lines of a byte stream. A line longer than `charsMax` is yielded without its text. */
 export async function* textLinesOf(bytes: AsyncIterable<Uint8Array>, charsMax: number): AsyncGenerator<TextLine> {
   let decoder: TextDecoder | undefined
-  // A second, strict decoder tells a U+FFFD in the file from one that replaces invalid bytes. It is dropped at the
-  // first invalid byte, so every later U+FFFD counts as a replacement.
+  // The second decoder throws on invalid bytes. It shows whether a U+FFFD character is really in the file, or replaces
+  // invalid bytes. After the first invalid byte, every U+FFFD counts as a replacement.
   let strict: TextDecoder | undefined
   const decode = (chunk?: Uint8Array): string => {
     const options = { stream: chunk !== undefined }

@@ -37,7 +37,10 @@ export interface LocalFleetOptions {
   readonly logDir: string | undefined
   /** First port to try for the web console. If undefined, the console is disabled. */
   readonly consolePort: number | undefined
-  /** If set, the nodes hold the stop signals of other programs until this object releases them. */
+  /**
+   * If set, a node that receives a stop signal such as SIGTERM from another program defers its shutdown until this
+   * object allows it.
+   */
   readonly hold?: SignalHold | undefined
   readonly onEvent: (event: NodeEvent) => void
 }

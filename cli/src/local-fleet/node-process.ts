@@ -61,8 +61,8 @@ export interface NodeProcessOptions {
   readonly env: NodeJS.ProcessEnv
   readonly logPath: string
   /**
-   * If set, the node holds the stop signals that other programs send it, and this function is called for the first one.
-   * Calling `release` makes the node act on that signal.
+   * If set, the node defers the stop signals (such as SIGTERM) that other programs send it, and this function is called
+   * for the first one. Calling `release` makes the node act on that signal.
    */
   readonly onHeldSignal?: ((release: () => void) => void) | undefined
 }
@@ -70,7 +70,7 @@ export interface NodeProcessOptions {
 export class NodeProcess {
   readonly exited: Promise<Exit>
   readonly #child: ChildProcess
-  /** Whether the node still holds its stop signals. */
+  /** Whether the node still defers stop signals, such as SIGTERM, instead of shutting down. */
   #isHolding: boolean
 
   /** Spawns the node process. If spawning fails, `exited` resolves with exit code 1. */
@@ -102,7 +102,10 @@ export class NodeProcess {
     return this.#child.pid
   }
 
-  /** Sends a signal, which the node does not hold. */
+  /**
+   * Sends a signal that the node acts on at once. If the node is deferring stop signals from other programs, a stop
+   * signal goes over the IPC channel instead.
+   */
   signal(signal: NodeJS.Signals): void {
     if (this.#isHolding && isStopSignal(signal) && this.#child.connected) {
       this.#isHolding = false

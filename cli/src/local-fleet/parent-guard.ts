@@ -27,7 +27,8 @@ function leave(): void {
 
 function holdStopSignals(): void {
   const emit = process.emit.bind(process) as (event: string, ...values: unknown[]) => boolean
-  // A listener cannot keep an event from the node's own listeners, so the signal is intercepted where it is emitted.
+  // Intercept stop signals in `process.emit`, because an event listener could not stop the node's own listeners from
+  // receiving them.
   process.emit = ((event: string, ...values: unknown[]) => {
     if (!isHolding || !isStopSignal(event)) return emit(event, ...values)
     // Sending fails only if the supervisor is gone, and the end of stdin then stops the node.

@@ -6,11 +6,16 @@
  * signal and reports it. The supervisor releases the held signals unless it is soon told to stop too.
  */
 
-/** How long signals are held after the latest one, if another node stays to take over the entries. */
+/**
+ * How long the nodes defer their shutdown after the latest stop signal, if some node keeps running and can take over
+ * the entries.
+ */
 const holdMs = 1_000
-/** How long signals are held if no node stays, so that releasing them loses all entries. */
+/**
+ * How long the nodes defer their shutdown if all of them got a stop signal, so that stopping would lose all entries.
+ */
 const lastHoldMs = 5_000
-/** A node that was signalled this recently does not count as staying, because it may still be restarting. */
+/** A node that got a stop signal this recently may still be restarting, so it is not expected to take over entries. */
 const restartsWithinMs = 10_000
 
 export class SignalHold {
@@ -19,18 +24,22 @@ export class SignalHold {
   #timer: NodeJS.Timeout | undefined
   #isKept = false
 
-  /** Records that a node holds a signal. `running` names all running nodes, and `release` makes the node act on it. */
+  /**
+   * Records that a node has received a stop signal and deferred it. `running` names all running nodes, and `release`
+   * makes the node act on the signal.
+   */
   add(node: string, running: readonly string[], release: () => void): void {
     const now = performance.now()
     this.#signalledAt.set(node, now)
     this.#releases.push(release)
     const isAnyStaying = running.some((name) => now - (this.#signalledAt.get(name) ?? -Infinity) > restartsWithinMs)
     clearTimeout(this.#timer)
-    // On a busy machine the supervisor's own signal may be waiting behind the timer, so the event loop polls once more.
+    // `setImmediate` lets the supervisor first handle a stop signal of its own, which may still be pending when the
+    // timer fires on a busy machine.
     this.#timer = setTimeout(() => setImmediate(() => this.#release()), isAnyStaying ? holdMs : lastHoldMs).unref()
   }
 
-  /** Holds all present and future signals for good. */
+  /** Makes the nodes defer all present and future stop signals from other programs indefinitely. */
   keep(): void {
     this.#isKept = true
   }

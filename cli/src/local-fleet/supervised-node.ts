@@ -175,7 +175,8 @@ export class SupervisedNode {
   }
 
   async #runWithFreeRespPort(): Promise<void> {
-    // Port 0 makes the plan get a new port even if the old one is free again, so that the log line cannot match twice.
+    // Port 0 forces a new RESP port even if the old one is free again. Otherwise the old "port in use" line in the
+    // node's log could be mistaken for a new failure.
     const plan = await this.#options.withFreeRespPort({ ...this.#plan, respPort: 0 })
     if (this.#isClosing || this.#phase !== 'running' || this.#process) return
     this.#plan = plan

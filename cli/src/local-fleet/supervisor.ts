@@ -17,7 +17,10 @@ export interface SupervisorOptions {
   readonly entry: string
   readonly settings: NodeSettings
   readonly range: PortRange
-  /** If set, the nodes hold the stop signals of other programs until this object releases them. */
+  /**
+   * If set, a node that receives a stop signal such as SIGTERM from another program defers its shutdown until this
+   * object allows it.
+   */
   readonly hold?: SignalHold | undefined
   readonly logPathOf: (node: string) => string
   readonly onEvent: (event: NodeEvent) => void

@@ -20,7 +20,8 @@ export function keepHeapSmall(): void {
   // With pretenuring, V8 sees calls that wait for a reply as long-lived, and allocates later ones in the old
   // generation.
   setFlagsFromString('--no-allocation-site-pretenuring')
-  // V8 reads its size limit only at start-up, so the growth factor is the only way to limit a running process.
+  // Stop the young generation from growing once it is large enough, by setting its growth factor to 1. The flag for its
+  // maximum size cannot be used, because V8 reads that only at start-up.
   let isLimited = false
   timer = setInterval(() => {
     const young = getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')

@@ -19,7 +19,9 @@ const units = [
 
 type Field = HTMLInputElement | HTMLTextAreaElement
 
-/** What the form is open for. `key` is undefined for a new key, and `entry` until the key has been loaded. */
+/**
+ * The entry that the form shows. `key` is undefined for a new key, and `entry` is undefined until it has been loaded.
+ */
 interface Target {
   readonly cache: string
   key?: string | undefined

@@ -1,5 +1,6 @@
 /**
- * The page's connection to the console server: it holds the latest fleet state from the feed, and sends API requests.
+ * The page's connection to the console server: it holds the latest fleet state from the server's event stream, and
+ * sends API requests.
  */
 import type { FeedEvent, Sample } from '../fleet-feed.ts'
 import type { FleetSnapshot } from '../fleet-snapshot.ts'

@@ -45,7 +45,8 @@ let isTokenAsked = false
 takeKey()
 const live = new Live(scheduleDraw)
 addEventListener('hashchange', () => {
-  // The feed was opened without this key, so the page has to start again.
+  // Reload the page if the URL now contains the console key (the secret that allows changes), because the event stream
+  // was opened without that key.
   if (takeKey()) location.reload()
   scheduleDraw()
   main.focus()
