@@ -291,7 +291,8 @@ export class ByteStore implements ReplicatedStore {
       dropped += this.#engine.entryTable.dropToken(token)
       this.floors.reset(token)
     }
-    // Run one step of background cleanup now. If only a few entries were dropped, that step frees all of them.
+    // Run one step of background cleanup now. If the dropped ring tokens had only a few entries, that step frees all of
+    // them.
     cleanUp(this.#engine)
     return dropped
   }
@@ -308,7 +309,8 @@ export class ByteStore implements ReplicatedStore {
     slice.frees -= this.#engine.trimTombstones(0, slice.frees)
     this.#engine.invalidations.expire(this.#engine.now)
     this.floors.expire(this.#engine.now)
-    // Eviction never visits the tombstone log, so its empty segments are freed here.
+    // `oldest()` frees the empty segments at the old end of the tombstone log. Eviction does that for the other logs,
+    // but never visits this one.
     logs[tombstones]?.oldest()
     names.prune()
     return budget - slice.frees

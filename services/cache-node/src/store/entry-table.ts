@@ -59,8 +59,8 @@ export class EntryTable {
   readonly wheel: TimingWheel
   readonly digests = new Digests()
   /**
-   * Per-token checksums of the tombstones alone. Subtracting them from `digests` gives the checksums of the live
-   * entries.
+   * Per-token checksums that cover only the tombstones. Subtracting them from `digests`, which cover entries and
+   * tombstones, gives the checksums of the live entries.
    */
   readonly tombstoneDigests = new Digests()
   readonly droppedTokens = new DroppedTokens()

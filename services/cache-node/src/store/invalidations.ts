@@ -54,8 +54,8 @@ export class StoreInvalidations {
   #dueAt: number | undefined
   #nextSweepAt = Number.NEGATIVE_INFINITY
   /**
-   * The number of index tables that the scan for invalidated entries should already have covered. Each new invalidation
-   * scans them at once, so that the scan keeps up.
+   * The number of index tables by which the background scan for invalidated entries is behind schedule. The next
+   * invalidation scans that many tables synchronously, so that the scan keeps up.
    */
   #owedTables = 0
 
@@ -80,8 +80,8 @@ export class StoreInvalidations {
     if (state !== undefined && version <= state.clearedUpTo) return false
     if (state !== undefined && tag !== undefined) return this.#addTag(state, { ...invalidation, tag }, now)
     if (state === undefined) {
-      // The store has reached its limit on caches, so this cache has no entries here. Only the version floor must
-      // record the invalidation.
+      // The store has reached its limit on caches, so this cache has no entries here. Record the invalidation only in
+      // the version floors, the minimum versions below which absent entries count as deleted.
       floors.noteMissedInvalidation(version)
       floors.dropInvalidation(cache, version, { isMissed: isMissed || tag === undefined, keptUntil })
       return true
@@ -188,8 +188,8 @@ export class StoreInvalidations {
       version: Math.max(version, before?.version ?? 0),
       keptUntil: Math.max(keptUntil, before?.keptUntil ?? keptUntil),
       isFirstPhase,
-      // Keep `isMissed` from the tag's previous invalidation until this one has finished its first phase. Until then, a
-      // member that missed the previous one still needs the record.
+      // A tag is invalidated in two phases. If some member missed the tag's previous invalidation, keep `isMissed` set
+      // during the first phase, because that member still needs the record.
       isMissed: isMissed || (isFirstPhase && before?.isMissed === true),
     }
     if (log.append(record)) state.tagRecords--

@@ -25,7 +25,7 @@ export class KeyHash {
     let v3 = 0x74656462 ^ v1
     const whole = from + (length & ~3)
     // One loop handles the key's 4-byte words, then the tail with the length, then the three finalization rounds. That
-    // way the round is written only once and stays inlined.
+    // way the code of the SipHash round appears only once, and needs no function call.
     let word = 0
     let at = from
     let left = 3

@@ -25,7 +25,7 @@ import { tagRecordBytes } from './tag-log.ts'
 export const cacheFloorsMax = 1_024
 
 export class VersionFloors {
-  /** The time at which all floors end, on the monotonic clock. */
+  /** The time at which all version floors expire, on the monotonic clock. */
   #expiresAt = Number.NEGATIVE_INFINITY
   #droppedUntil = Number.NEGATIVE_INFINITY
   /**
@@ -38,7 +38,8 @@ export class VersionFloors {
   readonly #lastDelete = new Float64Array(tokenCount)
   readonly #ceilings = new Float64Array(tokenCount)
   /**
-   * For each ring token, the version up to which dropped tag invalidations do not raise its floor. See `startEmpty`.
+   * For each ring token, the version up to which forgotten tag invalidations do not make the token's entries count as
+   * deleted. It is set when this node takes over a token without its data (see `startEmpty`).
    */
   readonly #exemptUpTo = new Float64Array(tokenCount)
   /**
@@ -50,18 +51,25 @@ export class VersionFloors {
   #lastMissedInvalidation: Version = 0
   #lastMergedInvalidation: Version = 0
 
-  /** Whether any floor is in effect, because a record that was dropped early would not have expired yet. */
+  /**
+   * Whether any version floor is in effect. A floor replaces deletion records, such as tombstones, that were dropped
+   * early to save memory, and lasts until those records would have expired.
+   */
   get isActive(): boolean {
     return this.#expiresAt !== Number.NEGATIVE_INFINITY
   }
 
-  /** The time at which all floors end, on the monotonic clock. By then, every dropped record would have expired. */
+  /**
+   * The time at which all version floors expire, on the monotonic clock. By then, every deletion record (such as a
+   * tombstone) that was dropped early would have expired too.
+   */
   get expiresAt(): number {
     return this.#expiresAt
   }
 
   /**
-   * The time at which the last record that this store dropped early would have expired. Peers' records do not count.
+   * The latest expiry time among the deletion records, such as tombstones, that this store dropped early to save
+   * memory. Records that peers have dropped do not count.
    */
   get droppedUntil(): number {
     return this.#droppedUntil
@@ -75,7 +83,10 @@ export class VersionFloors {
     return this.isActive ? Math.min(this.dropped(token, cache), this.#ceilings[token] as number) : 0
   }
 
-  /** Returns the floor that a ring token would have if all its tombstones up to `version` had been dropped. */
+  /**
+   * Returns the version floor that a ring token would have if all its tombstones up to `version` had been dropped. An
+   * entry below the floor counts as deleted unless this store holds it.
+   */
   floorCovering(token: number, version: Version): Version {
     return Math.min(Math.max(this.dropped(token), version), this.#ceilings[token] as number)
   }
@@ -109,7 +120,10 @@ export class VersionFloors {
     return this.#ceilings[token] as number
   }
 
-  /** Sets a ring token's ceiling. Only replication/completeness.ts calls this method. */
+  /**
+   * Sets a ring token's ceiling, the version up to which the local copy is known to have missed no write. Only
+   * replication/completeness.ts calls this method.
+   */
   setCeiling(token: number, version: Version): void {
     this.#ceilings[token] = version
   }
@@ -140,8 +154,9 @@ export class VersionFloors {
   }
 
   /**
-   * Records that a tag invalidation was dropped before the end of its grace period. Floors rise only if some member
-   * missed the invalidation. Otherwise every member has already applied it.
+   * Records that a tag invalidation was dropped before the end of its grace period. The version floors, below which
+   * absent entries count as deleted, rise only if some member missed the invalidation. Otherwise every member has
+   * already applied it.
    */
   dropInvalidation(cache: string, version: Version, record: { isMissed: boolean; keptUntil: number }): void {
     this.#allInvalidations.raise(cache, version + 1)
@@ -176,7 +191,10 @@ export class VersionFloors {
     return Math.max(deleted, isExempt ? 0 : this.#lastMissedInvalidation)
   }
 
-  /** Saves a token's current dropped version, which depends on its ceiling. Call it before lowering the ceiling. */
+  /**
+   * Saves the current result of `dropped(token)`, the version below which the token's deletion records may have been
+   * forgotten. Call it before `setCeiling` lowers the ceiling, which would otherwise lower that result too.
+   */
   keepDropped(token: number): void {
     this.#dropped[token] = this.dropped(token)
   }
@@ -192,7 +210,7 @@ export class VersionFloors {
     this.#exemptUpTo[token] = 0
   }
 
-  /** Clears all floors once the last record that was dropped early would have expired. */
+  /** Clears all version floors once the deletion records that they replace, such as tombstones, would have expired. */
   expire(now: number): void {
     if (!this.isActive || now < this.#expiresAt) return
     this.#expiresAt = Number.NEGATIVE_INFINITY

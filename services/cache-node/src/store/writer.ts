@@ -115,7 +115,8 @@ export class StoreWriter {
     draft.expiresAt = keptUntil
     const written = this.#put(key, draft)
     if (written === 'caches' || written === 'full') {
-      // The tombstone cannot be stored, so treat it as dropped. The version floor then keeps the key from returning.
+      // The tombstone cannot be stored, so treat it as dropped. That raises the ring token's version floor, below which
+      // absent keys count as deleted, so the key cannot return.
       this.#remove(location)
       floors.dropRecord(location.token, version, keptUntil)
       return 'created'
@@ -152,8 +153,8 @@ export class StoreWriter {
     if (address === 0 || this.#head.log === tombstones || this.#head.version !== version) return false
     entryTable.release(address, hash)
     evictionHistory.note(hash, 'evicted', counters.entries)
-    // This node only follows an eviction on another node. Allow the same version to be replicated here again, in case
-    // the other node gets the entry back.
+    // Another node decided on this eviction, and this node only mirrors it. Allow the same version to be replicated
+    // here again, in case the other node gets the entry back.
     evictionFloors.note(this.#engine.fingerprintOf(cache, key, hash), version, location.token, this.#engine.now)
     counters.evictions++
     return true

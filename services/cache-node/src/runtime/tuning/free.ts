@@ -33,8 +33,9 @@ export function free({ byteLength, buffer }: Uint8Array): void {
 }
 
 /**
- * Makes the first transfer now. That transfer makes V8 discard all compiled code, and a member of a fleet otherwise
- * makes it just after joining. The code for ring changes would then be compiled again during the next one.
+ * Frees a dummy buffer at start-up. The first time that a process detaches an ArrayBuffer, V8 discards all compiled
+ * code. Without this call, that would happen just after the node joins a fleet, and the code for ring changes would
+ * have to be compiled again during the next ring change.
  */
 export function freeEarly(): void {
   free(new Uint8Array(bytesMin))

@@ -81,7 +81,7 @@ export class SegmentCopier {
     let pieceAddress = address
     let at = segments.byteIn(pieceAddress) + skip
     let bytesLeft = segments.bytes - segments.offsetOf(pieceAddress) - skip
-    // The range may start in a later segment than the entry does.
+    // Advance to the segment that contains the first byte to copy, because a large entry spans several segments.
     for (; bytesLeft < 0; bytesLeft += segments.bytes) {
       pieceAddress = this.#nextPiece(pieceAddress)
       at = segments.byteIn(pieceAddress) - bytesLeft
