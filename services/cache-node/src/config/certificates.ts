@@ -73,7 +73,8 @@ export class Certificates {
     if (problem !== undefined && this.#facts !== undefined && this.#validityProblemOf(this.#facts) === undefined)
       throw new RingholdError('RINGHOLD_BAD_CONFIG', { detail: problem })
     const options = { cert: cert.text, key: key.text, ca: ca?.text, minVersion: 'TLSv1.2' } as const
-    // OpenSSL has requirements of its own, such as a minimum key size.
+    // Create a context only to let OpenSSL check its own requirements, such as a minimum key size. It throws if they
+    // are not met.
     createSecureContext(options)
     this.#options = options
     this.#facts = salvaged === undefined ? facts : { ...facts, warnings: [salvaged.warning, ...facts.warnings] }

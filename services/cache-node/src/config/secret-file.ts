@@ -22,7 +22,7 @@ export interface SecretFile {
 
 interface Line {
   readonly secrets: readonly string[]
-  /** The words of the comment. The first one begins with `#`. */
+  /** The words of the line's trailing `#` comment. The first word includes the `#`. */
   readonly comment: readonly string[]
 }
 
@@ -60,7 +60,8 @@ export function readSecretFile(bytes: Buffer, before?: SecretFile): SecretFile {
   }
   const warnings = lines.flatMap((line, at) => warningsOf(line, at + 1, before))
   if (wasValid && encodingOf(bytes) !== 'utf-8') {
-    // Earlier versions prefer, and may only have, secrets that include the byte-order mark and zero bytes of UTF-16.
+    // Version 0.1.0 reads a UTF-16 file as UTF-8, so its secrets contain the byte-order mark and zero bytes. List those
+    // misread secrets first, so that this node can still authenticate with such nodes.
     const misread = words.filter((word) => !hasComments || secrets.includes(word.replace(/[\0\ufffd]/g, '')))
     return { secrets: [...misread, ...secrets].slice(0, secretsMax), ambiguous: [], warnings }
   }
@@ -77,7 +78,10 @@ function isLikeComment(word: string): boolean {
   return word.startsWith('#')
 }
 
-/** Returns the first word of a line's comment if the node used that word as a secret before this reload. */
+/**
+ * Returns the first word of a line's `#` comment if the node used that word as a secret before this reload of the
+ * secret file. Otherwise returns an empty list.
+ */
 function keptOf({ comment: [word = ''] }: Line, before: SecretFile | undefined): string[] {
   return before?.ambiguous.includes(word) ? [word] : []
 }

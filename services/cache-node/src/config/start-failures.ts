@@ -23,7 +23,10 @@ class TemporaryConfigError extends RingholdError {
   }
 }
 
-/** The errors of reading a file that come from the state of the machine or of a network file system. */
+/**
+ * The error codes of a file read that may go away by themselves, because they come from the state of the machine or of
+ * a network file system.
+ */
 const temporaryReadCodes = new Set([
   'EAGAIN',
   'EBUSY',
@@ -38,11 +41,11 @@ const temporaryReadCodes = new Set([
   'ENOTCONN',
   'ESTALE',
   'ETIMEDOUT',
-  // Node.js has no name for ESTALE on Linux.
+  // This is ESTALE (stale NFS file handle), for which Node.js has no name on Linux.
   'Unknown system error -116',
 ])
 
-/** The errors of listening that a later attempt would get too. */
+/** The error codes of `listen()` that are permanent, so that trying again would not help. */
 const permanentListenCodes = new Set(['EACCES', 'EPERM', 'EAFNOSUPPORT', 'EINVAL', 'ERR_ACCESS_DENIED'])
 
 /** Returns the exit code of a node process that failed with the given error. */

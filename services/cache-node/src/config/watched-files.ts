@@ -21,7 +21,10 @@ export interface WatchedFilesOptions {
   readonly paths: Readonly<Record<string, string>>
   /** Applies the file contents, given as text and as bytes and keyed like `paths`. Throws if they are invalid. */
   readonly use: (strings: Readonly<Record<string, string>>, bytes: Contents) => void
-  /** Returns the problems of the contents in use. They are logged when watching starts, and after each change. */
+  /**
+   * Returns warnings about the file contents that are in use. They are logged when watching starts, and after each
+   * change.
+   */
   readonly warnings?: () => readonly string[]
 }
 

@@ -12,7 +12,8 @@ export const problemFields = {
   status: Type.Integer({ description: 'The HTTP status.' }),
   detail: text('What went wrong in this request.'),
   advice: text('What to do about it.'),
-  // This is not an enum, because a generated client would then fail on the codes of a later version.
+  // The code is a string and not an enum, because a client generated from an enum would fail on the codes of a later
+  // version.
   code: Type.String({ pattern: '^RINGHOLD_[A-Z_]+$', description: 'The error code. Match on it, not on the text.' }),
   retryable: Type.Boolean({ description: 'Whether the same request may succeed a moment later.' }),
   executed: Type.Enum(['no', 'unknown'], { description: 'With "no", it is safe to retry even a write.' }),

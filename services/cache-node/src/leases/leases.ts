@@ -177,7 +177,8 @@ export class Leases {
     const kept = keptKeyOf(location)
     const isSameKey = kept.key === present.holder.location.key && kept.cache === present.holder.location.cache
     this.#waiting++
-    // Waiters share the holder's copy of the key, so that their memory does not depend on its length.
+    // A waiting request reuses the lease holder's copy of the key, so that long keys do not make waiters use more
+    // memory.
     present.waiters.push({ ...request, location: isSameKey ? present.holder.location : kept, onResult, dueAt })
     this.#dueAt = Math.min(this.#dueAt, dueAt)
     return undefined

@@ -11,7 +11,7 @@ import type { MemberUpdate } from './messages/message.ts'
 import type { PartitionTracker } from './partition.ts'
 import type { MembershipSettings } from './settings.ts'
 
-/** The fields of `MembershipCore` that the notices read. */
+/** The fields of `MembershipCore` that are needed to notify members that were falsely declared dead. */
 interface NoticeContext {
   readonly awake: number
   readonly settings: MembershipSettings

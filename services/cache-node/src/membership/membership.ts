@@ -97,8 +97,8 @@ export class Membership {
   #stopped = false
   #viewChanged = false
   /**
-   * Whether the node serves commands, as of the last input. 'fleet' means that it has live peers, and serves unless the
-   * fence is closed.
+   * Whether the node serves commands, as of the last input. 'fleet' means that it has live peers, and serves commands
+   * unless it has just been paused (see `Fence`).
    */
   #servingState: 'yes' | 'joining' | 'fenced' | 'fleet' = 'joining'
 
@@ -275,8 +275,8 @@ export class Membership {
   }
 
   /**
-   * Reports that the machine may have been suspended for `pausedMs`, although the clock behind `now` did not advance.
-   * The node serves no commands until a peer has replied, which shows whether the fleet saw an outage.
+   * Reports that the machine may have been suspended for `pausedMs`, although the monotonic clock did not advance. The
+   * node serves no commands until a peer has replied, which shows whether the fleet saw an outage.
    */
   possibleSuspend(pausedMs: number, now: number): MembershipEffect[] {
     return this.#handle(now, () => {
@@ -355,7 +355,8 @@ export class Membership {
     const { self, liveCount } = this.#core
     if (this.#stopped || self.status === 'left') return 'fenced'
     if (self.status === 'joining') return 'joining'
-    // A node without live peers needs no fence, because no other node can have declared it dead.
+    // A node with live peers ('fleet') must stop serving after a pause, until a peer has replied. A node without live
+    // peers can always serve, because no other node can have declared it dead.
     return liveCount > 1 ? 'fleet' : 'yes'
   }
 

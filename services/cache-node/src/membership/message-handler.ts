@@ -9,8 +9,8 @@ import type { Gossip, Heartbeat, MemberUpdate, Probe, Probed } from './messages/
 
 export interface MessageEvents {
   /**
-   * Called for a received record that has this node's name. `goneMs` is how long the sender has had it marked dead or
-   * left.
+   * Called for a received record that has this node's name. `goneMs` is how long ago the sender marked this node as
+   * dead or left.
    */
   readonly ownName: (received: Member, goneMs: number) => void
   readonly viewChanged: () => void

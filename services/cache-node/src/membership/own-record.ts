@@ -31,7 +31,7 @@ export class OwnRecord {
   }
 
   /**
-   * Handles a gossiped record with this node's name. `goneMs` is how long the sender has had the node marked dead or
+   * Handles a gossiped record with this node's name. `goneMs` is how long ago the sender marked this node as dead or
    * left.
    */
   receive(received: Member, goneMs: number): void {

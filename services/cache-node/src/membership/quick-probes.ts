@@ -15,9 +15,9 @@ import { sample } from './peer-order.ts'
 interface QuickProbe {
   readonly name: string
   readonly since: number
-  /** The number of probes without a result. */
+  /** The number of probes of this member that are still waiting for a reply or a timeout. */
   pending: number
-  /** The number of further probes that must report silence. The direct probe is not counted. */
+  /** How many more indirect probes must time out before the member counts as unresponsive. */
   witnessesNeeded: number
 }
 
@@ -31,7 +31,10 @@ export class QuickProbes {
     this.#builder = builder
   }
 
-  /** Probes a member, unless that is in progress or this node is itself too slow to judge others. */
+  /**
+   * Sends the direct and indirect probes to a member. Does nothing if the member is already being probed, or if this
+   * node is itself so slow that timeouts would be unreliable.
+   */
   begin(name: string): void {
     const { memberList, settings, health, random, now, self, liveCount, deadlineMs } = this.#core
     const member = memberList.livePeer(name)
@@ -62,7 +65,8 @@ export class QuickProbes {
     let isCounted = false
     const isSent = this.#core.send(to.urls.peer, message, (outcome) => {
       const found = isDirect ? directResultOf(outcome) : indirectResultOf(outcome)
-      // A late reply to an indirect probe has been counted as a timeout already.
+      // This callback runs again if a reply arrives after the timeout. The probe has been counted by then, so the
+      // second result matters only if it shows that the member is alive.
       if (isCounted && found !== 'reply') return
       isCounted = true
       this.#count(probe, found, isDirect)
@@ -85,7 +89,7 @@ export class QuickProbes {
 
 /**
  * Returns the result of a direct probe. Only a timeout counts as silence. A broken connection does not, because it can
- * happen too early for the member to notice that it has stalled.
+ * occur before the member has stalled for long enough to notice the stall itself.
  */
 function directResultOf(outcome: ExchangeOutcome): ProbeOutcome {
   if (outcome.type === 'reply') return 'reply'

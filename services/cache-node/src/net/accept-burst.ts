@@ -21,11 +21,17 @@ import { sliceMs } from './time-slice.ts'
  * below the timeouts of replicated writes and of the SDK's pings.
  */
 export const burstMsMax = 200
-/** After this many bursts that did not empty the accept backlog, the node counts as overloaded and starts no more. */
+/**
+ * How many times the node may postpone other work to accept connections, without emptying the accept backlog. After
+ * that, it counts as overloaded and stops doing so.
+ */
 export const burstsMax = 8
 
 export class AcceptBurst {
-  /** Whether open connections must postpone their work with `whenOver`. */
+  /**
+   * Whether the node is giving priority to accepting new connections. Open connections must then postpone their work
+   * with `whenOver`.
+   */
   isActive = false
   readonly #now: () => number
   #postponed: (() => void)[] = []
@@ -34,7 +40,7 @@ export class AcceptBurst {
   /** When the previous iteration ended, or undefined if it accepted no connection. */
   #previousEndedAt: number | undefined
   #activeUntil = 0
-  /** The number of bursts since the backlog was last empty. */
+  /** How many times the node has given priority to accepting connections since the accept backlog was last empty. */
   #bursts = 0
 
   /** `now` returns the monotonic time in milliseconds. */
@@ -48,7 +54,10 @@ export class AcceptBurst {
     this.#hasAccepted = true
   }
 
-  /** Calls `work` in the next event-loop iteration, or when the current burst has ended. */
+  /**
+   * Calls `work` in the next event-loop iteration or, if the node is giving priority to accepting new connections, when
+   * that has ended.
+   */
   whenOver(work: () => void): void {
     if (this.isActive) this.#postponed.push(work)
     else setImmediate(work)
@@ -66,7 +75,8 @@ export class AcceptBurst {
   }
 
   #begin(now: number, iterationMs: number): void {
-    // A burst is needed only if event-loop iterations are slow, because each iteration accepts one connection.
+    // Accepting connections needs priority over other work only if event-loop iterations are slow, because each
+    // iteration accepts one connection.
     if (iterationMs < sliceMs || this.#bursts === burstsMax) return
     this.#bursts++
     this.isActive = true
@@ -79,5 +89,5 @@ export class AcceptBurst {
   }
 }
 
-/** The instance for this thread. All listeners and connections of a thread share one event loop, and so one burst. */
+/** The shared instance for this thread, because all listeners and connections of a thread use the same event loop. */
 export const acceptBurst = new AcceptBurst(() => performance.now())

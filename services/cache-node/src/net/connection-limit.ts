@@ -13,7 +13,7 @@ import type { OpenFiles } from './open-files.ts'
 
 /** The most connections that a port keeps open: 10,000 for clients, and the rest for operators and monitoring. */
 export const connectionsMax = 10_240
-/** How long a surplus connection may take to send its request and read the reply. */
+/** How long a connection that exceeds the connection limit may stay open, to send its request and read the reply. */
 export const surplusMsMax = 2_000
 /** The minimum interval between two log lines about the refused connections of one port. */
 const logEveryMs = 60_000
@@ -34,7 +34,7 @@ interface SurplusConnection {
   /** The limit that the connection exceeds, and what to do about it. */
   readonly reason: string
   readonly deadline: NodeJS.Timeout
-  /** Whether the connection has been served or refused. */
+  /** Whether this over-limit connection has already been sent a normal reply or an error. */
   isHandled: boolean
 }
 
@@ -42,7 +42,7 @@ export class ConnectionLimit {
   readonly #options: ConnectionLimitOptions
   readonly #connectionsMax: number
   readonly #admitted = new Set<Socket>()
-  /** The open surplus connections, oldest first. */
+  /** The open connections that exceed the connection limit, oldest first. */
   readonly #surplus = new Map<Socket, SurplusConnection>()
   #unaskedReply: (error: RingholdError) => Buffer | undefined = () => undefined
   #loggedAt = Number.NEGATIVE_INFINITY
@@ -59,8 +59,8 @@ export class ConnectionLimit {
   }
 
   /**
-   * Applies the limit to a server's new connections. `unaskedReply` returns the bytes to send to a surplus connection
-   * that is closed before its request has arrived. By default, it is closed without a reply.
+   * Applies the limit to a server's new connections. `unaskedReply` returns the bytes to send to an over-limit
+   * connection that is closed before its request has arrived. By default, it is closed without a reply.
    */
   guard(server: Server, unaskedReply?: (error: RingholdError) => Buffer): void {
     if (unaskedReply !== undefined) this.#unaskedReply = unaskedReply
@@ -68,24 +68,36 @@ export class ConnectionLimit {
     server.prependListener('connection', (socket: Socket) => this.#add(socket))
   }
 
-  /** Returns whether a connection is surplus. The caller must then call `refuse`, `serveOnce` or `admit`. */
+  /**
+   * Returns whether a connection is surplus, which means that it exceeds the connection limit. The caller must then
+   * call `refuse`, `serveOnce` or `admit`.
+   */
   isSurplus(socket: Socket): boolean {
     return this.#find(socket) !== undefined
   }
 
-  /** Logs the refusal of a surplus connection and returns the error to send. Returns undefined for other connections. */
+  /**
+   * Logs the refusal of a connection that exceeds the connection limit, and returns the error to send. Returns
+   * undefined for other connections.
+   */
   refuse(socket: Socket): RingholdError | undefined {
     const surplus = this.#find(socket)
     return surplus && this.#refuse(surplus)
   }
 
-  /** Records that a surplus connection gets a normal reply before it closes, so that it is not logged as refused. */
+  /**
+   * Records that a connection over the limit gets one normal reply before it closes, so that it is not logged as
+   * refused.
+   */
   serveOnce(socket: Socket): void {
     const surplus = this.#find(socket)
     if (surplus !== undefined) surplus.isHandled = true
   }
 
-  /** Lets a connection stay open even if it is surplus. The peer port calls this for authenticated peers. */
+  /**
+   * Lets a connection stay open even if it exceeds the connection limit. The peer port calls this for authenticated
+   * peers.
+   */
   admit(socket: Socket): void {
     const surplus = this.#find(socket)
     if (surplus === undefined) return
@@ -102,7 +114,8 @@ export class ConnectionLimit {
       this.#admitted.add(socket)
       return
     }
-    // After a pause of the process, `setImmediate` lets a request that has arrived in the meantime be read first.
+    // Close the over-limit connection after a timeout. If the process was paused, `setImmediate` lets a request that
+    // arrived during the pause be read first.
     const deadline = setTimeout(() => setImmediate(() => this.#close(socket)), surplusMsMax).unref()
     this.#surplus.set(socket, { socket, origin: originOf(socket), reason, deadline, isHandled: false })
     const { openFiles } = this.#options

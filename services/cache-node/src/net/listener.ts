@@ -73,7 +73,9 @@ export const defaultListenerTimeouts: ListenerTimeouts = {
   checkMs: 1_000,
 }
 
-/** Matches the requests that are answered even on a surplus connection: the health probes and the metrics. */
+/**
+ * Matches the requests that are answered even if the connection limit is exceeded: the health probes and the metrics.
+ */
 const monitoringUrl = /^\/(livez|readyz|metrics)(\?|$)/
 
 /**
@@ -181,8 +183,8 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
 }
 
 /**
- * Sends the error for a surplus connection. The response ends only after the request's body has arrived, because closing
- * earlier would reset the connection of a client that is still sending.
+ * Sends the error to a connection that exceeds the connection limit. The response ends only after the request's body
+ * has arrived, because closing earlier would reset the connection of a client that is still sending.
  */
 function refuseConnection(response: ServerResponse, error: RingholdError, self: string): void {
   const { status, headers, body } = problemReply(error, self)

@@ -10,15 +10,27 @@
 import { readFileSync } from 'node:fs'
 import type { Server, Socket } from 'node:net'
 
-/** The most surplus connections that one port keeps open while they wait for their reply; see connection-limit.ts. */
+/**
+ * The most connections beyond its connection limit that one port keeps open, so that they can be sent a reply before
+ * they are closed (see connection-limit.ts).
+ */
 export const surplusMax = 16
-/** The descriptors kept for each member: a replication link and two gossip links, in both directions. */
+/**
+ * The file descriptors reserved for each fleet member: one replication connection and two gossip connections, in both
+ * directions.
+ */
 const descriptorsPerMember = 6
-/** The number of nodes that can join while clients use all of their descriptors. */
+/**
+ * File descriptors are reserved for this many additional nodes, so that they can join even if clients use all the
+ * others.
+ */
 const joiningMembers = 2
 /** A node has a client port, a Redis port and a peer port. */
 const ports = 3
-/** How long a limit that was read stays in use. An operator can change the limit of a running process with `prlimit`. */
+/**
+ * How long the process's limit of open files is cached. It is read again because an operator can change it with
+ * `prlimit`.
+ */
 const rereadAfterMs = 250
 
 export interface OpenFilesOptions {
@@ -50,12 +62,18 @@ export class OpenFiles {
     return this.#limit
   }
 
-  /** The number of surplus connections that each port may keep open. As many descriptors are kept for files. */
+  /**
+   * How many connections beyond its connection limit each port may keep open for a moment. The same number of file
+   * descriptors is reserved for opening files.
+   */
   get surplusPerPort(): number {
     return Math.min(surplusMax, Math.ceil(this.limit / surplusMax))
   }
 
-  /** The most client connections that fit, on all ports together. Connections of peers can lower the number. */
+  /**
+   * The most client connections that the limit of open files allows, on all ports together. Connections of peers can
+   * lower the number.
+   */
   get clientsMax(): number {
     return Math.max(0, this.#clientsEnd - this.#usedAtStart)
   }
@@ -65,17 +83,26 @@ export class OpenFiles {
     this.#usedAtStart = Math.max(this.#usedAtStart, descriptorOf(server) + 1)
   }
 
-  /** Returns whether a new connection has a descriptor that clients may use. */
+  /**
+   * Returns whether a new connection's file descriptor is in the range that clients may use. Higher descriptors are
+   * reserved for peers and files.
+   */
   isForClients(socket: Socket): boolean {
     return descriptorOf(socket) < this.#clientsEnd
   }
 
-  /** Returns whether a new connection has one of the last descriptors, which are kept for files and DNS lookups. */
+  /**
+   * Returns whether a new connection took one of the last file descriptors below the process's limit, which are
+   * reserved for files and DNS lookups.
+   */
   isForFiles(socket: Socket): boolean {
     return descriptorOf(socket) >= this.limit - this.surplusPerPort
   }
 
-  /** The first descriptor that clients may not use. Clients always get at least half of the limit. */
+  /**
+   * The lowest file descriptor number that client connections may not use. Clients always get at least half of the
+   * limit of open files.
+   */
   get #clientsEnd(): number {
     const { limit } = this
     const reserved = (ports + 1) * this.surplusPerPort + descriptorsPerMember * (this.#members() + joiningMembers)

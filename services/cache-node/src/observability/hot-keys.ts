@@ -137,7 +137,6 @@ export class HotKeys {
   }
 }
 
-/** Derives hot keys and latency histograms from a sample of the node's commands. */
 /** Latency bucket bounds, ranging from a local cache hit to the client's default timeout. */
 const boundsSeconds = [
   0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 2.5,
@@ -145,6 +144,7 @@ const boundsSeconds = [
 /** `ignoreBOM` keeps a leading U+FEFF, which is a part of the key. */
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
+/** Derives hot keys and latency histograms from a sample of the node's commands. */
 export class CommandSamples {
   readonly hotKeys: HotKeys
   readonly reads = new Histogram(boundsSeconds)

@@ -120,7 +120,8 @@ export class Scans {
     const from = parseCursor(request.cursor, qualifiedKeyBytes)
     const cache = (name: string) => names?.has(name) ?? true
     const scan = { cache, prefix: Buffer.from(prefix), from, end, keysMax: limit, includesStale: includeStale === true }
-    // No cache has the empty name, so these pages take turns with those of every cache.
+    // The queue serves cache names round-robin. Pages that span all caches use the empty name, which no cache has, so
+    // they get their own turn.
     const { keys, next } = await this.#queue.run('', async () => {
       checkConnected(caller)
       return engine.scanLocally(scan, moment())

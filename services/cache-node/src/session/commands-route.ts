@@ -115,7 +115,7 @@ class ReplyTransport implements SessionTransport {
 
   send(bytes: Uint8Array, done?: () => void): boolean {
     if (!this.#raw.headersSent) {
-      // Buffer a copy, so that the pooled buffer is free for other connections.
+      // Keep a copy of the reply bytes, so that their pooled buffer can be released for other connections at once.
       if (this.#heldBytes + bytes.length <= outputBytes) {
         this.#held.push(new Uint8Array(bytes))
         this.#heldBytes += bytes.length

@@ -15,12 +15,12 @@ const groupCount = 1_024
 
 interface Refusal {
   readonly error: RingholdError
-  /** The position of its error frame among all error frames of the session, starting at 1. */
+  /** The position of this refusal's error frame among all error frames that the session has sent, starting at 1. */
   readonly number: number
 }
 
 export class RefusedKeys {
-  /** The latest refusal in each group of keys that the client has not confirmed yet. */
+  /** The latest refused read and write for each group of keys, until the client confirms that it has seen the error. */
   readonly #reads = new Map<number, Refusal>()
   readonly #writes = new Map<number, Refusal>()
   #errorsSent = 0
@@ -38,7 +38,7 @@ export class RefusedKeys {
     if (command === undefined || command.type === 'lease' || !error.retryable || error.executed !== 'no') return
     const refusals = command.isWrite ? this.#writes : this.#reads
     const group = groupOf(command)
-    // Deleting first keeps the Map sorted by number.
+    // Delete the old entry first, so that the Map's insertion order stays sorted by error number.
     refusals.delete(group)
     refusals.set(group, { error, number })
   }

@@ -68,7 +68,10 @@ export class Responder {
   readonly #clock = new ClientClock()
   #client = 0
   #acceptsTags = false
-  /** Undefined until the client opts in with its first `resume` frame. */
+  /**
+   * The keys whose commands are refused until the client has seen an earlier error for them, which keeps retries in
+   * order. Undefined until the client opts in with its first `resume` frame.
+   */
   #refusedKeys: RefusedKeys | undefined
   /** A `get` command that is waiting for a buffer for its large value. */
   blocked: CommandView | undefined
@@ -143,8 +146,8 @@ export class Responder {
   }
 
   /**
-   * Answers the ping of a near cache, and so confirms that the client has received all invalidations so far. A node
-   * that is not ready may have missed some, so it does not answer.
+   * Answers a client's poll for missed near cache invalidations with the sequence number of the latest one. A node that
+   * is not ready may itself have missed changes, so it does not answer.
    */
   confirm(id: number): void {
     if (this.#handler.isServing()) this.#hit.watch?.confirm(id)

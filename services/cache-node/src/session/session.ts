@@ -280,7 +280,8 @@ export class Session {
     const bytes = highWaterMarkOf(this.#options.handler.pools)
     if (this.#writer.length >= bytes) this.#flush()
     if (!this.#isClosed && this.#responder.inFlight < waitingMax && !this.#options.transport.isFull(bytes)) return true
-    // The session cannot use a buffer until its client catches up, so it must not hold up others that wait for one.
+    // The session is under backpressure and cannot use a buffer yet. Leave the buffer pools' wait queues, so that it
+    // does not hold up other sessions.
     this.#commandBuffers.leave()
     this.#replyBuffers.leave()
     return false

@@ -165,8 +165,8 @@ const cachesSchema = {
 
 export interface StatsRouteOptions {
   /**
-   * Returns the node's statistics, without what the client may not see. They list only `cache` if it is given, else the
-   * caches whose names sort after `after`, else the largest caches.
+   * Returns the node's statistics, limited to what the client is allowed to see. The per-cache part covers only `cache`
+   * if it is given. Otherwise it covers the caches whose names sort after `after` or, by default, the largest caches.
    */
   readonly stats: (cache: string | undefined, request: IncomingMessage, after?: string) => NodeStats
 }

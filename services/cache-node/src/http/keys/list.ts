@@ -126,8 +126,8 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
     const numbers = { limit: numberOf(query.limit), end: numberOf(query.end) }
     const request = { ...query, ...numbers, caches: named, includeStale: query.stale === 'true' }
     const { caches, cursor } = await localKeys(request, raw.socket)
-    // A forbidden cache fails the request instead of being left out, which would make a backup incomplete. The page
-    // counts once against the rate limit.
+    // If the client may not list one of the caches, fail the whole request, because omitting that cache would make a
+    // backup incomplete. `enter` is called only once, so the page counts once against the rate limit.
     const names = named ?? [...caches.keys()]
     const checked = names.find((cache) => !mayList(raw, cache)) ?? names[0]
     if (checked !== undefined) enter(raw, { type: 'keys', cache: checked })
