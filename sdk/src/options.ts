@@ -243,7 +243,8 @@ function seedsOf(nodes: unknown, scheme: 'http' | 'https'): string[] {
 
 /** Splits a string at commas and whitespace, and drops the quotes that an env file can leave in a variable. */
 function addressesIn(item: unknown): unknown[] {
-  // Credentials are rejected, and must stay in one piece so that the error message can leave them out.
+  // Do not split an address with credentials (`user:password@host`). It is rejected later, and must stay in one piece
+  // so that the error message can hide the password.
   if (typeof item !== 'string' || item.includes('@')) return [item]
   return item.split(/[\s,"']+/).filter((address) => address !== '')
 }
@@ -267,7 +268,7 @@ function tlsOf(tls: TlsOptions | undefined): TlsOptions | undefined {
   if (typeof tls !== 'object' || tls === null)
     throw badOption("`tls` must be an object, such as { ca: readFileSync('ca.pem') }")
   for (const name of ['ca', 'cert', 'key'] as const) checkPem(name, [tls[name]].flat())
-  // In `tls.connect`, a property that is undefined replaces Node's default.
+  // Remove the properties that are undefined, because they would override the defaults of `tls.connect`.
   return Object.fromEntries(Object.entries(tls).filter(([, value]) => value !== undefined))
 }
 
@@ -276,7 +277,8 @@ function checkPem(name: string, items: readonly unknown[]): void {
   const isNotPem = (item: unknown) => typeof item === 'string' && !item.includes('-----BEGIN ')
   const [text] = items
   if (typeof text !== 'string' || text === '' || !items.every(isNotPem)) return
-  // Any other text may be a private key in another encoding, so it stays out of the message.
+  // Quote the text in the error message only if it looks like a path. Any other text may be a private key in another
+  // encoding.
   const path = /^[^\n]{1,255}\.[a-z]{2,4}\s*$|^[./~][^\n+=]{1,100}\s*$/i.test(text) ? text.trim() : undefined
   const found = path === undefined ? 'a path or other text' : `the path ${JSON.stringify(path)}`
   const example = `readFileSync(${JSON.stringify(path ?? `${name}.pem`)})`

@@ -92,7 +92,8 @@ export class KeyvRinghold extends EventEmitter {
     if (!this.namespace) return key
     const added = `${this.namespace}::`
     const text = String(key)
-    // A key that already starts with `namespace::` is prefixed again, so that two keys never share an entry.
+    // Keyv 5 may have prefixed the key with `namespace:` already. All other keys get `namespace::`, even if they start
+    // with that text, so that two different keys never share an entry.
     const isPrefixed = !this.#isKeyv6 && text.startsWith(`${this.namespace}:`) && !text.startsWith(added)
     return isPrefixed ? text : added + text
   }

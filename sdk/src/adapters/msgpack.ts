@@ -56,7 +56,8 @@ extend(
 const format: Format = {
   keepsBytes: true,
   bigint: (value) => value,
-  // MessagePack has no invalid date, so it becomes null, as in JSON. The encoder recognizes only this realm's Date.
+  // MessagePack has no invalid date, so it becomes null, as in JSON. A valid date is copied, because the encoder does
+  // not recognize a Date from another realm, such as a `vm` context.
   date: (value) => (Number.isNaN(value.getTime()) ? null : new Date(value)),
   map: (pairs) => new Map(pairs),
   set: (members) => new Set(members),

@@ -29,8 +29,8 @@ export class Build<Page> {
     this.#serverDistDir = serverDistDir
     const distDir = join(serverDistDir, '..')
     const assetsDir = join(distDir, 'static')
-    // BUILD_ID alone is not enough: it is a constant if `deploymentId` is set, and `generateBuildId` may return one.
-    // The names of the static assets contain hashes of their contents.
+    // Identify the build by BUILD_ID, the deployment ID and the names of the static assets, which contain content
+    // hashes. BUILD_ID alone is not enough, because it can be a constant if `deploymentId` or `generateBuildId` is set.
     const identity = [
       readFileSync(join(distDir, 'BUILD_ID'), 'utf8'),
       process.env.NEXT_DEPLOYMENT_ID ?? '',

@@ -31,7 +31,10 @@ export interface Creation {
   readonly startedAt: number
   /** When the entry was handed to the cache. */
   readonly storedAt: number
-  /** The logical time at `storedAt`. Prerendered pages and entries of SDK 0.1.0 have none. */
+  /**
+   * The position of the entry's write on the logical clock that orders entries and tag invalidations. Prerendered pages
+   * and entries of SDK 0.1.0 have none.
+   */
   readonly version?: number | undefined
 }
 
@@ -39,7 +42,10 @@ export interface Creation {
 interface Invalidation {
   readonly stale: number
   readonly expired: number
-  /** The logical time of the invalidation. SDK 0.1.0 does not record it. */
+  /**
+   * The position of the invalidation on the logical clock that orders entries and tag invalidations. SDK 0.1.0 does not
+   * record it.
+   */
   readonly version?: number | undefined
 }
 
@@ -64,7 +70,10 @@ const clockKey = 'clock:'
 
 export class TagInvalidations {
   readonly #cache: Cache
-  /** The invalidations whose markers are not stored yet, by tag. They already apply to reads in this process. */
+  /**
+   * The tag invalidations that have not been written to the fleet yet, by tag. They already apply to reads in this
+   * process.
+   */
   readonly #pending = new Map<string, Marker>()
   /** The in-flight writes of invalidation markers, by tag. Only first attempts are tracked, not retries. */
   readonly #marking = new Map<string, Promise<unknown>>()
@@ -89,12 +98,15 @@ export class TagInvalidations {
     await Promise.all([marked, expiresAtOnce(durations) && this.#deleteTagged(tags)])
   }
 
-  /** Works like `invalidate`, but only writes the markers and does not delete the tagged entries. */
+  /**
+   * Works like `invalidate`, but only writes each tag's marker, the cache entry that records its invalidation. It does
+   * not delete the tagged entries.
+   */
   async mark(tags: readonly string[], { expire }: Durations = { expire: 0 }): Promise<void> {
     const stale = Date.now()
     const delayMs = expire === undefined || Number.isNaN(expire) ? foreverMs : Math.min(expire * 1000, foreverMs)
-    // The invalidation gets its logical time when its marker is stored. Until then, it counts as newer than every
-    // entry.
+    // The version is Infinity for now, so the invalidation counts as newer than every entry. It gets its real version
+    // when it is written to the fleet.
     const marker = { stale, expired: stale + Math.max(delayMs, 0), version: Number.POSITIVE_INFINITY }
     for (const tag of tags) this.#pending.set(tag, merged(this.#pending.get(tag), marker))
     const attempt = this.#storeMarkers([...new Set(tags)])
@@ -136,7 +148,10 @@ export class TagInvalidations {
     return { invalidations: markers.flatMap(invalidationsIn), isComplete }
   }
 
-  /** Tries once to store the pending markers of the tags, and returns the tags whose entries have expired. */
+  /**
+   * Tries once to write the pending invalidations of the tags to the fleet, and returns the tags whose entries have
+   * expired.
+   */
   async #storeMarkers(tags: readonly string[]): Promise<string[]> {
     const markers = tags.map((tag) => [tag, this.#pending.get(tag) as Marker] as const)
     const clock = this.tick()
@@ -179,14 +194,20 @@ export class TagInvalidations {
     this.#isRetrying = false
   }
 
-  /** Deletes the entries that carry the tags, so that they stay invalid even if a marker is evicted. */
+  /**
+   * Deletes the entries that carry the tags, so that they stay invalid even if the fleet evicts the record of the
+   * invalidation.
+   */
   async #deleteTagged(tags: readonly string[]): Promise<void> {
     const storable = tags.filter(isStorableTag)
     if (storable.length > 0) await this.#cache.invalidateTag(storable, { failOpen: true }).catch(warn)
   }
 }
 
-/** Returns whether an entry can carry the tag. Other tags take effect through their markers alone. */
+/**
+ * Returns whether Ringhold accepts the tag on an entry. Other tags still work, because every read also checks the
+ * recorded invalidations of its tags.
+ */
 export function isStorableTag(tag: string): boolean {
   return tag !== '' && isWellFormed(tag) && Buffer.byteLength(tag) <= tagBytesMax
 }
@@ -208,7 +229,10 @@ const markerKeyOf = (tag: string) => storableKeyOf(`tag:${tag}`)
 
 const expiresAtOnce = ({ expire }: Durations) => expire !== undefined && expire <= 0
 
-/** Returns whether the invalidation has expired its entries. An immediate expiry does not depend on any clock. */
+/**
+ * Returns whether a tag invalidation's expiry time has passed. `expired <= stale` marks an invalidation that expires
+ * entries at once, whatever the local clock says.
+ */
 const hasExpired = ({ stale, expired }: Invalidation) => expired <= stale || expired <= Date.now()
 
 /** Returns whether the invalidation happened after the computation of the entry began. */

@@ -28,7 +28,7 @@ interface CachedPage {
 
 /** A page as the fleet stores it. */
 interface StoredPage extends CachedPage {
-  /** The logical time of the write. */
+  /** The position of the write on the logical clock that orders entries and tag invalidations. */
   readonly version?: number | undefined
   /** Whether the page is a copy of a prerendered page or replaces one. It is absent for all other pages. */
   readonly prerendered?: 'copied' | 'replaced' | undefined
@@ -269,7 +269,8 @@ async function write(
   if (entry.version === undefined) return
   if (typeof expire === 'number' && expire <= 0) return void (await cache.delete(key, { failOpen }))
   const ttlMs = typeof expire === 'number' ? Math.min(Math.ceil(expire * 1000) || foreverMs, foreverMs) : undefined
-  // Store only as many tags as an entry allows. The remaining tags invalidate the entry through their markers.
+  // Store only as many tags as an entry allows. The remaining tags still work, because every read also checks the
+  // recorded invalidations of its tags.
   const storable = [...new Set(tags)].filter(isStorableTag).slice(0, tagsMax)
   try {
     await cache.set(key, serialize(entry), { tags: storable, ttlMs, failOpen })

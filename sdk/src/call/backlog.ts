@@ -1,6 +1,6 @@
 /**
- * The commands that batches have not started yet because of the in-flight limits. Before a later command on the same key
- * starts, the backlog starts the waiting one, so that the two stay in order.
+ * Tracks the commands of multi-key calls (batches) that have not started yet because of the in-flight limits. Before a
+ * later command on the same key starts, the waiting one is started, so that the two stay in order.
  */
 import type { Command } from '../protocol/index.ts'
 import { isWrite, keyIdOf } from './key-order.ts'
@@ -21,7 +21,7 @@ export class Backlog {
   size = 0
   /** The batches whose commands are not in `#byKey` yet. A batch is indexed only when another call has to search it. */
   readonly #unindexed = new Set<WaitingBatch>()
-  /** The IDs of the keys under which each of the other batches is indexed. */
+  /** For each batch that is indexed in `#byKey`, the IDs of the keys under which it appears there. */
   readonly #indexed = new Map<WaitingBatch, readonly string[]>()
   /** The waiting commands of each key, with the oldest batch first. */
   readonly #byKey = new Map<string, Map<WaitingBatch, WaitingCommand[]>>()
@@ -42,7 +42,10 @@ export class Backlog {
     this.size = this.#indexed.size + this.#unindexed.size
   }
 
-  /** Starts the waiting commands that must take effect before `command`. `own` is the batch that it belongs to. */
+  /**
+   * Starts the commands on the same key that are still waiting in earlier batches, so that they take effect before
+   * `command`. `own` is the batch that `command` belongs to, if any.
+   */
   startBefore(command: Command, own?: WaitingBatch): void {
     if (this.size === 0 || command.type === 'lease') return
     if (this.size === 1 && own !== undefined && this.#unindexed.has(own)) return

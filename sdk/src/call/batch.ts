@@ -248,7 +248,7 @@ class Batch<C extends Command, R> implements WaitingBatch {
     while (!admission.hasCapacityFor(call.bytes) && !signal?.aborted) {
       const beforeMs = now()
       await admission.whenIdle(capacityPollMs)
-      // A stall of this process does not count, as with the deadlines of calls.
+      // Cap the time that one poll adds, so that a stall of this process does not use up the batch's timeout.
       stuckMs += Math.min(now() - beforeMs, 5 * capacityPollMs)
       if (successes !== successesNow()) {
         successes = successesNow()

@@ -217,7 +217,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   }
 
   succeed(outcome: Outcome): void {
-    // A read that has overtaken a refused write may have returned the old value, so it is repeated after that write.
+    // If this read has overtaken an earlier write to its key that is waiting for a retry, it may have returned the old
+    // value. Discard the result; `withdraw()` repeats the read after that write.
     if (this.queue !== undefined && this.command.type === 'get' && !this.isCancelled && this.withdraw()) return
     const { fleet, admission, budget, busyWait } = this.#dependencies
     const { breaker } = this.endpoint as Endpoint
@@ -308,7 +309,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   #isOnAllOwners(outcome: Outcome | undefined): boolean {
     if (outcome === undefined || outcome.type === 'accepted') return false
     const copies = 'copies' in outcome ? outcome.copies : undefined
-    // A `take` or `getAndTouch` may not report its copies. Other outcomes without copies have changed nothing.
+    // Without a number of copies, a hit comes from a `take` or `getAndTouch`, whose change may not have reached all
+    // owners. Any other outcome without that number has changed nothing.
     if (copies === undefined) return outcome.type !== 'hit'
     return copies >= (this.routes?.ring.ownersPerToken ?? 0)
   }

@@ -11,7 +11,7 @@
  */
 import { RingholdError } from '../protocol/index.ts'
 
-/** The tasks that are running application code, by the function name under which they appear in stack traces. */
+/** The running loaders and `update` functions, keyed by the function name under which each appears in stack traces. */
 const running = new Map<string, Task>()
 let runs = 0
 
@@ -20,14 +20,15 @@ export class Task {
   /** The tasks that this one is waiting for, each with the number of calls that wait. */
   #awaited: Map<Task, number> | undefined
 
-  /** Whether any task is running application code. If not, no call can be part of a task. */
+  /** Whether any loader or `update` function is running. If not, no call can be part of a deadlock. */
   static get isAnyRunning(): boolean {
     return running.size > 0
   }
 
   /**
-   * Returns the innermost task that is waiting for the calling function, or undefined if there is none. Call it after
-   * an `await` that outlasts the current microtasks, so that the application has had time to await the call.
+   * Returns the innermost task (a load or an update) that is waiting for the calling function, or undefined if there is
+   * none. Call it after an `await` that outlasts the current microtasks, so that the application has had time to await
+   * the call.
    */
   static current(): Task | undefined {
     if (running.size === 0) return undefined

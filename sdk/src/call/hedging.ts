@@ -40,7 +40,8 @@ export class Hedging {
    */
   tryFirst(call: Call, coordinator: Endpoint): boolean {
     if (!this.#isSilent(coordinator, call.sentMs)) return false
-    // Keep pinging, because no call may reach the coordinator to find out that it has recovered.
+    // Keep pinging the unresponsive coordinator. Reads now go to the replica, so the client might otherwise never
+    // notice that the coordinator has recovered.
     coordinator.connection.ping()
     const replica = this.#mayHedge(call, call.sentMs) ? this.#replicaOf(call, call.sentMs) : undefined
     if (replica !== undefined) this.#send(call, replica, { isPaid: false, route: () => this.#options.route(call) })
@@ -111,7 +112,10 @@ export class Hedging {
 interface HedgeOptions {
   /** Whether this hedged read has already been counted against the budget that limits hedged reads. */
   readonly isPaid: boolean
-  /** Sends the call to its coordinator. It is undefined if that has happened already. */
+  /**
+   * Sends the call to its coordinator, as a fallback if the replica does not answer. Undefined if the call has already
+   * been sent there.
+   */
   readonly route: (() => void) | undefined
   readonly counters: Counters
   readonly budget: HedgeBudget
@@ -138,7 +142,7 @@ export class Hedge implements Attempt {
   #isPaid: boolean
 
   constructor(call: Call, endpoint: Endpoint, { isPaid, route, counters, budget }: HedgeOptions) {
-    // Only the coordinator reports changes to a near cache, so the hedge does not subscribe to them.
+    // Copy the get without its subscription to near cache invalidations, because only the coordinator sends those.
     const { cache, key, isWhole } = call.command as GetCommand
     this.command = { type: 'get', cache, key, isWhole }
     this.endpoint = endpoint

@@ -111,7 +111,8 @@ export function isWrite({ type }: { readonly type: string }): boolean {
  */
 export function resolveOvertaken(command: Command, later: ExecutedWrite): Outcome | 'retry' | 'fail' {
   const condition = conditionOf(command)?.type
-  // The later write has changed the version and ended the lease, so these conditions can no longer hold.
+  // A retry is harmless if the two writes commute, or if this one is conditional on a version or a lease. The later
+  // write has changed the version and ended the lease, so such a condition now fails.
   if (condition === 'version' || condition === 'lease' || commutes(command, later.command)) return 'retry'
   if (!isOverwrite(command) || !isOverwrite(later.command)) return 'fail'
   if (ackOf(command) === 'none') return { type: 'accepted' }

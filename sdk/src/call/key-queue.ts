@@ -99,7 +99,8 @@ export class KeyQueue<C extends QueuedCall> {
     }
     this.#failedReads.delete(call)
     this.#advance(call === this.#leader ? route : undefined)
-    // A hot key always has reads in flight. They need no queue once the coordinator responds and nothing is retried.
+    // Discard the queue once the coordinator responds and only first attempts of reads remain. Waiting for those reads
+    // too could take forever, because a hot key always has some in flight.
     if (route?.isDefault && this.#waiting.length + this.#writesInFlight.size + this.#failedReads.size === 0)
       this.#drain()
   }

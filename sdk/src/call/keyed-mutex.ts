@@ -5,7 +5,8 @@ export class KeyedMutex {
   readonly #last = new Map<string, { readonly finished: Promise<unknown>; readonly task: Task }>()
 
   /**
-   * Returns the task by which deadlock detection knows the work queued under this ID, or a new task if none is queued.
+   * Returns the `Task` that represents the work queued under this ID in the wait-for graph that detects deadlocks, or a
+   * new task if no work is queued.
    */
   taskOf(id: string): Task {
     return this.#last.get(id)?.task ?? new Task()

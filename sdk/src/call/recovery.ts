@@ -157,7 +157,8 @@ export class Recovery {
     if (overtaker === undefined || lastError === undefined) return false
     const resolution = resolveOvertaken(command, overtaker)
     if (resolution === 'retry') return false
-    // The key's queue may be in the middle of sending its calls, and must finish that before this call leaves it.
+    // End the call in a later microtask. The key's queue may be in the middle of sending its calls, and must finish
+    // that before this call is removed from it.
     soon(() => {
       if (call.isCancelled) return
       if (resolution === 'fail') call.end(call.mayHaveRun ? withUnknownOutcome(lastError) : lastError)
@@ -194,7 +195,8 @@ export class Recovery {
         if (await this.#isConnected(call)) continue
         return
       }
-      // A call that began before the client had a topology had no ring token then, so it is registered only now.
+      // Add the call to the lists of calls in flight if it is not there yet. The lists are indexed by ring token, which
+      // is unknown for a call that began before the client had a topology.
       if (call.list < 0 && !call.skipsQueue) order.add(call, fleet.tokenOf(call.command.key))
       const late = lateDeletes.before(call.command)
       const isUnblocked = late === undefined || (await lateDeletes.send(late))
@@ -310,7 +312,8 @@ export class Recovery {
     const id = keyIdOf(call.command)
     const known = this.#queues.get(id)
     const queue = known ?? this.#newQueue(id)
-    // A new queue takes over the key's other calls in flight, because each of them may need a retry too.
+    // Add the call to its key's queue. If the queue is new, also add the other calls in flight on that key, because
+    // they may need a retry too.
     for (const each of known === undefined ? [call, ...this.#options.order.othersOf(call)] : [call]) {
       queue.enter(each)
       each.queue = queue

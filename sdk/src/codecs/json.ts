@@ -190,7 +190,8 @@ function hiddenContentOf(value: object, isTopLevel: boolean): string | undefined
   if (types.isTypedArray(value)) return isTopLevel ? lossOf(value) : undefined
   if (value instanceof Error || types.isNativeError(value)) return contentLoss(value)
   if (Object.keys(value).length > 0) return undefined
-  // An instance of the application's own class may really be empty, unlike a RegExp, a Blob or a collection.
+  // An object without enumerable fields is accepted if it is an instance of an application class, which may really be
+  // empty. A RegExp, a Blob or a collection would lose its content.
   const isBuiltIn = Object.prototype.toString.call(value) !== '[object Object]'
   return isBuiltIn || Symbol.iterator in value ? contentLoss(value) : undefined
 }

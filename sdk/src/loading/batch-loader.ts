@@ -36,8 +36,9 @@ async function callOnce(
 ): Promise<{ readonly values: readonly unknown[] } | { readonly newOrder: readonly string[] }> {
   const argument = [...keys]
   let sorted: readonly unknown[] = []
-  // A loader can sort its keys and then remove them in chunks, which would leave no trace of the sort. A Proxy would
-  // notice that too, but native database drivers and `structuredClone` do not accept one as an array.
+  // Override `sort` on the array of keys to record the order that the loader sorts them into. The loader may then empty
+  // the array in chunks, which would hide that order. A Proxy is not an option, because native database drivers and
+  // `structuredClone` do not accept one as an array.
   const sort = (compare?: (a: string, b: string) => number) => {
     Array.prototype.sort.call(argument, compare)
     sorted = [...argument]

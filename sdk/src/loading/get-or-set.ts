@@ -216,7 +216,7 @@ const failedJoinsMax = 2
 /** One call that did not find a fresh value at once. It starts or joins loads, and falls back to stale values. */
 class Caller {
   readonly #request: LoadRequest
-  /** The logical time at which the call began. */
+  /** When the call began, on the logical clock that orders this process's calls and loads. */
   readonly #begunAt: number
   readonly #values = new Map<string, unknown>()
   /** For each key, how many loads of other callers have failed while this call waited for them. */
@@ -320,8 +320,9 @@ class Caller {
   }
 
   /**
-   * Returns whether a failed load decides this call's outcome. Another caller's load does so only if both callers asked
-   * for just this key, and this call's own load would have failed in the same way.
+   * Returns whether this call shares the error of a failed load, instead of loading the key itself. It always shares
+   * the error of its own load. It shares another caller's only if both asked for just this key, and its own load would
+   * have failed in the same way.
    */
   #shares({ by, cause }: LoadFailure): boolean {
     if (by === this.#request) return true

@@ -58,8 +58,8 @@ export class Lease {
   readonly #seen: Condition
   #coordinator: Endpoint | undefined
   /**
-   * Whether the coordinator supports recording a load whose client does not hold the lease. It is assumed to until it
-   * refuses such a request.
+   * Whether the coordinator can track a load whose client does not hold the lease, and so reject its value if the key
+   * changes meanwhile. The client assumes that it can, until it refuses such a request.
    */
   #hasRecords: boolean
   /** Whether the client has stopped waiting for the holder of the lease. */
@@ -75,7 +75,10 @@ export class Lease {
     this.#hasRecords = announced === 0 || (announced & capabilities.loads) !== 0
   }
 
-  /** Whether the coordinator has a record of the load, which can be renewed and must be released. */
+  /**
+   * Whether the coordinator is tracking this load of a missing key. If so, the client can renew that record, and must
+   * release it.
+   */
   get isRecorded(): boolean {
     return this.condition?.type === 'lease'
   }
@@ -120,7 +123,8 @@ export class Lease {
       this.#hasRecords = false
       return 'request'
     } else {
-      // The oldest nodes have no leases. The value can only be stored if the key is still as the client read it.
+      // The node runs a version without leases. Store the loaded value only if the key is still as the client last read
+      // it.
       this.condition = this.#seen
     }
     return 'load'

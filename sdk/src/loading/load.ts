@@ -114,8 +114,8 @@ export async function loadAll(request: LoadRequest, keys: readonly MissingKey[])
   for (let mayWait = loads.length === 1; waiting.length + ready.length > 0; mayWait = true) {
     const sentMs = now()
     if (sentMs >= request.untilMs) for (const { lease } of waiting) lease.stopWaiting()
-    // Only the first `batchInFlightMax` requests may wait at the node. The others are sent after those, and their
-    // waiting would add up.
+    // Only the first `batchInFlightMax` lease requests may wait at the node for another client's lease. Later requests
+    // are sent only after those have ended, so their waits would add up.
     const commands = waiting.map(({ lease }, at) => lease.request(loadMs, mayWait && at < batchInFlightMax))
     const steps: ReturnType<Lease['answered']>[] = []
     let isAnyHeld = false
@@ -145,7 +145,8 @@ async function loadTogether(request: LoadRequest, loads: readonly Load[], renewa
       cause = 'timeout'
     })
   } catch (error) {
-    // A loader often uses its caller's signal, and then fails because that caller has left.
+    // If the caller's signal is aborted, attribute the failure to that caller and not to the loader, because a loader
+    // often uses the same signal.
     return fail(request, loads, error, request.settings.call.signal?.aborted ? 'caller' : cause)
   } finally {
     for (const load of loads) renewals.delete(load)

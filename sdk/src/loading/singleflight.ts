@@ -59,7 +59,10 @@ export class Flight {
   startedAt = Number.POSITIVE_INFINITY
   endedAt = Number.POSITIVE_INFINITY
   readonly #result = deferred<LoadResult>()
-  /** Resolves to a logical time at which the value was still current, or to 0 if that is unknown. */
+  /**
+   * Resolves to a time at which the loaded value was known to be still current, or to 0 if there is none. The time is
+   * on the logical clock that orders calls and loads.
+   */
   readonly #confirmedAt = deferred<number>()
 
   constructor(tags: readonly string[]) {
@@ -78,7 +81,10 @@ export class Flight {
     return this.#result.promise
   }
 
-  /** Returns the result for a call that began at the given logical time. */
+  /**
+   * Returns the load's result for a call that began at the logical time `begunAt`. A call that began after the loader
+   * started gets 'changed' instead, unless the value was confirmed to be current after `begunAt`.
+   */
   async resultFor(begunAt: number): Promise<LoadResult> {
     if (begunAt < this.startedAt) return this.result
     return begunAt < (await this.#confirmedAt.promise) ? this.result : changed

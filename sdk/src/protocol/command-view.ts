@@ -41,7 +41,10 @@ export class CommandView {
   isBorrowed = false
   /** The ring token of the key, or -1 if it has not been computed yet. */
   token = -1
-  /** The handle under which the node's store has looked up this key in advance, or -1 if it has not. */
+  /**
+   * The key's position in the store's prefetch batch, which lets the store reuse its earlier lookup of the key. It is
+   * -1 if the key was not prefetched.
+   */
   ticket = -1
   /**
    * For a get: whether the client wants invalidation messages for the key. `version` is then the version in the

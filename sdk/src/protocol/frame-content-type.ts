@@ -6,7 +6,10 @@ import type { FrameWriter } from './frame-writer.ts'
 import { Names } from './names.ts'
 
 const [bytesType, jsonType, textType] = knownContentTypes
-/** The content types that were last read as strings. Every Buffer and every value of a codec has one. */
+/**
+ * A cache of recently decoded content type strings. Such strings are common, because the content types of Buffers and
+ * of codec output have no one-byte code.
+ */
 const namedTypes = new Names()
 
 /** Returns the one-byte code of a content type, or `namedContentType` if it has no code of its own. */

@@ -7,16 +7,19 @@
  * paused node is therefore unlimited for as long as the replicas answer.
  */
 
-/** The number of hedges that a full budget allows in a burst. */
+/** The number of hedged reads that a full budget allows in a burst. */
 export const hedgeBurstMax = 100
-/** The number of requests that earn one hedge. */
+/** The budget gains one hedged read for every this many requests. */
 export const requestsPerHedge = 50
 
 export class HedgeBudget {
   #hedges = hedgeBurstMax
   #requests = 0
 
-  /** Returns whether a hedge can be paid for. `requests` is the total number of requests so far. */
+  /**
+   * Returns whether the budget allows another hedged read. `requests` is the total number of requests so far, which
+   * refills the budget.
+   */
   allows(requests: number): boolean {
     this.#hedges = Math.min(hedgeBurstMax, this.#hedges + (requests - this.#requests) / requestsPerHedge)
     this.#requests = requests

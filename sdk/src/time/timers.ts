@@ -6,7 +6,8 @@
 import { performance } from 'node:perf_hooks'
 import timers from 'node:timers'
 
-// The annotation keeps the default import out of the declaration file, where it would require `esModuleInterop`.
+// The explicit type keeps the default import of `node:timers` out of the generated .d.ts file, where it would require
+// users to enable `esModuleInterop`.
 export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout }: typeof import('node:timers') =
   timers
 

@@ -94,7 +94,8 @@ export function tracedHttp<R>(trace: CommandTrace, run: (headers: Record<string,
 
 async function published<R>(trace: CommandTrace, run: (traceparent: string | undefined) => Promise<R>): Promise<R> {
   let result: R | undefined
-  // The traced function returns nothing, because the channel would publish its result.
+  // Pass the result through a variable. `tracePromise` would publish a returned result to subscribers, and trace
+  // messages must not contain cached values.
   await commands.tracePromise(async () => {
     result = await run(parseTraceparent(trace.traceparent))
   }, trace)

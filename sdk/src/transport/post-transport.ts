@@ -77,7 +77,8 @@ export class PostTransport implements Transport {
 
   distrust(sinceMs: number): void {
     if (this.#silentSinceMs >= sinceMs) return
-    // Requests in flight in the old connection pool cannot hang, because they end when their commands time out.
+    // Replace the connection pool that has stopped responding. Closing it gracefully cannot hang, because its requests
+    // end when their commands time out.
     void this.#pool.close()
     this.#pool = poolOf(this.#options)
     this.#active = 0

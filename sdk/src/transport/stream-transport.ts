@@ -46,7 +46,10 @@ export class StreamTransport implements Transport {
     return this.#streams.length > 0
   }
 
-  /** The oldest open stream, which carries pings and reports. */
+  /**
+   * The oldest open connection to the node. It carries the client's pings, and its reports of other nodes that do not
+   * respond.
+   */
   get first(): Stream | undefined {
     return this.#streams[0]
   }
@@ -111,7 +114,8 @@ export class StreamTransport implements Transport {
       const headers = (await credentials?.fresh()) ?? {}
       const upgraded = await upgrade(url, { ...options, headers })
       if (upgraded.type !== 'declined' || upgraded.status !== 401) return upgraded
-      // The access token may have been replaced while the request was on its way.
+      // The node rejected the access token, which may have been rotated in the meantime. Try once more if the `token`
+      // function has a new one.
       const renewed = await credentials?.renewed(headers)
       return renewed === undefined ? upgraded : await upgrade(url, { ...options, headers: renewed })
     } catch (error) {
