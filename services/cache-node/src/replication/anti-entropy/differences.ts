@@ -59,8 +59,8 @@ export class Differences {
     const known = this.#byPeer.get(peer)
     const before = known?.get(token)
     const isEqual = entries === 0 && low === 0 && high === 0
-    // Adopt the peer's version floor only if this node lacks none of the peer's entries. Otherwise the floor could make
-    // this node reject entries that it has yet to pull.
+    // Adopt the peer's version floor (the version below which absent entries count as deleted) only if this node lacks
+    // none of the peer's entries. Otherwise the floor could make this node reject entries that it has yet to pull.
     if (theirs.floor !== undefined && (isEqual || theirs.entries === 0)) this.#floorExchange.adopt(theirs.floor)
     else this.#floorExchange.follow(theirs)
     if (isEqual) {

@@ -38,7 +38,7 @@ const changesMax = 512
  * to process than a full record.
  */
 const keysPerList = 2_048
-/** Wire sizes for the repair traffic metric: a reply's overhead, and one digest. */
+/** The approximate bytes that a reply's header and one digest take on the wire, for the metric of repair traffic. */
 const replyBytes = 32
 const digestBytes = 14
 

@@ -34,7 +34,7 @@ import type { Differences } from './differences.ts'
  */
 const digestsMin = 256
 const digestsMax = 1_024
-/** Wire sizes for the repair traffic metric: one digest, and a request's overhead. */
+/** The approximate bytes that one digest and a request's header take on the wire, for the metric of repair traffic. */
 const digestBytes = 14
 const requestBytes = 32
 /**
@@ -66,7 +66,9 @@ interface RepairRound {
   /** The ring tokens whose digests are compared with the replica in this round. */
   readonly tokens: number[]
   readonly ring: string
-  /** The number of tokens of which the replica did not count as a copy when this round started. */
+  /**
+   * The number of ring tokens for which the replica was not known to hold all entries when this repair round started.
+   */
   readonly lacking: number
 }
 
@@ -330,8 +332,8 @@ export class Repair implements PullListener {
   }
 
   /**
-   * Handles a mismatch that the replica has given up on. The replica may hold entries that this coordinator lacks, so
-   * the coordinator starts its own pull if needed. Returns true if nothing is left to pull.
+   * Handles a digest mismatch that the replica has stopped trying to repair. The replica may hold entries that this
+   * coordinator lacks, so the coordinator pulls from it if needed. Returns true if nothing is left to pull.
    */
   #isKnown(peer: string, theirs: TokenDigest): boolean {
     if (!isWorthPulling(theirs)) return true

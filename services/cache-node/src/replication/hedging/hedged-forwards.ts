@@ -23,7 +23,10 @@ export interface HedgedForwardsOptions {
 }
 
 interface HedgeListener {
-  /** Called with whether the replica's answer ends the read. */
+  /**
+   * Called with true if the replica's answer completes the read, and with false if the replica declined or failed, or
+   * the read has already ended.
+   */
   readonly onResult: (isAnswered: boolean) => void
   readonly onSlow: (() => void) | undefined
 }

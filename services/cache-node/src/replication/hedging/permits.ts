@@ -20,32 +20,50 @@ import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { RpcResult } from '../wire/messages.ts'
 
-/** The shortest time between two permits to one replica, other than withdrawals. */
+/**
+ * The shortest time between two permits to one replica. A permit lets the replica answer hedged reads of some ring
+ * tokens. Withdrawing a permit is never delayed.
+ */
 const grantGapMs = 200
 
-/** The state of the permit for one replica. */
+/**
+ * The coordinator's record of one replica's permit, which lists the ring tokens whose hedged reads the replica may
+ * answer.
+ */
 class Grant {
-  /** The tokens for which the replica may hold a permit. They include withdrawals that it has not confirmed. */
+  /**
+   * The ring tokens for which the replica may believe that it can answer hedged reads. A withdrawn token stays in this
+   * set until the replica confirms the withdrawal.
+   */
   readonly held = new TokenSet()
-  /** The tokens of the last permit, or undefined if that request failed. */
+  /**
+   * The ring tokens in the last permit for hedged reads that was sent to the replica, or undefined if that request
+   * failed.
+   */
   sent: TokenSet | undefined = new TokenSet()
-  /** The number of the last permit. */
+  /** The sequence number of the last permit for hedged reads that was sent to the replica. */
   number = 0
   isInFlight = false
-  /** The earliest time for the next permit, and the time at which the last one must be renewed. */
+  /**
+   * The earliest time at which the replica may be sent another permit for hedged reads, and (`renewAt`) the time at
+   * which its current permit must be renewed.
+   */
   nextAt = 0
   renewAt = 0
   /**
-   * The value of `ReplicaProgress.permitChanges` for which the last permit was computed, or -1 if it must be computed
-   * again.
+   * The value of the change counter `ReplicaProgress.permitChanges` when the replica's permit for hedged reads was last
+   * computed, or -1 if the permit must be computed again.
    */
   changes = -1
 }
 
-/** A withdrawal for whose reply some work must wait. */
+/**
+ * Ring tokens whose write acknowledgements and handovers must wait until a replica confirms that it has stopped
+ * answering hedged reads for them.
+ */
 interface Barrier {
   readonly tokens: TokenSet
-  /** Whether commands wait too, and not only acknowledgements and handovers. */
+  /** Whether all commands for the tokens wait too (fencing), because the replica may have taken the tokens over. */
   readonly isFence: boolean
 }
 
@@ -54,7 +72,10 @@ export interface PermitsOptions {
   readonly rpc: PeerRpc
   readonly peers: PeerStates
   readonly progress: ReplicaProgress
-  /** Called when a fence is lifted, with the tokens that the replica took over during the stall. */
+  /**
+   * Called when this node may execute commands again after a stall, with the ring tokens that a replica took over in
+   * the meantime.
+   */
   readonly onFenceLifted: (takenOver: TokenSet | undefined) => void
 }
 
@@ -84,7 +105,10 @@ export class Permits {
     return false
   }
 
-  /** Returns whether acknowledging a write of a token, or handing the token over, must wait for a replica's reply. */
+  /**
+   * Returns whether acknowledging a write of a token, or handing the token over, must wait until a replica confirms
+   * that it has stopped answering hedged reads for it.
+   */
   isBlocked(token: number): boolean {
     if (this.#barriers.size === 0) return false
     for (const { tokens } of this.#barriers) if (tokens.has(token)) return true
@@ -96,12 +120,15 @@ export class Permits {
     return false
   }
 
-  /** Calls `retry` after the next reply that blocked work is waiting for. The work may still be blocked then. */
+  /**
+   * Calls `retry` when a replica next confirms the withdrawal of its permit for hedged reads, or that request fails.
+   * The caller must then check again whether its token is blocked.
+   */
   afterReply(retry: () => void): void {
     this.#waiting.push(retry)
   }
 
-  /** Withdraws the permit of a replica that has missed a write. */
+  /** Stops a replica from answering hedged reads, by withdrawing its permit, because it has missed a write. */
   missed(replica: string): void {
     const grant = this.#grants.get(replica)
     if (grant === undefined) return
@@ -109,11 +136,12 @@ export class Permits {
     if (grant.sent !== undefined && grant.sent.size > 0) this.#withdraw(replica, grant)
   }
 
-  /** Withdraws all permits, because each is valid for one ring. */
+  /** Withdraws every replica's permit to answer hedged reads, because a permit is valid only for one ring. */
   ringChanged(): void {
     const { ring, view } = this.#context
     for (const [replica, grant] of this.#grants) {
-      // A member that has left the ring on its own, or was declared dead, cannot be waited for.
+      // Forget the permit of a replica that is leaving or was declared dead, instead of waiting for it to confirm a
+      // withdrawal.
       if (this.#peers.isAway(replica) || view.get(replica)?.status === 'leaving') this.#grants.delete(replica)
       else if (grant.held.size > 0) {
         const lost = notOwnedBy(replica, grant.held, ring)
@@ -122,14 +150,20 @@ export class Permits {
     }
   }
 
-  /** Fences the tokens that replicas may have taken over while this node was stalled. */
+  /**
+   * Blocks commands for the ring tokens that replicas may have taken over while this node was stalled, until those
+   * replicas reply (fencing).
+   */
   stalled(): void {
     for (const [replica, grant] of this.#grants) {
       if (grant.held.size > 0) this.#withdraw(replica, grant, { tokens: grant.held.copy(), isFence: true })
     }
   }
 
-  /** Grants, updates or renews at most one permit, because computing one takes a pass over the ring tokens. */
+  /**
+   * Sends at most one replica a new or renewed permit to answer hedged reads. The limit exists because computing a
+   * permit takes a pass over all ring tokens.
+   */
   tick(): void {
     const { now, ring, self, settings } = this.#context
     if (settings.hedgeAfterMs === 0 || ring.ownersPerToken < 2) return
@@ -181,7 +215,8 @@ export class Permits {
     const { now } = this.#context
     const reply = result.type === 'reply' ? result.reply : undefined
     grant.isInFlight = false
-    // After a timeout, the replica may hold this permit or an earlier one.
+    // Only a reply shows which permit for hedged reads the replica holds. After a timeout, it may hold this permit or
+    // an earlier one, so `held` keeps the tokens of both.
     if (reply !== undefined) grant.held.clear()
     if (reply?.type === 'permitted' && reply.isAccepted) grant.held.addAll(tokens)
     else {

@@ -23,15 +23,18 @@ import type { PeerEnvelope, PeerReply, PeerRequest } from '../wire/messages.ts'
  */
 export const hedgedValueBytesMax = 262_144
 /**
- * How long a replica ignores its permits after it has stalled. That leaves a coordinator the time to reconnect and to
- * repeat a withdrawal.
+ * How long a replica declines hedged reads after it has stalled. That gives a coordinator time to reconnect and to
+ * withdraw the replica's permit for them again.
  */
 const suspensionMs = 2_000
 
 interface Permit {
   readonly tokens: TokenSet
   readonly number: number
-  /** The incarnations of the coordinator and of this node, and the count of ring changes, when the permit arrived. */
+  /**
+   * The incarnations of the coordinator and of this node, and the count of ring changes, when this permit for hedged
+   * reads arrived. The permit is invalid once one of them changes.
+   */
   readonly incarnation: number
   readonly ownIncarnation: number
   readonly ringChanges: number
@@ -69,7 +72,10 @@ export class ReplicaReads {
     expiresAt: undefined,
     isWhole: false,
   }
-  /** The reads that wait for the current 'drain' effect, and those that arrived later and need the next one. */
+  /**
+   * The hedged reads that wait until the peer requests already received have been handled (the 'drain' effect). `#next`
+   * holds the reads that arrived later and need another such pass.
+   */
   #draining: WaitingRead[] = []
   #next: WaitingRead[] = []
   #suspendedUntil = Number.NEGATIVE_INFINITY
@@ -80,7 +86,10 @@ export class ReplicaReads {
     this.#peers = options.peers
   }
 
-  /** Stores a coordinator's permit in place of its earlier one, and reports which of its tokens were taken over. */
+  /**
+   * Stores a coordinator's permit, which lists the ring tokens whose hedged reads this replica may answer, and replaces
+   * the earlier one. The reply says which tokens this replica has taken over from that coordinator.
+   */
   handlePermit(request: PeerRequest & { type: 'permit' }, { from, incarnation }: PeerEnvelope): PeerReply {
     const { ring, ringChanges, incarnation: ownIncarnation, now, settings } = this.#context
     const last = this.#permits.get(from)
@@ -103,7 +112,7 @@ export class ReplicaReads {
     return { type: 'permitted', isAccepted, takenOver }
   }
 
-  /** Returns whether this node holds a valid permit for a token. */
+  /** Returns whether the token's coordinator currently permits this replica to answer hedged reads for it. */
   hasPermit(token: number): boolean {
     const { ring, ringChanges, incarnation, now, settings } = this.#context
     const coordinator = ring.coordinator(token) ?? ''
@@ -117,8 +126,8 @@ export class ReplicaReads {
   }
 
   /**
-   * Returns whether this node can currently answer hedged reads of a token. A node that is claiming tokens may have
-   * been away, and may still lack invalidations.
+   * Returns whether this node can currently answer hedged reads of a token. It cannot while it is taking ownership of
+   * any tokens, because it may have been disconnected and missed invalidations.
    */
   mayAnswer(token: number): boolean {
     const { ownership, readiness } = this.#options
@@ -131,21 +140,24 @@ export class ReplicaReads {
     if (this.#draining.length === 0) this.#drain()
   }
 
-  /** Answers the waiting reads. `isComplete` is false if some requests from peers are still waiting to be handled. */
+  /**
+   * Answers the hedged reads that waited for earlier peer requests to be handled. If some of those requests are still
+   * unhandled, `isComplete` is false and the reads are declined.
+   */
   drained(isComplete: boolean): void {
     for (const { command, done } of this.#draining) done(isComplete ? this.#answer(command) : undefined)
     this.#draining = []
     if (this.#next.length > 0) this.#drain()
   }
 
-  /** Suspends all permits, because this node has stalled or has dropped its entries. */
+  /** Declines all hedged reads for `suspensionMs`, because this node has stalled or has dropped its entries. */
   suspend(): void {
     this.#suspendedUntil = this.#context.now + suspensionMs
   }
 
   /**
-   * Forgets the permits of members that are no longer in the view. A new node could reuse such a name, and its permits
-   * would then look older than the stored one.
+   * Forgets the permits for hedged reads from coordinators that are no longer in the member list. A new node could
+   * reuse such a name, and its permits would then look older than the stored one.
    */
   viewChanged(): void {
     for (const name of this.#permits.keys()) if (!this.#context.view.has(name)) this.#permits.delete(name)
@@ -164,7 +176,8 @@ export class ReplicaReads {
     this.#lengthOnly.isWhole = command.isWhole
     const found = store.readInto(command.token, command, now, this.#lengthOnly)
     if (found === 'hit' && this.#lengthOnly.length > hedgedValueBytesMax) return undefined
-    // The coordinator may hold a key that this node has evicted on its own.
+    // Decline the read instead of reporting a miss if this replica may have evicted the key, because the coordinator
+    // may still hold it.
     const mayBeEvicted = found === 'evicted' || evictions.hasEvictedAsReplica
     if (found !== 'hit' && mayBeEvicted && store.version(command, now) === undefined) return undefined
     counters.replicaReads++

@@ -50,19 +50,25 @@ import type { Ownership } from './ownership.ts'
  * converge within milliseconds, and commands are waiting for the claimed tokens.
  */
 const otherRingBackoffMsMax = 80
-/** A claim waits this many request timeouts for its reply, because a node that has just started replies slowly. */
+/**
+ * The timeout for asking a peer to release ring tokens to this node, as a multiple of the normal request timeout. It is
+ * long because a node that has just started replies slowly.
+ */
 const claimTimeoutFactor = 5
-/** A claim that takes longer than this is logged, with the peers that have not replied. */
+/** If taking ownership of ring tokens takes longer than this, the node logs which peers have not replied. */
 const slowClaimMs = 500
 
 /**
- * The number of claims in flight for tokens that other nodes still serve. After `nextBatchAfterMs`, the next claim
- * starts even if the earlier ones have not finished.
+ * The maximum number of concurrent claims (requests to take over a batch of ring tokens) for tokens that other nodes
+ * still serve. After `nextBatchAfterMs`, the next claim starts even if the earlier ones have not finished.
  */
 const concurrentBatches = 2
 const nextBatchAfterMs = 500
 
-/** The peers that must reply to a claim: all of them, or only the owners of each token. */
+/**
+ * The peers that must reply before this node takes ownership of ring tokens: all of them, or only the owners of each
+ * token.
+ */
 export type RequiredReplies = 'all-peers' | 'owners'
 
 /** The state of the request that asks one peer to release a batch of ring tokens to this node. */
@@ -114,10 +120,10 @@ export class Claims {
   readonly #invalidator: ClaimsOptions['invalidator']
   readonly #readiness: ClaimsOptions['readiness']
   readonly #open = new Set<Claim>()
-  /** The tokens whose claims are queued and have not been sent yet. */
+  /** The ring tokens that this node is to take over, but has not yet asked its peers to release. */
   readonly #queued = new TokenSet()
   #startedAt = 0
-  /** Whether the warning about slow claims has been logged. */
+  /** Whether the warning that taking ownership of ring tokens is slow has been logged. */
   #isSlowLogged = false
   #failbackAt = 0
   /**
@@ -171,12 +177,18 @@ export class Claims {
     this.#startQueuedBatches()
   }
 
-  /** Returns the node that still serves a token whose claim is queued. Returns undefined if the claim has been sent. */
+  /**
+   * Returns the previous coordinator, which still serves a ring token that this node has not yet asked it to release.
+   * Returns undefined once that request has been sent.
+   */
   holderOf(token: number): string | undefined {
     return this.#queued.has(token) ? this.#previousCoordinator(token) : undefined
   }
 
-  /** Sends the queued claim for a token immediately, in a batch with the queued tokens that follow it. */
+  /**
+   * Asks the peers immediately to release a queued ring token to this node, in one batch with the queued tokens that
+   * follow it.
+   */
   sendQueuedNow(token: number): void {
     if (this.#queued.has(token)) this.#beginQueued(token)
   }

@@ -43,7 +43,9 @@ const timeoutsBeforeGivingUp = 10
  * slow reply means that the peer is busy, so the next page is halved and is delayed by as long as the reply took.
  */
 const pageBytesMin = 16_384
-/** The size of a page of keys relative to a page of full records. */
+/**
+ * The byte limit of a page that lists only keys and versions, as a fraction of the limit for a page of full records.
+ */
 const listShare = 1 / 4
 
 export interface BatchHost {
@@ -81,7 +83,10 @@ export class PullBatch implements Pull {
   #references: KeyVersion[] = []
   /** The keys that the peer has listed so far. */
   readonly #listed = new Set<string>()
-  /** The version floors from the peer's last page. */
+  /**
+   * The version floors that the peer sent with its last page. An entry below its ring token's floor counts as deleted
+   * unless the peer holds it.
+   */
   #floors: readonly TokenFloor[] = []
   /** The hybrid logical clock when the pull began. Local entries with a higher version were written during the pull. */
   readonly #startClock: number

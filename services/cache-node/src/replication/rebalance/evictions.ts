@@ -89,7 +89,8 @@ export class EvictionNotices {
    * the call.
    */
   notifyOverwrite(location: KeyLocation, version: Version): void {
-    // The notice covers only older versions, because a leaving replica may hold the new version too.
+    // The eviction notice names `version - 1`, so that it removes only older versions. A leaving replica may already
+    // hold the new version, and must keep it.
     const leaving = this.#leavingNodes()
     const formerOwners = this.#formerOwnersOf(location.token)
     for (const name of formerOwners.length === 0 ? leaving : new Set([...leaving, ...formerOwners]))

@@ -57,7 +57,8 @@ export class PullFilter {
       return localVersion < keyVersion.version
     }
     const isTombstone = keyVersion.isTombstone === true
-    // A tombstone at or below the local version floor adds nothing, so do not fetch it.
+    // Do not fetch a tombstone at or below the local version floor, because absent keys below that version already
+    // count as deleted.
     if (isTombstone && keyVersion.version <= this.#context.store.floors.floor(location.token, location.cache))
       return false
     if (!isTombstone && this.#isDeleted(source, location, keyVersion)) return false
@@ -129,7 +130,8 @@ export class PullFilter {
   }
 
   /**
-   * Returns whether the version floor marks a peer's entry as deleted. If so, a coordinator tells the peer to drop it.
+   * Returns whether a peer's entry counts as deleted here, because it is below the version floor that replaces dropped
+   * tombstones. If so, a coordinator tells the peer to drop the entry.
    */
   #isDeleted(source: string, location: KeyLocation, keyVersion: KeyVersion): boolean {
     if (!this.#floorExchange.isBelowFloor(location, keyVersion.version)) return false
@@ -160,7 +162,8 @@ export class PullFilter {
     const { store } = this.#context
     const isBlank = !this.#ownership.holds(token) && !this.#evictions.hasEvictedAsReplica
     // Count local tombstones as entries, because a pull of all records would transfer them again. The exception is a
-    // token with a version floor, whose pages contain no tombstones.
+    // token whose tombstones are replaced by a minimum version (a version floor), because its tombstones are not
+    // transferred.
     const { entries } = this.#floorExchange.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
     return isBlank && entries === 0 ? 'pages' : 'keys'
   }

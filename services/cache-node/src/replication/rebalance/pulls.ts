@@ -52,7 +52,10 @@ export class Pulls {
   readonly #batches = new Set<PullBatch>()
   /** The ring tokens whose entries are being pulled by a running batch. */
   readonly #busy = new TokenSet()
-  /** When this node began to defer bulk transfers in favor of its unfinished claims. */
+  /**
+   * When this node began to postpone bulk transfers of entries, in order to finish taking ownership of ring tokens
+   * first.
+   */
   #claimsSince: number | undefined
 
   constructor({ context, peers, rpc, floorExchange, ownership, applier, shouldFetch, accepts }: PullsOptions) {

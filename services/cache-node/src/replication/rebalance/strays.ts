@@ -22,8 +22,9 @@ import type { KeyVersion, PeerReply, RpcResult, TokenDigest } from '../wire/mess
 import type { RecordApplier } from './record-applier.ts'
 
 /**
- * The initial delay before this node tries to drop its strays. It doubles after each attempt that drops nothing, up to
- * the repair interval. It is long because the new owners are still pulling the entries.
+ * The initial delay before this node tries to drop the entries of ring tokens that it no longer owns. It doubles after
+ * each attempt that drops nothing, up to the repair interval. It is long because the new owners are still pulling the
+ * entries.
  */
 const backoffMsMin = 2_000
 /**
@@ -128,7 +129,10 @@ export class Strays {
     return this.#isForeign(token) ? this.#context.store.digest(token).entries : 0
   }
 
-  /** Returns whether this node no longer owns a token, but still has entries or a version floor to hand over. */
+  /**
+   * Returns whether this node no longer owns a token, but still has entries to hand over, or a version floor (the
+   * minimum version that replaces dropped tombstones).
+   */
   #isStray(token: number): boolean {
     const { store } = this.#context
     return (store.digest(token).entries > 0 || store.floors.dropped(token) > 0) && this.#isForeign(token)
@@ -138,7 +142,10 @@ export class Strays {
     return !this.#ownership.isOwner(token) && this.#ownership.state(token) === 'none'
   }
 
-  /** Groups the stray tokens into batches with the same owners. Skips tokens that have an unavailable owner. */
+  /**
+   * Groups the ring tokens that this node holds but no longer owns into batches with the same owners. Skips tokens that
+   * have an unavailable owner.
+   */
   #plan(): StrayBatch[] {
     const { ring } = this.#context
     const batches: StrayBatch[] = []
@@ -182,7 +189,9 @@ const candidatesMax = 16_384
  * has evicted them.
  */
 const evictedPerRound = 256
-/** The size of a page of keys relative to a page of full records. */
+/**
+ * The byte limit of a page that lists only keys and versions, as a fraction of the limit for a page of full records.
+ */
 const listShare = 1 / 4
 
 interface Candidate {
@@ -248,8 +257,8 @@ export class StrayRound {
     this.#completeness = options.completeness
     this.#floorExchange = options.floorExchange
     this.#ringChanges = options.context.ringChanges
-    // Invalidated entries are never listed, so they would keep their tokens here until the next background sweep. That
-    // can be a minute away, and a leaving node would wait for it.
+    // Free the invalidated entries now. They count in the tokens' digests but are never listed, so the tokens could not
+    // be dropped before the next background sweep. That can be a minute away, and a leaving node would wait for it.
     this.#context.store.freeInvalidated(options.tokens)
     this.#digests = options.tokens.map((token) => this.#floorExchange.digest(token, true))
   }
@@ -399,7 +408,8 @@ export class StrayRound {
   }
 
   /**
-   * Sends every owner the version floors of tokens that have no live entries left here, and then drops those tokens.
+   * Drops the ring tokens that have no live entries left here, after sending every owner their version floors. A floor
+   * is the minimum version that replaces a token's dropped tombstones.
    */
   #handOverFloors(digests: readonly TokenDigest[], rank: number, dropped: number): void {
     const { store } = this.#context

@@ -170,13 +170,15 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Leaves out a token's former owners as sources if they may hold deleted entries that no node can recognize. That
-   * happens if this node crashed while the token's replicas were still being filled, and the replicas have since
-   * dropped the tombstones. The cost is that live entries are lost too, if only former owners hold them.
+   * Removes a ring token's former owners from the peers to pull from, if they may hold deleted entries whose tombstones
+   * no longer exist anywhere. That happens if this node crashed while the token's replicas were still being filled, and
+   * the replicas have since dropped the tombstones. The cost is that live entries are lost too, if only former owners
+   * hold them.
    */
   #withoutOutdated(token: number, sources: SyncSource[]): SyncSource[] {
     const { ring, incarnation } = this.#context
-    // A node starts with incarnation 1, and raises it if the fleet remembers an earlier process of the same name.
+    // Incarnation 1 shows that this node has not restarted, because a node raises its incarnation if the fleet
+    // remembers an earlier process of the same name.
     if (incarnation === 1 || this.#completeness.stateOf(token) !== 'partial' || sources.length < 2) return sources
     const owners = ring.owners(token)
     const replicas = sources.filter(({ peers }) => peers.some((peer) => owners.includes(peer)))
@@ -187,8 +189,8 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Sorts a token's sources so that its current owners come last. A former owner may hold values that were later
-   * overwritten, and the pull from the current owners then removes those values.
+   * Sorts the peers to pull a ring token from, so that its current owners come last. A former owner may hold values
+   * that were later overwritten, and the pull from the current owners then removes those values.
    */
   #putOwnersLast(token: number, sources: SyncSource[]): void {
     if (sources.length === 0) return
@@ -202,7 +204,10 @@ export class TokenSync implements PullListener {
     }
   }
 
-  /** Records another peer's digests of the tokens that are syncing. That peer can then replace a source that fails. */
+  /**
+   * Records another peer's digests of the tokens that are syncing. This node can then pull from that peer if the one
+   * that it is pulling from fails.
+   */
   addFallbackSource(peer: string, digests: readonly TokenDigest[]): void {
     for (const digest of digests) {
       const syncing = this.#syncing.get(digest.token)
