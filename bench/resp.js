@@ -1,90 +1,174 @@
 /**
- * `npm run bench:resp` measures the Redis protocol listener. It alternates the same ioredis load between a standalone
- * Valkey (or Redis), one node, and three nodes with two copies, and reports throughput relative to the standalone server.
+ * `npm run bench:resp` measures the Redis port against Valkey (or Redis). Each row alternates one load between the
+ * servers, and reports throughput relative to the first of them. All clients of a fleet connect to the same node.
  */
-import { execFileSync } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { Ringhold } from '@ringhold/sdk'
 import { Redis } from 'ioredis'
 import { giveUp, optionsOf } from '../chaos/dist/options.js'
+import { median } from '../chaos/dist/soak/resources.js'
 import { freePorts } from '../test/support/dist/free-ports.js'
 import { NodeProcess } from '../test/support/dist/node-process.js'
 import { until } from '../test/support/dist/until.js'
-import { cpuMsOf, isInstalled, start } from './peers/processes.js'
+import { cpuMsOf, host, isInstalled, start } from './peers/processes.js'
 
-const usage = 'npm run bench:resp [-- --rounds <number>]'
-const rounds = Number(optionsOf(usage, { rounds: { type: 'string', default: '15' } }).rounds)
-if (!Number.isInteger(rounds) || rounds < 1) giveUp(usage, '--rounds must be a positive integer')
-const program = ['valkey-server', 'redis-server'].find(isInstalled)
-if (program === undefined) giveUp(usage, 'Neither valkey-server nor redis-server is on the PATH. Install one of them.')
-
-const host = '127.0.0.1'
-const warmUpRounds = Math.min(rounds, 3)
-const roundMs = 1_000
-const concurrency = 64
-const keys = Array.from({ length: 10_007 }, (_, at) => `key:${at}`)
+const keyCount = 10_000
+/** These are the keys that `redis-benchmark -r` uses. */
+const keys = Array.from({ length: keyCount }, (_, at) => `key:${`${at}`.padStart(12, '0')}`)
 const value = 'x'.repeat(100)
+const ioredisConcurrency = 64
+
+const servers = {
+  standalone: () => startRedis({ hasReplica: false }),
+  replicated: () => startRedis({ hasReplica: true }),
+  node: () => startFleet('one node', 1),
+  fleet: () => startFleet('three nodes, two copies', 3),
+}
+
+const rows = {
+  get: benchmarkRow({ command: 'GET', clients: 50, pipeline: 1 }),
+  set: benchmarkRow({ command: 'SET', clients: 50, pipeline: 1 }),
+  'get-pipelined': benchmarkRow({ command: 'GET', clients: 50, pipeline: 16 }),
+  'set-pipelined': benchmarkRow({ command: 'SET', clients: 50, pipeline: 16 }),
+  incr: benchmarkRow({ command: 'INCR', clients: 1, pipeline: 100 }),
+  ioredis: {
+    title: `ioredis with auto-pipelining on one connection, 80% reads, concurrency ${ioredisConcurrency}`,
+    servers: ['standalone', 'node', 'fleet'],
+    load: ioredisLoad,
+  },
+}
+
+const usage = `npm run bench:resp [-- OPTIONS]
+
+  --rows=A,B   the rows to measure (default: all): ${Object.keys(rows).join(', ')}
+  --rounds=7   measured rounds of each row, after up to three rounds of warm-up
+  --seconds=1  approximate time for which a round loads each server`
+const options = optionsOf(usage, {
+  rows: { type: 'string', default: Object.keys(rows).join() },
+  rounds: { type: 'string', default: '7' },
+  seconds: { type: 'string', default: '1' },
+})
+const chosen = options.rows.split(',')
+const rounds = Number(options.rounds)
+const roundMs = 1_000 * Number(options.seconds)
+const warmUpRounds = Math.min(rounds, 3)
+for (const name of chosen) if (!Object.hasOwn(rows, name)) giveUp(usage, `There is no row "${name}"`)
+if (!Number.isInteger(rounds) || rounds < 1)
+  giveUp(usage, `--rounds must be a positive integer, not "${options.rounds}"`)
+if (!(roundMs > 0 && roundMs < Infinity)) giveUp(usage, `--seconds must be a positive number, not "${options.seconds}"`)
+const serverProgram = ['valkey-server', 'redis-server'].find(isInstalled)
+const benchmarkProgram = ['redis-benchmark', 'valkey-benchmark'].find(isInstalled)
+if (serverProgram === undefined)
+  giveUp(usage, 'Neither valkey-server nor redis-server is on the PATH. Install one of them.')
 
 const nodes = []
+/** A replica writes the snapshot of its first sync to this folder. */
+const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
 process.on('exit', () => {
   for (const node of nodes) node.signal('SIGKILL')
+  rmSync(folder, { recursive: true, force: true })
 })
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 
-const targets = [
-  await startStandalone(),
-  await startFleet('one node', 1),
-  await startFleet('three nodes, two copies', 3),
-]
-for (let round = -warmUpRounds; round < rounds; round++) {
-  for (const target of round % 2 === 0 ? targets : targets.toReversed()) {
-    const result = await measure(target)
-    if (round >= 0) target.results.push(result)
-  }
-}
-
 console.log(
-  `ioredis with auto-pipelining on one connection, 80% reads of ${value.length} bytes, concurrency ${concurrency}`,
+  `${keyCount.toLocaleString('en-US')} keys with values of ${value.length} bytes. Medians of ${rounds} rounds.`,
 )
-console.log(`Medians of ${rounds} rounds. Each ratio compares measurements of the same round.\n`)
-for (const { name, results } of targets) {
-  const ratios = results.map(({ rate }, round) => rate / targets[0].results[round].rate)
-  const columns = [
-    name.padEnd(24),
-    `${Math.round(median(results.map(({ rate }) => rate))).toLocaleString('en-US')} ops/s`.padStart(14),
-    `× ${median(ratios).toFixed(2)} (${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)})`,
-    `${median(results.map(({ cpuUs }) => cpuUs)).toFixed(1)} µs of server CPU per command`,
-  ]
-  console.log(columns.join('   '))
+console.log('Each ratio compares measurements of the same round. CPU time is the sum over all processes of a side.')
+const started = {}
+for (const name of chosen) {
+  const row = rows[name]
+  console.log(`\n${name}: ${row.title}`)
+  if (row.needsBenchmark && benchmarkProgram === undefined) {
+    console.log('  skipped, because neither redis-benchmark nor valkey-benchmark is on the PATH')
+    continue
+  }
+  for (const server of row.servers) started[server] ??= await servers[server]()
+  const sides = row.servers.map((server) => ({ target: started[server], results: [] }))
+  for (let round = -warmUpRounds; round < rounds; round++) {
+    for (const { target, results } of round % 2 === 0 ? sides : sides.toReversed())
+      results.push(await measure(row, target, results.at(-1)?.rate))
+  }
+  report(sides.map(({ target, results }) => ({ name: target.name, results: results.slice(warmUpRounds) })))
 }
 process.exit()
 
-/** Runs the load for `roundMs`. Returns the throughput in ops/s, and the servers' CPU time per command. */
-async function measure({ name, client, pids }) {
-  const cpuMs = () => pids.reduce((sum, pid) => sum + cpuMsOf(pid), 0)
+/** Runs one round. Returns the throughput in ops/s, and the servers' CPU time per command. */
+async function measure(row, target, previousRate) {
+  const cpuMs = () => target.pids.reduce((sum, pid) => sum + cpuMsOf(pid), 0)
   const cpuMsBefore = cpuMs()
+  const { count, rate } = await row.load(target, previousRate)
+  return { rate, cpuUs: (1_000 * (cpuMs() - cpuMsBefore)) / count }
+}
+
+function report(sides) {
+  for (const { name, results } of sides) {
+    const ratios = results.map(({ rate }, round) => rate / sides[0].results[round].rate)
+    const [middle, least, most] = [median(ratios), Math.min(...ratios), Math.max(...ratios)].map((r) => r.toFixed(3))
+    const columns = [
+      name.padEnd(34),
+      `${Math.round(median(results.map(({ rate }) => rate))).toLocaleString('en-US')} ops/s`.padStart(15),
+      `× ${middle} (${least} to ${most})`,
+      `${median(results.map(({ cpuUs }) => cpuUs)).toFixed(1)} µs of server CPU per command`.padStart(34),
+    ]
+    console.log(`  ${columns.join('  ')}`)
+  }
+}
+
+/** Returns a row that runs redis-benchmark. INCR uses a single key, which the connected node does not own. */
+function benchmarkRow({ command, clients, pipeline }) {
+  const isCounter = command === 'INCR'
+  const flags = ['-c', `${clients}`, '-P', `${pipeline}`]
+  const load = async ({ name, port, counter }, previousRate = 5_000) => {
+    // redis-benchmark runs for a number of commands, so the previous round's rate decides how many fill this round.
+    const count = clients * pipeline * Math.ceil((previousRate * roundMs) / 1_000 / clients / pipeline)
+    const test = isCounter ? ['INCR', counter] : ['-r', `${keyCount}`, '-d', `${value.length}`, '-t', command]
+    const words = ['-h', host, '-p', `${port}`, '--csv', '-n', `${count}`, ...flags, ...test]
+    const { stdout, stderr } = await promisify(execFile)(benchmarkProgram, words)
+    const rate = Number(/^"[^"]+","([\d.]+|inf)"/m.exec(stdout)?.[1].replace('inf', `${1_000 * count}`))
+    if (!(rate > 0)) throw new Error(`${benchmarkProgram} reported no rate for ${name}: ${stdout}${stderr}`)
+    return { count, rate }
+  }
+  const subject = isCounter ? 'INCR of one key, on a node that does not own it' : command
+  const title = `${subject}, redis-benchmark ${flags.join(' ')}`
+  return { title, servers: ['replicated', 'fleet'], needsBenchmark: true, load }
+}
+
+async function ioredisLoad({ name, client }) {
   const startedAt = performance.now()
   let count = 0
   const work = async () => {
     while (performance.now() - startedAt < roundMs) {
-      const key = keys[(++count * 7_919) % keys.length]
+      // The first term changes which keys are written in each pass over the keys.
+      const key = keys[(Math.floor(++count / keyCount) + count * 7_919) % keyCount]
       if (count % 5 === 0) await client.set(key, value)
-      else if ((await client.get(key)) !== value) throw new Error(`${name} did not return the value of ${key}`)
+      else if ((await client.get(key))?.length !== value.length) throw new Error(`${name} has lost the value of ${key}`)
     }
   }
-  await Promise.all(Array.from({ length: concurrency }, work))
-  return { rate: (1_000 * count) / (performance.now() - startedAt), cpuUs: (1_000 * (cpuMs() - cpuMsBefore)) / count }
+  await Promise.all(Array.from({ length: ioredisConcurrency }, work))
+  return { count, rate: (1_000 * count) / (performance.now() - startedAt) }
 }
 
-async function startStandalone() {
-  const [port] = await freePorts(1)
-  const { pid } = start(program, ['--port', `${port}`, '--bind', host, '--save', ''])
-  const version = /v=(\S+)/.exec(execFileSync(program, ['--version'], { encoding: 'utf8' }))?.[1]
-  return targetOf(`${program} ${version}`, port, [pid])
+async function startRedis({ hasReplica }) {
+  const [port, replicaPort] = await freePorts(2)
+  const common = ['--bind', host, '--save', '', '--dir', folder, '--repl-diskless-sync-delay', '0']
+  const processes = [start(serverProgram, ['--port', `${port}`, ...common])]
+  if (hasReplica)
+    processes.push(start(serverProgram, ['--port', `${replicaPort}`, ...common, '--replicaof', host, `${port}`]))
+  const version = /v=(\S+)/.exec(execFileSync(serverProgram, ['--version'], { encoding: 'utf8' }))?.[1]
+  const client = await filled(port)
+  if (hasReplica) await until(async () => (await client.wait(1, 100)) === 1, 'the replica is in sync')
+  const name = `${serverProgram} ${version}, ${hasReplica ? 'one replica' : 'standalone'}`
+  return { name, port, client, counter: 'counter', pids: processes.map(({ pid }) => pid) }
 }
 
-/** Starts a fleet with the default replication factor. The client connects to its first node, as it would to Redis. */
+/** Starts a fleet with the default replication factor. Clients connect to its first node, as they would to Redis. */
 async function startFleet(name, size) {
   const [port, ...peerPorts] = await freePorts(1 + size)
-  const started = peerPorts.map((peerPort, at) => {
+  const fleet = peerPorts.map((peerPort, at) => {
     const env = {
       RINGHOLD_NAME: `n${at}`,
       RINGHOLD_PEER_PORT: `${peerPort}`,
@@ -93,28 +177,31 @@ async function startFleet(name, size) {
     }
     return new NodeProcess({ env })
   })
-  nodes.push(...started)
-  for (const node of started) {
+  nodes.push(...fleet)
+  for (const node of fleet) {
     const { client } = await node.ready()
     const read = async (path) => (await fetch(`${client}/v1/${path}`)).json()
     const isReplicated = async () =>
       (await read('topology')).members.length === size && (await read('stats')).copies.underReplicatedTokens === 0
     if (size > 1) await until(isReplicated, 'all ring tokens have two copies', { everyMs: 200 })
   }
-  const pids = started.map(({ child }) => child.pid)
-  return targetOf(name, port, pids)
+  const counter = await keyNotOwnedBy(fleet[0])
+  return { name, port, client: await filled(port), counter, pids: fleet.map(({ child }) => child.pid) }
 }
 
-/** Connects to a server and stores all keys, so that every read is a hit. */
-async function targetOf(name, port, pids) {
-  // The first attempts to connect fail while the standalone server starts. A lasting failure rejects the commands.
+/** Returns an unused key of which the node is neither coordinator nor replica, or undefined if it owns every key. */
+async function keyNotOwnedBy(node) {
+  const client = await Ringhold.connect({ nodes: [(await node.ready()).client] })
+  const { ring } = client
+  await client.close()
+  return keys.map((_, at) => `counter:${at}`).find((key) => !ring.owners(ring.token(key)).includes(node.name))
+}
+
+/** Connects to a server and stores all keys, so that every read is a hit. Returns the client. */
+async function filled(port) {
+  // The first attempts to connect fail while the server starts. A lasting failure rejects the commands.
   const client = new Redis({ host, port, enableAutoPipelining: true }).on('error', () => {})
-  for (let at = 0; at < keys.length; at += concurrency)
-    await Promise.all(keys.slice(at, at + concurrency).map((key) => client.set(key, value)))
-  return { name, client, pids, results: [] }
-}
-
-function median(numbers) {
-  const sorted = numbers.toSorted((a, b) => a - b)
-  return (sorted[(sorted.length - 1) >> 1] + sorted[sorted.length >> 1]) / 2
+  for (let at = 0; at < keyCount; at += ioredisConcurrency)
+    await Promise.all(keys.slice(at, at + ioredisConcurrency).map((key) => client.set(key, value)))
+  return client
 }
