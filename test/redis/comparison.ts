@@ -1,6 +1,6 @@
 /** Sends the same commands to a node and to Redis, and throws at the first reply that differs. */
 import { isDeepStrictEqual } from 'node:util'
-import { type Command, type Connection, itemsOf, type Reply } from './connection.ts'
+import { type Command, type Connection, itemsOf, type Reply } from '#support/resp-connection.js'
 
 /** Parts of error messages that client libraries look for. They belong to an error's class, as its first word does. */
 const errorPhrases =
@@ -35,6 +35,13 @@ export class Comparison {
       this.#compare(command, found[at] as Reply, wanted[at] as Reply)
     }
     return wanted
+  }
+
+  /** Runs commands as one transaction on Redis alone, and compares the results with those that a node gave earlier. */
+  async checkResults(commands: readonly Command[], found: readonly Reply[]): Promise<void> {
+    const wanted = await this.#redis.pipeline([['MULTI'], ...commands, ['EXEC']])
+    this.#queued = [...commands]
+    this.#compare(['EXEC'], { type: '*', items: found }, wanted.at(-1) as Reply)
   }
 
   /** Follows a scan to its end on both servers, and compares the sets of keys. */

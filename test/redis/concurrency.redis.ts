@@ -1,8 +1,8 @@
 /** Tests Redis clients under contention, and while a node stops or crashes. The tests share one shrinking fleet. */
 import { Redis } from 'ioredis'
 import t, { type Test, test } from 'tap'
+import { Connection, type Reply } from '#support/resp-connection.js'
 import { until } from '#support/until.js'
-import { Connection, type Reply } from './connection.ts'
 import { type RespNode, replicated, startNodes } from './servers.ts'
 
 const nodes = await startNodes(t, 4)

@@ -3,10 +3,10 @@
  * mode, `RESP_SEED` their seed, and `REDIS_SERVER` the program to compare with.
  */
 import fc from 'fast-check'
-import t, { test } from 'tap'
+import t, { type Test, test } from 'tap'
+import { type Command, Connection, itemsOf } from '#support/resp-connection.js'
 import { Comparison } from './comparison.ts'
-import { type Command, Connection, itemsOf } from './connection.ts'
-import { batch, type Draft, resolved, scanOptions } from './random-commands.ts'
+import { batch, comparableOf, type Draft, denseTransaction, resolved, scanOptions } from './random-commands.ts'
 import { replicated, startNodes, startRedis } from './servers.ts'
 
 const runs = Number(process.env.RESP_RUNS ?? 25)
@@ -17,32 +17,20 @@ const [redis, nodes] = await Promise.all([startRedis(t), startNodes(t, 3)])
 await replicated(nodes)
 
 /** Each step sends a batch of commands through one of the nodes, and may then scan through it. */
-const sequence = fc.array(
+const sequence: fc.Arbitrary<Step[]> = fc.array(
   fc.record({ node: fc.nat(nodes.length - 1), drafts: batch, scan: fc.option(scanOptions, { freq: 2 }) }),
   { minLength: 1, maxLength: 6, size: 'max' },
+)
+
+const transactions: fc.Arbitrary<Step[]> = fc.array(
+  fc.record({ node: fc.nat(nodes.length - 1), drafts: denseTransaction, scan: fc.constant(null) }),
+  { minLength: 1, maxLength: 4, size: 'max' },
 )
 
 interface Step {
   readonly node: number
   readonly drafts: readonly Draft[]
   readonly scan: Draft | null
-}
-
-/**
- * Nodes follow Redis 7, from which Valkey 9 differs in two cases: a nested MULTI aborts the transaction, and GETEX
- * refuses an invalid expiry even if the key is absent. This function leaves them out when the other server is Valkey.
- */
-function comparableOf(drafts: readonly Draft[]): readonly Draft[] {
-  if (!process.env.REDIS_SERVER?.includes('valkey')) return drafts
-  let isInTransaction = false
-  return drafts.filter(([first, , ...options]) => {
-    const name = `${first}`.toUpperCase()
-    if (name === 'MULTI' && isInTransaction) return false
-    isInTransaction = name === 'MULTI' || (isInTransaction && !['EXEC', 'DISCARD', 'RESET'].includes(name))
-    return (
-      name !== 'GETEX' || options.every((word) => typeof word !== 'string' || /^(E|P)X(AT)?$|^PERSIST$/i.test(word))
-    )
-  })
 }
 
 /** Runs a sequence on empty databases, with one connection to each node and as many to Redis. */
@@ -78,17 +66,29 @@ async function compareContents(comparison: Comparison): Promise<void> {
   }
 }
 
+/** Compares `runs` sequences, and shrinks the first one that differs. */
+async function checkSequences(t: Test, property: fc.IAsyncProperty<[Step[]]>, seed: number): Promise<void> {
+  const draw = { seed, numRuns: runs, unbiased: true }
+  const found = await fc.check(property, { ...draw, endOnFailure: true })
+  if (!found.failed) return void t.pass(`${runs} sequences`)
+  const shrinking = { ...draw, path: found.counterexamplePath ?? '', interruptAfterTimeLimit: shrinkMs }
+  const shrunk = await fc.check(property, shrinking)
+  const { errorInstance, counterexample } = shrunk.counterexample === null ? found : shrunk
+  t.fail(String(errorInstance), { steps: JSON.stringify(counterexample).slice(0, 4_000) })
+}
+
 const modes = ['2', '3'].flatMap((protocol) => [false, true].map((isPipelined) => ({ protocol, isPipelined })))
 for (const [at, { protocol, isPipelined }] of modes.entries()) {
   test(`${isPipelined ? 'pipelined' : 'plain'} commands in RESP${protocol} get the replies of Redis`, async (t) => {
     const property = fc.asyncProperty(sequence, (steps) => compare(steps, protocol, isPipelined))
-    const draw = { seed: seed * modes.length + at, numRuns: runs, unbiased: true }
-    const found = await fc.check(property, { ...draw, endOnFailure: true })
-    if (!found.failed) return void t.pass(`${runs} sequences`)
-    const shrinking = { ...draw, path: found.counterexamplePath ?? '', interruptAfterTimeLimit: shrinkMs }
-    const shrunk = await fc.check(property, shrinking)
-    const { errorInstance, counterexample } = shrunk.counterexample === null ? found : shrunk
-    t.fail(String(errorInstance), { steps: JSON.stringify(counterexample).slice(0, 4_000) })
+    await checkSequences(t, property, seed * modes.length + at)
+  })
+}
+
+for (const protocol of ['2', '3']) {
+  test(`transactions with many commands on few keys in RESP${protocol} get the replies of Redis`, async (t) => {
+    const property = fc.asyncProperty(transactions, (steps) => compare(steps, protocol, true))
+    await checkSequences(t, property, 2 * seed + Number(protocol))
   })
 }
 

@@ -3,7 +3,7 @@
  * past, or days away, so the replies do not depend on how quickly a sequence runs.
  */
 import fc from 'fast-check'
-import type { Command } from './connection.ts'
+import type { Command } from '#support/resp-connection.js'
 
 /** An expiry whose value `resolved` chooses, so that no two expiry times of a sequence are close to each other. */
 interface Expiry {
@@ -151,7 +151,7 @@ const scanOption = fc.oneof(
 const flushMode = some(oneOf('ASYNC', 'SYNC', 'async'), 0, 1)
 const clientName = oneOf('shop', 'worker-1', '', 'two words', 'a\nb')
 
-const writes = [
+const writesOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
   words('SET', key, value),
   words('SET', key, value, expiry),
   words('SET', key, value, some(fc.oneof(oneOf('NX', 'XX', 'GET', 'KEEPTTL', 'nx', 'get'), expiry), 1, 3)),
@@ -170,11 +170,12 @@ const writes = [
   words(oneOf('PERSIST', 'GETDEL'), key),
   words(oneOf('DEL', 'UNLINK'), some(key, 1, 3)),
 ]
-const reads = [
+const readsOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
   words(oneOf('GET', 'GET', 'STRLEN', 'TYPE'), key),
   words(oneOf('TTL', 'PTTL', 'EXPIRETIME', 'PEXPIRETIME'), key),
   words(oneOf('MGET', 'MGET', 'EXISTS', 'TOUCH'), some(key, 1, 4)),
 ]
+const [writes, reads] = [writesOn(key), readsOn(key)]
 const others = [
   words('KEYS', glob),
   words('SCAN', mostly(oneOf('0'), oneOf('start', '1.5', '18446744073709551616')), some(scanOption, 0, 3)),
@@ -237,10 +238,58 @@ export const batch: fc.Arbitrary<Draft[]> = fc
   )
   .map((blocks) => blocks.flat())
 
+/** Returns commands that all have the given key, and that MULTI accepts, although some of them fail when they run. */
+export function commandsOn(name: string): fc.Arbitrary<Draft[]> {
+  const only = fc.constant(name)
+  const command = fc.oneof(...writesOn(only), ...readsOn(only), ...readsOn(only))
+  return fc.array(command, { minLength: 1, maxLength: 6, size: 'max' })
+}
+
+const fewKeys = ['a', 'b', 'ab', 'user:1']
+const fewKey = oneOf(...fewKeys)
+const onFewKeys = fc.oneof(...writesOn(fewKey), ...readsOn(fewKey))
+/** An MSET and the EXPIREs of its keys, as Django sends them, with other commands on those keys in between. */
+const expiringMset = fc.shuffledSubarray(fewKeys, { minLength: 1 }).chain((names) => {
+  const expires = names.map((name) =>
+    fc.oneof(words('EXPIRE', name, seconds, mostly(words(), conditions)), words('PEXPIREAT', name, unixMilliseconds)),
+  )
+  const blocks = expires.flatMap((expire) => [fc.array(onFewKeys, { maxLength: 2 }), single(expire)])
+  return fc.tuple(single(words('MSET', ...names.flatMap((name) => [name, value]))), ...blocks).map((all) => all.flat())
+})
+
+/**
+ * One transaction on a few keys that always reaches EXEC. It mixes neighbouring commands on one key, commands on several
+ * keys, and EXPIRE after MSET. Its length falls on either side of the 32 commands that run strictly in order.
+ */
+export const denseTransaction: fc.Arbitrary<Draft[]> = fc
+  .array(fc.oneof(fewKey.chain(commandsOn), single(onFewKeys), expiringMset), {
+    minLength: 1,
+    maxLength: 12,
+    size: 'max',
+  })
+  .map((blocks) => [['MULTI'], ...blocks.flat(), ['EXEC']])
+
 /** The options of a scan that is followed to its end. */
 export const scanOptions: fc.Arbitrary<Draft> = some(scanOption, 0, 3)
 
 /** Returns the command for a draft, given its position in the sequence. */
 export function resolved(draft: Draft, position: number): Command {
   return draft.map((word) => (typeof word === 'string' ? word : `${(word.baseMs + position * stepMs) / word.unitMs}`))
+}
+
+/**
+ * Nodes follow Redis 7, from which Valkey 9 differs in two cases: a nested MULTI aborts the transaction, and GETEX
+ * refuses an invalid expiry even if the key is absent. This function leaves them out when the other server is Valkey.
+ */
+export function comparableOf(drafts: readonly Draft[]): readonly Draft[] {
+  if (!process.env.REDIS_SERVER?.includes('valkey')) return drafts
+  let isInTransaction = false
+  return drafts.filter(([first, , ...options]) => {
+    const name = `${first}`.toUpperCase()
+    if (name === 'MULTI' && isInTransaction) return false
+    isInTransaction = name === 'MULTI' || (isInTransaction && !['EXEC', 'DISCARD', 'RESET'].includes(name))
+    return (
+      name !== 'GETEX' || options.every((word) => typeof word !== 'string' || /^(E|P)X(AT)?$|^PERSIST$/i.test(word))
+    )
+  })
 }

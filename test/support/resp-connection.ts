@@ -19,10 +19,15 @@ interface Waiter {
   reject(error: Error): void
 }
 
+/** The connection closed before the reply arrived, so the command may or may not have been executed. */
+export class ConnectionClosed extends Error {}
+
 export class Connection {
   readonly #socket: Socket
   readonly #waiters: Waiter[] = []
   #input = ''
+  /** The length that the input must reach before the next reply can be complete. */
+  #neededLength = 0
 
   private constructor(socket: Socket) {
     this.#socket = socket
@@ -32,7 +37,8 @@ export class Connection {
       cause = error
     })
     socket.on('close', () => {
-      for (const { reject } of this.#waiters.splice(0)) reject(new Error('the connection was closed', { cause }))
+      for (const { reject } of this.#waiters.splice(0))
+        reject(new ConnectionClosed('the connection was closed', { cause }))
     })
   }
 
@@ -42,6 +48,10 @@ export class Connection {
     return new Connection(socket)
   }
 
+  get isOpen(): boolean {
+    return this.#socket.writable
+  }
+
   /** Sends one command, and resolves with its reply. */
   async send(...command: Command): Promise<Reply> {
     return (await this.pipeline([command]))[0] as Reply
@@ -49,12 +59,28 @@ export class Connection {
 
   /** Sends all commands in one write, and resolves with their replies. */
   pipeline(commands: readonly Command[]): Promise<Reply[]> {
-    if (this.#socket.destroyed) return Promise.reject(new Error('the connection is closed'))
-    const encoded = commands.map((words) => `*${words.length}\r\n${words.map(bulkOf).join('')}`)
-    this.#socket.write(encoded.join(''), 'latin1')
+    if (this.#socket.destroyed) return Promise.reject(new ConnectionClosed('the connection is closed'))
+    this.#socket.write(encode(commands), 'latin1')
     return Promise.all(
       commands.map(() => new Promise<Reply>((resolve, reject) => this.#waiters.push({ resolve, reject }))),
     )
+  }
+
+  /** Sends the first `share` of the commands' bytes, and then closes the connection without reading a reply. */
+  async abandon(commands: readonly Command[], share: number): Promise<void> {
+    const bytes = encode(commands)
+    this.pause()
+    await new Promise((resolve) => this.#socket.write(bytes.slice(0, bytes.length * share), 'latin1', resolve))
+    this.close()
+  }
+
+  /** Stops reading replies until `resume` is called. */
+  pause(): void {
+    this.#socket.pause()
+  }
+
+  resume(): void {
+    this.#socket.resume()
   }
 
   close(): void {
@@ -63,7 +89,10 @@ export class Connection {
 
   #receive(chunk: string): void {
     this.#input += chunk
-    for (let parsed = parse(this.#input, 0); parsed !== undefined; parsed = parse(this.#input, 0)) {
+    while (this.#input.length >= this.#neededLength) {
+      const parsed = parse(this.#input, 0)
+      this.#neededLength = typeof parsed === 'number' ? parsed : 0
+      if (typeof parsed === 'number') return
       const waiter = this.#waiters.shift()
       if (waiter === undefined) throw new Error(`received a reply without a command: ${JSON.stringify(parsed.reply)}`)
       this.#input = this.#input.slice(parsed.end)
@@ -77,14 +106,18 @@ export function itemsOf(reply: Reply | undefined): readonly Reply[] {
   return typeof reply === 'object' ? reply.items : []
 }
 
+function encode(commands: readonly Command[]): string {
+  return commands.map((words) => `*${words.length}\r\n${words.map(bulkOf).join('')}`).join('')
+}
+
 function bulkOf(word: string): string {
   return `$${word.length}\r\n${word}\r\n`
 }
 
-/** Parses the reply that begins at `start`. Returns undefined if it is incomplete. */
-function parse(input: string, start: number): { readonly reply: Reply; readonly end: number } | undefined {
+/** Parses the reply that begins at `start`. If it is incomplete, returns the least length that the input needs. */
+function parse(input: string, start: number): { readonly reply: Reply; readonly end: number } | number {
   const lineEnd = input.indexOf('\r\n', start)
-  if (lineEnd < 0) return undefined
+  if (lineEnd < 0) return input.length + 1
   const type = input.charAt(start)
   const size = Number(input.slice(start + 1, lineEnd))
   let end = lineEnd + 2
@@ -92,12 +125,12 @@ function parse(input: string, start: number): { readonly reply: Reply; readonly 
   if (size === -1) return { reply: `null${type}`, end }
   if ('$='.includes(type))
     return input.length < end + size + 2
-      ? undefined
+      ? end + size + 2
       : { reply: type + input.slice(end, end + size), end: end + size + 2 }
   const items: Reply[] = []
   while (items.length < (type === '%' ? 2 * size : size)) {
     const item = parse(input, end)
-    if (item === undefined) return undefined
+    if (typeof item === 'number') return item
     items.push(item.reply)
     end = item.end
   }
