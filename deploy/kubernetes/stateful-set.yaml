@@ -15,7 +15,7 @@ spec:
     metadata:
       labels: *labels
     spec:
-      # A graceful shutdown takes up to RINGHOLD_LEAVE_TIMEOUT_MS (10 s) plus 8 s.
+      # This covers the preStop pause (5 s) and a graceful shutdown: RINGHOLD_LEAVE_TIMEOUT_MS (10 s) plus 8 s.
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
       securityContext:
@@ -78,6 +78,11 @@ spec:
               memory: 320Mi
             limits:
               memory: 320Mi
+          # Keeps the ports open until the Service has stopped sending new connections to this pod.
+          lifecycle:
+            preStop:
+              exec:
+                command: [sleep, '5']
           # The startup probe allows three minutes, in case the machine is busy.
           # Probes use the peer port, so that they do not queue behind client connections. They stay in plaintext
           # with TLS, because the kubelet has no client certificate.

@@ -44,10 +44,17 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/wire/parser#unauthenticatedBytesMax',
     ],
   },
+  'node/resp/access': {
+    'a revoked access token gets no more of a long reply, with or without TLS': ['resp/connection#revokedMs'],
+  },
   'node/resp/limits': {
+    'a client that keeps sending after a protocol error is disconnected': ['resp/connection#closingMs'],
+    'PING and INFO show that a node cannot serve, unless it is fenced only briefly': [
+      'resp/commands/health#fencedWaitMsMax',
+    ],
     'a transaction, a client name or a listing beyond its limit gets an error': [
       'resp/commands/transactions#transactionBytesMax',
-      'resp/commands/databases#listingBytesMax',
+      'resp/commands/listing#listingBytesMax',
       'resp/commands/connection#clientNameBytesMax',
     ],
     'a client that does not read gets backpressure, and is disconnected in the end': [
@@ -56,6 +63,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
     'large requests beyond the memory budget wait, and a stalled request is dropped for them': [
       'resp/input-budget#allowanceBytes',
+      'resp/input-budget#turnsMax',
       'resp/connection#stalledMs',
       'resp/connection#requestMs',
     ],

@@ -221,7 +221,7 @@ function clientConnectionOptionsOf({
 
 /** Creates the listener for Redis clients. Only tests pass `overrides`. */
 export function respListener(
-  node: CommandParts,
+  node: CommandParts & ReadinessSource,
   logger: FastifyBaseLogger,
   timer: Pick<SharedTimer, 'every'>,
   overrides: Partial<RespListenerOptions> = {},
@@ -242,6 +242,7 @@ export function respListener(
     authorizer: node.authorizer,
     pools: node.pools,
     timer,
+    unreadiness: () => unreadinessOf(node),
     // Some clients send INFO on every connection, so call the expensive `statsOf` only once, for the version.
     facts: () => {
       const now = clock.now()

@@ -7,8 +7,9 @@ import { makeCertificates } from '#cli/fleet/certificates.js'
 import { lineOf } from '#node/auth/token-list.js'
 import { commands } from '#node/resp/commands/table.js'
 import { defaultRespTimeouts } from '#node/resp/connection.js'
+import { until } from '#support/until.js'
 import { addNode } from '../../integration/in-process-fleet.ts'
-import { listenerOn, RedisClient } from './redis-client.ts'
+import { encoded, listenerOn, RedisClient } from './redis-client.ts'
 
 const scopes = ['none', 'read', 'write', 'admin'] as const
 /** One use of every command that needs authentication, by the scope that it needs. */
@@ -51,7 +52,7 @@ test('every command needs an access token with its scope, and a refused command 
   }
 })
 
-test('scopes per cache, quotas and revocation apply, and refusals and clears are audited', async (t) => {
+test('scopes per cache and revocation apply, and refusals and clears are audited', async (t) => {
   const { node, tokens, clientOf } = await guardedNode(t, { shop: 'admin db1:read', slow: 'write 1/s' })
   const audited: unknown[] = []
   node.authorizer.audit.refused = (code) => void audited.push(code)
@@ -61,8 +62,6 @@ test('scopes per cache, quotas and revocation apply, and refusals and clears are
   t.strictSame(audited, ['RINGHOLD_UNAUTHORIZED', 'RINGHOLD_FORBIDDEN', 'clear default shop'])
   t.match(await shop.all('MULTI', 'SELECT 1', 'SET k 1', 'EXEC'), [/OK/, /QUEUED/, /^-NOPERM/, /^-EXECABORT/])
   const slow = await clientOf('slow')
-  t.match(await slow.one('MSET a 1 b 1 c 1 d 1'), /RINGHOLD_QUOTA_EXCEEDED/)
-  t.equal(await shop.one('DBSIZE'), 0)
   t.match(await slow.all('RESET', 'PING', 'HELLO 3', 'HELLO 2 AUTH any slow-token'), [
     /RESET/,
     /NOAUTH/,
@@ -75,6 +74,43 @@ test('scopes per cache, quotas and revocation apply, and refusals and clears are
   await node.authorizer.files?.reload(pino({ level: 'silent' }))
   await shop.closed
   t.equal(await slow.one('PING'), '+PONG')
+})
+
+test('a batch above the rate limit waits and succeeds, and the other clients of its access token are served', async (t) => {
+  const { node, clientOf } = await guardedNode(t, { shop: 'write 1000/s' })
+  const [batch, other] = [await clientOf('shop'), await clientOf('shop')]
+  const keys = Array.from({ length: 1_500 }, (_, at) => `k${at}`)
+  const replies = batch.all(['EXISTS', ...keys], ...new Array(100).fill('INCR counter'))
+  await until(() => node.resp?.commands === 3, 'the batch has arrived')
+  const headers = { authorization: 'Bearer shop-token' }
+  t.equal(await other.one('SET k0 1'), '+OK')
+  t.equal((await fetch(`${node.clientUrl}/v1/caches/default/keys/k0`, { headers })).status, 200)
+  t.strictSame(await replies, [1, ...Array.from({ length: 100 }, (_, at) => at + 1)], 'the batch ran after the SET')
+})
+
+test('a revoked access token gets no more of a long reply, with or without TLS', async (t) => {
+  const folder = t.testdir({ tokens: ['admin', 'read'].map((name) => lineOf(name, name, [name])).join('\n') })
+  await makeCertificates(folder, [['n1']])
+  const files = { cert: join(folder, 'n1.pem'), key: join(folder, 'n1-key.pem'), ca: join(folder, 'ca.pem') }
+  const tokens = join(folder, 'tokens')
+  const node = await addNode(t, [], 'n1', { respPort: 0, tokens, tls: { ...files, isMutual: false, isOptional: true } })
+  const port = node.respPort as number
+  await new RedisClient(t, port).all('AUTH admin', ['SET', 'k', 'x'.repeat(50_000)])
+  const secure = connect({ host: '127.0.0.1', port, servername: 'n1', ca: readFileSync(files.ca) })
+  const readers = [new RedisClient(t, port), new RedisClient(t, secure)]
+  for (const reader of readers) {
+    await reader.one('AUTH read')
+    reader.socket.pause().write(encoded(['MGET', ...new Array(5_000).fill('k')]))
+  }
+  await until(() => node.resp?.commands === 6 && node.unsentBytes > 0, 'the replies wait for the clients')
+  writeFileSync(tokens, lineOf('admin', 'admin', ['admin']))
+  await node.authorizer.files?.reload(pino({ level: 'silent' }))
+  await until(() => node.resp?.connections === 1, 'the node has closed both connections')
+  for (const reader of readers) {
+    reader.socket.resume()
+    await reader.closed
+    t.ok(reader.unread.length < 1_000_000, `only the client's own receive buffer is left: ${reader.unread.length}`)
+  }
 })
 
 test('the Redis port follows the TLS settings of the client port', async (t) => {

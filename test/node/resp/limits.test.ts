@@ -1,11 +1,16 @@
+import { connect } from 'node:net'
 import tap, { test } from 'tap'
+import type { Unreadiness } from '#node/http/admin/health-routes.js'
 import { BufferPools } from '#node/net/buffer-pools.js'
 import { ConnectionLimit } from '#node/net/connection-limit.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
+import { fencedWaitMsMax } from '#node/resp/commands/health.js'
 import { defaultRespTimeouts, readAheadBytesMax } from '#node/resp/connection.js'
 import { resendsMax, retryMsMax } from '#node/resp/execution/attempts.js'
 import type { Backend } from '#node/resp/execution/backend.js'
-import { type CommandView, RingholdError } from '#sdk/protocol/index.js'
+import { turnsMax } from '#node/resp/input-budget.js'
+import { commandErrorOf } from '#node/resp/wire/errors.js'
+import { type CommandView, type ErrorCode, errorTable, RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../integration/in-process-fleet.ts'
 import { deafSocket, encoded, listenerOn, RedisClient } from './redis-client.ts'
@@ -50,12 +55,54 @@ test('earlier commands are answered before a protocol error or the end of the in
   await ending.closed
 })
 
-test('connections beyond the limits are refused, an overloaded node sheds commands, and INFO counts both', async (t) => {
+test('a client that keeps sending after a protocol error is disconnected', async (t) => {
+  const timeouts = { ...defaultRespTimeouts, requestMs: Number.POSITIVE_INFINITY, lingerMs: 100, closingMs: 200 }
+  const { port } = await listenerOn(t, node, { timeouts })
+  const { socket } = new RedisClient(t, connect({ port: port as number, host: '127.0.0.1', allowHalfOpen: true }))
+  socket.write('*x\r\n')
+  const sending = setInterval(() => socket.write('PING\r\n'), 5)
+  t.teardown(() => clearInterval(sending))
+  await t.resolves(until(() => socket.destroyed, 'a write has failed'))
+})
+
+test('no error makes a client resend its pipeline, or gives advice for HTTP', async (t) => {
+  const replies = (Object.keys(errorTable) as ErrorCode[]).map((code) => new RingholdError(code))
+  const textsOf = (errors: RingholdError[]) => errors.map((error) => commandErrorOf(error).message)
+  t.strictSame(new Set(textsOf(replies).map((text) => text.split(' ')[0])), new Set(['ERR', 'NOPERM']))
+  t.notMatch(textsOf(replies.filter(({ retryable }) => retryable)).join(), /Retry-After|\/v1\//)
+})
+
+test('PING and INFO show that a node cannot serve, unless it is fenced only briefly', async (t) => {
+  let states: Unreadiness[] = []
+  let skippedMs = 0
+  const unreadiness = (): Unreadiness => {
+    if (states.length > 1) return states.shift()
+    if (states[0] === 'fenced') skippedMs += fencedWaitMsMax
+    return states[0]
+  }
+  const now = () => backend.now() + skippedMs
+  const client = new RedisClient(t, (await listenerOn(t, node, { unreadiness, backend: { ...backend, now } })).port)
+  const rows: [Unreadiness[], RegExp, RegExp][] = [
+    [['joining'], /^-ERR RINGHOLD_NOT_READY: this node is joining/, /state:joining.*\nloading:1/s],
+    [['fenced'], /^-ERR RINGHOLD_NOT_READY: this node is fenced/, /state:fenced.*\nloading:1/s],
+    [['fenced', 'fenced', 'fenced', undefined], /PONG/, /state:ready.*\nloading:0/s],
+    [['leaving'], /^-ERR RINGHOLD_NOT_READY: this node is leaving/, /state:leaving.*\nloading:0/s],
+  ]
+  for (const [given, ping, info] of rows) {
+    states = [...given]
+    t.match(await client.one('PING'), ping)
+    states = [...given]
+    t.match(await client.one('INFO'), info)
+  }
+  t.strictSame(await client.all('GET none', 'PING'), [null, '+PONG'], 'a leaving node keeps serving its applications')
+})
+
+test('connections beyond the limits are refused, an overloaded node refuses no command, and INFO counts both', async (t) => {
   const logger = { warn: () => {} }
   const connectionLimit = new ConnectionLimit({ port: 'Redis', openFiles: node.openFiles, logger, connectionsMax: 1 })
   const { port } = await listenerOn(t, node, { connectionLimit, overload: { tick: () => {}, sheds: () => true } })
   const client = new RedisClient(t, port)
-  t.match(await client.all('PING', 'SET shed 1'), [/PONG/, /^-TRYAGAIN RINGHOLD_OVERLOADED/])
+  t.match(await client.all('SET slowed 1', 'HGET a b'), [/OK/, /^-ERR unknown/])
   t.strictSame(await new RedisClient(t, port).raw(''), ['-ERR max number of clients reached'])
   t.match(
     await client.one('INFO stats'),
@@ -95,15 +142,93 @@ test('large requests beyond the memory budget wait, and a stalled request is dro
   }
   const listener = await listenerOn(t, node, { pools: new BufferPools(0), timeouts })
   const request = encoded(['MSET', ...Array.from({ length: 15 }, () => ['large', megabyte]).flat()])
-  const stalled = new RedisClient(t, listener.port)
-  await new Promise((written) => stalled.socket.write(request.slice(0, -9), written))
-  await until(() => stalled.socket.writableLength === 0, 'the node has taken the input')
+  const stalled = Array.from({ length: turnsMax }, () => new RedisClient(t, listener.port))
+  for (const { socket } of stalled) await new Promise((written) => socket.write(request.slice(0, -9), written))
   const reply = new RedisClient(t, listener.port).raw(request)
   t.equal(await new RedisClient(t, listener.port).one('PING'), '+PONG')
   timeouts.stalledMs = 500
   t.strictSame(await reply, ['+OK'])
   timeouts.requestMs = 1
-  await stalled.closed
+  await Promise.all(stalled.map(({ closed }) => closed))
+})
+
+test('clients that do not read their replies do not hold up large writes and listings', async (t) => {
+  await redis.one(['SET', 'medium', 'x'.repeat(10_000)])
+  const never = Number.POSITIVE_INFINITY
+  const timeouts = { ...defaultRespTimeouts, stuckMs: never, stalledMs: never }
+  const { port } = await listenerOn(t, node, { pools: new BufferPools(0), timeouts })
+  const pipeline = Buffer.from(encoded('GET medium').repeat(600_000))
+  const slow = await Promise.all([0, 1, 2].map(() => deafSocket(t, port)))
+  await Promise.race(slow.map((socket) => new Promise((written) => socket.write(pipeline, written))))
+  const batch = ['MULTI', ...new Array(12).fill(['SET', 'large', megabyte]), 'EXEC']
+  const replies = await new RedisClient(t, port).all(['SET', 'large', megabyte], ...batch, 'KEYS medium')
+  t.strictSame([replies[0], ...replies.slice(-2)], ['+OK', new Array(12).fill('+OK'), ['medium']])
+})
+
+test('clients that each send 16 MiB before they read take turns', async (t) => {
+  const { port } = await listenerOn(t, node, { pools: new BufferPools(0) })
+  const value = megabyte.slice(100)
+  const pipeline = Buffer.from(`${(encoded(['SET', 'turn', value]) + encoded('GET turn')).repeat(16)}QUIT\r\n`)
+  const receivedBytes = async (): Promise<number> => {
+    const socket = await deafSocket(t, port)
+    socket.write(pipeline, () => socket.resume())
+    await new Promise((closed) => socket.once('close', closed))
+    return socket.bytesRead
+  }
+  const expected = `+OK\r\n$${value.length}\r\n${value}\r\n`.length * 16 + '+OK\r\n'.length
+  t.strictSame(await Promise.all(Array.from({ length: 6 }, receivedBytes)), new Array(6).fill(expected))
+})
+
+test('large listings take turns, and give their memory back when their clients disconnect', async (t) => {
+  const page = new Array<string>(1_000).fill('k'.repeat(500))
+  const callers = new Set<unknown>()
+  const keys: Backend['scans']['keys'] = async ({ cursor, prefix }, caller) => {
+    if (prefix === 'none') return { keys: [], cursor: undefined }
+    if (cursor === '24') callers.add(caller)
+    return { keys: page, cursor: cursor === '24' ? undefined : String(Number(cursor) + 1) }
+  }
+  const scans = { keys, count: async () => 0, clear: async () => {} }
+  const listener = await listenerOn(t, node, { pools: new BufferPools(0), backend: { ...backend, scans } })
+  const sockets = await Promise.all([0, 1, 2, 3].map(() => deafSocket(t, listener.port)))
+  for (const socket of sockets) socket.write('KEYS *\r\n')
+  await until(() => callers.size >= turnsMax && listener.unsentBytes > 0, 'the first listings are complete')
+  const client = new RedisClient(t, listener.port)
+  t.strictSame(await client.all('PING', 'SCAN 0 MATCH none'), ['+PONG', ['0', []]])
+  t.equal(callers.size, turnsMax)
+  for (const socket of sockets) socket.destroy()
+  t.strictSame((await client.all('MULTI', 'KEYS none', 'PING', 'EXEC')).at(-1), [[], '+PONG'])
+})
+
+test('a command whose work grows with its arguments lets other connections run in between', async (t) => {
+  const many = (...words: string[]): string[] => new Array(20_000).fill(words).flat()
+  const page = { keys: new Array<string>(1_000).fill('k'), cursor: undefined }
+  const scans = { ...node.scans, keys: async () => page, count: async () => 0, clear: async () => {} }
+  // Each reading of this clock takes a millisecond, so only a command that checks its time slice reads it often.
+  let readings = 0
+  const { port } = await listenerOn(t, node, { backend: { ...backend, scans, now: () => ++readings } })
+  const client = new RedisClient(t, port)
+  const rows: [command: string[], reply: unknown][] = [
+    [
+      ['CONFIG', 'GET', ...many('x'), 'sav[e]'],
+      ['save', ''],
+    ],
+    [['INFO', ...many('x'), 'cluster'], '# Cluster\r\ncluster_enabled:0\r\n'],
+    [['HELLO', '2', ...many('SETNAME', 'a'), 'x'], "-ERR Syntax error in HELLO option 'x'"],
+    [
+      ['SCAN', '0', ...many('MATCH', '*'), 'TYPE', 'hash'],
+      ['0', []],
+    ],
+    [['KEYS', 'x'], []],
+    [
+      ['SCAN', '0', 'MATCH', `[${'a-j'.repeat(400_000)}]`],
+      ['0', []],
+    ],
+  ]
+  for (const [command, reply] of rows) {
+    readings = 0
+    t.strictSame(await client.one(command), reply)
+    t.ok(readings > 100, `${command[0]} read the clock ${readings} times`)
+  }
 })
 
 test('a transaction, a client name or a listing beyond its limit gets an error', async (t) => {
@@ -145,7 +270,7 @@ test('fleet errors are retried until the deadline, and a write in doubt is never
     skippedMs += retryMsMax
     return notReady
   }
-  t.match(await replyWith('SET r b', late), /^-TRYAGAIN RINGHOLD_NOT_READY/)
+  t.match(await replyWith('SET r b', late), /^-ERR RINGHOLD_NOT_READY/)
   t.match(await replyWith('INCR i', () => lost), /may have taken effect/)
   t.equal(writes.length, 1, 'a write without an idempotency key is not repeated')
   const forwarded = (command: CommandView): RingholdError => {

@@ -60,10 +60,10 @@ const noAccessNotice: Notice = {
 export class Authorizer {
   readonly files: WatchedFiles | undefined
   readonly audit: Audit
+  readonly rateLimits = new RateLimits()
   readonly #names: Set<string>
   readonly #knownHosts = new Set<string>()
   readonly #known = new WeakMap<Socket, CachedAuthentication>()
-  readonly #rateLimits = new RateLimits()
   readonly #overload = new Overload({ loop: new LoopCounter(), now: () => performance.now() })
   /** The callbacks to run when a principal is revoked. */
   readonly #revocationCallbacks = new Map<() => void, Principal>()
@@ -167,11 +167,15 @@ export class Authorizer {
    */
   check(principal: Principal, access: AccessRequest): void {
     if (principal === unrestricted) return
-    if (!allowed(principal, access)) {
-      this.audit.refused('RINGHOLD_FORBIDDEN', { by: principal.name, command: access.type })
-      throw forbidden(principal, access, principal !== this.#list?.anonymous)
-    }
-    this.#rateLimits.take(principal)
+    this.checkPermission(principal, access)
+    this.rateLimits.take(principal)
+  }
+
+  /** Throws RINGHOLD_FORBIDDEN if the principal may not run the command. */
+  checkPermission(principal: Principal, access: AccessRequest): void {
+    if (allowed(principal, access)) return
+    this.audit.refused('RINGHOLD_FORBIDDEN', { by: principal.name, command: access.type })
+    throw forbidden(principal, access, principal !== this.#list?.anonymous)
   }
 
   #checkNames({ headers: { host, origin } }: IncomingMessage): void {

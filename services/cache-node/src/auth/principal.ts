@@ -72,6 +72,19 @@ export function forbidden({ name }: Principal, { type, cache }: AccessRequest, h
 interface TokenBucket {
   commands: number
   at: number
+  /** The total number of commands that have ever been queued, and how many of them have been allowed. */
+  queued: number
+  served: number
+}
+
+/**
+ * The part of the allowance that clients who wait leave to the others, in seconds' worth. While it is not full, it gets
+ * half of the refill, so neither the queue nor the other clients can starve.
+ */
+const reserveSeconds = 0.1
+
+function reserveOf(perSecond: number): number {
+  return Math.max(1, perSecond * reserveSeconds)
 }
 
 export class RateLimits {
@@ -87,11 +100,7 @@ export class RateLimits {
   /** Counts a command. Throws RINGHOLD_QUOTA_EXCEEDED if the principal is over its rate limit. */
   take({ name, perSecond }: Principal): void {
     if (perSecond === undefined) return
-    const now = this.#now()
-    const left = this.#left.get(name) ?? { commands: perSecond, at: now }
-    this.#left.set(name, left)
-    left.commands = Math.min(perSecond, left.commands + ((now - left.at) / 1_000) * perSecond)
-    left.at = now
+    const left = this.#refilled(name, perSecond)
     if (left.commands < 1) {
       const detail = `"${name}" is limited to ${perSecond} commands per second on each node`
       throw new RingholdError('RINGHOLD_QUOTA_EXCEEDED', {
@@ -100,5 +109,45 @@ export class RateLimits {
       })
     }
     left.commands--
+  }
+
+  /**
+   * Counts as many of `count` commands as are allowed now, and returns their number. It uses the reserve only if
+   * `mayUseReserve` is set and all commands fit.
+   */
+  takeAvailable({ name, perSecond }: Principal, count: number, mayUseReserve: boolean): number {
+    if (perSecond === undefined) return count
+    const left = this.#refilled(name, perSecond)
+    const surplus = Math.max(0, Math.floor(left.commands - reserveOf(perSecond)))
+    const taken = mayUseReserve && count <= left.commands ? count : Math.min(count, surplus)
+    left.commands -= taken
+    return taken
+  }
+
+  /** Queues commands that wait for the rate limit, first in, first out. Returns a ticket for `msUntil`. */
+  enqueue({ name, perSecond }: Principal, count: number): number {
+    if (perSecond === undefined) return 0
+    const left = this.#refilled(name, perSecond)
+    left.queued += count
+    return left.queued
+  }
+
+  /** Returns the least time until the commands of a ticket are allowed, or 0 if they are. */
+  msUntil({ name, perSecond }: Principal, ticket: number): number {
+    if (perSecond === undefined) return 0
+    return (Math.max(0, ticket - this.#refilled(name, perSecond).served) / perSecond) * 1_000
+  }
+
+  #refilled(name: string, perSecond: number): TokenBucket {
+    const now = this.#now()
+    const left = this.#left.get(name) ?? { commands: perSecond, at: now, queued: 0, served: 0 }
+    this.#left.set(name, left)
+    const refill = ((now - left.at) / 1_000) * perSecond
+    const forReserve = Math.min(refill / 2, Math.max(0, reserveOf(perSecond) - left.commands))
+    const served = Math.min(left.queued, left.served + refill - forReserve)
+    left.commands = Math.min(perSecond, left.commands + refill - (served - left.served))
+    left.served = served
+    left.at = now
+    return left
   }
 }

@@ -97,12 +97,22 @@ export class CommandBuffers implements FrameRoom {
   }
 }
 
+export interface ReplyUser extends PoolUser {
+  /**
+   * Returns whether the user must not wait for a buffer, because the borrowers may be waiting for this user. It then
+   * gets memory outside the pool. Default: the user waits.
+   */
+  readonly mustNotWait?: () => boolean
+}
+
 /** One connection's access to the pool for unsent replies. */
 export class ReplyBuffers implements WriterMemory {
   readonly #pools: BufferPools
   readonly #user: PoolUser
+  readonly #mustNotWait: ReplyUser['mustNotWait']
 
-  constructor(pools: BufferPools, { onAvailable, evicted }: PoolUser) {
+  constructor(pools: BufferPools, { onAvailable, evicted, mustNotWait }: ReplyUser) {
+    this.#mustNotWait = mustNotWait
     this.#pools = pools
     this.#user = { onAvailable, evicted }
   }
@@ -117,6 +127,7 @@ export class ReplyBuffers implements WriterMemory {
   }
 
   takeOrWait(bytes: number): Uint8Array | undefined {
+    if (this.#mustNotWait?.()) return this.take(bytes)
     return this.#pools.replies.take(Math.max(bytes, replyStepBytes), this.#user)
   }
 

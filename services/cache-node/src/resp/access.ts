@@ -3,9 +3,18 @@ import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Authorizer } from '../auth/authorizer.ts'
 import { type AccessRequest, type Principal, unrestricted } from '../auth/principal.ts'
+import { Pacer } from './pacer.ts'
 import { CommandError } from './wire/errors.ts'
 
+export interface AccessEvents {
+  /** Called when the connection's principal is removed or its permissions change. */
+  readonly onRevoked: () => void
+  /** Called when a command that had to wait for the rate limit may run. */
+  readonly onAdmitted: () => void
+}
+
 export class Access {
+  readonly #pacer: Pacer
   readonly #authorizer: Authorizer
   readonly #socket: Socket
   readonly #onRevoked: () => void
@@ -13,8 +22,8 @@ export class Access {
   #principal: Principal | undefined
   #stopWatching = (): void => {}
 
-  /** `onRevoked` is called when the connection's principal is removed or its permissions change. */
-  constructor(authorizer: Authorizer, socket: Socket, onRevoked: () => void) {
+  constructor(authorizer: Authorizer, socket: Socket, { onRevoked, onAdmitted }: AccessEvents) {
+    this.#pacer = new Pacer(authorizer.rateLimits, onAdmitted)
     this.#authorizer = authorizer
     this.#socket = socket
     this.#onRevoked = onRevoked
@@ -29,6 +38,11 @@ export class Access {
     return this.#principal === unrestricted
   }
 
+  /** Whether a command is waiting for the rate limit. */
+  get isThrottled(): boolean {
+    return this.#pacer.isWaiting
+  }
+
   authenticate(token: string): boolean {
     const isAccepted = this.#use(`Bearer ${token}`)
     if (!isAccepted) this.auditRefusal('RINGHOLD_UNAUTHORIZED')
@@ -37,7 +51,7 @@ export class Access {
 
   /** Forgets the access token. */
   reset(): void {
-    this.close()
+    this.#stopWatching()
     this.#principal = undefined
     this.#use(undefined)
   }
@@ -49,9 +63,14 @@ export class Access {
     throw new CommandError('NOAUTH Authentication required.')
   }
 
-  /** Authorizes one operation and counts it against the rate limit. Throws like `Authorizer.check`. */
+  /** Throws RINGHOLD_FORBIDDEN unless the client has the permission for an operation. */
   check(access: AccessRequest): void {
-    this.#authorizer.check(this.#principal as Principal, access)
+    this.#authorizer.checkPermission(this.#principal as Principal, access)
+  }
+
+  /** Counts a command with `count` keys against the rate limit, like `Pacer.admits`. */
+  admits(count: number): boolean {
+    return this.#pacer.admits(this.#principal as Principal, count)
   }
 
   auditClear(cache: string): void {
@@ -64,8 +83,9 @@ export class Access {
     this.#authorizer.audit.refused(code, { address: this.#socket.remoteAddress })
   }
 
-  /** Stops watching for the revocation of the access token. */
+  /** Stops watching for the revocation of the access token, and waiting for its rate limit. */
   close(): void {
+    this.#pacer.close()
     this.#stopWatching()
   }
 
@@ -77,7 +97,7 @@ export class Access {
       if (error instanceof RingholdError) return false
       throw error
     }
-    this.close()
+    this.#stopWatching()
     this.#stopWatching = this.#authorizer.whenRevoked(credentials, this.#onRevoked)
     return true
   }

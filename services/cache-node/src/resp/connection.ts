@@ -4,10 +4,11 @@
  *      socket ─► parser ─► client ─► pipeline ─► output ─► one write per batch of replies
  *
  * A connection uses at most one time slice of an event-loop iteration. It stops executing commands while its client
- * does not read the replies, and stops reading when it holds too much input.
+ * does not read the replies or exceeds its rate limit, and stops reading when it holds too much input.
  */
 import type { Socket } from 'node:net'
 import type { Authorizer } from '../auth/authorizer.ts'
+import type { Unreadiness } from '../http/admin/health-routes.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
 import type { Overload } from '../net/load-shedding.ts'
@@ -22,8 +23,10 @@ import { Pipeline } from './execution/pipeline.ts'
 import { type Part, Sequence } from './execution/steps.ts'
 import type { Updates } from './execution/updates.ts'
 import type { InputBudget, InputHolder } from './input-budget.ts'
+import { abortSocket } from './tls.ts'
 import { HttpRequestError, ProtocolError } from './wire/errors.ts'
 import { RequestParser } from './wire/parser.ts'
+import type { Request } from './wire/request.ts'
 
 /**
  * How much input a connection buffers while its client does not read replies. Many clients send a whole pipeline before
@@ -36,6 +39,8 @@ export const inFlightBytesMax = 4_194_304
 const bufferedBytes = 65_536
 /** How many steps a connection starts before it checks again whether its time slice is used up. */
 const partsBetweenChecks = 32
+/** The time slice is checked after each step of a request of this size, because one long key takes milliseconds. */
+const largeRequestBytes = 16_384
 
 /** The timeouts of a connection, in milliseconds. As in Redis, an idle connection stays open. */
 export interface RespTimeouts {
@@ -49,6 +54,10 @@ export interface RespTimeouts {
   readonly stalledMs: number
   /** How long a client may be silent without closing its side, after the node has sent its last reply. */
   readonly lingerMs: number
+  /** How long a client may keep sending after the node has sent its last reply. */
+  readonly closingMs: number
+  /** How long the commands in flight have to be answered after the access token was revoked. */
+  readonly revokedMs: number
   /** The interval between timeout checks. A timeout can fire this much later. */
   readonly checkMs: number
 }
@@ -59,6 +68,8 @@ export const defaultRespTimeouts: RespTimeouts = {
   stuckMs: 10_000,
   stalledMs: 3_000,
   lingerMs: 1_000,
+  closingMs: 2_000,
+  revokedMs: 500,
   checkMs: 1_000,
 }
 
@@ -74,6 +85,7 @@ export interface Shared {
   readonly timeouts: RespTimeouts
   readonly counters: { commands: number; errors: number }
   readonly facts: () => ServerInfo
+  readonly unreadiness: () => Unreadiness
 }
 
 export class Connection implements Caller, InputHolder {
@@ -88,7 +100,15 @@ export class Connection implements Caller, InputHolder {
   readonly #slice: TimeSlice
   /** The steps and replies of the current request that have not been added to the pipeline yet. */
   #parts: Iterator<Part> | undefined
-  /** The total memory of all requests parsed so far. It only grows, and so serves as a position in the input. */
+  /** The request that waits for the rate limit. */
+  #throttled: Request | undefined
+  /** The memory that `KEYS` or `SCAN` holds, and the larger amount that it is waiting for. */
+  #listingBytes = 0
+  #wanted: { readonly bytes: number; readonly grant: () => void } | undefined
+  /**
+   * The total memory of all requests parsed so far, and of the transactions that have ended. It only grows, and so
+   * serves as a position in the input.
+   */
   #parsedBytes = 0
   /** The value that `#parsedBytes` had before the oldest request whose steps have not all been started. */
   #position = 0
@@ -109,17 +129,23 @@ export class Connection implements Caller, InputHolder {
   #isClosed = false
 
   constructor(socket: Socket, id: number, shared: Shared) {
-    const { backend, authorizer, pools, updates, overload, loop, counters, facts } = shared
+    const { backend, authorizer, pools, updates, budget, loop, counters, facts, unreadiness } = shared
     const { now } = backend
     const transport = new SocketTransport(socket, now)
     const workSoon = this.onBudget
-    const access = new Access(authorizer, socket, () => this.quit())
-    const user = { onAvailable: workSoon, evicted: () => this.destroy() }
+    const access = new Access(authorizer, socket, { onRevoked: () => this.#revoke(), onAdmitted: workSoon })
+    const user = { onAvailable: workSoon, evicted: () => this.#evict(), mustNotWait: () => budget.hasTurn(this) }
+    const listingMemory = {
+      grow: (bytes: number) => this.#growListing(bytes),
+      shrink: (bytes: number) => {
+        this.#listingBytes = bytes
+      },
+    }
     this.#shared = shared
     this.#socket = socket
     this.#transport = transport
     this.#authenticatedAt = now()
-    this.#client = new Client({ id, backend, access, overload, facts })
+    this.#client = new Client({ id, backend, access, facts, unreadiness, listingMemory })
     this.#output = new Output({ transport, pools, user, counters })
     this.#pipeline = new Pipeline({ backend, updates, caller: this, output: this.#output, onChange: workSoon })
     this.#slice = new TimeSlice({ loop, now })
@@ -132,7 +158,10 @@ export class Connection implements Caller, InputHolder {
         this.#hasInputEnded = true
         this.#work()
       },
-      abort: () => this.#close(),
+      abort: () => {
+        access.close()
+        this.#close()
+      },
     })
   }
 
@@ -169,13 +198,34 @@ export class Connection implements Caller, InputHolder {
   checkTimeouts(now: number): void {
     const { timeouts, budget } = this.#shared
     const silentMs = this.#transport.silentMs(now)
-    const isStuck = this.#transport.stuckMs(now) > timeouts.stuckMs
-    const isReceiving = !this.#isPaused && !this.#isClosed && silentMs <= timeouts.stuckMs
+    // A client that waits for its turn to send is not expected to read in the meantime.
+    const isStuck = this.#transport.stuckMs(now) > timeouts.stuckMs && !budget.isWaiting(this)
     if (this.#client.access.isAuthenticated) this.#authenticatedAt = now
     const isHalfSent = this.#needsInput && this.#parser.unreadBytes > 0
     const isOverdue = Math.max(now - this.#authenticatedAt, isHalfSent ? silentMs : 0) > timeouts.requestMs
     const isStalled = this.#needsInput && silentMs > timeouts.stalledMs && budget.holdsUpOthers(this)
-    if ((isStuck && !isReceiving) || isOverdue || isStalled) this.destroy()
+    if ((isStuck && !this.#hasSentWithin(now, timeouts.stuckMs)) || isOverdue || isStalled) this.destroy()
+  }
+
+  #hasSentWithin(now: number, ms: number): boolean {
+    return !this.#isPaused && !this.#isClosed && this.#transport.silentMs(now) <= ms
+  }
+
+  /**
+   * Gives up a reply buffer that other clients need, by closing the connection. A client that is still sending its
+   * pipeline gets more time, because it will read when it has finished.
+   */
+  #evict(): void {
+    const { backend, budget, timeouts } = this.#shared
+    const now = backend.now()
+    const isSending = budget.isWaiting(this) || (budget.hasTurn(this) && this.#hasSentWithin(now, timeouts.lingerMs))
+    if (!isSending || this.#transport.stuckMs(now) > timeouts.stalledMs) this.destroy()
+  }
+
+  /** Lets the commands in flight finish briefly, and then discards everything that the client has not received. */
+  #revoke(): void {
+    this.quit()
+    setTimeout(() => abortSocket(this.#socket), this.#shared.timeouts.revokedMs).unref()
   }
 
   #receive(chunk: Uint8Array): void {
@@ -208,12 +258,16 @@ export class Connection implements Caller, InputHolder {
   /** Executes requests until the input, the pipeline's capacity or the time slice runs out. */
   #run(): void {
     const pipeline = this.#pipeline
-    const { now } = this.#shared.backend
+    const { backend, overload } = this.#shared
+    const { now } = backend
     pipeline.now = now()
     pipeline.advance()
     for (let parts = 1; pipeline.hasCapacity() && this.#addPart(); parts++) {
-      if (parts % partsBetweenChecks !== 0) continue
-      this.#isSliceExhausted = this.#slice.isExhausted(pipeline.now)
+      // An overloaded node shortens the time slice to one step, so that every connection still makes progress.
+      const isOverloaded = overload.sheds()
+      const isLarge = this.#parsedBytes - this.#position >= largeRequestBytes
+      if (parts % partsBetweenChecks !== 0 && !isLarge && !isOverloaded) continue
+      this.#isSliceExhausted = isOverloaded || this.#slice.isExhausted(pipeline.now)
       if (this.#isSliceExhausted) break
       pipeline.now = now()
     }
@@ -222,7 +276,7 @@ export class Connection implements Caller, InputHolder {
 
   /**
    * Adds the next step or reply to the pipeline, parsing a new request if necessary. Returns false if there is none, or
-   * if too much input is in flight.
+   * if too much input is in flight, or if the request must wait for the rate limit.
    */
   #addPart(): boolean {
     const client = this.#client
@@ -236,14 +290,20 @@ export class Connection implements Caller, InputHolder {
     this.#updatePosition()
     const { first } = pipeline
     if (client.isQuitting || (first !== undefined && this.#position - first.position >= inFlightBytesMax)) return false
+    if (client.access.isThrottled) return false
     try {
-      const request = this.#parser.next(client.access.isAuthenticated)
+      const request = this.#throttled ?? this.#parser.next(client.access.isAuthenticated)
       this.#needsInput = request === undefined
       if (request === undefined) return false
       if (request.count === 0) return true
-      this.#parsedBytes += request.memoryBytes
-      this.#shared.counters.commands++
+      if (this.#throttled === undefined) this.#shared.counters.commands++
+      const { transaction } = client
       const work = client.dispatch(request)
+      this.#throttled = work === undefined ? request : undefined
+      if (work === undefined) return false
+      this.#parsedBytes += request.memoryBytes
+      // The queued commands of a transaction are in flight from its `EXEC` on.
+      if (transaction !== client.transaction) this.#parsedBytes += transaction?.memoryBytes ?? 0
       if (work instanceof Sequence) this.#parts = work.parts
       else pipeline.add(work, this.#position)
     } catch (error) {
@@ -256,9 +316,36 @@ export class Connection implements Caller, InputHolder {
   }
 
   #updatePosition(): void {
+    if (this.#parts === undefined) this.#position = this.#parsedBytes
+  }
+
+  /** Returns the memory that the connection's requests occupy, from their arrival until they are answered. */
+  #inputBytes(): number {
     const { transaction } = this.#client
-    if (this.#parts === undefined && (transaction === undefined || transaction.isAborted))
-      this.#position = this.#parsedBytes
+    const queuedBytes = transaction === undefined || transaction.isAborted ? 0 : transaction.memoryBytes
+    const inFlightBytes = this.#parsedBytes - (this.#pipeline.first?.position ?? this.#position)
+    return this.#parser.memoryBytes + (this.#throttled?.memoryBytes ?? 0) + queuedBytes + inFlightBytes
+  }
+
+  #growListing(bytes: number): Promise<void> {
+    return new Promise((grant) => {
+      if (this.#isClosed) return grant()
+      this.#wanted = { bytes, grant }
+      this.#grantListing()
+    })
+  }
+
+  /** Lets `KEYS` or `SCAN` continue, if the budget allows the memory that it is waiting for. */
+  #grantListing(): void {
+    const { budget } = this.#shared
+    const wanted = this.#wanted
+    if (wanted === undefined) return
+    const bytes = this.#inputBytes() + wanted.bytes
+    if (!budget.acquire(this, bytes, 'batch')) return
+    budget.set(this, bytes)
+    this.#listingBytes = wanted.bytes
+    this.#wanted = undefined
+    wanted.grant()
   }
 
   /** Ends the connection if it is finished, and otherwise decides whether it reads more input. */
@@ -270,14 +357,26 @@ export class Connection implements Caller, InputHolder {
     if (heldBytes > outputBytesMax) this.destroy()
     else if (isIdle && (this.#client.isQuitting || (this.#hasInputEnded && this.#needsInput))) this.#end()
     else {
-      const { budget } = this.#shared
-      const parser = this.#parser
       this.#updatePosition()
-      budget.set(this, parser.memoryBytes + this.#parsedBytes - (first?.position ?? this.#position))
-      const wantsInput = this.#needsInput || parser.unreadBytes < (isOutputFull ? readAheadBytesMax : bufferedBytes)
-      this.#setPaused(!wantsInput || !budget.mayRead(this, !isIdle && !isOutputFull))
+      this.#grantListing()
+      this.#setPaused(!this.#mayRead(isIdle && this.#throttled === undefined, isOutputFull))
       if (this.#isLeaving && isIdle && this.#needsInput) this.#quitIfSilent()
     }
+  }
+
+  /** Records the connection's memory in the budget, and returns whether it may read more input. */
+  #mayRead(isIdle: boolean, isOutputFull: boolean): boolean {
+    const { budget } = this.#shared
+    const bytes = this.#inputBytes() + this.#listingBytes
+    budget.set(this, bytes)
+    const wantsInput = this.#needsInput || this.#parser.unreadBytes < (isOutputFull ? readAheadBytesMax : bufferedBytes)
+    const need = isOutputFull ? 'read-ahead' : this.#client.transaction === undefined ? 'request' : 'batch'
+    if (this.#wanted === undefined) {
+      if (wantsInput && (isIdle || isOutputFull)) return budget.acquire(this, bytes, need)
+      budget.stopWaiting(this)
+    }
+    // Commands in flight will free memory, so the connection needs no turn, and lets its turn end if others wait.
+    return wantsInput && (budget.hasTurn(this) ? !budget.holdsUpOthers(this) : budget.fits(this, bytes, need))
   }
 
   /**
@@ -288,7 +387,7 @@ export class Connection implements Caller, InputHolder {
     const parsedBytes = this.#parsedBytes
     const check = (): void => {
       const isBetweenRequests = this.#parser.unreadBytes === 0 && this.#client.transaction === undefined
-      if (isBetweenRequests && parsedBytes === this.#parsedBytes) this.quit()
+      if (isBetweenRequests && this.#throttled === undefined && parsedBytes === this.#parsedBytes) this.quit()
     }
     setImmediate(() => setImmediate(check))
   }
@@ -318,14 +417,14 @@ export class Connection implements Caller, InputHolder {
   }
 
   /**
-   * Discards input until the client closes or falls silent. A client that is still sending an oversized request would
-   * otherwise get a TCP reset instead of the error.
+   * Discards input until the client closes or falls silent, but not for long. A client that is still sending an
+   * oversized request would otherwise get a TCP reset instead of the error.
    */
   #linger(since: number): void {
     const { backend, timeouts } = this.#shared
     const check = (): void => {
       const now = backend.now()
-      const isSending = this.#transport.silentMs(now) < timeouts.lingerMs && now - since < timeouts.requestMs
+      const isSending = this.#transport.silentMs(now) < timeouts.lingerMs && now - since < timeouts.closingMs
       if (isSending && !this.destroyed) this.#linger(since)
       else this.destroy()
     }
@@ -338,9 +437,12 @@ export class Connection implements Caller, InputHolder {
     this.#isClosed = true
     this.#parts = undefined
     this.#client.transaction = undefined
-    this.#client.access.close()
+    this.#throttled = undefined
+    this.#wanted?.grant()
+    this.#wanted = undefined
     this.#parser.clear()
     this.#output.close()
+    this.#shared.budget.stopWaiting(this)
     this.#shared.budget.set(this, 0)
   }
 }

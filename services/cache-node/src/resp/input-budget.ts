@@ -1,20 +1,31 @@
 /**
- * Bounds the memory for the input of all Redis connections: incomplete requests, requests in flight, and commands
- * queued by `MULTI`. The size of a request is not known in advance, so it cannot borrow a buffer from the node's pool.
+ * Bounds the memory that all Redis connections hold together: incomplete requests, requests in flight, commands queued
+ * by `MULTI`, input that waits behind unread replies, and the keys that `KEYS` and `SCAN` have collected. None of these
+ * sizes is known in advance, so they cannot be borrowed from the node's buffer pool.
  *
- * When the budget is used up, connections that hold more than their allowance stop reading. One of them at a time may
- * continue, because they could otherwise all wait for each other with half a request.
+ *      allowance     each connection's own, so that small commands never wait
+ *      shared        for all connections; batches and read-ahead may fill only half of it
+ *      turns         a connection that has a turn is bound only by its own limits
+ *
+ * A connection that does not fit into the shared memory waits for a turn, and keeps it until it is back within its
+ * allowance. It never waits for memory again in that time, so connections cannot deadlock with half a request each.
+ * There are two turns, of which read-ahead gets only one, so that a slow client does not hold up the others.
  */
+
+/** The bytes that each connection may hold without using the shared budget. */
+export const allowanceBytes = 131_072
+/** How many connections may exceed the shared budget at the same time. */
+export const turnsMax = 2
 
 /**
- * The bytes of input that each connection may buffer without using the shared budget, so that small commands never
- * wait.
+ * What a connection needs more memory for: one request, a transaction or a list of keys, or input that it cannot
+ * execute because its client has not read the earlier replies.
  */
-export const allowanceBytes = 131_072
+export type Need = 'request' | 'batch' | 'read-ahead'
 
-/** A connection whose buffered input counts against the budget. */
+/** A connection whose memory counts against the budget. */
 export interface InputHolder {
-  /** Called when a connection that had to stop reading should call `mayRead` again. */
+  /** Called when a waiting connection should call `acquire` again. */
   readonly onBudget: () => void
 }
 
@@ -22,54 +33,92 @@ export class InputBudget {
   readonly #bytesMax: number
   /** The bytes by which each connection exceeds its allowance. */
   readonly #excess = new Map<InputHolder, number>()
-  /** The connections that have stopped reading, in the order of their arrival. */
-  readonly #waiting = new Set<InputHolder>()
-  /** The one connection that may keep reading while the budget is used up, so that some request can always complete. */
-  #overdrawn: InputHolder | undefined
-  #usedBytes = 0
+  /** The arguments of the refused calls of `acquire`, in the order of their arrival. */
+  readonly #waiting = new Map<InputHolder, { readonly bytes: number; readonly need: Need }>()
+  readonly #turns = new Map<InputHolder, Need>()
+  /** The excess of the connections that have no turn. */
+  #sharedBytes = 0
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
   }
 
-  /** Returns whether a connection uses the budget while others are waiting for it. */
-  holdsUpOthers(holder: InputHolder): boolean {
-    return this.#waiting.size > 0 && this.#excess.has(holder) && !this.#waiting.has(holder)
+  hasTurn(holder: InputHolder): boolean {
+    return this.#turns.has(holder)
   }
 
-  /** Records how much input a connection holds. */
+  isWaiting(holder: InputHolder): boolean {
+    return this.#waiting.has(holder)
+  }
+
+  /** Returns whether a connection holds memory or a turn that a waiting connection could use. */
+  holdsUpOthers(holder: InputHolder): boolean {
+    if (this.#waiting.size === 0 || !this.#excess.has(holder) || this.#waiting.has(holder)) return false
+    return this.#turns.size === turnsMax || this.#turns.get(holder) === 'read-ahead'
+  }
+
+  /** Records how much memory a connection holds. */
   set(holder: InputHolder, bytes: number): void {
     const excess = Math.max(0, bytes - allowanceBytes)
-    if (excess === 0 && !this.#excess.has(holder)) return
-    this.#usedBytes += excess - (this.#excess.get(holder) ?? 0)
+    const before = this.#excess.get(holder) ?? 0
+    if (excess === before) return
     if (excess > 0) this.#excess.set(holder, excess)
-    else {
-      this.#excess.delete(holder)
-      this.#waiting.delete(holder)
-      if (this.#overdrawn === holder) this.#overdrawn = undefined
-    }
-    if (this.#usedBytes <= this.#bytesMax) for (const waiting of this.#waiting) this.#wake(waiting)
-    else if (this.#overdrawn === undefined) {
-      const [longestWaiting] = this.#waiting
-      this.#overdrawn = longestWaiting
-      if (longestWaiting !== undefined) this.#wake(longestWaiting)
-    }
+    else this.#excess.delete(holder)
+    if (!this.#turns.has(holder)) this.#sharedBytes += excess - before
+    else if (excess > 0) return
+    else this.#turns.delete(holder)
+    if (excess < before) this.#wakeAll()
+  }
+
+  /** Returns whether a connection may hold `bytes` in total without a turn. */
+  fits(holder: InputHolder, bytes: number, need: Need): boolean {
+    if (bytes <= allowanceBytes) return true
+    const ownBytes = this.#turns.has(holder) ? 0 : (this.#excess.get(holder) ?? 0)
+    const sharedBytes = this.#sharedBytes - ownBytes + bytes - allowanceBytes
+    return sharedBytes <= (need === 'request' ? this.#bytesMax : this.#bytesMax / 2)
   }
 
   /**
-   * Returns whether a connection may read more input. `isBusy` is true if it has commands in flight, whose completion
-   * will free memory. If a connection without any is refused, its `onBudget` is called later.
+   * Returns whether a connection may hold `bytes` in total, and gives it a turn if it needs one and is next. Otherwise
+   * the connection waits, until it calls `stopWaiting` or a later call succeeds.
    */
-  mayRead(holder: InputHolder, isBusy: boolean): boolean {
-    if (this.#usedBytes <= this.#bytesMax || !this.#excess.has(holder)) return true
-    if (isBusy) return false
-    this.#overdrawn ??= holder
-    if (this.#overdrawn !== holder) this.#waiting.add(holder)
-    return this.#overdrawn === holder
+  acquire(holder: InputHolder, bytes: number, need: Need): boolean {
+    if (this.#turns.has(holder)) {
+      if (need === 'read-ahead') this.#turns.set(holder, need)
+      return true
+    }
+    if (this.fits(holder, bytes, need)) {
+      this.stopWaiting(holder)
+      return true
+    }
+    this.#waiting.set(holder, { bytes, need })
+    const next = this.#nextForTurn()
+    if (next !== holder) {
+      next?.onBudget()
+      return false
+    }
+    this.#waiting.delete(holder)
+    this.#turns.set(holder, need)
+    this.#sharedBytes -= this.#excess.get(holder) ?? 0
+    this.#wakeAll()
+    return true
   }
 
-  #wake(holder: InputHolder): void {
-    this.#waiting.delete(holder)
-    holder.onBudget()
+  stopWaiting(holder: InputHolder): void {
+    if (this.#waiting.size > 0 && this.#waiting.delete(holder)) this.#nextForTurn()?.onBudget()
+  }
+
+  /** Returns the connection that has waited longest among those for which a turn is free. */
+  #nextForTurn(): InputHolder | undefined {
+    if (this.#waiting.size === 0 || this.#turns.size === turnsMax) return undefined
+    const isReadAheadTaken = [...this.#turns.values()].includes('read-ahead')
+    for (const [holder, { need }] of this.#waiting) if (need !== 'read-ahead' || !isReadAheadTaken) return holder
+    return undefined
+  }
+
+  /** Notifies the waiting connections that can now continue. */
+  #wakeAll(): void {
+    this.#nextForTurn()?.onBudget()
+    for (const [holder, { bytes, need }] of this.#waiting) if (this.fits(holder, bytes, need)) holder.onBudget()
   }
 }

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type ListenOptions, type Server, type Socket } from 'node:net'
 import type { Authorizer } from '../auth/authorizer.ts'
+import type { Unreadiness } from '../http/admin/health-routes.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
 import type { ConnectionLimit } from '../net/connection-limit.ts'
@@ -27,6 +28,7 @@ export interface RespListenerOptions {
   readonly pools: BufferPools
   readonly timer: Pick<SharedTimer, 'every'>
   readonly facts: () => NodeInfo
+  readonly unreadiness: () => Unreadiness
   /** TLS settings. Default: plaintext. */
   readonly tls?: TlsOptions | undefined
   readonly connectionLimit: ConnectionLimit
@@ -81,6 +83,7 @@ export class RespListener {
       budget: new InputBudget(pools.commands.bytes),
       overload: this.#overload,
       counters: this.#counters,
+      unreadiness: options.unreadiness,
       facts: () => ({
         ...options.facts(),
         ...this.stats,

@@ -1,6 +1,6 @@
 /** TLS for the Redis port, with the same certificates and rules as the client port. */
 import type { Socket } from 'node:net'
-import { createServer } from 'node:tls'
+import { createServer, TLSSocket } from 'node:tls'
 import type { TlsOptions } from '../net/tls-server.ts'
 
 /** The first byte of a TLS handshake record (RFC 8446 §5.1). */
@@ -35,4 +35,16 @@ export function tlsAcceptor(
       }
     })
   }
+}
+
+/**
+ * Closes a plaintext or TLS connection with a TCP reset. Unlike a normal close, this also discards the megabytes of
+ * output that the kernel may still hold for a slow client.
+ */
+export function abortSocket(socket: Socket): void {
+  // Node.js can reset only the TCP socket below a TLS socket, and only while it is not in the middle of a shutdown.
+  const tcp = socket instanceof TLSSocket ? (socket as { _parent?: Socket })._parent : socket
+  const isShuttingDown = socket.writableEnded && !socket.writableFinished && socket.writableLength === 0
+  if (!socket.destroyed && !isShuttingDown) tcp?.resetAndDestroy()
+  socket.destroy()
 }

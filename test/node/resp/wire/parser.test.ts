@@ -6,6 +6,8 @@ import type { Request } from '#node/resp/wire/request.js'
 import { holds } from '../../../property.ts'
 import { encoded } from '../redis-client.ts'
 
+const wordsOf = (request: Request) => Array.from({ length: request.count }, (_, at) => request.text(at, 2 ** 24))
+
 /** Parses input in chunks of the given sizes. The requests are decoded last, to show that they stay valid. */
 function parsed(input: string, sizes: readonly number[] = [65_536], isAuthenticated = true): (string[] | string)[] {
   const bytes = Buffer.from(input, 'latin1')
@@ -23,7 +25,6 @@ function parsed(input: string, sizes: readonly number[] = [65_536], isAuthentica
     if (!(error instanceof ProtocolError || error instanceof HttpRequestError)) throw error
     problems.push(error instanceof ProtocolError ? error.message.replace('ERR Protocol error: ', '') : 'HTTP')
   }
-  const wordsOf = (request: Request) => Array.from({ length: request.count }, (_, at) => request.text(at, 2 ** 24))
   return [...requests.map(wordsOf), ...problems]
 }
 
@@ -44,6 +45,19 @@ test('requests are parsed the same however the input is split', async (t) => {
   holds(t, 'any bytes', fc.property(fc.string({ unit: piece, maxLength: 60, size: 'max' }), sizes, isStable), 1_000, {
     seed: 50,
   })
+})
+
+test('input that arrives before it is parsed stays in order, and one call parses only a part of it', async (t) => {
+  const requests = [['a'], new Array<string>(100_000).fill('b'), ['c'.repeat(300_000)], ['d']]
+  const bytes = Buffer.from(requests.map(encoded).join(''))
+  const parser = new RequestParser()
+  for (let at = 0; at < bytes.length; at += 50_001) parser.feed(bytes.subarray(at, at + 50_001))
+  t.equal(parser.unreadBytes, bytes.length)
+  const results: Request[] = []
+  for (let next = parser.next(true); next; next = parser.next(true)) results.push(next)
+  t.equal(JSON.stringify(results.filter(({ count }) => count > 0).map(wordsOf)), JSON.stringify(requests))
+  t.ok(results.findIndex(({ count }) => count > 1) > 5)
+  t.equal(parser.unreadBytes, 0)
 })
 
 test('inline commands follow the quoting rules of Redis', async (t) => {

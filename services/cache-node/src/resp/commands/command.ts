@@ -1,5 +1,6 @@
 /** The definition of a Redis command, and the client state and arguments that it runs with. */
 import type { AccessRequest } from '../../auth/principal.ts'
+import type { Unreadiness } from '../../http/admin/health-routes.ts'
 import type { Backend } from '../execution/backend.ts'
 import { Key } from '../execution/key.ts'
 import type { Work } from '../execution/steps.ts'
@@ -79,6 +80,11 @@ export interface ClientState {
     auditClear(cache: string): void
   }
   readonly facts: () => ServerInfo
+  readonly unreadiness: () => Unreadiness
+  /** Whether the client has sent a command that reads or changes a cache, which a health check does not. */
+  readonly hasUsedCache: boolean
+  /** Sets the total memory that `KEYS` or `SCAN` holds. `grow` resolves when the port's budget allows that much. */
+  readonly listingMemory: { grow(bytes: number): Promise<void>; shrink(bytes: number): void }
 }
 
 export interface Transaction {

@@ -2,10 +2,12 @@
 import { DeferredReply, type Work } from '../execution/steps.ts'
 import { CommandError, syntaxError, wrongArity } from '../wire/errors.ts'
 import { ok, type Protocol, type Reply, status } from '../wire/reply.ts'
-import type { Request } from '../wire/request.ts'
+import { latin1Of, type Request } from '../wire/request.ts'
 import type { Call, ClientState, Command } from './command.ts'
 import { databases } from './databases.ts'
+import { withUnreadiness } from './health.ts'
 import { redisVersion } from './server.ts'
+import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 import { withSubcommands } from './subcommands.ts'
 
 export const clientNameBytesMax = 1_024
@@ -15,17 +17,15 @@ const tokenBytes = 16_384
 const pong = status('PONG')
 
 export const connectionCommands: readonly Command[] = [
-  { name: 'hello', arity: -1, isOpen: true, summary: 'Chooses the protocol version and authenticates.', run: hello },
-  { name: 'auth', arity: -2, isOpen: true, summary: 'Authenticates with an access token.', run: auth },
   {
-    name: 'ping',
+    name: 'hello',
     arity: -1,
-    summary: 'Replies with PONG or with its argument.',
-    run: ({ request }) => {
-      if (request.count > 2) throw wrongArity('ping')
-      return request.count === 2 ? request.view(1) : pong
-    },
+    isOpen: true,
+    summary: 'Chooses the protocol version and authenticates.',
+    run: sliced(hello),
   },
+  { name: 'auth', arity: -2, isOpen: true, summary: 'Authenticates with an access token.', run: auth },
+  { name: 'ping', arity: -1, summary: 'Replies with PONG or with its argument, if the node is ready.', run: ping },
   { name: 'echo', arity: 2, summary: 'Replies with its argument.', run: ({ request }) => request.view(1) },
   {
     name: 'quit',
@@ -73,13 +73,26 @@ export const connectionCommands: readonly Command[] = [
   ]),
 ]
 
-function hello({ request, client }: Call): Work {
+function ping({ request, client }: Call): Work {
+  if (request.count > 2) throw wrongArity('ping')
+  return withUnreadiness(client, (unreadiness) => {
+    // A leaving node wants no new clients, but still serves its own, whose pools check their connections with `PING`.
+    if (unreadiness === undefined || (unreadiness === 'leaving' && client.hasUsedCache))
+      return request.count === 2 ? request.view(1) : pong
+    return new CommandError(
+      `ERR RINGHOLD_NOT_READY: this node is ${unreadiness}. Use another node, or try again later.`,
+    )
+  })
+}
+
+function* hello({ request, client }: Call): Sliced<Work> {
   const version = request.count > 1 ? request.integer(1) : BigInt(client.protocol)
   if (version === undefined) throw new CommandError('ERR Protocol version is not an integer or out of range')
   if (version !== 2n && version !== 3n) throw new CommandError('NOPROTO unsupported protocol version')
   let { name } = client
   let tokenAt = 0
-  for (let index = 2; index < request.count; index++) {
+  for (let index = 2, options = 1; index < request.count; index++, options++) {
+    if (options % argumentsPerYield === 0) yield
     if (request.is(index, 'auth') && index + 2 < request.count) {
       index += 2
       tokenAt = index
@@ -144,6 +157,6 @@ function setInfo({ request }: Call): Reply {
 }
 
 function checkVisible(bytes: Uint8Array, subject: string): void {
-  if (bytes.some((byte) => byte < 0x21 || byte > 0x7e))
+  if (/[^!-~]/.test(latin1Of(bytes)))
     throw new CommandError(`ERR ${subject} cannot contain spaces, newlines or special characters.`)
 }

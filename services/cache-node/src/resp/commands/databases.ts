@@ -1,15 +1,15 @@
 /** Redis' numbered databases, which are caches, and the commands that work on a whole cache across the fleet. */
 import { checkCacheName } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
-import type { KeysPage } from '../../scans/scans.ts'
 import { withRetries } from '../execution/attempts.ts'
-import { redisKeyOf } from '../execution/key.ts'
 import { Barrier, type Work } from '../execution/steps.ts'
 import { CommandError, notAnInteger, syntaxError } from '../wire/errors.ts'
-import { bytesOf, ok, type Reply } from '../wire/reply.ts'
-import { latin1Of, type Request } from '../wire/request.ts'
+import { noReply, ok, Raw } from '../wire/reply.ts'
+import type { Request } from '../wire/request.ts'
 import type { Call, Command } from './command.ts'
 import { Glob } from './glob.ts'
+import { Listing } from './listing.ts'
+import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 
 export const databasesMax = 16
 /** The caches of the numbered databases, by number. */
@@ -17,12 +17,10 @@ export const databases: readonly string[] = Array.from({ length: databasesMax },
   number === 0 ? 'default' : `db${number}`,
 )
 
-/** The largest reply of `KEYS` and `SCAN`. */
-export const listingBytesMax = 16_777_216
 /** The most keys that are requested from the fleet at once. A larger `COUNT` is lowered to it. */
 const pageKeys = 1_000
 const defaultCount = 10
-const everything = new Glob(Buffer.from('*'))
+const everything = Buffer.from('*')
 
 export const databaseCommands: readonly Command[] = [
   {
@@ -34,8 +32,8 @@ export const databaseCommands: readonly Command[] = [
       return ok
     },
   },
-  { name: 'keys', arity: 2, access: 'keys', summary: 'Lists all keys that match a pattern.', run: keys },
-  { name: 'scan', arity: -2, access: 'keys', summary: 'Lists keys one page at a time.', run: scan },
+  { name: 'keys', arity: 2, access: 'keys', summary: 'Lists all keys that match a pattern.', run: sliced(keys) },
+  { name: 'scan', arity: -2, access: 'keys', summary: 'Lists keys one page at a time.', run: sliced(scan) },
   {
     name: 'dbsize',
     arity: 1,
@@ -88,17 +86,12 @@ function flush(call: Call): Work {
   })
 }
 
-function keys(call: Call): Work {
-  const glob = new Glob(call.request.view(1))
-  return new Barrier(async (step) => {
-    const listing = new Listing(call, step, glob)
+function* keys(call: Call): Sliced<Work> {
+  const listing = new Listing(call, yield* Glob.parse(call.request.view(1)))
+  return listing.reply(async (step) => {
     let cursor: string | undefined = '0'
-    while (cursor !== undefined) {
-      const page = await listing.fetch(cursor, pageKeys)
-      listing.add(page.keys)
-      cursor = page.cursor
-    }
-    return listing.keys
+    while (cursor !== undefined) cursor = await listing.addPage(step, { cursor, limit: pageKeys })
+    return noReply
   })
 }
 
@@ -106,35 +99,40 @@ function keys(call: Call): Work {
  * Runs `SCAN`. The cursor is the number of the next ring token to read, so the node keeps no state and any node can
  * continue the scan. Each reply therefore has either all keys of a ring token or none.
  */
-function scan(call: Call): Work {
+function* scan(call: Call): Sliced<Work> {
   const { request, client } = call
   const first = cursorOf(request.text(1))
-  let [glob, count, isOfStrings] = [everything, defaultCount, true]
+  let [patternAt, count, isOfStrings] = [0, defaultCount, true]
   for (let index = 2; index < request.count; index += 2) {
     if (index + 1 === request.count) throw syntaxError()
-    if (request.is(index, 'match')) glob = new Glob(request.view(index + 1))
+    if (request.is(index, 'match')) patternAt = index + 1
     else if (request.is(index, 'type')) isOfStrings = request.is(index + 1, 'string')
     else if (request.is(index, 'count')) count = Number(call.integer(index + 1))
     else throw syntaxError()
     if (count < 1) throw syntaxError()
+    if (index % argumentsPerYield === 0) yield
   }
   const tokenOf = (key: string): number => {
     const bytes = Buffer.from(key)
     return client.backend.tokenOf({ bytes, from: 0, to: bytes.length })
   }
-  return new Barrier(async (step): Promise<Reply> => {
-    if (first >= tokenCount || !isOfStrings) return ['0', []]
-    const listing = new Listing(call, step, glob)
-    let cursor = String(first)
-    for (let limit = Math.min(count, pageKeys) + 1; ; limit = Math.min(2 * limit, pageKeys)) {
-      const page = await listing.fetch(cursor, limit)
-      const next = page.cursor === undefined ? tokenCount : Number.parseInt(page.cursor, 10)
-      // The page may end partway through a ring token. Leave that token's keys for the next call, which starts there.
-      // If it is the first token of this call, keep them and fetch another page, so that the scan makes progress.
-      listing.add(next === first ? page.keys : page.keys.filter((key) => tokenOf(key) < next))
-      if (next > first) return [String(next % tokenCount), listing.keys]
-      cursor = page.cursor as string
+  if (first >= tokenCount || !isOfStrings) return ['0', []]
+  const nextOf = (cursor: string | undefined) => (cursor === undefined ? tokenCount : Number.parseInt(cursor, 10))
+  // A page may end partway through a ring token. Leave that token's keys for the next call, which starts there. If it
+  // is the first token of this call, keep them and fetch another page, so that the scan makes progress.
+  const select = (keys: readonly string[], cursor: string | undefined): readonly string[] => {
+    const next = nextOf(cursor)
+    return next === first ? keys : keys.filter((key) => tokenOf(key) < next)
+  }
+  const listing = new Listing(call, yield* Glob.parse(patternAt === 0 ? everything : request.view(patternAt)))
+  return listing.reply(async (step) => {
+    let cursor: string | undefined = String(first)
+    for (let limit = Math.min(count, pageKeys) + 1; cursor !== undefined && nextOf(cursor) === first; ) {
+      cursor = await listing.addPage(step, { cursor, limit, select })
+      limit = Math.min(2 * limit, pageKeys)
     }
+    const next = String(nextOf(cursor) % tokenCount)
+    return new Raw(`*2\r\n$${next.length}\r\n${next}\r\n`)
   })
 }
 
@@ -143,38 +141,4 @@ function cursorOf(text: string): number {
   if (cursor === undefined || cursor >= 2n ** 64n || cursor <= -(2n ** 64n))
     throw new CommandError('ERR invalid cursor')
   return Number(BigInt.asUintN(64, cursor))
-}
-
-/** Collects the keys for one reply. */
-class Listing {
-  readonly keys: string[] = []
-  readonly #call: Call
-  readonly #step: Barrier
-  readonly #glob: Glob
-  #bytes = 0
-
-  constructor(call: Call, step: Barrier, glob: Glob) {
-    this.#call = call
-    this.#step = step
-    this.#glob = glob
-  }
-
-  fetch(cursor: string, limit: number): Promise<KeysPage> {
-    const { cache, client } = this.#call
-    const { backend } = client
-    const request = { cache, prefix: this.#glob.prefix, cursor, limit }
-    return withRetries(backend, this.#step, () => backend.scans.keys(request, this.#step.caller))
-  }
-
-  /** Adds the stored keys that match. Throws if the reply becomes too large. */
-  add(storedKeys: readonly string[]): void {
-    for (const stored of storedKeys) {
-      const key = redisKeyOf(stored)
-      if (!this.#glob.matches(key)) continue
-      this.keys.push(latin1Of(key))
-      this.#bytes += bytesOf(key)
-    }
-    if (this.#bytes > listingBytesMax)
-      throw new CommandError(`ERR the matching keys exceed the reply limit of ${listingBytesMax} bytes; use SCAN`)
-  }
 }

@@ -3,6 +3,7 @@
  * square of the key's length, whatever the pattern.
  */
 import { defaultLimits, digestChars } from '@ringhold/sdk/protocol'
+import type { Sliced } from './sliced.ts'
 
 const [star, question, open, close, backslash, caret, dash] = [...'*?[]\\^-'].map((sign) => sign.charCodeAt(0))
 
@@ -10,25 +11,33 @@ const [star, question, open, close, backslash, caret, dash] = [...'*?[]\\^-'].ma
 type Element = 'run' | number | Uint8Array
 
 const anyByte = new Uint8Array(256).fill(1)
+/** Parsing yields after about this many bytes of a pattern. */
+const bytesPerYield = 4_096
 
 export class Glob {
   /** ASCII text with which the stored form of every matching key starts. */
   readonly prefix: string = ''
-  readonly #elements: Element[] = []
+  readonly #elements: readonly Element[]
   readonly #matchesEmpty: boolean
 
-  constructor(pattern: Uint8Array) {
-    const elements = this.#elements
-    this.#matchesEmpty = pattern.length === 0 || (pattern.length === 1 && pattern[0] === star)
+  static *parse(pattern: Uint8Array): Sliced<Glob> {
+    const elements: Element[] = []
     // The rest of a longer pattern does not matter, because its start already needs more bytes than any listed key has.
     for (let at = 0; at < pattern.length && elements.length <= 2 * defaultLimits.keyBytesMax + 2; at++) {
       const byte = pattern[at] as number
-      if (byte === open) at = this.#addClass(pattern, at + 1)
+      if (byte === open) at = yield* addClass(elements, pattern, at + 1)
       else if (byte === question) elements.push(anyByte)
       else if (byte === backslash && at + 1 < pattern.length) elements.push(pattern[++at] as number)
       else if (byte !== star) elements.push(byte)
       else if (elements.at(-1) !== 'run') elements.push('run')
+      if ((at + 1) % bytesPerYield === 0) yield
     }
+    return new Glob(elements, pattern.length === 0 || (pattern.length === 1 && pattern[0] === star))
+  }
+
+  private constructor(elements: readonly Element[], matchesEmpty: boolean) {
+    this.#elements = elements
+    this.#matchesEmpty = matchesEmpty
     for (const element of elements.slice(0, defaultLimits.keyBytesMax - digestChars)) {
       if (typeof element !== 'number' || element >= 0x80) break
       this.prefix += String.fromCharCode(element)
@@ -58,23 +67,25 @@ export class Glob {
     }
     return next === elements.length || (next === elements.length - 1 && elements[next] === 'run')
   }
+}
 
-  /** Adds the class that starts at `from`, and returns the offset of its `]`. An unclosed class ends with the pattern. */
-  #addClass(pattern: Uint8Array, from: number): number {
-    const isNegated = pattern[from] === caret
-    const listed = isNegated ? 0 : 1
-    const table = new Uint8Array(256).fill(1 - listed)
-    let at = isNegated ? from + 1 : from
-    for (; at < pattern.length && pattern[at] !== close; at++) {
-      const byte = pattern[at] as number
-      if (byte === backslash && at + 1 < pattern.length) table[pattern[++at] as number] = listed
-      else if (pattern[at + 1] === dash && at + 2 < pattern.length) {
-        at += 2
-        const other = pattern[at] as number
-        table.fill(listed, Math.min(byte, other), Math.max(byte, other) + 1)
-      } else table[byte] = listed
-    }
-    this.#elements.push(table)
-    return at
+/** Adds the class that starts at `from`, and returns the offset of its `]`. An unclosed class ends with the pattern. */
+function* addClass(elements: Element[], pattern: Uint8Array, from: number): Sliced<number> {
+  const isNegated = pattern[from] === caret
+  const listed = isNegated ? 0 : 1
+  const table = new Uint8Array(256).fill(1 - listed)
+  let at = isNegated ? from + 1 : from
+  for (; at < pattern.length && pattern[at] !== close; at++) {
+    const byte = pattern[at] as number
+    const start = at
+    if (byte === backslash && at + 1 < pattern.length) table[pattern[++at] as number] = listed
+    else if (pattern[at + 1] === dash && at + 2 < pattern.length) {
+      at += 2
+      const other = pattern[at] as number
+      table.fill(listed, Math.min(byte, other), Math.max(byte, other) + 1)
+    } else table[byte] = listed
+    if (at % bytesPerYield <= at - start) yield
   }
+  elements.push(table)
+  return at
 }

@@ -1,20 +1,25 @@
 /** The commands that describe the node, which presents itself as a standalone Redis. */
 import { valueBytesMaxOf } from '../../config/caches.ts'
+import type { Unreadiness } from '../../http/admin/health-routes.ts'
+import type { Work } from '../execution/steps.ts'
 import { type Reply, Verbatim } from '../wire/reply.ts'
 import type { Call, Command, ServerInfo } from './command.ts'
 import { databases } from './databases.ts'
 import { Glob } from './glob.ts'
+import { withUnreadiness } from './health.ts'
+import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 import { withSubcommands } from './subcommands.ts'
 
 /** The Redis version whose behaviour the commands follow. Clients choose commands and options by it. */
 export const redisVersion = '7.2.0'
 /** The name of the Redis policy that is closest to the store's S3-FIFO: any key may be evicted, rarely read ones first. */
 const evictionPolicy = 'allkeys-lfu'
+const patternsPerYield = 16
 
 type Fields = Readonly<Record<string, string | number>>
 
 export const serverCommands: readonly Command[] = [
-  { name: 'info', arity: -1, summary: 'Returns statistics of this node.', run: info },
+  { name: 'info', arity: -1, summary: 'Returns statistics of this node.', run: sliced(info) },
   {
     name: 'time',
     arity: 1,
@@ -25,18 +30,19 @@ export const serverCommands: readonly Command[] = [
     },
   },
   withSubcommands({ name: 'config', summary: 'Reads settings.' }, [
-    { name: 'get', arity: -3, summary: 'Returns the settings whose names match a pattern.', run: configGet },
+    { name: 'get', arity: -3, summary: 'Returns the settings whose names match a pattern.', run: sliced(configGet) },
   ]),
 ]
 
 /** The sections of `INFO`, by title. */
-const sections: Readonly<Record<string, (facts: ServerInfo, node: string) => Fields>> = {
-  Server: ({ release, fleet, runId, port, uptimeMs }, node) => ({
+const sections: Readonly<Record<string, (facts: ServerInfo, node: string, unreadiness: Unreadiness) => Fields>> = {
+  Server: ({ release, fleet, runId, port, uptimeMs }, node, unreadiness) => ({
     redis_version: redisVersion,
     redis_mode: 'standalone',
     ringhold_version: release,
     ringhold_fleet: fleet,
     ringhold_node: node,
+    ringhold_state: unreadiness ?? 'ready',
     arch_bits: 64,
     process_id: process.pid,
     run_id: runId,
@@ -57,7 +63,15 @@ const sections: Readonly<Record<string, (facts: ServerInfo, node: string) => Fie
     maxmemory_human: inMebibytes(bytesMax),
     maxmemory_policy: evictionPolicy,
   }),
-  Persistence: () => ({ loading: 0, async_loading: 0, rdb_bgsave_in_progress: 0, aof_enabled: 0 }),
+  // Clients such as ioredis hold back their commands while a server is loading. A leaving node still serves them.
+  Persistence: (_facts, _node, unreadiness) => ({
+    ...(unreadiness === undefined || unreadiness === 'leaving'
+      ? { loading: 0 }
+      : { loading: 1, loading_eta_seconds: 1 }),
+    async_loading: 0,
+    rdb_bgsave_in_progress: 0,
+    aof_enabled: 0,
+  }),
   Stats: (facts) => ({
     total_connections_received: facts.acceptedConnections,
     total_commands_processed: facts.commands,
@@ -83,23 +97,28 @@ const sections: Readonly<Record<string, (facts: ServerInfo, node: string) => Fie
     ),
 }
 
-function info({ request, client }: Call): Reply {
-  const isNamed = (name: string): boolean => {
-    for (let index = 1; index < request.count; index++) if (request.is(index, name)) return true
-    return false
+const allSections = ['default', 'all', 'everything']
+const sectionNames = [...allSections, ...Object.keys(sections).map((title) => title.toLowerCase())]
+
+function* info({ request, client }: Call): Sliced<Work> {
+  const named = new Set<string>()
+  for (let index = 1; index < request.count; index++) {
+    for (const name of sectionNames) if (request.is(index, name)) named.add(name)
+    if (index % argumentsPerYield === 0) yield
   }
-  const wantsAll = request.count === 1 || ['default', 'all', 'everything'].some(isNamed)
-  const facts = client.facts()
-  const blocks = Object.entries(sections)
-    .filter(([title]) => wantsAll || isNamed(title.toLowerCase()))
-    .map(([title, fieldsOf]) => {
-      const lines = Object.entries(fieldsOf(facts, client.backend.self)).map(([name, value]) => `${name}:${value}\r\n`)
-      return `# ${title}\r\n${lines.join('')}`
+  const wantsAll = request.count === 1 || allSections.some((name) => named.has(name))
+  const wanted = Object.entries(sections).filter(([title]) => wantsAll || named.has(title.toLowerCase()))
+  return withUnreadiness(client, (unreadiness) => {
+    const facts = client.facts()
+    const blocks = wanted.map(([title, fieldsOf]) => {
+      const fields = Object.entries(fieldsOf(facts, client.backend.self, unreadiness))
+      return `# ${title}\r\n${fields.map(([name, value]) => `${name}:${value}\r\n`).join('')}`
     })
-  return new Verbatim(blocks.join('\r\n'))
+    return new Verbatim(blocks.join('\r\n'))
+  })
 }
 
-function configGet({ request, client, cache }: Call): Reply {
+function* configGet({ request, client, cache }: Call): Sliced<Work> {
   const { port, bytesMax, connectionsMax } = client.facts()
   const settings: Fields = {
     appendonly: 'no',
@@ -117,9 +136,10 @@ function configGet({ request, client, cache }: Call): Reply {
   const unmatched = new Map(Object.keys(settings).map((name) => [name, Buffer.from(name)]))
   const matched = new Map<string, Reply>()
   for (let index = 2; index < request.count; index++) {
-    const glob = new Glob(Buffer.from(request.text(index).toLowerCase(), 'latin1'))
+    const glob = yield* Glob.parse(Buffer.from(request.text(index).toLowerCase(), 'latin1'))
     for (const [name, bytes] of unmatched)
       if (glob.matches(bytes) && unmatched.delete(name)) matched.set(name, String(settings[name]))
+    if (index % patternsPerYield === 0) yield
   }
   return matched
 }

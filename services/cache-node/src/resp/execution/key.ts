@@ -8,7 +8,7 @@
  *
  * Text that looks like an escaped key is escaped too, so that two Redis keys never share an entry.
  */
-import { createHash } from 'node:crypto'
+import { createHash, hash } from 'node:crypto'
 import { CommandView, defaultLimits, isUtf8, shortenedStartOf } from '@ringhold/sdk/protocol'
 import { latin1Of } from '../wire/request.ts'
 
@@ -16,6 +16,16 @@ const escapeBase = 0xf700
 const emptyKey = String.fromCharCode(escapeBase)
 const escapedKey = /^[^\x80-\uf77f\uf800-\uffff]*$/
 const escapedByte = /[\uf780-\uf7ff]/g
+const emptyKeyBytes = Buffer.from(emptyKey)
+/** The UTF-8 of each byte's escaped form as a little-endian number, with its length in the highest byte. */
+const escapes = Uint32Array.from({ length: 256 }, (_, byte) => {
+  const utf8 = Buffer.from(String.fromCharCode(byte < 0x80 ? byte : escapeBase + byte))
+  return utf8.readUIntLE(0, utf8.length) | (utf8.length << 24)
+})
+/** A key is escaped in pieces of this size, so that a long one needs no memory of its own. */
+const pieceBytes = 8_192
+const scratch = new Uint8Array(3 * pieceBytes + 1)
+const scratchView = new DataView(scratch.buffer)
 
 /** A stored key in a cache: the range of `bytes` from `from` up to `to`. */
 export class Key {
@@ -62,9 +72,15 @@ export function redisKeyOf(stored: string): Uint8Array {
 }
 
 function storedKeyOf(key: Uint8Array): Uint8Array {
-  const text = needsEscape(key) ? Buffer.from(escaped(key)) : key
-  if (text.length <= defaultLimits.keyBytesMax) return text
-  return Buffer.from(shortenedStartOf(text, defaultLimits) + createHash('sha256').update(text).digest('hex'))
+  if (key.length === 0) return emptyKeyBytes
+  const isEscaped = needsEscape(key)
+  const start = isEscaped ? escapedPiece(key, 0) : key
+  if (start.length <= defaultLimits.keyBytesMax) return isEscaped ? Buffer.from(start) : key
+  const prefix = shortenedStartOf(start, defaultLimits)
+  if (!isEscaped || key.length <= pieceBytes) return Buffer.from(prefix + hash('sha256', start))
+  const digest = createHash('sha256').update(start)
+  for (let from = pieceBytes; from < key.length; from += pieceBytes) digest.update(escapedPiece(key, from))
+  return Buffer.from(prefix + digest.digest('hex'))
 }
 
 function needsEscape(key: Uint8Array): boolean {
@@ -73,9 +89,16 @@ function needsEscape(key: Uint8Array): boolean {
   return key.includes(0xef) && unescaped(Buffer.from(key).toString()) !== undefined
 }
 
-function escaped(key: Uint8Array): string {
-  if (key.length === 0) return emptyKey
-  return latin1Of(key).replace(/[\x80-\xff]/g, (byte) => String.fromCharCode(escapeBase + byte.charCodeAt(0)))
+/** Returns the escaped form of the piece of a key that starts at `from`. The result is valid until the next call. */
+function escapedPiece(key: Uint8Array, from: number): Uint8Array {
+  const to = Math.min(key.length, from + pieceBytes)
+  let length = 0
+  for (let at = from; at < to; at++) {
+    const escaped = escapes[key[at] as number] as number
+    scratchView.setUint32(length, escaped, true)
+    length += escaped >>> 24
+  }
+  return scratch.subarray(0, length)
 }
 
 /** Returns the key whose escaped form is `text`, or undefined if there is none. */

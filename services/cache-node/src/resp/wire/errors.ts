@@ -1,5 +1,11 @@
-/** Error replies. Their first word is the error class, by which Redis clients choose an exception type. */
-import type { RingholdError } from '@ringhold/sdk/protocol'
+/**
+ * Error replies. Their first word is the error class, by which Redis clients choose an exception type.
+ *
+ * A temporary failure has the plain class `ERR`. Clients take the classes `TRYAGAIN`, `LOADING`, `READONLY`,
+ * `CLUSTERDOWN`, `MASTERDOWN` and `NOREPLICAS` to mean that a whole pipeline has failed, and may send all of it again,
+ * including the commands that were executed.
+ */
+import { errorTable, type RingholdError } from '@ringhold/sdk/protocol'
 
 /** Thrown to answer a command with an error. The message is the reply's text, with one character per byte. */
 export class CommandError extends Error {}
@@ -31,8 +37,10 @@ export function commandErrorOf(error: RingholdError): CommandError {
   const { code, executed, retryable } = error
   if (code === 'RINGHOLD_NOT_A_NUMBER') return notAnInteger()
   if (code === 'RINGHOLD_OUT_OF_RANGE') return new CommandError('ERR increment or decrement would overflow')
-  const text = `${code}: ${Buffer.from(error.message).toString('latin1')}`
+  // The advice for temporary failures is written for HTTP clients and the SDK, so it is left out.
+  const message = retryable ? `${error.facts.detail ?? errorTable[code].title}.` : error.message
+  const text = `${code}: ${Buffer.from(message).toString('latin1')}`
   if (code === 'RINGHOLD_FORBIDDEN') return new CommandError(`NOPERM ${text}`)
   if (executed === 'unknown') return new CommandError(`ERR ${text} The command may have taken effect.`)
-  return new CommandError(`${retryable ? 'TRYAGAIN' : 'ERR'} ${text}`)
+  return new CommandError(`ERR ${text}${retryable ? ' Try again later.' : ''}`)
 }

@@ -6,8 +6,12 @@
  *
  * The parser continues where the last chunk ended, so its work is linear however the input is split. It allocates
  * memory only for bytes that have arrived, and never overwrites them, so a request stays valid until it is answered.
+ *
+ * Input that arrives faster than it is parsed waits in a backlog of small blocks. The buffer therefore holds little more
+ * than one request, and one call parses little more than one block.
  */
 import { highestLimits } from '@ringhold/sdk/protocol'
+import { free } from '../../runtime/tuning/free.ts'
 import { ProtocolError } from './errors.ts'
 import { parseInline } from './inline.ts'
 import { memoryOf, Request } from './request.ts'
@@ -25,7 +29,9 @@ const lengthDigits = 10
 /** A buffer larger than this is replaced when only a small part of it is unread. */
 const largeBufferBytes = 131_072
 const [tlsHandshake, lineFeed, carriageReturn, dollar, asterisk, minus, zero] = [0x16, 10, 13, 0x24, 0x2a, 0x2d, 0x30]
+const blockBytes = 65_536
 const nothing = new Uint8Array(0)
+const emptyRequest = new Request(nothing, 0, [])
 
 export class RequestParser {
   #bytes: Uint8Array = nothing
@@ -41,10 +47,17 @@ export class RequestParser {
   #offsets: number[] = []
   /** The number that `#readLength` parsed last. */
   #length = 0
+  /** Whether a returned request points into the buffer, which must then be left to the garbage collector. */
+  #isReferenced = false
+  /** Whether everything in the buffer has been parsed, and is only the start of a request. */
+  #isIncomplete = false
+  /** The input that follows the buffer. All blocks but the last are full. */
+  readonly #backlog: Uint8Array[] = []
+  #backlogBytes = 0
 
   /** The number of received bytes that are not part of a returned request yet. */
   get unreadBytes(): number {
-    return this.#end - this.#start
+    return this.#end - this.#start + this.#backlogBytes
   }
 
   /** The memory that the unread input occupies, in bytes. */
@@ -54,42 +67,84 @@ export class RequestParser {
 
   /** Copies a chunk of input. */
   feed(chunk: Uint8Array): void {
-    if (this.#end + chunk.length > this.#bytes.length) this.#move(2 * this.unreadBytes + chunk.length)
-    this.#bytes.set(chunk, this.#end)
-    this.#end += chunk.length
+    const isBehind = this.#backlogBytes > 0 || (!this.#isIncomplete && this.#end - this.#start >= blockBytes)
+    if (isBehind) this.#addToBacklog(chunk)
+    else this.#append(chunk)
   }
 
   /**
-   * Returns the next request, or undefined if it has not arrived completely. Throws a ProtocolError or an
-   * HttpRequestError as soon as the input is known to be invalid; the parser must not be used afterwards.
+   * Returns the next request, or undefined if it has not arrived completely. A request without arguments means that
+   * there is nothing to execute yet, but more input to parse. Throws a ProtocolError or an HttpRequestError as soon as
+   * the input is known to be invalid; the parser must not be used afterwards.
    */
   next(isAuthenticated: boolean): Request | undefined {
-    if (this.#start === this.#end) return undefined
+    if (this.#start === this.#end) return this.#takeBlock()
     const request = this.#bytes[this.#start] === asterisk ? this.#array(isAuthenticated) : this.#inline()
-    if (request !== undefined) this.#start = this.#at
-    if (this.#start === this.#end) this.clear()
-    else if (this.#bytes.length > largeBufferBytes && this.unreadBytes < this.#bytes.length / 4)
-      this.#move(2 * this.unreadBytes)
+    this.#isIncomplete = request === undefined
+    if (request === undefined) return this.#takeBlock()
+    this.#start = this.#at
+    this.#isReferenced = true
+    const restBytes = this.#end - this.#start
+    if (restBytes === 0) this.#dropBuffer()
+    else if (this.#bytes.length > largeBufferBytes && restBytes < this.#bytes.length / 4) this.#move(2 * restBytes)
     return request
   }
 
   /** Discards all unread input. */
   clear(): void {
+    if (!this.#isReferenced) free(this.#bytes)
+    for (const block of this.#backlog.splice(0)) free(block)
+    this.#backlogBytes = 0
+    this.#dropBuffer()
+    this.#offsets = []
+    this.#missing = 0
+  }
+
+  #dropBuffer(): void {
     this.#bytes = nothing
     this.#start = 0
     this.#at = 0
     this.#end = 0
-    if (this.#missing > 0) this.#offsets = []
-    this.#missing = 0
   }
 
-  /** Moves the unread input to a new buffer of the given size. */
+  #append(chunk: Uint8Array): void {
+    if (this.#end + chunk.length > this.#bytes.length) this.#move(2 * (this.#end - this.#start) + chunk.length)
+    this.#bytes.set(chunk, this.#end)
+    this.#end += chunk.length
+    this.#isIncomplete = false
+  }
+
+  #addToBacklog(chunk: Uint8Array): void {
+    for (let from = 0; from < chunk.length; ) {
+      const at = this.#backlogBytes % blockBytes
+      if (at === 0) this.#backlog.push(allocate(blockBytes))
+      const piece = chunk.subarray(from, from + blockBytes - at)
+      this.#backlog.at(-1)?.set(piece, at)
+      this.#backlogBytes += piece.length
+      from += piece.length
+    }
+  }
+
+  /** Moves the first block of the backlog to the buffer. Returns the result for `next`. */
+  #takeBlock(): Request | undefined {
+    if (this.#backlogBytes === 0) return undefined
+    const block = this.#backlog.shift() as Uint8Array
+    const bytes = Math.min(blockBytes, this.#backlogBytes)
+    this.#backlogBytes -= bytes
+    this.#append(block.subarray(0, bytes))
+    free(block)
+    return emptyRequest
+  }
+
+  /** Moves the unread part of the buffer to a new buffer of the given size. */
   #move(size: number): void {
-    // Parsing needs a plain Uint8Array, because creating a subarray of a Buffer is several times slower.
-    const { buffer, byteOffset } = Buffer.allocUnsafe(size)
-    const bytes = new Uint8Array(buffer, byteOffset, size)
-    if (this.unreadBytes > 0) bytes.set(this.#bytes.subarray(this.#start, this.#end))
+    const bytes = allocate(size)
+    if (this.#end > this.#start) {
+      bytes.set(this.#bytes.subarray(this.#start, this.#end))
+      if (!this.#isReferenced) free(this.#bytes)
+    }
     this.#bytes = bytes
+    this.#isReferenced = false
     this.#at -= this.#start
     this.#end -= this.#start
     this.#start = 0
@@ -174,4 +229,10 @@ export class RequestParser {
     if (this.#at - start === inlineBytesMax) throw new ProtocolError('too big inline request')
     return this.#at === this.#end ? undefined : parseInline(bytes.subarray(start, this.#at++))
   }
+}
+
+/** Returns uninitialized memory as a plain Uint8Array, because creating a subarray of a Buffer is much slower. */
+function allocate(size: number): Uint8Array {
+  const { buffer, byteOffset } = Buffer.allocUnsafe(size)
+  return new Uint8Array(buffer, byteOffset, size)
 }

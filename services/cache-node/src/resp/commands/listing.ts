@@ -1,0 +1,111 @@
+/**
+ * Collects the keys for the reply of `KEYS` or `SCAN`. A reply starts with the number of keys, so all of them are held
+ * until the last one is known. They count against the memory budget of the port until they have been written.
+ */
+import { setImmediate as nextIteration } from 'node:timers/promises'
+import { defaultLimits } from '@ringhold/sdk/protocol'
+import { sliceMs } from '../../net/time-slice.ts'
+import { withRetries } from '../execution/attempts.ts'
+import { redisKeyOf } from '../execution/key.ts'
+import { Barrier, type Part, Sequence } from '../execution/steps.ts'
+import { CommandError } from '../wire/errors.ts'
+import { arrayOf, framingBytes, noReply, Raw, type Reply } from '../wire/reply.ts'
+import { latin1Of } from '../wire/request.ts'
+import type { Call } from './command.ts'
+import type { Glob } from './glob.ts'
+
+/** The largest reply of `KEYS` and `SCAN`. */
+export const listingBytesMax = 16_777_216
+/** The reply is kept and written in chunks of about this size. */
+const chunkBytes = 8_192
+/** The time slice is checked after this many keys. Matching one key takes less than a millisecond. */
+const keysBetweenChecks = 8
+
+export interface PageOptions {
+  readonly cursor: string
+  readonly limit: number
+  /** Chooses among the stored keys of the page, given the cursor of the next page. Default: all keys. */
+  readonly select?: (keys: readonly string[], next: string | undefined) => readonly string[]
+}
+
+export class Listing {
+  readonly #call: Call
+  readonly #glob: Glob
+  /** The matching keys, encoded as bulk strings. */
+  readonly #chunks: Raw[] = []
+  #count = 0
+  #heldBytes = 0
+  /** The size that counts against `listingBytesMax`. */
+  #replyBytes = 0
+
+  constructor(call: Call, glob: Glob) {
+    this.#call = call
+    this.#glob = glob
+  }
+
+  /** Returns the work of a command. `collect` adds pages, and returns the part of the reply that precedes the keys. */
+  reply(collect: (step: Barrier) => Promise<Reply>): Sequence {
+    return new Sequence(this.#parts(collect))
+  }
+
+  /** Adds the matching keys of one page, and returns the cursor of the next. Throws if the reply becomes too large. */
+  async addPage(step: Barrier, { cursor, limit, select }: PageOptions): Promise<string | undefined> {
+    const { cache, client } = this.#call
+    const { backend, listingMemory } = client
+    await listingMemory.grow(this.#heldBytes + limit * (defaultLimits.keyBytesMax + framingBytes))
+    const request = { cache, prefix: this.#glob.prefix, cursor, limit }
+    const attempt = { caller: step.caller, acceptedAt: backend.now() }
+    const page = await withRetries(backend, attempt, () => backend.scans.keys(request, step.caller))
+    await this.#add(select?.(page.keys, page.cursor) ?? page.keys)
+    if (this.#replyBytes > listingBytesMax)
+      throw new CommandError(`ERR the matching keys exceed the reply limit of ${listingBytesMax} bytes; use SCAN`)
+    return page.cursor
+  }
+
+  *#parts(collect: (step: Barrier) => Promise<Reply>): Generator<Part> {
+    const { listingMemory } = this.#call.client
+    let head: Reply | undefined
+    // The connection takes the next part only after the barrier has been answered.
+    yield new Barrier(async (step) => {
+      head = await collect(step)
+      return noReply
+    })
+    if (head !== undefined) {
+      yield head
+      yield arrayOf(this.#count)
+      for (let chunk = this.#chunks.shift(); chunk !== undefined; chunk = this.#chunks.shift()) {
+        listingMemory.shrink(this.#heldBytes)
+        this.#heldBytes -= chunk.text.length
+        yield chunk
+      }
+    }
+    listingMemory.shrink(0)
+  }
+
+  async #add(storedKeys: readonly string[]): Promise<void> {
+    const { now } = this.#call.client.backend
+    let sliceEndsAt = now() + sliceMs
+    let text = ''
+    for (const [at, stored] of storedKeys.entries()) {
+      if (at % keysBetweenChecks === 0 && now() > sliceEndsAt) {
+        await nextIteration()
+        sliceEndsAt = now() + sliceMs
+      }
+      const key = redisKeyOf(stored)
+      if (!this.#glob.matches(key)) continue
+      this.#count++
+      this.#replyBytes += key.length + framingBytes
+      text += `$${key.length}\r\n${latin1Of(key)}\r\n`
+      if (text.length < chunkBytes) continue
+      this.#addChunk(text)
+      text = ''
+    }
+    if (text !== '') this.#addChunk(text)
+  }
+
+  #addChunk(text: string): void {
+    // A string that was built by appending is a tree of its pieces, which takes several times the memory of a copy.
+    this.#chunks.push(new Raw(Buffer.from(text, 'latin1').toString('latin1')))
+    this.#heldBytes += text.length
+  }
+}
