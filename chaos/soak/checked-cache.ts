@@ -17,16 +17,35 @@ import {
 } from './model.ts'
 import { decodeValue, encodeValue } from './values.ts'
 
+export type Entry = readonly [key: string, value: Buffer, settings: WriteSettings]
+
+/** The calls of the SDK that Redis commands can also express. */
+export interface BasicCache {
+  setMany(
+    entries: readonly Entry[],
+  ): Promise<readonly ({ stored: true; copies?: number } | { stored: false; reason: string })[]>
+  getMany(keys: readonly string[]): Promise<readonly unknown[]>
+  deleteMany(keys: readonly string[]): Promise<number>
+  take(key: string): Promise<unknown>
+  increment(key: string, by: number, options: { initial: number }): Promise<{ value: unknown; created: boolean }>
+  keys(options: { prefix: string }): AsyncIterable<string>
+}
+
 /** One client's handle on the cache. */
-export interface Caller {
+export interface Caller<Calls extends BasicCache = Cache> {
   readonly name: string
-  readonly cache: Cache
+  readonly cache: Calls
+  /** Whether the client delays its calls on purpose, so that their duration says nothing about the nodes. */
+  readonly isSlow?: boolean
   /**
    * How long this client may still read a value after it was overwritten or removed. It is 0 for a client without a
    * near cache.
    */
   readonly lagMs: number
 }
+
+/** A client of either port. */
+export type AnyCaller = Caller<BasicCache>
 
 export interface Write extends WriteSettings {
   readonly key: string
@@ -48,10 +67,7 @@ export class CheckedCache {
   readonly #findings: Findings
   /** Keys with a `getOrSet` in flight, by caller. */
   readonly #loading = new Set<string>()
-  /**
-   * Keys of counters that must not be incremented now. Either increments are in flight, or a failed increment has left
-   * the count unknown.
-   */
+  /** Keys of counters with increments in flight. */
   readonly #counting = new Set<string>()
 
   constructor(name: string, findings: Findings, { isEvictable }: { readonly isEvictable: boolean }) {
@@ -65,7 +81,7 @@ export class CheckedCache {
     return this.#model.keys()
   }
 
-  set(caller: Caller, writes: readonly Write[]): Promise<void> {
+  set(caller: AnyCaller, writes: readonly Write[]): Promise<void> {
     return this.#call(`set by ${caller.name}`, async (operation) => {
       // If a batch has several writes to the same key, send only the last write.
       const distinct = [...new Map(writes.map((write) => [write.key, write])).values()]
@@ -74,21 +90,22 @@ export class CheckedCache {
       )
       for (const [index, result] of results.entries()) {
         if (!result.stored) throw new Error(`an unconditional write was not stored: ${result.reason}`)
-        if (result.copies >= 2) continue
+        if (result.copies === undefined || result.copies >= 2) continue
         this.#findings.singleCopyWrites++
         this.#model.noteSingleCopy(operation, (distinct[index] as Write).key)
       }
     })
   }
 
-  get(caller: Caller, keys: readonly string[]): Promise<void> {
-    return this.#call(`get by ${caller.name}`, async (operation) => {
+  get(caller: AnyCaller, keys: readonly string[]): Promise<void> {
+    const read = async (operation: SoakOperation): Promise<undefined> => {
       const values = await caller.cache.getMany(keys)
       for (const [index, key] of keys.entries()) this.#checkRead(operation, key, values[index], caller.lagMs)
-    })
+    }
+    return this.#call(`get by ${caller.name}`, read, caller.isSlow)
   }
 
-  delete(caller: Caller, keys: readonly string[]): Promise<void> {
+  delete(caller: AnyCaller, keys: readonly string[]): Promise<void> {
     return this.#call(`delete by ${caller.name}`, async (operation) => {
       for (const key of keys) this.#model.delete(operation, key)
       this.#checkDeleted(operation, keys, await caller.cache.deleteMany(keys))
@@ -99,7 +116,7 @@ export class CheckedCache {
    * Deletes keys that the workload never writes. The model does not record these deletes, so they do not add to its
    * memory use.
    */
-  deleteAbsent(caller: Caller, keys: readonly string[]): Promise<void> {
+  deleteAbsent(caller: AnyCaller, keys: readonly string[]): Promise<void> {
     return this.#call(`delete by ${caller.name}`, async (operation) => {
       this.#checkDeleted(operation, keys, await caller.cache.deleteMany(keys))
     })
@@ -128,7 +145,7 @@ export class CheckedCache {
     })
   }
 
-  take(caller: Caller, key: string): Promise<void> {
+  take(caller: AnyCaller, key: string): Promise<void> {
     return this.#call(`take by ${caller.name}`, async (operation) => {
       this.#model.delete(operation, key)
       const value = await caller.cache.take(key)
@@ -176,20 +193,19 @@ export class CheckedCache {
 
   /**
    * Increments a counter once per caller, concurrently. Does nothing if earlier increments of this counter are still in
-   * flight or have failed.
+   * flight.
    */
-  async increment(callers: readonly Caller[], key: string): Promise<void> {
+  async increment(callers: readonly AnyCaller[], key: string): Promise<void> {
     if (this.#counting.has(key)) return
     this.#counting.add(key)
     const round = this.#model.begin('increments')
-    const values = await Promise.all(callers.map((caller) => this.#incrementOnce(caller, key)))
-    if (values.every((value) => value !== undefined)) {
-      for (const id of new Set(values.map(counterIdOf))) {
-        const counts = values.filter((value) => counterIdOf(value) === id).map((value) => value % counterSpan)
-        this.#report(round, key, this.#model.checkIncrements(key, id, counts))
-      }
-      this.#counting.delete(key)
+    const results = await Promise.all(callers.map((caller) => this.#incrementOnce(caller, key)))
+    const values = results.filter((value) => value !== undefined)
+    for (const id of new Set(values.map(counterIdOf))) {
+      const counts = values.filter((value) => counterIdOf(value) === id).map((value) => value % counterSpan)
+      this.#report(round, key, this.#model.checkIncrements(round, key, id, counts))
     }
+    this.#counting.delete(key)
     this.#model.end(round, 'applied')
   }
 
@@ -197,7 +213,7 @@ export class CheckedCache {
    * Lists the keys with a prefix and checks the result. Every listed key must have existed at some time during the
    * scan. A key that existed throughout the scan must be listed exactly once.
    */
-  scan(caller: Caller, prefix: string): Promise<void> {
+  scan(caller: AnyCaller, prefix: string): Promise<void> {
     return this.#call(`keys by ${caller.name}`, async (operation) => {
       const listed = new Set<string>()
       for await (const key of caller.cache.keys({ prefix })) {
@@ -254,7 +270,7 @@ export class CheckedCache {
     return !isRetried
   }
 
-  async #incrementOnce(caller: Caller, key: string): Promise<number | undefined> {
+  async #incrementOnce(caller: AnyCaller, key: string): Promise<number | undefined> {
     let value: number | undefined
     await this.#call(`increment by ${caller.name}`, async (operation) => {
       const id = this.#model.write(operation, key)
@@ -267,11 +283,16 @@ export class CheckedCache {
       }
       this.#checkRead(operation, key, isCreator ? undefined : value, 0)
     })
+    if (value === undefined) this.#model.noteUnansweredIncrement(key)
     return value
   }
 
   /** Runs one operation, and reports it as a failed call if `run` rejects. */
-  async #call(name: string, run: (operation: SoakOperation) => Promise<Result | undefined>): Promise<void> {
+  async #call(
+    name: string,
+    run: (operation: SoakOperation) => Promise<Result | undefined>,
+    isSlow = false,
+  ): Promise<void> {
     const operation = this.#model.begin(name)
     let result: Result = 'failed'
     try {
@@ -281,7 +302,8 @@ export class CheckedCache {
     }
     this.#model.end(operation, result)
     const ms = performance.now() - operation.beganMs
-    if (ms > this.#findings.slowestCall.ms) this.#findings.slowestCall = { name: `${name} in ${this.name}`, ms }
+    if (!isSlow && ms > this.#findings.slowestCall.ms)
+      this.#findings.slowestCall = { name: `${name} in ${this.name}`, ms }
   }
 
   #checkRead(read: SoakOperation, key: string, value: unknown, lagMs: number): void {
@@ -291,7 +313,9 @@ export class CheckedCache {
       return
     }
     this.#findings.hits++
-    const id = typeof value === 'number' ? counterIdOf(value) : decodeValue(this.#pathOf(key), value)
+    // The SDK reads a counter as a string if a Redis client has created it with SET.
+    const isCounter = typeof value === 'number' || (typeof value === 'string' && /^\d+$/.test(value))
+    const id = isCounter ? counterIdOf(Number(value)) : decodeValue(this.#pathOf(key), value)
     this.#report(read, key, typeof id === 'number' ? this.#model.checkHit(read, key, id, lagMs) : id)
   }
 

@@ -12,6 +12,12 @@ export type FindingKind = SoakViolationKind | 'failed'
  */
 const examplesPerKindMax = 4
 
+/** Thrown by a Redis client that lost its connection for a good reason. The call has not failed. */
+export class UnknownOutcome extends Error {}
+
+/** Thrown for a Redis error reply that the SDK would have retried until its timeout. */
+export class RetryableReply extends Error {}
+
 export class Findings {
   readonly counts: Record<FindingKind, number> = {
     stale: 0,
@@ -34,6 +40,12 @@ export class Findings {
   unstoredLoads = 0
   /** Number of plain HTTP requests that were retried after a retryable error. */
   httpRetries = 0
+  /** Number of keys in the calls that the Redis port has answered. */
+  redisKeys = 0
+  /** Number of Redis calls that ended with an `UnknownOutcome`. */
+  unknownOutcomes = 0
+  /** Number of Redis calls that ended with a `RetryableReply`. */
+  retryableReplies = 0
   slowestCall = { name: 'none', ms: 0 }
   #isClosed = false
 
@@ -61,12 +73,21 @@ export class Findings {
     this.#isClosed = true
   }
 
+  /** Counts a call that has thrown. It is a failed call, unless the error is one of the two classes above. */
   addFailure(name: string, error: unknown): void {
     if (this.#isClosed) return
+    if (error instanceof UnknownOutcome) {
+      this.unknownOutcomes++
+      return
+    }
     const { code = 'no code', message, cause } = error as Error & { code?: string }
     const label = `${name}: ${code}`
     const reason = cause instanceof Error ? ` (${cause.message})` : ''
     const first = `at ${(performance.now() / 1000).toFixed(3)} s: ${message}${reason}`
+    if (error instanceof RetryableReply) {
+      if (++this.retryableReplies <= examplesPerKindMax) this.examples.push(`retryable: ${label}, ${first}`)
+      return
+    }
     const failure = this.failures.get(label) ?? { count: 0, first }
     this.failures.set(label, failure)
     failure.count++

@@ -84,6 +84,8 @@ export class Model {
   readonly #options: ModelOptions
   readonly #keys = new Map<string, { events: HistoryEvent[]; lastId: number }>()
   readonly #tags = new Map<string, HistoryEvent[]>()
+  /** By key, the increments that may have been applied without a reply, and the time by which the last of them was. */
+  readonly #unanswered = new Map<string, { count: number; untilMs: number }>()
   #clears: HistoryEvent[] = []
   /** The operations in flight, oldest first. */
   readonly #inFlight = new Set<SoakOperation>()
@@ -187,18 +189,31 @@ export class Model {
     return this.checkHit(take, key, id)
   }
 
+  /** Records an increment that got no reply. It excuses one skipped number in the results of the key's counter. */
+  noteUnansweredIncrement(key: string): void {
+    const count = (this.#unanswered.get(key)?.count ?? 0) + 1
+    this.#unanswered.set(key, { count, untilMs: this.#options.now() + lateEffectMs })
+  }
+
   /**
    * Checks the results of concurrent increments of a counter. `id` identifies the write that created the counter. Each
    * increment adds 1, so the results must be the next consecutive numbers, in any order. A repeated number means a lost
    * increment, and a gap means that an increment was applied twice.
    */
-  checkIncrements(key: string, id: number, counts: readonly number[]): SoakViolation | undefined {
+  checkIncrements(round: SoakOperation, key: string, id: number, counts: readonly number[]): SoakViolation | undefined {
     const write = this.#writeOf(key, id)
     if (write === undefined) return undefined
     const before = write.increments ?? 0
     const sorted = counts.toSorted((a, b) => a - b)
     write.increments = sorted.at(-1) ?? before
-    if (sorted.every((count, index) => count === before + index + 1)) return undefined
+    const unanswered = this.#unanswered.get(key) ?? { count: 0, untilMs: 0 }
+    const skipped = write.increments - before - sorted.length
+    const isRising = sorted.every((count, index) => count > (sorted[index - 1] ?? before))
+    if (round.beganMs > unanswered.untilMs) this.#unanswered.delete(key)
+    if (isRising && skipped <= unanswered.count) {
+      unanswered.count -= skipped
+      return undefined
+    }
     return { kind: 'miscounted', message: `counter ${id} was at ${before}, and increments returned ${sorted}` }
   }
 

@@ -1,6 +1,7 @@
 /** Restarts and kills nodes as an operator would: one at a time, and only when every entry has two copies. */
 import { until } from '#support/until.js'
 import type { Fleet } from '../fleet.ts'
+import type { RedisNode } from './redis-client.ts'
 
 /**
  * Interval for polling the replication status. A shorter interval measures restart times more precisely, but costs the
@@ -12,9 +13,12 @@ export class Restarts {
   readonly #fleet: Fleet
   /** Plain HTTP requests in flight, by the index of each node that is in service. */
   readonly #inService = new Map<number, Set<Promise<void>>>()
+  readonly #respPorts: readonly number[]
   #requests = 0
+  #connections = 0
 
-  constructor(fleet: Fleet) {
+  constructor(fleet: Fleet, respPorts: readonly number[]) {
+    this.#respPorts = respPorts
     this.#fleet = fleet
     for (const index of fleet.nodes.keys()) this.#inService.set(index, new Set())
   }
@@ -31,6 +35,14 @@ export class Restarts {
     inFlight.add(reply)
     await reply
     inFlight.delete(reply)
+  }
+
+  /** Returns the next node in service for a Redis connection. Such connections are not drained before a node stops. */
+  nextRedisNode(): RedisNode {
+    const indexes = [...this.#inService.keys()]
+    const index = indexes[this.#connections++ % indexes.length] as number
+    const node = this.#fleet.node(index)
+    return { port: this.#respPorts[index] as number, isStopped: () => node.isAskedToEnd }
   }
 
   /** Stops a node and starts it again. Returns the milliseconds from the signal until all copies are restored. */

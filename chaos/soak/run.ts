@@ -10,6 +10,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { Ringhold } from '@ringhold/sdk'
+import { freePorts } from '#support/free-ports.js'
 import { Fleet } from '../fleet.ts'
 import { Findings } from './findings.ts'
 import { Pacer } from './pacer.ts'
@@ -30,6 +31,8 @@ export interface SoakResult {
   /** Number of keys, tags or calls completed under load, by activity name. `loadMs` is the duration of the load. */
   completed: ReadonlyMap<string, number>
   loadMs: number
+  /** Number of keys that went through the Redis port under load. */
+  redisKeys: number
   evictions: number
   readonly restartsMs: { readonly loaded: number[]; readonly idle: number[]; readonly killed: number[] }
   /** The peak RSS of each node, across all its restarts. */
@@ -40,6 +43,7 @@ export interface SoakResult {
   logs: string[]
 }
 
+const nodeCount = 3
 const warmUpMs = 15_000
 const warmUpShare = 0.3
 const progressEveryMs = 15_000
@@ -66,6 +70,7 @@ export class SoakRun {
     crashes: 0,
     completed: new Map(),
     loadMs: 0,
+    redisKeys: 0,
     evictions: 0,
     restartsMs: { loaded: [], idle: [], killed: [] },
     peakMiB: new Map(),
@@ -79,9 +84,10 @@ export class SoakRun {
    * `interruption` signal aborts.
    */
   static async run(options: SoakOptions, log: (line: string) => void, interruption: AbortSignal): Promise<SoakResult> {
-    const envOf = () => nodeEnv
-    const fleet = await Fleet.start({ size: 3, spare: 0, memory: String(options.memoryBytes), envOf })
-    const run = new SoakRun(options, fleet, log)
+    const respPorts = await freePorts(nodeCount)
+    const envOf = (index: number) => ({ ...nodeEnv, RINGHOLD_RESP_PORT: String(respPorts[index]) })
+    const fleet = await Fleet.start({ size: nodeCount, spare: 0, memory: String(options.memoryBytes), envOf })
+    const run = new SoakRun(options, fleet, new Restarts(fleet, respPorts), log)
     try {
       await Promise.race([run.#play(), run.#watch(interruption)])
     } catch (error) {
@@ -91,11 +97,11 @@ export class SoakRun {
     return run.#finish()
   }
 
-  private constructor(options: SoakOptions, fleet: Fleet, log: (line: string) => void) {
+  private constructor(options: SoakOptions, fleet: Fleet, restarts: Restarts, log: (line: string) => void) {
     this.#options = options
     this.#fleet = fleet
     this.#log = (line) => log(`${(performance.now() / 1000).toFixed(1).padStart(7)} s  ${line}`)
-    this.#restarts = new Restarts(fleet)
+    this.#restarts = restarts
     this.#resources = new Resources(() => fleet.running)
   }
 
@@ -103,11 +109,14 @@ export class SoakRun {
     const { findings, restartsMs } = this.#result
     const plain = [await this.#connect(), await this.#connect()]
     const viaNode = this.#restarts.viaNode.bind(this.#restarts)
-    const workload = new Workload(this.#options, { plain, near: await this.#connect(), viaNode }, findings)
+    const nextRedisNode = this.#restarts.nextRedisNode.bind(this.#restarts)
+    const clients = { plain, near: await this.#connect(), viaNode, nextRedisNode }
+    const workload = new Workload(this.#options, clients, findings)
     await workload.fill()
     await this.#warmUp(workload)
     this.#log('the fleet is filled and warm, and the load begins')
     const beganMs = performance.now()
+    findings.redisKeys = 0
     this.#load = { pacer: new Pacer(workload.activities()), beganMs }
     const { durationMs } = this.#options
     const reach = (share: number): Promise<void> => this.#pause(beganMs + share * durationMs - performance.now())
@@ -205,6 +214,7 @@ export class SoakRun {
     this.#load = undefined
     this.#result.completed = new Map(pacer.completed)
     this.#result.loadMs = performance.now() - beganMs
+    this.#result.redisKeys = this.#result.findings.redisKeys
     await pacer.stop()
   }
 

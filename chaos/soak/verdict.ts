@@ -53,9 +53,12 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
       1,
     )
   const { stale, resurrected, expired, foreign, corrupt, miscounted, lost, failed } = findings.counts
+  const total = [...result.completed.values()].reduce((sum, count) => sum + count, 0)
   return [
     { name: 'run', value: result.abortedBy ? 'aborted' : 'completed', status: always(!result.abortedBy) },
     ...rates,
+    { ...some('load on the Redis port, %', result.redisKeys), value: listOf([(100 * result.redisKeys) / total], 0) },
+    { name: 'Redis calls with unknown outcome', value: String(findings.unknownOutcomes) },
     some('hits checked', findings.hits),
     { name: 'misses checked', value: String(findings.misses) },
     { ...some('evictions', result.evictions), status: ifStrict(result.evictions > 0) },
@@ -65,6 +68,7 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     none('crashes', result.crashes),
     none('failed calls', failed),
     { ...none('retried HTTP requests', findings.httpRetries), status: ifStrict(findings.httpRetries === 0) },
+    { ...none('retryable Redis errors', findings.retryableReplies), status: ifStrict(findings.retryableReplies === 0) },
     none('stale values', stale),
     none('resurrected or expired values', resurrected + expired),
     none('foreign or corrupt values', foreign + corrupt),

@@ -9,14 +9,18 @@
  *
  * The caches share key and tag names, so an operation that reaches into another cache is noticed. The rates of
  * everything but deletes and tags are low, so that the clients and three nodes fit on two cores; `load` raises them.
+ *
+ * A third of the load goes through the Redis port, on the same keys as the rest.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Ringhold } from '@ringhold/sdk'
-import { type Caller, CheckedCache, type Write } from './checked-cache.ts'
+import { type AnyCaller, type Caller, CheckedCache, type Write } from './checked-cache.ts'
 import type { Findings } from './findings.ts'
 import { nearCacheLagMs } from './model.ts'
 import type { Activity } from './pacer.ts'
 import { Random } from './random.ts'
+import { RedisCache } from './redis-cache.ts'
+import { RedisClient, type RedisNode, type Send } from './redis-client.ts'
 import { valueBytesMax } from './values.ts'
 
 export interface WorkloadOptions {
@@ -36,6 +40,21 @@ export interface WorkloadClients {
   readonly near: Ringhold
   /** Runs a plain HTTP request against a node that is in service, as a load balancer would. */
   readonly viaNode: (request: (url: string) => Promise<void>) => Promise<void>
+  /** Returns the node in service to which a load balancer would send the next Redis connection. */
+  readonly nextRedisNode: () => RedisNode
+}
+
+/** The clients of one cache. */
+interface Callers {
+  readonly plain: readonly Caller[]
+  readonly near: Caller
+  readonly redis: readonly AnyCaller[]
+  /** A Redis client for KEYS, which would hold back the later commands of a shared connection. */
+  readonly listing: AnyCaller
+  /** A Redis client that disconnects without reading its replies, often in the middle of a request. */
+  readonly disconnecting: AnyCaller
+  /** A Redis client that stops reading for a while. */
+  readonly stalling: AnyCaller
 }
 
 /** The value of `RINGHOLD_CACHES` that the workload needs. */
@@ -62,6 +81,15 @@ const counterCount = 16
  * while a node restarts.
  */
 const headroom = 1.08
+/**
+ * The share of the calls that use the Redis port, among those that it can express. It is more than a third, because
+ * Redis has no tags, near caches or `getOrSet`.
+ */
+const redisShare = 0.37
+/** A client that stops reading does so for up to this time, which is longer than a node waits for it. */
+const stallMsMax = 12_000
+/** A Redis client writes at least this many bytes, so that no value is valid UTF-8, which the SDK reads as a string. */
+const redisValueBytesMin = 100
 
 export class Workload {
   readonly #options: WorkloadOptions
@@ -72,7 +100,7 @@ export class Workload {
   readonly #scratch: CheckedCache
   readonly #counters: CheckedCache
   readonly #sessions: CheckedCache
-  readonly #callers = new Map<CheckedCache, { plain: Caller[]; near: Caller }>()
+  readonly #callers = new Map<CheckedCache, Callers>()
   readonly #pageCount: number
   readonly #sessionCount: number
   #lastUnused = 0
@@ -86,7 +114,20 @@ export class Workload {
     const open = (name: string): CheckedCache => {
       const cache = new CheckedCache(name, findings, { isEvictable: name !== 'sessions' })
       const nearCache = { bytesMax: 8 * MiB }
+      const [random, { timeoutMs }] = [this.#random, options]
+      const redisClient = () => new RedisClient({ nextNode: clients.nextRedisNode, cache: name, timeoutMs })
+      const redisCaller = (name: string, send: Send): AnyCaller => ({
+        name,
+        cache: new RedisCache({ send, random, findings }),
+        lagMs: 0,
+      })
+      const disconnect: Send = (commands) => redisClient().sendAndDisconnect(commands, random.pick([1, random.next()]))
+      const stall: Send = (commands) => redisClient().sendAndStall(commands, random.below(stallMsMax))
       this.#callers.set(cache, {
+        redis: times(2, (at) => redisCaller(`Redis client ${at + 1}`, redisClient().send)),
+        listing: redisCaller('the Redis client for KEYS', redisClient().send),
+        disconnecting: redisCaller('a Redis client that disconnects', disconnect),
+        stalling: { ...redisCaller('a Redis client that stops reading', stall), isSlow: true },
         plain: clients.plain.map((client, at) => ({ name: `client ${at + 1}`, cache: client.cache(name), lagMs: 0 })),
         near: { name: 'the near-cache client', cache: clients.near.cache(name, { nearCache }), lagMs: nearCacheLagMs },
       })
@@ -117,10 +158,12 @@ export class Workload {
   }
 
   activities(): Activity[] {
-    const scaled = [...this.#writes(), ...this.#reads(), ...this.#counting(), ...this.#others()].map((activity) => ({
-      ...activity,
-      perSecond: activity.perSecond * this.#options.load,
-    }))
+    const scaled = [this.#writes(), this.#reads(), this.#counting(), this.#unruly(), this.#others()]
+      .flat()
+      .map((activity) => ({
+        ...activity,
+        perSecond: activity.perSecond * this.#options.load,
+      }))
     return [...this.#deletes(), ...this.#invalidations(), ...scaled]
   }
 
@@ -129,11 +172,11 @@ export class Workload {
     const rate = this.#options.deletesPerSecond * headroom
     const name = 'deletes'
     const absent = (cache: CheckedCache) => (batch: number) =>
-      cache.deleteAbsent(this.#caller(cache), this.#unused(batch))
+      cache.deleteAbsent(this.#anyCaller(cache), this.#unused(batch))
     const present = (cache: CheckedCache, index: () => number) => async (batch: number) => {
       const keys = times(batch, () => keyOf(index()))
-      await cache.delete(this.#caller(cache), keys)
-      await cache.get(this.#caller(cache), keys.slice(0, 5))
+      await cache.delete(this.#anyCaller(cache), keys)
+      await cache.get(this.#anyCaller(cache), keys.slice(0, 5))
     }
     return [
       { name, perSecond: rate * 0.89, batch: 250, concurrency: 3, run: absent(pages) },
@@ -169,8 +212,11 @@ export class Workload {
 
   #writes(): Activity[] {
     const random = this.#random
-    const set = (cache: CheckedCache, write: () => Write) => (batch: number) =>
-      cache.set(this.#caller(cache), times(batch, write))
+    const set = (cache: CheckedCache, write: () => Write) => (batch: number) => {
+      const caller = this.#anyCaller(cache)
+      const writes = times(batch, write)
+      return cache.set(caller, caller.cache instanceof RedisCache ? writes.map(forRedis) : writes)
+    }
     const scratch = (): Write => ({ key: keyOf(random.below(scratchCount)), bytes: random.between(40, 400) })
     const name = 'writes'
     return [
@@ -185,7 +231,7 @@ export class Workload {
     const random = this.#random
     const keys = (batch: number, count: number): string[] => times(batch, () => keyOf(random.skewed(count)))
     const get = (cache: CheckedCache, count: number) => (batch: number) =>
-      cache.get(this.#caller(cache), keys(batch, count))
+      cache.get(this.#anyCaller(cache), keys(batch, count))
     const getNear = (cache: CheckedCache) => (batch: number) =>
       cache.get(this.#callersOf(cache).near, keys(batch, hotPages))
     const name = 'reads'
@@ -202,10 +248,10 @@ export class Workload {
 
   #counting(): Activity[] {
     const [random, counters] = [this.#random, this.#counters]
-    const counter = (): string => `counter:${random.below(counterCount)}`
+    const counter = (): string => counterKeyOf(random.below(counterCount))
     const increment = (cache: CheckedCache) => (batch: number) =>
       cache.increment(
-        times(batch, () => this.#caller(cache)),
+        times(batch, () => this.#anyCaller(cache)),
         counter(),
       )
     // Keep incrementing the counter until the tag invalidation or clear has returned, so that the removal always races
@@ -219,7 +265,8 @@ export class Workload {
       void removal.then(() => {
         isRemoved = true
       })
-      while (!isRemoved) await Promise.all([counters.increment(this.#callersOf(counters).plain, key), pause(5)])
+      const { plain, redis } = this.#callersOf(counters)
+      while (!isRemoved) await Promise.all([counters.increment([...plain, random.pick(redis)], key), pause(5)])
       await counters.get(caller, [key])
     }
     return [
@@ -229,11 +276,38 @@ export class Workload {
     ]
   }
 
+  /** Returns the activities of Redis clients that disconnect or stop reading. */
+  #unruly(): Activity[] {
+    const [random, pages, files, sessions] = [this.#random, this.#pages, this.#files, this.#sessions]
+    const pageKeys = (count: number): string[] => times(count, () => keyOf(random.skewed(this.#pageCount)))
+    const fileKeys = (count: number): string[] => times(count, () => keyOf(random.below(fileCount)))
+    const set = (cache: CheckedCache, count: number, write: () => Write) => () =>
+      cache.set(this.#callersOf(cache).disconnecting, times(count, write).map(forRedis))
+    const get = (cache: CheckedCache, kind: 'disconnecting' | 'stalling', keys: () => string[]) => () =>
+      cache.get(this.#callersOf(cache)[kind], keys())
+    const disconnects = [
+      set(pages, 40, () => this.#page(random.skewed(this.#pageCount))),
+      set(sessions, 20, () => this.#session(this.#changingSession())),
+      set(files, 1, () => this.#file()),
+      get(pages, 'disconnecting', () => pageKeys(200)),
+      get(files, 'disconnecting', () => fileKeys(2)),
+      () => pages.delete(this.#callersOf(pages).disconnecting, pageKeys(20)),
+      () => pages.scan(this.#callersOf(pages).disconnecting, 'key:'),
+      () => sessions.increment([this.#callersOf(sessions).disconnecting], counterKeyOf(random.below(counterCount))),
+    ]
+    // The replies must be larger than the socket's buffers, or the node would not notice that the client has stopped.
+    const stalls = [get(pages, 'stalling', () => pageKeys(2_000)), get(files, 'stalling', () => fileKeys(4))]
+    return [
+      { name: 'Redis disconnects', perSecond: 1 / 2, run: () => random.pick(disconnects)() },
+      { name: 'Redis stalls', perSecond: 1 / 8, concurrency: 2, run: () => random.pick(stalls)() },
+    ]
+  }
+
   #others(): Activity[] {
     const [random, pages, scratch] = [this.#random, this.#pages, this.#scratch]
     const take = (): Promise<unknown> => {
       const key = keyOf(random.skewed(this.#pageCount))
-      return Promise.all(this.#callersOf(pages).plain.map((caller) => pages.take(caller, key)))
+      return Promise.all(times(2, () => pages.take(this.#anyCaller(pages), key)))
     }
     // Two clients call `getOrSet` for the same key at once. In some runs of the loader, a third client deletes the key
     // or invalidates its tag.
@@ -255,7 +329,8 @@ export class Workload {
     }
     const scan = (): Promise<void> => {
       const cache = random.pick([pages, scratch, this.#sessions])
-      return cache.scan(this.#caller(cache), keyOf(random.between(1, 9)))
+      const caller = random.chance(redisShare) ? this.#callersOf(cache).listing : this.#caller(cache)
+      return cache.scan(caller, keyOf(random.between(1, 9)))
     }
     const clearScratch = (): Promise<void> => {
       if (random.chance(0.5)) return scratch.clear(this.#caller(scratch))
@@ -314,9 +389,23 @@ export class Workload {
     return this.#random.pick(this.#callersOf(cache).plain)
   }
 
-  #callersOf(cache: CheckedCache): { plain: Caller[]; near: Caller } {
-    return this.#callers.get(cache) as { plain: Caller[]; near: Caller }
+  /** Returns a client of either port. */
+  #anyCaller(cache: CheckedCache): AnyCaller {
+    return this.#random.chance(redisShare) ? this.#random.pick(this.#callersOf(cache).redis) : this.#caller(cache)
   }
+
+  #callersOf(cache: CheckedCache): Callers {
+    return this.#callers.get(cache) as Callers
+  }
+}
+
+/** Returns a write that a Redis client can make, which has no tags. */
+function forRedis({ key, bytes, ttlMs }: Write): Write {
+  return { key, bytes: Math.max(bytes, redisValueBytesMin), ttlMs }
+}
+
+function counterKeyOf(index: number): string {
+  return `counter:${index}`
 }
 
 function keyOf(index: number): string {

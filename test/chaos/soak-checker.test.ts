@@ -1,8 +1,10 @@
 /** The soak test's checker must catch every kind of wrong reply, and must allow whatever the guarantees allow. */
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 import type { Cache } from '@ringhold/sdk'
 import { test } from 'tap'
 import { type Caller, CheckedCache } from '#chaos/soak/checked-cache.js'
-import { Findings } from '#chaos/soak/findings.js'
+import { Findings, RetryableReply } from '#chaos/soak/findings.js'
 import {
   expiryToleranceMs,
   lateEffectMs,
@@ -11,6 +13,9 @@ import {
   type Result,
   type SoakOperation,
 } from '#chaos/soak/model.js'
+import { Random } from '#chaos/soak/random.js'
+import { RedisCache } from '#chaos/soak/redis-cache.js'
+import { RedisClient } from '#chaos/soak/redis-client.js'
 import { growthMiB } from '#chaos/soak/resources.js'
 import type { SoakOptions, SoakResult } from '#chaos/soak/run.js'
 import { decodeValue, encodeValue, valueBytesMax } from '#chaos/soak/values.js'
@@ -129,10 +134,23 @@ test('a value is taken once, and a counter neither repeats nor skips a number', 
   const take = model.begin('take')
   t.equal(model.checkTake(take, 'key', id), undefined)
   t.equal(model.checkTake(take, 'key', id)?.kind, 'resurrected')
-  t.equal(model.checkIncrements('key', id, [2, 1, 3]), undefined)
-  t.equal(model.checkIncrements('key', id, [3, 4])?.kind, 'miscounted')
-  t.equal(model.checkIncrements('key', id, [6])?.kind, 'miscounted')
-  t.equal(model.checkIncrements('key', id, [7]), undefined)
+  t.equal(model.checkIncrements(take, 'key', id, [2, 1, 3]), undefined)
+  t.equal(model.checkIncrements(take, 'key', id, [3, 4])?.kind, 'miscounted')
+  t.equal(model.checkIncrements(take, 'key', id, [6])?.kind, 'miscounted')
+  t.equal(model.checkIncrements(take, 'key', id, [7]), undefined)
+})
+
+test('an unanswered increment excuses one skipped number, and only until it can no longer take effect', async (t) => {
+  const history = new History()
+  const { model } = history
+  const id = history.set()
+  const count = (...counts: number[]) => history.run((round) => model.checkIncrements(round, 'key', id, counts))?.kind
+  model.noteUnansweredIncrement('key')
+  t.strictSame([count(1), count(2, 4), count(6)], [undefined, undefined, 'miscounted'])
+  model.noteUnansweredIncrement('key')
+  t.strictSame([count(7, 7), count(10)], ['miscounted', 'miscounted'])
+  history.nowMs += lateEffectMs
+  t.strictSame([count(11), count(13)], [undefined, 'miscounted'])
 })
 
 test('a history stays short, keeps what a slow read may return, and still rejects what it has dropped', async (t) => {
@@ -207,11 +225,25 @@ test('the replies of a faulty cache become findings, with the history of the key
   }
 })
 
+test('a lost Redis connection fails a call, unless its node was told to stop', async (t) => {
+  const server = createServer((socket) => socket.once('data', () => socket.destroy())).listen(0, '127.0.0.1')
+  t.teardown(() => void server.close())
+  await once(server, 'listening')
+  for (const isStopped of [false, true]) {
+    const findings = new Findings()
+    const nextNode = () => ({ port: (server.address() as AddressInfo).port, isStopped: () => isStopped })
+    const { send } = new RedisClient({ nextNode, cache: 'sessions', timeoutMs: 60_000 })
+    const caller = { name: 'client', cache: new RedisCache({ send, random: new Random(1), findings }), lagMs: 0 }
+    await new CheckedCache('sessions', findings, { isEvictable: false }).get(caller, ['key'])
+    t.strictSame([findings.counts.failed, findings.unknownOutcomes], isStopped ? [0, 1] : [1, 0])
+  }
+})
+
 test('wrong results fail every run, and slowness fails only a strict one', async (t) => {
   const options = { memoryBytes: 64 * 2 ** 20, deletesPerSecond: 10, tagsPerSecond: 0 } as SoakOptions
   const failedRows = (changes: Partial<SoakResult>): number[] => {
     const result: SoakResult = {
-      ...{ findings: new Findings(), abortedBy: undefined, crashes: 0, evictions: 1, logs: [] },
+      ...{ findings: new Findings(), abortedBy: undefined, crashes: 0, evictions: 1, redisKeys: 3, logs: [] },
       ...{ completed: new Map([['deletes', 10]]), loadMs: 1_000, peakMiB: new Map([['node-1', 200]]) },
       ...{ restartsMs: { loaded: [2], idle: [1], killed: [1] }, steady: [{ growthMiB: 0, cores: 1 }] },
       ...changes,
@@ -226,6 +258,10 @@ test('wrong results fail every run, and slowness fails only a strict one', async
     findings.add(kind, () => kind)
     t.strictSame(failedRows({ findings }), [1, 1], kind)
   }
+  const findings = new Findings()
+  findings.addFailure('get', new RetryableReply('overloaded'))
+  t.strictSame(failedRows({ findings }), [0, 1])
+  t.strictSame(failedRows({ redisKeys: 0 }), [1, 1])
   t.strictSame(failedRows({ crashes: 1 }), [1, 1])
   t.strictSame(failedRows({ abortedBy: 'a restart did not end' }), [1, 1])
   t.strictSame(failedRows({ peakMiB: new Map([['node-1', 204]]) }), [1, 1])

@@ -79,6 +79,11 @@ export class NodeProcess {
     return !this.#isEnded
   }
 
+  /** Whether `end()` was called while the process was running. */
+  get isAskedToEnd(): boolean {
+    return this.#isAskedToEnd
+  }
+
   /** Whether the process exited without a call to `end()`. */
   get endedByItself(): boolean {
     return this.#isEnded && !this.#isAskedToEnd

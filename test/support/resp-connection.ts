@@ -48,10 +48,6 @@ export class Connection {
     return new Connection(socket)
   }
 
-  get isOpen(): boolean {
-    return this.#socket.writable
-  }
-
   /** Sends one command, and resolves with its reply. */
   async send(...command: Command): Promise<Reply> {
     return (await this.pipeline([command]))[0] as Reply
