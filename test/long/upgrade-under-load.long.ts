@@ -1,15 +1,20 @@
 /**
- * A rolling upgrade from the previous version, while clients of three versions write, delete and invalidate.
- * The soak test's model checks every reply. The memory is never full, so no miss is excused as an eviction.
+ * A rolling upgrade from the previous version, while clients of three versions write, delete and invalidate, and Redis
+ * clients write through old and new nodes. The soak test's model checks the values, and a ledger checks the Redis writes
+ * that must take effect exactly once. The memory is never full, so no miss is excused as an eviction.
  */
 import { Ringhold } from '@ringhold/sdk'
 import { test } from 'tap'
-import { type Caller, CheckedCache, type Write } from '#chaos/soak/checked-cache.js'
+import { type AnyCaller, type Caller, CheckedCache, type Write } from '#chaos/soak/checked-cache.js'
 import { Findings } from '#chaos/soak/findings.js'
 import { type Activity, Pacer } from '#chaos/soak/pacer.js'
 import { Random } from '#chaos/soak/random.js'
+import { RedisCache } from '#chaos/soak/redis-cache.js'
+import { RedisClient, type RedisNode } from '#chaos/soak/redis-client.js'
+import type { NodeProcess } from '#support/node-process.js'
 import { patienceMs, until } from '#support/until.js'
 import { RollingFleet } from '../end-to-end/rolling-fleet.ts'
+import { RedisLedger } from './redis-ledger.ts'
 import { releasedNode, releasedSdk, releases } from './released-build.ts'
 
 /** The first half of the keys keeps changing. The second half is written, and partly removed, before the upgrade. */
@@ -25,13 +30,17 @@ const deletesPerStage = 3 * deletesPerSecond
 /** The test does not measure latency, and cores may be shared. */
 const timeoutMs = 30_000
 
+/** The rate of each kind of Redis write. */
+const redisWritesPerSecond = 60
+const env = { RINGHOLD_RESP_PORT: '0' }
+
 const random = new Random(1)
 
-test('a rolling upgrade under load with tags and deletes fails no call, and neither loses nor resurrects a value', {
+test('a rolling upgrade under load fails no SDK call, and neither loses, resurrects nor repeats a write', {
   timeout: 10 * patienceMs,
 }, async (t) => {
   const [Oldest, Previous] = [await releasedSdk(releases.withTags), await releasedSdk(releases.previous)]
-  const fleet = await RollingFleet.start(t, { program: await releasedNode(releases.previous) })
+  const fleet = await RollingFleet.start(t, { env, program: await releasedNode(releases.previous) })
   await fleet.whole()
   const options = { nodes: fleet.urls, timeoutMs, connectTimeoutMs: timeoutMs }
   await using oldestClient = await Oldest.connect(options)
@@ -45,6 +54,26 @@ test('a rolling upgrade under load with tags and deletes fails no call, and neit
   ]
   const findings = new Findings()
   const cache = new CheckedCache('pages', findings, { isEvictable: false })
+  // Each Redis client prefers a node of its own, so that old and new nodes write the same keys at once.
+  const connected = new Set<NodeProcess>()
+  const redisClients = fleet.urls.map((_, index) => {
+    const nextNode = async (): Promise<RedisNode> => {
+      const candidates = [...fleet.nodes.slice(index), ...fleet.nodes]
+      const node = candidates.find(({ isAskedToEnd }) => !isAskedToEnd) as NodeProcess
+      const port = await node.respPort()
+      connected.add(node)
+      return { port, isStopped: () => node.isAskedToEnd }
+    }
+    return new RedisClient({ nextNode, cache: 'pages', timeoutMs })
+  })
+  t.teardown(() => {
+    for (const client of redisClients) client.close()
+  })
+  const sends = redisClients.map(({ send }) => send)
+  const redisCallers = sends.map((send, at): AnyCaller => {
+    return { name: `Redis client ${at + 1}`, cache: new RedisCache({ send, random, findings }), lagMs: 0 }
+  })
+  const ledger = new RedisLedger(sends, findings)
 
   const indexes = Array.from({ length: keyCount }, (_, index) => index)
   await cache.set(oldCaller, indexes.map(writeOf))
@@ -52,29 +81,39 @@ test('a rolling upgrade under load with tags and deletes fails no call, and neit
   await cache.delete(oldCaller, indexes.slice(-200).map(keyOf))
   await cache.invalidate(oldCaller, indexes.slice(-400, -200).map(rowTagOf))
 
-  const pacer = new Pacer(callers.flatMap((caller) => activitiesOf(cache, caller, 1 / callers.length)))
+  // A node of the previous version that leaves may not answer a forwarded write, whose outcome is then unknown.
+  const faults = (): string[] => findings.examples.filter((example) => !example.startsWith('retryable:'))
+  const pacer = new Pacer([
+    ...callers.flatMap((caller) => activitiesOf(cache, caller, 1 / callers.length)),
+    ...redisCallers.flatMap((caller) => redisActivitiesOf(cache, caller, 1 / redisCallers.length)),
+    ...ledger.activities(redisWritesPerSecond),
+  ])
   const verify = async (stage: string): Promise<void> => {
     const deletes = (): number => pacer.completed.get('deletes') ?? 0
     const target = deletes() + deletesPerStage
     await until(() => deletes() >= target, `the load has run ${stage}`, { everyMs: 100 })
+    await until(() => fleet.nodes.every((node) => connected.has(node)), `every node has a Redis client ${stage}`)
     const { hits } = findings
     for (const caller of callers) await cache.get(caller, cache.keys())
     await cache.scan(random.pick(callers), 'key:')
-    t.strictSame(findings.examples, [], `no call has failed, and no reply was wrong, ${stage}`)
+    t.strictSame(faults(), [], `no call has failed, and no reply was wrong, ${stage}`)
     t.ok(findings.hits - hits > keyCount / 2, 'the reads found values to check')
   }
   try {
     await verify('before the upgrade')
     for (const index of fleet.urls.keys()) {
-      await fleet.replace(index)
+      await fleet.replace(index, { env })
       await verify(`with ${index + 1} of 3 nodes upgraded`)
     }
-    await fleet.replace(0)
+    await fleet.replace(0, { env })
     await verify('after a restart of the upgraded fleet')
   } finally {
     await pacer.stop()
   }
-  t.strictSame(findings.examples, [], `${JSON.stringify(Object.fromEntries(pacer.completed))} were completed`)
+  t.strictSame(faults(), [], `${JSON.stringify(Object.fromEntries(pacer.completed))} were completed`)
+  const { retryableReplies } = findings
+  t.ok(retryableReplies < findings.redisKeys / 200, `few Redis calls got a retryable error: ${retryableReplies}`)
+  t.strictSame(await ledger.audit(), [], `each Redis write counts once; ${findings.unknownOutcomes} calls got no reply`)
 })
 
 function activitiesOf(cache: CheckedCache, caller: Caller, share: number): Activity[] {
@@ -103,6 +142,22 @@ function activitiesOf(cache: CheckedCache, caller: Caller, share: number): Activ
     { name: 'deletes', perSecond: deletesPerSecond * share, batch: 20, run: remove },
     { name: 'tags', perSecond: tagsPerSecond * 0.8 * share, batch: 6, run: invalidateRows },
     { name: 'tags', perSecond: tagsPerSecond * 0.2 * share, run: invalidateGroup },
+  ]
+}
+
+function redisActivitiesOf(cache: CheckedCache, caller: AnyCaller, share: number): Activity[] {
+  const keys = (count: number, limit: number): string[] =>
+    Array.from({ length: count }, () => keyOf(random.below(limit)))
+  // The values are long enough not to be valid UTF-8, which the SDK would read as a string.
+  const write = (batch: number): Promise<void> =>
+    cache.set(
+      caller,
+      keys(batch, changingCount).map((key) => ({ key, bytes: random.between(100, 1_000) })),
+    )
+  const read = (batch: number): Promise<void> => cache.get(caller, keys(batch, keyCount))
+  return [
+    { name: 'SET', perSecond: redisWritesPerSecond * share, batch: 4, run: write },
+    { name: 'GET', perSecond: 2 * redisWritesPerSecond * share, batch: 10, run: read },
   ]
 }
 
