@@ -1,7 +1,7 @@
 /**
- * Fetches the tag invalidations that were made while this node was unreachable. Each peer keeps a log of invalidations.
+ * Fetches the invalidations that were made while this node was unreachable. Each peer keeps a log of tag invalidations.
  * This node reads the log incrementally before it takes over ring tokens from the peer, and whenever either node has
- * rejoined.
+ * rejoined. The last page also lists the caches that the peer knows to have been cleared.
  *
  * Normally this node reads only the invalidations that the peer marked as missed by some member. Those marks are not
  * enough for a peer process that this node has never seen, because that process did not know that this node was
@@ -34,6 +34,8 @@ export interface CatchUpOptions {
   readonly rpc: PeerRpc
   readonly peers: PeerStates
   readonly apply: (invalidations: readonly ReplicatedInvalidation[]) => void
+  /** Returns the cache clears that this node remembers. */
+  readonly clears: () => ReplicatedInvalidation[]
 }
 
 export class CatchUp {
@@ -41,17 +43,19 @@ export class CatchUp {
   readonly #rpc: PeerRpc
   readonly #peers: PeerStates
   readonly #apply: (invalidations: readonly ReplicatedInvalidation[]) => void
+  readonly #clears: CatchUpOptions['clears']
   readonly #readers = new Map<string, LogReader>()
   /** Whether the next tick must check for peer logs with unread invalidations. */
   #isDue = false
   /** The read progress for each newly seen peer whose whole tag invalidation log must be read, by member name. */
   readonly #wholeLogs = new Map<string, Pick<LogReader, 'position' | 'retryAt'>>()
 
-  constructor({ context, rpc, peers, apply }: CatchUpOptions) {
+  constructor({ context, rpc, peers, apply, clears }: CatchUpOptions) {
     this.#context = context
     this.#rpc = rpc
     this.#peers = peers
     this.#apply = apply
+    this.#clears = clears
   }
 
   /**
@@ -105,7 +109,10 @@ export class CatchUp {
       version,
       ttlMs: keptUntil - now,
     }))
-    return { type: 'invalidations', invalidations: sent, position }
+    // A full page tells the peer to read on, so the clears must leave the last page short of that.
+    const free = isWholeLog ? 0 : invalidationsPerPage - 1 - sent.length
+    const clears = free > 0 ? this.#clears().slice(-free) : []
+    return { type: 'invalidations', invalidations: [...sent, ...clears], position }
   }
 
   #hasEntries(): boolean {

@@ -92,7 +92,11 @@ export class Invalidator {
     this.#leases = options.leases
     this.#watches = options.watches
     this.#broadcasts = new Broadcasts(options)
-    this.#catchUp = new CatchUp({ ...options, apply: (invalidations) => this.#applyMissed(invalidations) })
+    this.#catchUp = new CatchUp({
+      ...options,
+      apply: (invalidations) => this.#applyMissed(invalidations),
+      clears: () => this.#clearsSince(Number.NEGATIVE_INFINITY),
+    })
   }
 
   /** Whether no invalidation broadcast is in flight. */
