@@ -12,6 +12,7 @@ import { LoopCounter } from '#node/net/time-slice.js'
 import { Executor } from '#node/replication/commands/executor.js'
 import { newCounters } from '#node/replication/commands/local-execution.js'
 import { ReplicationEngine } from '#node/replication/engine.js'
+import { operate } from '#node/resp/operate.js'
 import { Session } from '#node/session/session.js'
 import { ByteStore } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
@@ -62,7 +63,7 @@ function nodeSide(valueBytes) {
   const fleet = { seed: seedOfFleet('bench'), copies: 1 }
   const readiness = () => 'yes'
   const core = { self: 'a', fleet, store, limits: defaultLimits, random: Math.random, readiness }
-  const copies = new ReplicationEngine({ ...core, clock: new HybridClock('a'), counters: newCounters() })
+  const copies = new ReplicationEngine({ ...core, operate, clock: new HybridClock('a'), counters: newCounters() })
   const urls = { client: 'http://a', peer: 'http://a' }
   const member = { name: 'a', urls, incarnation: 1, status: 'alive', zone: '', weight: 1, instance: 'a' }
   const ring = new Ring({ ...fleet, members: [member] })

@@ -47,6 +47,8 @@ export const capabilities = {
   hedges: 8_192,
   /** A node accepts `resume` frames, and then does not let a client's commands overtake one that it has refused. */
   orderedRefusals: 16_384,
+  /** Peers accept batches of forwarded commands, operations on one key, and guards against delayed writes. */
+  operations: 32_768,
 } as const
 
 /** Bit mask of all capabilities that this version supports. */

@@ -62,7 +62,7 @@ export class CommandView {
   tags: Uint8Array | undefined = undefined
   condition: Condition | undefined = undefined
   ack: 'one' | 'none' | undefined = undefined
-  /** The largest value that the caller of a take or get-and-touch accepts, in bytes; undefined: any size. */
+  /** The largest value that the caller of a take, get-and-touch or operation accepts, in bytes; undefined: any size. */
   valueBytesMax: number | undefined = undefined
   /** For `take` and `get-and-touch`: whether the response should include the number of nodes that stored the change. */
   reportsCopies = false
@@ -95,6 +95,16 @@ export class CommandView {
    * response. The node does not start the command if the connection has been destroyed.
    */
   caller: { readonly destroyed: boolean } | undefined = undefined
+  /**
+   * A program that the coordinator runs on the key's entry instead of this get or set. Only nodes create and send such
+   * commands, which they call operations.
+   */
+  operation: Uint8Array | undefined = undefined
+  /**
+   * Keeps a delayed write from undoing later ones. From the monotonic time `lateAt` on, the write fails like a condition
+   * if its key has changed after `version`. Only nodes set and send it.
+   */
+  guard: { readonly version: number; readonly lateAt: number } | undefined = undefined
 
   /** Wraps a plain command object in a view. A command that already is a view is returned unchanged. */
   static of(command: ByteCommand): CommandView {
@@ -157,6 +167,8 @@ export class CommandView {
     // A get needs the client id too, because it is ordered after that client's earlier writes.
     kept.client = this.client
     kept.caller = this.caller
+    kept.operation = this.operation?.slice()
+    kept.guard = this.guard
     if (this.type === 'get') {
       kept.isWatching = this.isWatching
       kept.version = this.version

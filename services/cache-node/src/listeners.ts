@@ -38,6 +38,7 @@ import type { PeerServer } from './peers/peer-server.ts'
 import type { Replicator } from './peers/replicator.ts'
 import type { Executor } from './replication/commands/executor.ts'
 import { RespListener, type RespListenerOptions, type RespStats } from './resp/listener.ts'
+import { operate } from './resp/operate.ts'
 import type { SharedTimer } from './runtime/shared-timer.ts'
 import type { Scans } from './scans/scans.ts'
 import { commandsRoute } from './session/commands-route.ts'
@@ -235,7 +236,8 @@ export function respListener(
       scans: node.scans,
       begin: (command, sink, receivedAt) => executor.begin(command, 'plain', sink, receivedAt),
       tokenOf: (key) => node.ring.tokenOfRange(key),
-      isAlone: () => node.ring.members.length === 1,
+      operate,
+      version: () => executor.version,
       now: () => clock.now(),
       onFault: (error) => logger.error({ err: error }, 'a Redis command failed'),
     },

@@ -53,6 +53,7 @@ import { dedupWritesFor, defaultReplicationSettings } from './replication/settin
 import type { ReplicationStatus } from './replication/status.ts'
 import { isHandedOver } from './replication/status.ts'
 import type { RespListener, RespStats } from './resp/listener.ts'
+import { operate } from './resp/operate.ts'
 import { Maintenance } from './runtime/maintenance.ts'
 import { NodeClock } from './runtime/node-clock.ts'
 import { SharedTimer } from './runtime/shared-timer.ts'
@@ -169,6 +170,7 @@ export class CacheNode {
       random: Math.random,
       readiness: (now) => this.readiness(now),
       memory: this.#pool,
+      operate,
       settings: { dedupWritesMax: dedupWritesFor(config.memoryBytesMax), hedgeAfterMs: config.hedgeAfterMs },
     })
     this.#secretFile = watchSecretFile(config.secretFile, this.#keyring)

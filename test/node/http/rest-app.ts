@@ -15,6 +15,7 @@ import { Executor } from '#node/replication/commands/executor.js'
 import { newCounters } from '#node/replication/commands/local-execution.js'
 import { ReplicationEngine } from '#node/replication/engine.js'
 import type { Readiness } from '#node/replication/ownership/decide.js'
+import { operate } from '#node/resp/operate.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { ReplicatedStore } from '#node/store/store.js'
 import { smallStore } from '../store/small-store.ts'
@@ -57,6 +58,7 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
   }
   const moment = () => ({ now: rest.now, wallMs: 1_700_000_000_000 + rest.now })
   const copies = new ReplicationEngine({
+    operate,
     self: 'n1',
     fleet: { seed: 1, copies: 1 },
     store,

@@ -14,6 +14,7 @@ import { ReplicationEngine } from '#node/replication/engine.js'
 import type { Origin, Readiness } from '#node/replication/ownership/decide.js'
 import type { ReplicationSettings } from '#node/replication/settings.js'
 import type { PeerEnvelope, PeerRequest, RpcResult } from '#node/replication/wire/messages.js'
+import { operate } from '#node/resp/operate.js'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
@@ -147,6 +148,7 @@ export class SmallNode {
       clock: new HybridClock(name),
       limits: highestLimits,
       counters: this.counters,
+      operate,
       random: () => 0.5,
       readiness: () => this.readiness,
       ...(memory && { memory }),

@@ -9,6 +9,7 @@ import { defaultRespTimeouts, readAheadBytesMax } from '#node/resp/connection.js
 import { resendsMax, retryMsMax } from '#node/resp/execution/attempts.js'
 import type { Backend } from '#node/resp/execution/backend.js'
 import { turnsMax } from '#node/resp/input-budget.js'
+import { operate } from '#node/resp/operate.js'
 import { commandErrorOf } from '#node/resp/wire/errors.js'
 import { type CommandView, type ErrorCode, errorTable, RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
@@ -24,7 +25,8 @@ const backend: Backend = {
   scans: node.scans,
   begin: (command, sink) => node.executor.begin(command, 'plain', sink),
   tokenOf: (key) => node.ring.tokenOfRange(key),
-  isAlone: () => true,
+  operate,
+  version: () => node.executor.version,
   now: () => node.clock.now(),
   onFault: (error) => tap.error(error),
 }

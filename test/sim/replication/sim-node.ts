@@ -22,6 +22,7 @@ import type { Origin } from '#node/replication/ownership/decide.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { isHandedOver } from '#node/replication/status.js'
 import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
+import { operate } from '#node/resp/operate.js'
 import type { ScanPage, ScanRequest } from '#node/scans/scan.js'
 import { HybridClock, nodeIdsMax } from '#node/store/hybrid-clock.js'
 import { recordsIn } from '../../node/replication/wire/apply.ts'
@@ -140,6 +141,7 @@ export class SimNode implements Server {
       },
     )
     this.engine = new ReplicationEngine({
+      operate,
       self: name,
       fleet: { seed: seedOfFleet(fleetName), copies: plan.copies },
       store: this.store,

@@ -13,8 +13,9 @@
  * refused.
  */
 import type { IncomingHttpHeaders } from 'node:http'
-import { allCapabilities, capabilities, capabilityOf, type Limits, RingholdError } from '@ringhold/sdk/protocol'
+import { allCapabilities, capabilities, type Limits, RingholdError } from '@ringhold/sdk/protocol'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
+import { operationOf } from '../replication/wire/forwarded.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest } from '../replication/wire/messages.ts'
 import { PeerReader } from '../replication/wire/peer-reader.ts'
 import { PeerWriter } from '../replication/wire/peer-writer.ts'
@@ -76,7 +77,7 @@ export function replicationProtocol({
         }
         return error
       },
-      bitsOf: ({ request }) => (request.type === 'command' ? capabilityOf(request.command) & ~requiredCapabilities : 0),
+      bitsOf: ({ request }) => neededCapabilities(request),
       unsupported: refusalOf(new RingholdError('RINGHOLD_UNSUPPORTED')),
     },
     newReader: (fault) => new PeerReader({ limits, fault, room: pool }),
@@ -85,6 +86,12 @@ export function replicationProtocol({
       writer.reply(number, refusalOf(error))
     },
   }
+}
+
+/** Returns the capabilities that a peer needs for a request, beyond those that every peer has. */
+function neededCapabilities(request: PeerRequest): number {
+  const isOperation = request.type === 'command' && operationOf(request.command) !== undefined
+  return isOperation || request.type === 'commands' ? capabilities.operations : 0
 }
 
 /** The fleet and the name of the node that a connection is intended for. */

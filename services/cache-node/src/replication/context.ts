@@ -52,7 +52,8 @@ export class ReplicationContext {
   /** The time of the input being processed. `now` is monotonic, and `wallMs` is Unix time in milliseconds. */
   now = 0
   wallMs = 0
-  #forwarder: { readonly client: number; sequence: number } | undefined
+  #forwardingClient = 0
+  #forwardedSequence = 0
 
   constructor({ self, seed, store, clock, settings, random }: ReplicationContextOptions) {
     this.self = self
@@ -85,13 +86,16 @@ export class ReplicationContext {
     this.clock.accept(version)
   }
 
-  /**
-   * The client id and sequence counter from which this node makes idempotency keys for the writes that it forwards. The
-   * client id is unique in the fleet.
-   */
-  get forwarder(): { readonly client: number; sequence: number } {
-    this.#forwarder ??= { client: this.clock.next(this.wallMs), sequence: 0 }
-    return this.#forwarder
+  /** The client id in the idempotency keys of the writes that this node forwards. It is unique in the fleet. */
+  get forwardingClient(): number {
+    this.#forwardingClient ||= this.clock.next(this.wallMs)
+    return this.#forwardingClient
+  }
+
+  /** Returns the sequence number for the idempotency key of the next write that this node forwards. */
+  nextForwardedSequence(): number {
+    this.#forwardedSequence = (this.#forwardedSequence % 0xffff_ffff) + 1
+    return this.#forwardedSequence
   }
 
   /**

@@ -3,7 +3,8 @@
  *
  *      execute ─┬─► store                                   reads of tokens that this node coordinates
  *               ├─► Writes ─► ReplicaLogs ─► peers          writes: replicate, apply, acknowledge
- *               └─► Routing ─► peers, WaitingCommands       commands that must be forwarded or must wait
+ *               ├─► ForwardBatches ─► peers                 commands for a healthy coordinator
+ *               └─► Routing ─► peers, WaitingCommands       commands that must wait, or be forwarded on their own
  *      receive ─► Claims, PeerRequestHandler, store         requests from peers
  *      requestCompleted ─► PeerRpc                          replies from peers
  *      viewChanged ─► Claims ─► TokenSync ─► Repair, Strays token ownership and rebalancing
@@ -19,10 +20,13 @@ import { type LocalScanRequest, Scan, type ScanPage, type ScanRequest } from '..
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import type { ReplicatedStore } from '../store/store.ts'
 import type { Watches } from '../watches/watches.ts'
+import { BatchExecution } from './commands/batch-execution.ts'
 import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './commands/command-result.ts'
+import { ForwardBatches } from './commands/forward-batches.ts'
 import { HintedHandoff } from './commands/hinted-handoff.ts'
 import type { Counters } from './commands/local-execution.ts'
 import { CommandCheck, LocalExecution } from './commands/local-execution.ts'
+import { type Operate, Operations } from './commands/operation.ts'
 import { heapMemory, type RecordMemory, ReplicaLogs } from './commands/replica-logs.ts'
 import { ReplicaWrites } from './commands/replica-writes.ts'
 import { Retries } from './commands/retries.ts'
@@ -74,6 +78,8 @@ export interface ReplicationEngineOptions {
   readonly readiness: (now: number) => Readiness
   /** Allocates buffers for large writes that are waiting for replicas. Default: garbage-collected memory. */
   readonly memory?: RecordMemory
+  /** Runs the program of an operation (see commands/operation.ts). */
+  readonly operate: Operate
 }
 
 /** A new membership view and the ring computed from it. */
@@ -109,6 +115,8 @@ export class ReplicationEngine {
   readonly #execution: LocalExecution
   readonly #failovers: Failover
   readonly #routing: Routing
+  readonly #batches: ForwardBatches
+  readonly #batchExecution: BatchExecution
   readonly #scan: Scan
   readonly #writes: Writes
   readonly #permits: Permits
@@ -140,9 +148,12 @@ export class ReplicationEngine {
     const permits = new Permits({ ...shared, onFenceLifted: (takenOver) => this.#fenceLifted(takenOver) })
     const replicas = new ReplicaLogs({ ...shared, hints, memory })
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
-    const writes = new Writes({ ...shared, replicas, evictions, permits, resume })
-    const execution = new LocalExecution({ ...shared, writes, retries: new Retries({ ...shared, replicas }), waiting })
+    const operations = new Operations({ ...shared, operate: options.operate })
+    const writes = new Writes({ ...shared, replicas, operations, evictions, permits, resume })
+    const retries = new Retries({ ...shared, replicas })
+    const execution = new LocalExecution({ ...shared, writes, operations, retries, waiting })
     const replicaReads = new ReplicaReads({ ...shared, execution, evictions })
+    const hedges = new HedgedForwards({ ...shared, waiting, replicaReads })
     this.#context = context
     this.#rpc = shared.rpc
     this.#peers = shared.peers
@@ -176,7 +187,15 @@ export class ReplicationEngine {
       failovers: this.#failovers,
       permits,
       replicaReads,
-      hedges: new HedgedForwards({ ...shared, waiting, replicaReads }),
+      hedges,
+    })
+    this.#batches = new ForwardBatches({ ...shared, replicas, waiting, hedges, routing: this.#routing })
+    this.#batchExecution = new BatchExecution({
+      context,
+      tryExecute: (command, done, sink) => {
+        this.#prepare(command)
+        return this.#isReady(command.token) ? execution.tryExecute(command, done, sink) : 'must-wait'
+      },
     })
   }
 
@@ -212,9 +231,7 @@ export class ReplicationEngine {
   ): CommandResult | typeof HIT_IN_SINK | undefined {
     this.#begin(moment)
     const command = CommandView.of(input)
-    this.#check.check(command)
-    if (command.dueAt <= moment.now || command.caller?.destroyed) throw expiredError(this.#context.self)
-    if (command.token < 0) command.token = this.#context.ring.tokenOfRange(command)
+    this.#prepare(command)
     const { token } = command
     const isNext = this.#waiting.order.blockingQueue(command, origin) === undefined
     if (isNext && this.#isReady(token)) {
@@ -222,6 +239,9 @@ export class ReplicationEngine {
       if (executed !== 'must-wait') return executed
     }
     if (origin === 'hedge' && !this.#ownership.holds(token)) return this.#readAsReplica(command, done)
+    if (origin === 'plain' && this.#batches.add(command, done)) return undefined
+    // Send the batches first, so that this command does not overtake those that the node received before it.
+    this.#batches.flush()
     const kept = command.isBorrowed ? command.kept() : command
     const { dueAt } = command
     return this.#routing.start(
@@ -394,7 +414,7 @@ export class ReplicationEngine {
 
   /** Whether `takeEffects()` has anything to return. */
   get hasEffects(): boolean {
-    return this.#context.effects.length > 0 || this.#replicas.buffered > 0
+    return this.#context.effects.length > 0 || this.#replicas.buffered > 0 || this.#batches.hasUnsent
   }
 
   /**
@@ -402,7 +422,9 @@ export class ReplicationEngine {
    * acknowledged to their clients, the caller may delay sending the records to form a larger batch.
    */
   get canDeferFlush(): boolean {
-    return this.#context.effects.length === 0 && this.#replicas.buffered < bufferedRecordsMax
+    return (
+      this.#context.effects.length === 0 && !this.#batches.hasUnsent && this.#replicas.buffered < bufferedRecordsMax
+    )
   }
 
   /**
@@ -411,7 +433,13 @@ export class ReplicationEngine {
    */
   takeEffects(): ReplicationEffect[] {
     this.#replicas.flush()
+    this.#batches.flush()
     return this.#rpc.takeEffects()
+  }
+
+  /** Returns the reading of this node's hybrid logical clock at a Unix time, without issuing a version. */
+  versionAt(wallMs: number): Version {
+    return this.#context.clock.readAt(wallMs)
   }
 
   /** Returns this node's ownership state for a ring token. */
@@ -434,6 +462,14 @@ export class ReplicationEngine {
       waiting: this.#waiting,
       replicas: this.#replicas,
     })
+  }
+
+  /** Validates a command and computes its ring token. Throws if it is invalid, or if its client no longer waits. */
+  #prepare(command: CommandView): void {
+    const { now, self, ring } = this.#context
+    this.#check.check(command)
+    if (command.dueAt <= now || command.caller?.destroyed) throw expiredError(self)
+    if (command.token < 0) command.token = ring.tokenOfRange(command)
   }
 
   /**
@@ -505,6 +541,7 @@ export class ReplicationEngine {
     const { from, clock } = envelope
     const reply = (message: PeerReply) => this.#context.sendReply(requestId, message)
     if (request.type === 'command') this.#serveCommand(request, clock, reply)
+    else if (request.type === 'commands') this.#batchExecution.serve(request, clock, reply)
     else if (request.type === 'claim') this.#serveClaim(request, from, reply)
     else if (request.type === 'permit') reply(this.#replicaReads.handlePermit(request, envelope))
     else if (request.type === 'invalidate' || request.type === 'missed-invalidations')
@@ -528,7 +565,7 @@ export class ReplicationEngine {
   }
 
   #serveCommand(
-    { command, failover, hedge }: PeerRequest & { type: 'command' },
+    { command, failover, hedge, guard }: PeerRequest & { type: 'command' },
     sentAt: Version,
     reply: (reply: PeerReply) => void,
   ): void {
@@ -539,7 +576,9 @@ export class ReplicationEngine {
     const { now, wallMs } = this.#context
     try {
       const view = CommandView.of(command)
-      if (view.sequence !== 0) view.dueAt = now + view.leftMs - this.#context.clock.agoMs(sentAt, wallMs)
+      const sentAtMs = now - this.#context.clock.agoMs(sentAt, wallMs)
+      if (view.sequence !== 0) view.dueAt = sentAtMs + view.leftMs
+      if (guard !== undefined) view.guard = { version: guard.version, lateAt: sentAtMs + guard.leftMs }
       const executed = this.execute(view, hedge ? 'hedge' : failover ? 'failover' : 'forwarded', { now, wallMs }, done)
       if (executed !== undefined && executed !== HIT_IN_SINK) done.succeed(executed)
     } catch (error) {

@@ -41,6 +41,8 @@ export class Peer {
   unreachableAt = never
   /** When to try replicating to the peer again after a failure, or undefined if it has replied since. */
   writeRetryAt: number | undefined = undefined
+  /** The id of the peer's process, if that process has turned out to be of version 0.2.0. */
+  oldProcess: string | undefined = undefined
 }
 
 export class PeerStates {
@@ -133,6 +135,15 @@ export class PeerStates {
 
   forwardFailed(member: string): void {
     this.get(member).unreachableAt = this.#context.now
+  }
+
+  /** Records that a member has refused a batch of forwarded commands, because it is of version 0.2.0. */
+  batchUnsupported(member: string): void {
+    this.get(member).oldProcess = this.processOf(member)
+  }
+
+  lacksBatches(member: string): boolean {
+    return this.get(member).oldProcess === this.processOf(member)
   }
 
   /** Marks no peer as silent. Each tick calls this method, and then `requestIsSlow` for every slow request. */

@@ -31,7 +31,13 @@ interface RpcCall {
  * for replicated writes, because clients wait for them. Forwarded commands have their own rule, and claims already have
  * a long timeout.
  */
-const timeoutFactors: Partial<Record<PeerRequest['type'], number>> = { apply: 2, permit: 2, command: 1, claim: 1 }
+const timeoutFactors: Partial<Record<PeerRequest['type'], number>> = {
+  apply: 2,
+  permit: 2,
+  command: 1,
+  commands: 1,
+  claim: 1,
+}
 const defaultTimeoutFactor = 8
 /** How many timed-out requests are remembered, so that their late replies can still be measured. */
 const overdueKept = 256
@@ -123,7 +129,7 @@ export class PeerRpc {
 
   /** Fails the commands that were forwarded to a member, without waiting for their timeouts. */
   abandonCommands(member: string): void {
-    const isForwarded = ({ call }: OpenCall) => call.to === member && call.request.type === 'command'
+    const isForwarded = ({ call }: OpenCall) => call.to === member && isForward(call.request)
     for (const id of this.#open.numbers((open, id) => id <= this.#lastSentId && isForwarded(open)))
       this.#open.take(id)?.call.onResult(failed)
   }
@@ -150,7 +156,7 @@ export class PeerRpc {
     for (const id of due) {
       const open = this.#open.take(id)
       if (open === undefined) continue
-      if (open.call.request.type !== 'command') this.#overdue.set(id, open.sentAt)
+      if (!isForward(open.call.request)) this.#overdue.set(id, open.sentAt)
       for (const oldest of this.#overdue.keys()) {
         if (this.#overdue.size <= overdueKept) break
         this.#overdue.delete(oldest)
@@ -162,7 +168,11 @@ export class PeerRpc {
 
 /** Returns whether a healthy peer replies to a request at once. A lease request can wait for another client. */
 function expectsPromptReply(request: PeerRequest): boolean {
-  return request.type === 'apply' || (request.type === 'command' && request.command.type !== 'lease')
+  return request.type === 'command' ? request.command.type !== 'lease' : request.type === 'apply' || isForward(request)
+}
+
+function isForward({ type }: PeerRequest): boolean {
+  return type === 'command' || type === 'commands'
 }
 
 /**

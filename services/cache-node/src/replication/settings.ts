@@ -101,8 +101,8 @@ export interface ReplicationSettings {
   /** How long the deduplication table keeps a write unless it is full. Default: 10,000. */
   readonly dedupWindowMs: number
   /**
-   * The memory for the values that `take` commands have returned, which are saved to answer retries. A retry whose
-   * value is no longer saved is refused. Default: 16 MiB.
+   * The memory for the values that `take` commands and operations have returned, which are saved to answer retries. A
+   * retry whose value is no longer saved is refused. Default: 16 MiB.
    */
   readonly dedupValueBytesMax: number
   /**

@@ -18,10 +18,12 @@ import { Access } from './access.ts'
 import { Client } from './client.ts'
 import type { ServerInfo } from './commands/command.ts'
 import type { Backend, Caller } from './execution/backend.ts'
+import type { CasFallback } from './execution/cas-fallback.ts'
+import type { LargeReplies } from './execution/large-replies.ts'
 import { Output } from './execution/output.ts'
 import { Pipeline } from './execution/pipeline.ts'
+import { type Arrivals, Presence, type Watched } from './execution/presence.ts'
 import { type Part, Sequence } from './execution/steps.ts'
-import type { Updates } from './execution/updates.ts'
 import type { InputBudget, InputHolder } from './input-budget.ts'
 import { abortSocket } from './tls.ts'
 import { HttpRequestError, ProtocolError } from './wire/errors.ts'
@@ -41,6 +43,9 @@ const bufferedBytes = 65_536
 const partsBetweenChecks = 32
 /** The time slice is checked after each step of a request of this size, because one long key takes milliseconds. */
 const largeRequestBytes = 16_384
+
+/** How often `readToEnd` waits for more input. A client that is still sending by then has not gone. */
+const readsToEndMax = 16
 
 /** The timeouts of a connection, in milliseconds. As in Redis, an idle connection stays open. */
 export interface RespTimeouts {
@@ -78,7 +83,9 @@ export interface Shared {
   readonly backend: Backend
   readonly authorizer: Authorizer
   readonly pools: BufferPools
-  readonly updates: Updates
+  readonly fallback: CasFallback
+  readonly largeReplies: LargeReplies
+  readonly arrivals: Arrivals
   readonly budget: InputBudget
   readonly overload: Pick<Overload, 'sheds'>
   readonly loop: LoopCounter
@@ -88,7 +95,7 @@ export interface Shared {
   readonly unreadiness: () => Unreadiness
 }
 
-export class Connection implements Caller, InputHolder {
+export class Connection implements Caller, InputHolder, Watched {
   readonly onBudget = (): void => this.#workSoon()
   readonly #shared: Shared
   readonly #socket: Socket
@@ -97,6 +104,7 @@ export class Connection implements Caller, InputHolder {
   readonly #client: Client
   readonly #output: Output
   readonly #pipeline: Pipeline
+  readonly #presence: Presence
   readonly #slice: TimeSlice
   /** The steps and replies of the current request that have not been added to the pipeline yet. */
   #parts: Iterator<Part> | undefined
@@ -120,6 +128,9 @@ export class Connection implements Caller, InputHolder {
   /** Whether execution last stopped because the next request had not arrived completely. */
   #needsInput = true
   #hasInputEnded = false
+  /** The callbacks of `readToEnd` that are waiting. */
+  #onReadToEnd: (() => void)[] | undefined
+  #receivedChunks = 0
   #isLeaving = false
   #isPaused = false
   #isScheduled = false
@@ -129,7 +140,8 @@ export class Connection implements Caller, InputHolder {
   #isClosed = false
 
   constructor(socket: Socket, id: number, shared: Shared) {
-    const { backend, authorizer, pools, updates, budget, loop, counters, facts, unreadiness } = shared
+    const { backend, authorizer, pools, fallback, largeReplies, arrivals, budget, loop, counters, facts, unreadiness } =
+      shared
     const { now } = backend
     const transport = new SocketTransport(socket, now)
     const workSoon = this.onBudget
@@ -147,7 +159,9 @@ export class Connection implements Caller, InputHolder {
     this.#authenticatedAt = now()
     this.#client = new Client({ id, backend, access, facts, unreadiness, listingMemory })
     this.#output = new Output({ transport, pools, user, counters })
-    this.#pipeline = new Pipeline({ backend, updates, caller: this, output: this.#output, onChange: workSoon })
+    this.#presence = new Presence(arrivals, this, now)
+    const parts = { output: this.#output, presence: this.#presence }
+    this.#pipeline = new Pipeline({ ...parts, backend, fallback, largeReplies, caller: this, onChange: workSoon })
     this.#slice = new TimeSlice({ loop, now })
     const receive = (chunk: Uint8Array): void => this.#receive(chunk)
     transport.listen({
@@ -156,6 +170,7 @@ export class Connection implements Caller, InputHolder {
       drained: () => this.#work(),
       finish: () => {
         this.#hasInputEnded = true
+        this.#presence.gone()
         this.#work()
       },
       abort: () => {
@@ -169,6 +184,10 @@ export class Connection implements Caller, InputHolder {
     return this.#socket.destroyed
   }
 
+  get hasGone(): boolean {
+    return this.#hasInputEnded || this.destroyed
+  }
+
   /** Bytes waiting in the socket's output buffer. */
   get unsentBytes(): number {
     return this.#transport.unsentBytes
@@ -176,6 +195,27 @@ export class Connection implements Caller, InputHolder {
 
   checkHangUp(): void {
     if (this.#hasInputEnded) this.destroy()
+  }
+
+  readToEnd(done: () => void): void {
+    if (this.#onReadToEnd !== undefined) {
+      this.#onReadToEnd.push(done)
+      return
+    }
+    const waiting = [done]
+    this.#onReadToEnd = waiting
+    this.#workSoon()
+    const check = (chunks: number, attempts: number): void => {
+      if (chunks !== this.#receivedChunks && !this.hasGone && attempts > 0) {
+        const current = this.#receivedChunks
+        setImmediate(() => setImmediate(check, current, attempts - 1))
+        return
+      }
+      this.#onReadToEnd = undefined
+      this.#presence.observe(this.#shared.backend.now(), !this.hasGone)
+      for (const callback of waiting) callback()
+    }
+    check(-1, readsToEndMax)
   }
 
   /** Closes the connection as soon as it has answered everything that it has received. */
@@ -231,6 +271,7 @@ export class Connection implements Caller, InputHolder {
   #receive(chunk: Uint8Array): void {
     if (this.#isClosed || this.#client.isQuitting) return
     this.#parser.feed(chunk)
+    this.#receivedChunks++
     this.#needsInput = false
     this.#work()
   }
@@ -245,7 +286,7 @@ export class Connection implements Caller, InputHolder {
     this.#isWorking = true
     try {
       if (!this.#isSliceExhausted) this.#run()
-      this.#output.flush()
+      this.#flush()
       this.#afterRun()
     } catch (error) {
       if (error instanceof HttpRequestError) this.#client.access.auditRefusal('HTTP request on the Redis port')
@@ -255,14 +296,24 @@ export class Connection implements Caller, InputHolder {
     this.#isWorking = false
   }
 
+  /**
+   * Sends the replies. A few short ones are held back while commands are left and the client may have closed. Its
+   * machine would answer them with a reset, which would end the connection before the commands have run.
+   */
+  #flush(): void {
+    const mayHaveClosed = this.#isSliceExhausted || (this.#hasInputEnded && this.#pipeline.first !== undefined)
+    if (!mayHaveClosed || this.#output.isLarge) this.#output.flush()
+  }
+
   /** Executes requests until the input, the pipeline's capacity or the time slice runs out. */
   #run(): void {
     const pipeline = this.#pipeline
     const { backend, overload } = this.#shared
     const { now } = backend
     pipeline.now = now()
+    this.#presence.observe(pipeline.now, !this.#isPaused && !this.#hasInputEnded)
     pipeline.advance()
-    for (let parts = 1; pipeline.hasCapacity() && this.#addPart(); parts++) {
+    for (let parts = 1; (pipeline.hasCapacity() && this.#addPart()) || pipeline.advance(); parts++) {
       // An overloaded node shortens the time slice to one step, so that every connection still makes progress.
       const isOverloaded = overload.sheds()
       const isLarge = this.#parsedBytes - this.#position >= largeRequestBytes
@@ -271,7 +322,9 @@ export class Connection implements Caller, InputHolder {
       if (this.#isSliceExhausted) break
       pipeline.now = now()
     }
-    if (this.#isSliceExhausted) this.#workSoon()
+    if (!this.#isSliceExhausted) return
+    pipeline.advance()
+    this.#workSoon()
   }
 
   /**
@@ -369,7 +422,8 @@ export class Connection implements Caller, InputHolder {
     const { budget } = this.#shared
     const bytes = this.#inputBytes() + this.#listingBytes
     budget.set(this, bytes)
-    const wantsInput = this.#needsInput || this.#parser.unreadBytes < (isOutputFull ? readAheadBytesMax : bufferedBytes)
+    const readsAhead = isOutputFull || this.#onReadToEnd !== undefined
+    const wantsInput = this.#needsInput || this.#parser.unreadBytes < (readsAhead ? readAheadBytesMax : bufferedBytes)
     const need = isOutputFull ? 'read-ahead' : this.#client.transaction === undefined ? 'request' : 'batch'
     if (this.#wanted === undefined) {
       if (wantsInput && (isIdle || isOutputFull)) return budget.acquire(this, bytes, need)

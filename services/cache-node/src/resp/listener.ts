@@ -15,7 +15,9 @@ import type { SharedTimer } from '../runtime/shared-timer.ts'
 import type { ServerInfo } from './commands/command.ts'
 import { Connection, defaultRespTimeouts, type RespTimeouts, type Shared } from './connection.ts'
 import type { Backend } from './execution/backend.ts'
-import { Updates } from './execution/updates.ts'
+import { CasFallback } from './execution/cas-fallback.ts'
+import { LargeReplies } from './execution/large-replies.ts'
+import { Arrivals } from './execution/presence.ts'
 import { InputBudget } from './input-budget.ts'
 import { tlsAcceptor } from './tls.ts'
 
@@ -79,7 +81,9 @@ export class RespListener {
       pools,
       loop,
       timeouts,
-      updates: new Updates(backend),
+      fallback: new CasFallback(backend),
+      largeReplies: new LargeReplies(pools),
+      arrivals: new Arrivals(backend),
       budget: new InputBudget(pools.commands.bytes),
       overload: this.#overload,
       counters: this.#counters,
@@ -128,7 +132,10 @@ export class RespListener {
     this.#server.on('error', backend.onFault)
     this.#overload.tick()
     this.#stopTasks = [
-      timer.every(overloadTickMs, () => this.#overload.tick()),
+      timer.every(overloadTickMs, () => {
+        this.#overload.tick()
+        this.#shared.arrivals.tick(backend.now())
+      }),
       // `setImmediate` lets pending input be read first, so that clients do not time out because this process was
       // paused.
       timer.every(this.#shared.timeouts.checkMs, () => setImmediate(() => this.#checkTimeouts())),

@@ -54,9 +54,14 @@ export class HybridClock {
     return this.#last
   }
 
+  /** Returns the clock's current reading, without issuing a version. */
+  readAt(wallMs: number): Version {
+    return Math.max(this.#last, versionAt(wallMs))
+  }
+
   /** Estimates how many milliseconds ago a version was issued, by comparing it with this clock. */
   agoMs(version: Version, wallMs: number): number {
-    return Math.max(0, (Math.max(this.#last, versionAt(wallMs)) - version) / versionsPerMs)
+    return Math.max(0, (this.readAt(wallMs) - version) / versionsPerMs)
   }
 
   /** Issues a new version. `wallMs` is the wall clock, in milliseconds since 1970. */

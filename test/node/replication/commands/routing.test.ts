@@ -117,7 +117,7 @@ test('a provisional coordinator that leaves hands the token to the next replica'
 test('a refused connection does not cause a failover if the coordinator has been in contact since', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const [key, other] = [net.keyOf('c', ['a', 'b']), net.keyOf('c', ['a', 'b'], 1)]
-  net.fate = ({ to, request }) => (to === 'a' && request.type === 'command' ? 'refused' : 1)
+  net.fate = ({ to, request }) => (to === 'a' && request.type.startsWith('command') ? 'refused' : 1)
   net.node('a').set(other, 'x')
   const box = net.node('b').get(key, 'direct')
   net.run(5)
@@ -148,7 +148,7 @@ test("a plain HTTP client's write succeeds if its reply, or its first attempt, a
     const key = net.keyOf('c', ['a', 'b'])
     let delays = 1
     net.fate = ({ request, isReply }) =>
-      request.type === 'command' && Boolean(isReply) === (late === 'reply') && delays-- > 0 ? 1_200 : 1
+      request.type.startsWith('command') && Boolean(isReply) === (late === 'reply') && delays-- > 0 ? 1_200 : 1
     const box = net.node('c').set(key, 'x', { condition: { type: 'absent' } })
     net.run(1_400)
     t.match(box.answer, { by: 'a', outcome: { type: 'created', copies: 2 } }, late)
@@ -158,11 +158,11 @@ test("a plain HTTP client's write succeeds if its reply, or its first attempt, a
 test('a conditional write whose reply is lost is not retried', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const key = net.keyOf('c', ['a', 'b'])
-  net.fate = ({ to, request, isReply }) => (request.type === 'command' && isReply && to === 'c' ? 'lost' : 1)
+  net.fate = ({ to, request, isReply }) => (request.type.startsWith('command') && isReply && to === 'c' ? 'lost' : 1)
   const box = net.node('c').set(key, 'x', { condition: { type: 'absent' } })
   net.run(settings.commandTimeoutMs + settings.replicaTimeoutMs + 100)
   t.match(box.answer, { code: 'RINGHOLD_OWNER_TIMEOUT', executed: 'unknown' })
-  t.equal(net.sent.filter(({ request }) => request.type === 'command').length, 1)
+  t.equal(net.sent.filter(({ request }) => request.type.startsWith('command')).length, 1)
   t.equal(net.node('a').storedValue(key), 'x')
 })
 
@@ -208,7 +208,7 @@ test('a coordinator that makes contact while the next owner is being tried is re
   const [a, b, c] = ['a', 'b', 'c'].map((name) => net.node(name)) as [SmallNode, SmallNode, SmallNode]
   const [key, other] = [net.keyOf('d', ['a', 'b', 'c']), net.keyOf('d', ['a', 'b', 'c'], 1)]
   net.setView({ ...net.all, b: 'suspect' }, ['c'])
-  net.fate = ({ to, request }) => (request.type === 'command' ? (to === 'a' ? 'refused' : 30) : 1)
+  net.fate = ({ to, request }) => (request.type.startsWith('command') ? (to === 'a' ? 'refused' : 30) : 1)
   const box = c.get(key, 'direct')
   net.run(10)
   net.fate = () => 1

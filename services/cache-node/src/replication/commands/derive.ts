@@ -1,6 +1,6 @@
 /**
  * Read-modify-write commands: increment, touch, get-and-touch and take. Each derives a write and a reply from the key's
- * current entry.
+ * current entry, as operations do too (operation.ts).
  */
 import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import { freshOf } from '../../store/content-types.ts'
@@ -14,13 +14,13 @@ import { ttlMsLeft } from '../hit-sink.ts'
 export interface DerivedWrite {
   /** The entry to store, or undefined to delete the key. */
   readonly entry: Omit<Entry, 'version'> | undefined
-  /**
-   * Whether this write is an increment. If so, the next increment of the counter may build on the new value before this
-   * write reaches the local store.
-   */
-  readonly isIncrement?: boolean
+  /** Whether the deduplication table saves the reply, to answer retries. */
+  readonly isReplySaved: boolean
   readonly outcome: (version: Version, copies: number) => Outcome
 }
+
+/** The content type of the hit that carries an operation's reply. */
+export const replyType = 'application/octet-stream'
 
 const miss: Outcome = { type: 'miss' }
 /** The content type of a new counter. Counters are stored as decimal text, which any client can read as JSON. */
@@ -29,8 +29,8 @@ const numberPattern = /^-?\d{1,19}$/
 const [int64Min, int64Max] = [-(2n ** 63n), 2n ** 63n - 1n]
 
 /** Returns whether a command is a read-modify-write command. */
-export function isDerived({ type }: Pick<CommandView, 'type'>): boolean {
-  return type !== 'get' && type !== 'set' && type !== 'delete' && type !== 'lease'
+export function isDerived({ type, operation }: CommandView): boolean {
+  return type === 'set' ? operation !== undefined : type !== 'get' && type !== 'delete' && type !== 'lease'
 }
 
 /**
@@ -41,13 +41,9 @@ export function isDeduplicated({ type, sequence, condition }: CommandView): bool
   return sequence !== 0 && (type !== 'get-and-touch' || condition !== undefined)
 }
 
-/**
- * Returns the reply that the deduplication table saves to answer retries of a read-modify-write command. Nothing is
- * saved for a get-and-touch, because its value can be read from the store again.
- */
+/** Returns the reply that the deduplication table saves to answer retries of a read-modify-write command, if any. */
 export function savedReplyOf(derived: DerivedWrite | undefined, version: Version): Outcome | undefined {
-  const reply = derived?.outcome(version, 1)
-  return reply?.type === 'hit' && derived?.entry !== undefined ? undefined : reply
+  return derived?.isReplySaved ? derived.outcome(version, 1) : undefined
 }
 
 /** Returns the error for a value that is larger than its caller accepts. */
@@ -72,11 +68,13 @@ export function derive(command: CommandView, stored: Entry | undefined, now: num
   const hit =
     (ttlMs: number | undefined): DerivedWrite['outcome'] =>
     (version, copies) => ({ type: 'hit', value, contentType, version, ttlMs, ...(reportsCopies && { copies }) })
-  if (command.type === 'take') return { entry: undefined, outcome: hit(ttlMsLeft(expiresAt, now)) }
+  if (command.type === 'take') return { entry: undefined, isReplySaved: true, outcome: hit(ttlMsLeft(expiresAt, now)) }
   const { ttlMs } = command
   const entry = { value, contentType, expiresAt: ttlMs === undefined ? undefined : now + ttlMs, tags }
-  if (command.type === 'touch') return { entry, outcome: (version, copies) => ({ type: 'replaced', version, copies }) }
-  return { entry, outcome: hit(ttlMs) }
+  if (command.type === 'touch')
+    return { entry, isReplySaved: true, outcome: (version, copies) => ({ type: 'replaced', version, copies }) }
+  // A retry of a get-and-touch reads the value from the store again.
+  return { entry, isReplySaved: false, outcome: hit(ttlMs) }
 }
 
 function increment(command: CommandView, present: Entry | undefined, now: number): DerivedWrite {
@@ -90,7 +88,7 @@ function increment(command: CommandView, present: Entry | undefined, now: number
   const created = present === undefined
   const expiresAt = created ? (ttlMs === undefined ? undefined : now + ttlMs) : present.expiresAt
   return {
-    isIncrement: true,
+    isReplySaved: true,
     entry: {
       value: new TextEncoder().encode(String(value)),
       contentType: present?.contentType ?? contentType,

@@ -5,7 +5,7 @@
  * Reads, and writes that wait for no replica, complete synchronously. Only commands that have to wait get a
  * DeferredResult or a promise.
  */
-import { type ByteCommand, CommandView, KeysAhead } from '@ringhold/sdk/protocol'
+import { type ByteCommand, CommandView, KeysAhead, type Version } from '@ringhold/sdk/protocol'
 import { applyCacheSettings, type Caches } from '../../config/caches.ts'
 import type { CommandSamples } from '../../observability/hot-keys.ts'
 import type { Store } from '../../store/store.ts'
@@ -63,6 +63,11 @@ export class Executor implements CommandPrefetcher {
 
   constructor(options: ExecutorOptions) {
     this.#options = options
+  }
+
+  /** A version that is at least as high as that of every write that this node has seen. */
+  get version(): Version {
+    return this.#options.engine.versionAt(this.#options.wallMs())
   }
 
   /** Runs a command like `begin`, but returns a promise instead of a DeferredResult. */

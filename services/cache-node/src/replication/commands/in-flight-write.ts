@@ -1,8 +1,7 @@
-/** The state of one in-flight write, and the helpers that the write path (writes.ts) uses to check and pipeline it. */
+/** The state of one in-flight write, and the check of its condition. */
 import type { CommandView, Condition, HandedOver, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
-import { type Change, type Entry, KeyView } from '../../store/store.ts'
+import { type Change, KeyView } from '../../store/store.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
-import { isSameKey } from '../record.ts'
 import type { CommandCallback } from './command-result.ts'
 import type { DerivedWrite } from './derive.ts'
 
@@ -36,6 +35,8 @@ export class Write implements IdempotencyKey {
   dedupNumber = 0
   /** Set if the write comes from a read-modify-write command. */
   derived: DerivedWrite | undefined = undefined
+  /** Whether the write takes part in group commit (group-commit.ts). */
+  isGrouped = false
   /** The 16-bit hash of the key, by which writes.ts orders writes to the same key. */
   slot = 0
   /** Whether the write is counted as in flight. A write without replicas completes before it is counted. */
@@ -63,47 +64,6 @@ export class Write implements IdempotencyKey {
   /** The write's idempotency key, or undefined if it has none. */
   get idempotencyKey(): IdempotencyKey | undefined {
     return this.sequence === 0 ? undefined : this
-  }
-}
-
-interface IncrementRun {
-  last: Write
-  size: number
-}
-
-/**
- * Tracks in-flight increments, so that the next increment of a counter can build on the previous one without waiting
- * for it to be applied. This is safe because records are replicated in version order, and a later value includes all
- * earlier increments.
- */
-export class PipelinedIncrements {
-  /** The in-flight increments, by the 16-bit hash of their key. */
-  readonly #runs = new Map<number, IncrementRun>()
-
-  started(write: Write): void {
-    const run = this.#runs.get(write.slot)
-    if (run === undefined) this.#runs.set(write.slot, { last: write, size: 1 })
-    else {
-      run.last = write
-      run.size++
-    }
-  }
-
-  ended({ slot }: Write): void {
-    const run = this.#runs.get(slot)
-    if (run !== undefined && --run.size === 0) this.#runs.delete(slot)
-  }
-
-  /**
-   * Returns the entry that a counter will have after its in-flight increments. `inFlight` is the number of in-flight
-   * writes with the key hash `slot`. Returns undefined if any of those writes is not an increment, or if the latest
-   * write is for another key.
-   */
-  last(command: CommandView, slot: number, inFlight: number): Entry | undefined {
-    const run = this.#runs.get(slot)
-    if (run?.size !== inFlight) return undefined
-    const { location, change } = run.last
-    return isSameKey(location, command) && change.type === 'entry' ? change : undefined
   }
 }
 

@@ -22,6 +22,7 @@ import type { DedupTable } from '../dedup/dedup-table.ts'
 import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
 import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './command-result.ts'
 import { isDeduplicated } from './derive.ts'
+import type { Operations } from './operation.ts'
 import type { Retries } from './retries.ts'
 import type { PendingCommand, WaitingCommands } from './waiting.ts'
 import type { Writes } from './writes.ts'
@@ -31,6 +32,7 @@ export interface LocalExecutionOptions {
   readonly dedup: DedupTable
   readonly leases: Leases
   readonly writes: Writes
+  readonly operations: Operations
   readonly retries: Retries
   readonly waiting: WaitingCommands
   readonly counters: Counters
@@ -49,22 +51,27 @@ const leaseOutcomes: Record<LeaseResult, Outcome> = {
   free: { type: 'miss' },
 }
 const noBytes = new Uint8Array(0)
+/** Copies of values up to this size are cut from a shared block, which is cheaper than a buffer for each. */
+const slicedBytesMax = 1_024
+const blockBytes = 8_192
 
 export class LocalExecution {
   readonly #context: ReplicationContext
   readonly #dedup: DedupTable
   readonly #leases: Leases
   readonly #writes: Writes
+  readonly #operations: Operations
   readonly #retries: Retries
   readonly #waiting: WaitingCommands
   readonly #counters: Counters
   readonly #copyingSink = new CopyingSink()
 
-  constructor({ context, dedup, leases, writes, retries, waiting, counters }: LocalExecutionOptions) {
+  constructor({ context, dedup, leases, writes, operations, retries, waiting, counters }: LocalExecutionOptions) {
     this.#context = context
     this.#dedup = dedup
     this.#leases = leases
     this.#writes = writes
+    this.#operations = operations
     this.#retries = retries
     this.#waiting = waiting
     this.#counters = counters
@@ -130,6 +137,7 @@ export class LocalExecution {
 
   #read(command: CommandView, sink: HitSink = this.#copyingSink): CommandResult | typeof HIT_IN_SINK {
     const { store, now, self } = this.#context
+    if (command.operation !== undefined) return { outcome: this.#operations.read(command), by: self }
     sink.now = now
     sink.isWhole = command.isWhole
     const found = store.readInto(command.token, command, now, sink)
@@ -148,7 +156,7 @@ export class LocalExecution {
 
 /**
  * The default destination for the value of a cache hit, used when the caller provides no output buffer. It copies each
- * value into a newly allocated buffer.
+ * value into memory that is never reused.
  */
 class CopyingSink implements HitSink {
   readonly isDeferred = false
@@ -162,9 +170,20 @@ class CopyingSink implements HitSink {
   isWhole = false
   tags: Uint8Array | undefined = undefined
   #foundTags: Uint8Array | undefined = undefined
+  #block = new ArrayBuffer(0)
+  #used = 0
 
   onFound(): void {
-    this.target = new Uint8Array(this.length)
+    const { length } = this
+    if (length > slicedBytesMax) this.target = new Uint8Array(length)
+    else {
+      if (this.#used + length > this.#block.byteLength) {
+        this.#block = new ArrayBuffer(blockBytes)
+        this.#used = 0
+      }
+      this.target = new Uint8Array(this.#block, this.#used, length)
+      this.#used += length
+    }
     this.#foundTags = this.tags
   }
 

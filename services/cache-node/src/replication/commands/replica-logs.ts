@@ -84,6 +84,8 @@ export class ReplicaLogs {
   buffered = 0
   /** The total bytes of keys and values sent to replicas. */
   bytesSent = 0
+  /** The number of requests sent to replicas so far. */
+  requests = 0
 
   constructor({ context, rpc, peers, hints, memory }: ReplicasOptions) {
     this.#context = context
@@ -191,6 +193,7 @@ export class ReplicaLogs {
   }
 
   #request(replica: Replica, records: Uint8Array, writes: readonly Write[]): void {
+    this.requests++
     const onResult = (outcome: RpcResult) => this.#batchCompleted(replica, writes, outcome)
     this.#rpc.request(replica.name, { type: 'apply', records }, onResult, this.#context.settings.replicaTimeoutMs)
   }

@@ -53,7 +53,8 @@ export class Retries {
     const reply = command.type === 'get-and-touch' ? this.#touched(command, version) : this.#dedup.savedReplyOf(number)
     if (reply?.type === 'hit' && command.reportsCopies) return { ...reply, copies: 1 }
     if (reply !== undefined) return reply
-    if (command.type !== 'take' && command.type !== 'get-and-touch') return { type, version, copies: 1 }
+    const returnsValue = command.type === 'take' || command.type === 'get-and-touch' || command.operation !== undefined
+    if (!returnsValue) return { type, version, copies: 1 }
     throw this.#unknown(`an earlier attempt has executed the ${command.type}, and its value is no longer available`)
   }
 

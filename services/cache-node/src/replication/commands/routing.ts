@@ -23,7 +23,7 @@ import type { Failover } from '../ownership/failover.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { PeerStates } from '../peer-states.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
-import type { PeerRpc } from '../rpc.ts'
+import type { PeerRpc, RoundTrips } from '../rpc.ts'
 import type { RpcResult } from '../wire/messages.ts'
 import type { CommandResult } from './command-result.ts'
 import { isDerived } from './derive.ts'
@@ -251,10 +251,9 @@ export class Routing {
     // the command once more, so a command that arrived with the flag must not get it again.
     const failover = rank > 0 && origin !== 'failover'
     if (command.isWrite) this.#prepareWrite(pending, leftMs)
-    const request = failover
-      ? ({ type: 'command', command, failover } as const)
-      : ({ type: 'command', command } as const)
-    const onResult = (outcome: RpcResult) => this.#forwardCompleted(pending, { owner, sentAt: now }, outcome)
+    const guard = command.guard && { version: command.guard.version, leftMs: Math.max(0, command.guard.lateAt - now) }
+    const request = { type: 'command', command, ...(failover && { failover }), ...(guard && { guard }) } as const
+    const onResult = (outcome: RpcResult) => this.forwardCompleted(pending, { owner, sentAt: now }, outcome)
     const onSlow = command.isWrite ? undefined : () => this.#options.hedges.slow(pending, owner)
     this.#rpc.send({ to: owner, request, onResult, timeoutMs, onSlow })
   }
@@ -265,9 +264,8 @@ export class Routing {
    */
   #replyTimeoutMs({ command, origin, dueAt }: PendingCommand, leftMs: number): number {
     if (origin !== 'plain' || !command.isWrite) return leftMs
-    const { now, settings } = this.#context
-    const marginMs = this.#rpc.roundTrips.stretched(settings.replicaTimeoutMs, replyMarginFactor, now)
-    return Math.max(leftMs, Math.min(dueAt - now, leftMs + marginMs))
+    const marginMs = replyMarginMs(this.#context, this.#rpc.roundTrips)
+    return Math.max(leftMs, Math.min(dueAt - this.#context.now, leftMs + marginMs))
   }
 
   /**
@@ -276,16 +274,16 @@ export class Routing {
    */
   #prepareWrite(pending: PendingCommand, leftMs: number): void {
     const { command } = pending
-    const { clock, wallMs, forwarder } = this.#context
+    const { clock, wallMs } = this.#context
     pending.reserved = clock.next(wallMs)
     command.leftMs = leftMs
     if (command.sequence !== 0) return
-    command.client = forwarder.client
-    forwarder.sequence = (forwarder.sequence % 0xffff_ffff) + 1
-    command.sequence = forwarder.sequence
+    command.client = this.#context.forwardingClient
+    command.sequence = this.#context.nextForwardedSequence()
   }
 
-  #forwardCompleted(
+  /** Handles the reply to a command that was forwarded to `owner` at the time `sentAt`, or the failure of the request. */
+  forwardCompleted(
     pending: PendingCommand,
     { owner, sentAt }: { owner: string; sentAt: number },
     outcome: RpcResult,
@@ -353,6 +351,11 @@ export class Routing {
     this.#options.counters.wrongOwner++
     return new RingholdError(code, { detail, owner, ring: this.#context.ring.checksum })
   }
+}
+
+/** Returns how long to wait for the reply to a forwarded write, beyond the time within which it may start. */
+export function replyMarginMs({ now, settings }: ReplicationContext, roundTrips: RoundTrips): number {
+  return roundTrips.stretched(settings.replicaTimeoutMs, replyMarginFactor, now)
 }
 
 function isAnsweredByHedge({ isHedged, isAdmitted }: PendingCommand): boolean {

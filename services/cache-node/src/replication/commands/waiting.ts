@@ -47,7 +47,7 @@ export class WaitingCommands {
     this.#rpc = rpc
   }
 
-  /** The number of pending commands. */
+  /** The number of commands that are waiting, on their own or in a forwarded batch. */
   get size(): number {
     return this.#admitted
   }
@@ -55,14 +55,31 @@ export class WaitingCommands {
   /** Counts a command against the limit on waiting commands. Throws RINGHOLD_OVERLOADED if the limit is reached. */
   admit(pending: PendingCommand): void {
     if (pending.isAdmitted) return
-    if (!this.#hasCapacityFor(pending)) {
+    if (!this.#hasCapacityFor(pending.command)) {
       const detail = `too many commands (${this.#admitted}) are waiting for other nodes; retry later`
       throw new RingholdError('RINGHOLD_OVERLOADED', { detail, node: this.#context.self, retryAfterMs })
     }
+    this.admitUnbatched(pending)
+  }
+
+  /**
+   * Counts a command of a forwarded batch, which has no PendingCommand, against the limit. Returns false if the limit
+   * is reached.
+   */
+  admitBatched(command: CommandView): boolean {
+    if (!this.#hasCapacityFor(command)) return false
+    this.#count(command, 1)
+    return true
+  }
+
+  dismissBatched(commands: readonly CommandView[]): void {
+    for (const command of commands) this.#count(command, -1)
+  }
+
+  /** Counts a command whatever the limit, as for one that was counted as part of a batch until now. */
+  admitUnbatched(pending: PendingCommand): void {
     pending.isAdmitted = true
-    this.#admitted++
-    this.#bytes += bytesOf(pending)
-    if (isPlainDelete(pending)) this.#deletes++
+    this.#count(pending.command, 1)
     this.order.enter(pending)
   }
 
@@ -70,19 +87,23 @@ export class WaitingCommands {
    * Returns whether one more command may wait. Deletes have a separate allowance, so that deletes and other commands
    * cannot crowd each other out.
    */
-  #hasCapacityFor(pending: PendingCommand): boolean {
+  #hasCapacityFor(command: CommandView): boolean {
     const { waitingMax, waitingBytesMax, extraDeletesMax } = this.#context.settings
-    if (isPlainDelete(pending) && this.#deletes < extraDeletesMax) return true
+    if (isPlainDelete(command) && this.#deletes < extraDeletesMax) return true
     const counted = this.#admitted - Math.min(this.#deletes, extraDeletesMax)
-    return counted < waitingMax && this.#bytes + bytesOf(pending) <= waitingBytesMax
+    return counted < waitingMax && this.#bytes + bytesOf(command) <= waitingBytesMax
+  }
+
+  #count(command: CommandView, change: 1 | -1): void {
+    this.#admitted += change
+    this.#bytes += change * bytesOf(command)
+    if (isPlainDelete(command)) this.#deletes += change
   }
 
   dismiss(pending: PendingCommand): void {
     if (!pending.isAdmitted) return
     pending.isAdmitted = false
-    this.#admitted--
-    this.#bytes -= bytesOf(pending)
-    if (isPlainDelete(pending)) this.#deletes--
+    this.#count(pending.command, -1)
     for (const next of this.order.leave(pending)) {
       this.#restartTimeout(next)
       this.#parked.push({ pending: next, until: this.#context.now })
@@ -224,12 +245,13 @@ export function newPendingCommand(
  * Returns whether a command is an unconditional delete. Such commands are small, so they are exempt from the byte
  * limit.
  */
-function isPlainDelete({ command }: PendingCommand): boolean {
+function isPlainDelete(command: CommandView): boolean {
   return command.type === 'delete' && command.condition === undefined
 }
 
-function bytesOf({ command }: PendingCommand): number {
-  return command.key.length + command.value.length
+/** Returns the size of a command's key and of its value or program. */
+export function bytesOf(command: CommandView): number {
+  return command.to - command.from + (command.operation?.length ?? (command.type === 'set' ? command.value.length : 0))
 }
 
 /** One client's unfinished commands on one key, which `ClientOrder` keeps in order. */

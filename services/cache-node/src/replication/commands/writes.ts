@@ -8,11 +8,19 @@
  *
  * Unconditional writes to a key may be reordered, and the highest version wins (last-write-wins). A conditional write
  * waits until no write to its key is in flight, and later writes queue behind it. A read waits only for unapplied
- * writes from its own client (read-your-writes), except just after a stall of this node.
+ * writes from its own client (read-your-writes), except just after a stall of this node. Increments and
+ * operations on one key build on each other without waiting (group-commit.ts).
  *
  * Keys are grouped into slots by a 16-bit hash. Keys that collide wait for each other, which is harmless.
  */
-import { type CommandView, cachesMax, type Outcome, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
+import {
+  type CommandView,
+  cachesMax,
+  type Outcome,
+  RingholdError,
+  type Version,
+  withUnknownOutcome,
+} from '@ringhold/sdk/protocol'
 import { type ByteRange, hash32Range } from '@ringhold/sdk/ring'
 import type { Leases } from '../../leases/leases.ts'
 import type { Change, Entry, KeyLocation, KeyRange, WriteRefusal, WriteResult } from '../../store/store.ts'
@@ -27,8 +35,10 @@ import type { EvictionNotices } from '../rebalance/evictions.ts'
 import { isSameKey } from '../record.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
 import { type DerivedWrite, derive, isDeduplicated, isDerived, savedReplyOf } from './derive.ts'
-import { type Applied, conditionHolds, PipelinedIncrements, Write } from './in-flight-write.ts'
+import { GroupCommit } from './group-commit.ts'
+import { type Applied, conditionHolds, Write } from './in-flight-write.ts'
 import type { Counters } from './local-execution.ts'
+import type { Operations } from './operation.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 import type { PendingCommand } from './waiting.ts'
 
@@ -38,6 +48,11 @@ const slots = 65_536
  * that the keys of one ring token spread over all slots.
  */
 const slotSeed = 0x5107
+/**
+ * How long after its client was last seen waiting a write counts as late, so that its guard applies. Writes that are on
+ * time skip the check, because concurrent writes of one key would keep failing it.
+ */
+export const lateAfterMs = 50
 const retryAfterMs = 1_000
 const accepted: Outcome = { type: 'accepted' }
 const absent: Outcome = { type: 'absent' }
@@ -50,6 +65,7 @@ export interface WritesOptions {
   readonly watches: Watches
   readonly ownership: Ownership
   readonly replicas: ReplicaLogs
+  readonly operations: Operations
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite'>
   readonly permits: Pick<Permits, 'isBlocked' | 'afterReply'>
   readonly counters: Counters
@@ -79,7 +95,7 @@ export class Writes {
    * an older write from being applied after the newer value has been evicted.
    */
   readonly #applied = new Map<number, Write>()
-  readonly #increments = new PipelinedIncrements()
+  readonly #groups: GroupCommit
   #size = 0
   #readsWaitUntil = Number.NEGATIVE_INFINITY
 
@@ -90,6 +106,7 @@ export class Writes {
     this.#openRounds = options.openRounds
     this.#leases = options.leases
     this.#watches = options.watches
+    this.#groups = new GroupCommit(options.replicas)
   }
 
   /**
@@ -97,27 +114,28 @@ export class Writes {
    * first attempt.
    */
   mustWait(command: CommandView, isRetry: boolean): boolean {
-    const isOrdered = command.condition !== undefined || isRetry || isDerived(command)
+    const isOrdered = command.condition !== undefined || isRetry || isDerived(command) || this.#isLate(command)
     if (!isOrdered && this.#queues.size === 0) return false
     const slot = slotOf(command)
-    if (!isRetry && this.#pendingCount(command) !== undefined) return false
+    if (!isRetry && this.#pendingEntry(command) !== undefined) return false
     return this.#queues.has(slot) || (isOrdered && (this.#inFlight[slot] as number) > 0)
   }
 
   /**
-   * Returns the value that a counter will have after its in-flight increments, so that a new increment can build on it.
-   * Returns undefined if the new increment must use the stored value.
+   * Returns the entry that a key will have after its in-flight increments and operations, so that the next one can build
+   * on it. Returns undefined if the command must use the stored entry.
    */
-  #pendingCount(command: CommandView): Entry | undefined {
-    if (command.type !== 'increment' || this.#size === 0) return undefined
+  #pendingEntry(command: CommandView): Entry | undefined {
+    if (this.#size === 0 || !isGrouped(command) || command.condition !== undefined || this.#isLate(command))
+      return undefined
     const slot = slotOf(command)
     if (this.#queues.has(slot)) return undefined
     const { store, now } = this.#context
-    const last = this.#increments.last(command, slot, this.#inFlight[slot] as number)
-    // The store may hold a newer version than the last in-flight increment. A write that does not wait for replicas is
-    // applied immediately, so it can overtake the increment.
+    const last = this.#groups.pendingEntry(command, slot, this.#inFlight[slot] as number)
+    // The store may hold a newer version than the last write in flight. A write that does not wait for replicas is
+    // applied immediately, so it can overtake that one.
     if (last === undefined || last.version < (store.version(command, now) ?? 0)) return undefined
-    // The counter may have been deleted, cleared or invalidated since that increment began.
+    // The entry may have been deleted, cleared or invalidated since that write began.
     if (store.isInvalidated(command.cache, last) || last.version < store.floors.dropped(command.token)) return undefined
     if (last.tags !== undefined && store.floors.mayBeInvalidated(command.cache, last.version)) return undefined
     return last.expiresAt === undefined || last.expiresAt > now ? last : undefined
@@ -156,27 +174,30 @@ export class Writes {
 
   /**
    * Starts a write. Returns its result if it waits for no replica; otherwise returns undefined and calls `done` later.
-   * Throws if the write is refused.
+   * Returns 'must-wait' if it must be queued after all. Throws if the write is refused.
    */
-  begin(command: CommandView, done: CommandCallback): CommandResult | undefined {
+  begin(command: CommandView, done: CommandCallback): CommandResult | 'must-wait' | undefined {
     const replicas = this.#options.replicas.of(command.token)
     if (command.condition !== undefined) {
       const failed = this.checkCondition(command)
       if (failed !== undefined) return this.#resultOf(failed)
     }
-    const { now } = this.#context
-    const pendingCount = this.#pendingCount(command)
-    if (command.reserved > 0) this.#checkInDoubt(command, pendingCount)
-    const derived = isDerived(command) ? derive(command, pendingCount ?? this.#entryToModify(command), now) : undefined
+    const pendingEntry = this.#pendingEntry(command)
+    if (command.reserved > 0) this.#checkInDoubt(command, pendingEntry)
+    const overtaken = command.guard && this.#checkGuard(command, command.guard.version)
+    if (overtaken !== undefined) return this.#resultOf(overtaken)
+    const derived = isDerived(command) ? this.#derive(command, pendingEntry) : undefined
+    if (derived === 'must-wait') return derived
     if (derived !== undefined && 'type' in derived) return this.#resultOf(derived)
     if (replicas.length === 0 && this.#size === 0) return this.#resultOf(this.#writeUnreplicated(command, derived))
     if (replicas.length > 0) this.#admit(command)
     // This write may have no replicas while other writes are in flight. It still needs a Write object, so that it is
     // ordered relative to those writes.
     const write = this.#newWrite(command, derived)
-    if (replicas.length > 0) this.#options.replicas.send(write, replicas)
+    write.isGrouped = isGrouped(command)
+    if (replicas.length > 0 && !write.isGrouped) this.#options.replicas.send(write, replicas)
     const { ack } = command
-    if (write.pendingReplicas === 0) {
+    if (write.isGrouped ? !this.#groups.add(write) : write.pendingReplicas === 0) {
       const outcome = this.#applyNow(write)
       if (replicas.length === 0) this.#options.evictions.notifyOverwrite(write.location, write.change.version)
       return this.#resultOf(ack === 'none' ? accepted : outcome)
@@ -185,6 +206,24 @@ export class Writes {
     if (ack !== undefined) return this.#resultOf(ack === 'none' ? accepted : this.#applyNow(write))
     write.done = done
     return undefined
+  }
+
+  #derive(command: CommandView, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
+    if (command.operation !== undefined) return this.#options.operations.derive(command, pending)
+    return derive(command, pending ?? this.#entryToModify(command), this.#context.now)
+  }
+
+  #isLate({ guard }: CommandView): boolean {
+    return guard !== undefined && guard.lateAt <= this.#context.now
+  }
+
+  /** Returns a failed condition if the write is late, and its key was written, deleted or cleared after `since`. */
+  #checkGuard(command: CommandView, since: Version): Outcome | undefined {
+    if (!this.#isLate(command)) return undefined
+    const { store, now } = this.#context
+    const written = store.version(command, now) ?? store.expiredVersion(command) ?? 0
+    const version = Math.max(written, store.clearedVersion(command.cache))
+    return version > since ? { type: 'condition-failed', version } : undefined
   }
 
   /**
@@ -204,12 +243,12 @@ export class Writes {
    * attempt, the retry runs with the version reserved for that attempt. If the key has changed, the first attempt may
    * be the cause, so this method throws an error with an unknown outcome.
    */
-  #checkInDoubt(command: CommandView, pendingCount: Entry | undefined): void {
+  #checkInDoubt(command: CommandView, pendingEntry: Entry | undefined): void {
     const { ownership } = this.#options
     const { clock, now, wallMs } = this.#context
     const { token, type, reserved } = command
     const heldMs = ownership.state(token) === 'held' ? now - ownership.heldSince(token) : 0
-    const last = Math.max(this.#context.lastVersion(command), pendingCount?.version ?? 0)
+    const last = Math.max(this.#context.lastVersion(command), pendingEntry?.version ?? 0)
     // If this node has coordinated the token since before the write was forwarded, it would have seen any earlier
     // execution.
     const isNew = heldMs > clock.agoMs(reserved, wallMs)
@@ -293,7 +332,6 @@ export class Writes {
     this.#size++
     write.isTracked = true
     this.#inFlight[slot] = (this.#inFlight[slot] as number) + 1
-    if (write.derived?.isIncrement) this.#increments.started(write)
     if (client !== 0) {
       const clientSlot = clientSlotOf(slot, client)
       this.#unapplied[clientSlot] = (this.#unapplied[clientSlot] as number) + 1
@@ -335,7 +373,7 @@ export class Writes {
     const { slot, location } = write
     this.#size--
     this.#inFlight[slot] = (this.#inFlight[slot] as number) - 1
-    if (write.derived?.isIncrement) this.#increments.ended(write)
+    if (write.isGrouped) this.#groups.ended(write)
     this.#options.ownership.writeEnded(location.token)
     if (this.#inFlight[slot] === 0 && this.#applied.size > 0) this.#applied.delete(slot)
     const queue = this.#inFlight[slot] === 0 && this.#queues.size > 0 ? this.#queues.get(slot) : undefined
@@ -446,6 +484,11 @@ export class Writes {
 /** Returns the reply for an applied write, with the current number of copies. */
 function outcomeOf({ applied, change: { version }, derived, copies }: Write): Outcome {
   return derived?.outcome(version, copies) ?? { type: applied as Applied, version, copies }
+}
+
+/** Returns whether a write takes part in group commit. */
+function isGrouped({ type, operation }: CommandView): boolean {
+  return type === 'increment' || operation !== undefined
 }
 
 /** Returns whether this type of command always misses on an absent key, regardless of its condition. */

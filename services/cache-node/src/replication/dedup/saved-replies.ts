@@ -1,15 +1,18 @@
 /**
- * Stores the replies to `increment`, `touch` and `take` (read and delete) commands by their entry number in the
- * deduplication table, so that a retry gets the same reply.
+ * Stores the replies to operations and to `increment`, `touch` and `take` (read and delete) commands by their entry
+ * number in the deduplication table, so that a retry gets the same reply.
  *
- * There can be hundreds of thousands of increments and touches, so their replies are kept in off-heap typed arrays,
- * whose pages use memory only once they are written.
+ * There can be hundreds of thousands of short replies, such as those of counters, so they are kept in off-heap typed
+ * arrays, whose pages use memory only once they are written.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
+import { replyType } from '../commands/derive.ts'
 
-/** The heap memory used by one saved reply to a `take`, excluding the returned value. */
+/** The heap memory used by one long reply, excluding its value. */
 export const overheadBytes = 384
-const kinds = { counted: 0, created: 1, touched: 2 } as const
+/** The kinds of short reply. The length of a hit's value is added to `shortHit`. */
+const kinds = { counted: 0, created: 1, touched: 2, shortHit: 3 } as const
+const slotBytes = 16
 
 export class SavedReplies {
   readonly #size: number
@@ -23,7 +26,7 @@ export class SavedReplies {
    */
   #oldest = 0
 
-  /** `size` is the capacity of the deduplication table, and `bytesMax` limits the memory for saved `take` replies. */
+  /** `size` is the capacity of the deduplication table, and `bytesMax` limits the memory for long replies. */
   constructor(size: number, bytesMax: number) {
     this.#bytesMax = bytesMax
     this.#size = size
@@ -34,7 +37,7 @@ export class SavedReplies {
    * deduplication table, and must increase from call to call.
    */
   save(number: number, reply: Outcome): void {
-    if (reply.type === 'counted' || reply.type === 'replaced') {
+    if (isShort(reply)) {
       this.#columns ??= new ReplyColumns(this.#size)
       this.#columns.set(number, reply)
       return
@@ -62,36 +65,54 @@ export class SavedReplies {
 
 class ReplyColumns {
   readonly #numbers: Float64Array
-  readonly #values: BigInt64Array
-  /** The TTL in each saved increment reply, or NaN if the counter does not expire. */
-  readonly #ttlsMs: Float64Array
   readonly #kinds: Uint8Array
+  /** One slot per reply: a counter's value and its TTL (NaN for none), or the bytes of a short hit. */
+  readonly #slots: Uint8Array
+  readonly #view: DataView
 
   constructor(size: number) {
     this.#numbers = new Float64Array(size)
-    this.#values = new BigInt64Array(size)
-    this.#ttlsMs = new Float64Array(size)
     this.#kinds = new Uint8Array(size)
+    this.#slots = new Uint8Array(size * slotBytes)
+    this.#view = new DataView(this.#slots.buffer)
   }
 
   set(number: number, reply: Outcome): void {
     const at = number % this.#numbers.length
+    const slot = at * slotBytes
     this.#numbers[at] = number
-    this.#kinds[at] = kinds.touched
-    if (reply.type !== 'counted') return
-    this.#kinds[at] = reply.created ? kinds.created : kinds.counted
-    this.#values[at] = reply.value
-    this.#ttlsMs[at] = reply.ttlMs ?? Number.NaN
+    if (reply.type === 'hit') {
+      this.#kinds[at] = kinds.shortHit + reply.value.length
+      this.#slots.set(reply.value, slot)
+    } else if (reply.type === 'counted') {
+      this.#kinds[at] = reply.created ? kinds.created : kinds.counted
+      this.#view.setBigInt64(slot, reply.value)
+      this.#view.setFloat64(slot + 8, reply.ttlMs ?? Number.NaN)
+    } else this.#kinds[at] = kinds.touched
   }
 
   get(number: number, version: Version): Outcome | undefined {
     const at = number % this.#numbers.length
     if (this.#numbers[at] !== number) return undefined
-    if (this.#kinds[at] === kinds.touched) return { type: 'replaced', version, copies: 1 }
-    const value = this.#values[at] as bigint
-    const ttlMs = Number.isNaN(this.#ttlsMs[at]) ? undefined : this.#ttlsMs[at]
-    return { type: 'counted', value, created: this.#kinds[at] === kinds.created, version, copies: 1, ttlMs }
+    const slot = at * slotBytes
+    const kind = this.#kinds[at] as number
+    if (kind === kinds.touched) return { type: 'replaced', version, copies: 1 }
+    if (kind >= kinds.shortHit) {
+      const value = this.#slots.slice(slot, slot + kind - kinds.shortHit)
+      return { type: 'hit', value, contentType: replyType, version }
+    }
+    const savedTtlMs = this.#view.getFloat64(slot + 8)
+    const ttlMs = Number.isNaN(savedTtlMs) ? undefined : savedTtlMs
+    const value = this.#view.getBigInt64(slot)
+    return { type: 'counted', value, created: kind === kinds.created, version, copies: 1, ttlMs }
   }
+}
+
+/** Returns whether a reply fits into a slot of the typed arrays. */
+function isShort(reply: Outcome): boolean {
+  if (reply.type !== 'hit') return reply.type === 'counted' || reply.type === 'replaced'
+  const hasOnlyValue = reply.contentType === replyType && reply.ttlMs === undefined && reply.copies === undefined
+  return hasOnlyValue && reply.value.length <= slotBytes
 }
 
 function bytesOf(reply: Outcome | undefined): number {

@@ -4,9 +4,11 @@
  *
  * Every frame holds an envelope (name chars u8 · incarnation u53 · clock u53 · name) and then one of these bodies:
  *
- *      command           [client u53] · a complete client frame (flags: failover, hedge). Its send time holds the
- *                        envelope's clock minus the write's reserved version, or 0 if no version was reserved
+ *      command           [client u53] · [guard version u53 · guard time u32] · forwarded (flags: failover, hedge). Its
+ *                        send time holds the envelope's clock minus the write's reserved version, or 0 for none
  *      answer            the complete frame of the command's outcome or error
+ *      commands          client u53 · forwarded …
+ *      answers           the complete frame of an outcome or error …
  *      apply, records    [cursor u53] · record …
  *      fetch, evict,
  *      keyVersions       [cursor u53] · key version …              a fetch sends version 0
@@ -31,6 +33,7 @@
  *
  * The bodies are made of these fields:
  *
+ *      forwarded     [a complete frame with the program of an operation] · a complete client frame
  *      invalidation  cache chars u8 · cache · flags u8 (invalidationFlags) · tag u32 · version u53 · ttl u53
  *      record        flags u8 · cache chars u8 · content type chars u8 · key bytes u16 · value bytes u32 ·
  *                    version u53 · [ttl u53] · [client u53 · sequence u32] · [saved reply] ·
@@ -69,6 +72,7 @@ export const peerFrames = {
   invalidate: 75,
   'missed-invalidations': 76,
   permit: 77,
+  commands: 78,
   answer: 96,
   applied: 97,
   released: 98,
@@ -80,7 +84,11 @@ export const peerFrames = {
   scanned: 105,
   invalidations: 106,
   permitted: 107,
+  answers: 108,
 } as const
+
+/** The type of the nested frame that holds the program of an operation. */
+export const programFrame = 63
 
 /**
  * The flag bits of a peer frame's header. They mark which optional fields are present, and whether a forwarded command
@@ -99,6 +107,8 @@ export const frameFlags = {
   stale: 2,
   /** On a command: a hedged read. It shares its bit with `invalidations`, which commands do not have. */
   hedge: 8,
+  /** On a command: a guard against a delayed write. It shares its bit with `ring`, which commands do not have. */
+  guard: 64,
 } as const
 
 /** The flag bits of an encoded record. */

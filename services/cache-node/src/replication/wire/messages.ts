@@ -99,9 +99,20 @@ export type PeerRequest =
   /**
    * Forwards a command to its token's coordinator. With `failover`, the sender could not reach the coordinator and asks
    * a replica to forward the command or to take over the token. With `hedge`, it asks a replica to answer a read from
-   * its own copy.
+   * its own copy. `guard` is that of `CommandView`, with the time until it applies.
    */
-  | { readonly type: 'command'; readonly command: ByteCommand; readonly failover?: boolean; readonly hedge?: boolean }
+  | {
+      readonly type: 'command'
+      readonly command: ByteCommand
+      readonly failover?: boolean
+      readonly hedge?: boolean
+      readonly guard?: { readonly version: Version; readonly leftMs: number }
+    }
+  /**
+   * Forwards a batch of encoded commands (see forwarded.ts) to their coordinator. `client` is the client id in the
+   * idempotency keys of the writes.
+   */
+  | { readonly type: 'commands'; readonly client: number; readonly frames: Uint8Array }
   /**
    * Permits a replica to answer hedged reads of these ring tokens, and replaces any earlier permit from the sender. It
    * is valid only under the ring with this checksum and for this incarnation of the replica. `number` orders the
@@ -201,6 +212,8 @@ export interface PageEnd {
 
 export type PeerReply =
   | { readonly type: 'outcome'; readonly outcome: Outcome }
+  /** The reply to 'commands', with the frame of an outcome or an error for each command, in any order. */
+  | { readonly type: 'answers'; readonly frames: Uint8Array }
   /**
    * The reply to 'apply', with one result per record, in order. 'stored' means that the receiver now has that version
    * or a newer one.

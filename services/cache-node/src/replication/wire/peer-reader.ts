@@ -6,20 +6,17 @@
  * A malformed frame throws a RingholdError with the configured code, after which the reader cannot be used.
  */
 import {
-  type ByteCommand,
   CommandView,
   type ErrorCode,
   FrameReader,
   type FrameRoom,
-  isCommand,
   type Limits,
-  Names,
   RingholdError,
   readAnswer,
-  readCommand,
   type Version,
 } from '@ringhold/sdk/protocol'
 import { FieldReader } from './fields.ts'
+import { ForwardedReader } from './forwarded.ts'
 import { applyResults, frameFlags, messageBytesMax, peerFrames } from './layout.ts'
 import type {
   KeyVersion,
@@ -44,6 +41,7 @@ export interface PeerReaderOptions {
 /** The request types whose keys are used after the frame has been read, so their bytes must be retained. */
 const requestsWithKeys: ReadonlySet<number> = new Set([
   peerFrames.command,
+  peerFrames.commands,
   peerFrames.fetch,
   peerFrames.evict,
   peerFrames.scan,
@@ -56,7 +54,7 @@ export class PeerReader extends FrameReader {
   readonly #recordReader: RecordReader
   /** Reads the client frames that are nested in peer frames. */
   readonly #inner: FrameReader
-  readonly #names = new Names()
+  readonly #forwarded = new ForwardedReader()
   /**
    * The number of items read from the current chunk of the stream. An item is a replicated record, or a replica's
    * acknowledgement of one record.
@@ -100,12 +98,9 @@ export class PeerReader extends FrameReader {
       case peerFrames.apply:
         return this.#apply()
       case peerFrames.command:
-        return {
-          type: 'command',
-          command: this.#command(clock),
-          ...(this.#has(frameFlags.failover) && { failover: true }),
-          ...(this.#has(frameFlags.hedge) && { hedge: true }),
-        }
+        return this.#command(clock)
+      case peerFrames.commands:
+        return { type: 'commands', client: fields.number(), frames: this.rest() }
       case peerFrames.permit:
         return {
           type: 'permit',
@@ -153,6 +148,8 @@ export class PeerReader extends FrameReader {
         return this.#applied()
       case peerFrames.answer:
         return this.#answer()
+      case peerFrames.answers:
+        return { type: 'answers', frames: this.rest() }
       case peerFrames.released:
         return this.#released()
       case peerFrames['other-ring']:
@@ -180,15 +177,13 @@ export class PeerReader extends FrameReader {
     }
   }
 
-  #command(clock: Version): ByteCommand {
+  #command(clock: Version): PeerRequest {
     const client = this.#has(frameFlags.idempotencyKey) ? this.#fields.number() : 0
-    const inner = this.#innerFrame()
-    if (!isCommand(inner.type)) throw this.bad(`the nested frame of type ${inner.type} is not a command`)
-    if (client === 0) return readCommand(inner, this.#names)
-    const command = new CommandView().read(inner, this.#names)
-    command.client = client
-    if (command.sentMs > 0) command.reserved = clock - command.sentMs
-    return command
+    const guard = this.#has(frameFlags.guard) && { guard: { version: this.#fields.number(), leftMs: this.u32() } }
+    const command = this.#forwarded.onlyCommand(this.rest(), client)
+    if (command instanceof CommandView && command.sentMs > 0) command.reserved = clock - command.sentMs
+    const failover = this.#has(frameFlags.failover) && { failover: true }
+    return { type: 'command', command, ...failover, ...(this.#has(frameFlags.hedge) && { hedge: true }), ...guard }
   }
 
   #released(): PeerReply {

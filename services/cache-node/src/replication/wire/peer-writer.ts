@@ -1,10 +1,9 @@
 /** Encodes peer requests and replies into one buffer, so that they can be sent with a single socket write. */
 import {
-  type ByteCommand,
   CommandView,
+  capabilities,
   FrameWriter,
   type WriterMemory,
-  writeCommand,
   writeError,
   writeOutcome,
 } from '@ringhold/sdk/protocol'
@@ -25,6 +24,7 @@ import {
   writeKeyVersion,
   writeShortTokenSet,
 } from './fields.ts'
+import { writeForwarded } from './forwarded.ts'
 import {
   applyResults,
   dedupEntryBytes,
@@ -47,6 +47,7 @@ import { recordsBytes, writeRecords } from './records.ts'
 
 /** The size of a count field. Two bytes are enough for the number of ring tokens. */
 const countBytes = 2
+const guardBytes = 12
 
 type FrameKind = keyof typeof peerFrames
 type Versioned = KeyReference & { readonly version?: number; readonly isTombstone?: boolean }
@@ -87,12 +88,11 @@ export class PeerWriter extends FrameWriter {
     this.#envelope = envelope
     switch (request.type) {
       case 'apply':
-        return this.#apply(request.records)
+        return this.#bytes('apply', request.records)
       case 'command':
-        return this.#command(
-          request.command,
-          (request.failover ? frameFlags.failover : 0) | (request.hedge ? frameFlags.hedge : 0),
-        )
+        return this.#command(request)
+      case 'commands':
+        return this.#commands(request)
       case 'permit':
         return this.#permit(request)
       case 'claim':
@@ -127,12 +127,14 @@ export class PeerWriter extends FrameWriter {
     switch (reply.type) {
       case 'applied':
         return this.#applied(reply.results)
+      case 'answers':
+        return this.#bytes('answers', reply.frames)
       case 'outcome':
         writeOutcome(this.#inner, 0, reply.outcome)
-        return this.#appendInner('answer')
+        return this.#answer()
       case 'refused':
         writeError(this.#inner, 0, reply.error)
-        return this.#appendInner('answer')
+        return this.#answer()
       case 'released':
         return this.#released(reply)
       case 'other-ring':
@@ -154,23 +156,38 @@ export class PeerWriter extends FrameWriter {
     }
   }
 
-  #command(command: ByteCommand, flags: number): boolean {
+  #command({ command, failover, hedge, guard: wanted }: Extract<PeerRequest, { type: 'command' }>): boolean {
     const view = command instanceof CommandView ? command : withoutIdempotencyKey
     const { client, sequence, leftMs, reserved } = view
     const sentMs = reserved === 0 ? 0 : Math.min(this.#envelope.clock - reserved, 0xffff_ffff)
-    writeCommand(this.#inner, command, { id: 0, isDirect: false, sequence, sentMs, leftMs, hasValueLimit: true })
-    return this.#appendInner('command', client > 0 ? flags | frameFlags.idempotencyKey : flags, client)
-  }
-
-  /** Appends a peer frame that wraps the client frame in `#inner`. */
-  #appendInner(kind: FrameKind, flags = 0, client = 0): boolean {
-    const { bytes } = this.#inner
-    const fits = this.#begin(kind, bytes.length + u53Bytes, { flags })
+    const guard = (this.peerCapabilities & capabilities.operations) === 0 ? undefined : wanted
+    const route = (failover ? frameFlags.failover : 0) | (hedge ? frameFlags.hedge : 0)
+    const flags = route | (client > 0 ? frameFlags.idempotencyKey : 0) | (guard ? frameFlags.guard : 0)
+    writeForwarded(this.#inner, command, { id: 0, isDirect: false, sequence, sentMs, leftMs, hasValueLimit: true })
+    const fits = this.#begin('command', this.#inner.length + u53Bytes + guardBytes, { flags })
     if (fits) {
       if (client > 0) this.u53(client)
-      this.raw(bytes)
+      if (guard !== undefined) {
+        this.u53(guard.version)
+        this.u32(guard.leftMs)
+      }
+      this.raw(this.#inner.bytes)
       this.#end()
     }
+    this.#inner.clear()
+    return fits
+  }
+
+  #commands({ client, frames }: Extract<PeerRequest, { type: 'commands' }>): boolean {
+    if (!this.#begin('commands', u53Bytes + frames.length)) return false
+    this.u53(client)
+    this.raw(frames)
+    return this.#end()
+  }
+
+  /** Appends a peer frame that wraps the outcome or error in `#inner`. */
+  #answer(): boolean {
+    const fits = this.#bytes('answer', this.#inner.bytes)
     this.#inner.clear()
     return fits
   }
@@ -181,9 +198,9 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  #apply(records: Uint8Array): boolean {
-    if (!this.#begin('apply', records.length)) return false
-    this.raw(records)
+  #bytes(kind: FrameKind, bytes: Uint8Array): boolean {
+    if (!this.#begin(kind, bytes.length)) return false
+    this.raw(bytes)
     return this.#end()
   }
 

@@ -3,11 +3,12 @@ import type { AccessRequest } from '../../auth/principal.ts'
 import type { Unreadiness } from '../../http/admin/health-routes.ts'
 import type { Backend } from '../execution/backend.ts'
 import { Key } from '../execution/key.ts'
-import type { Work } from '../execution/steps.ts'
+import type { Step, Work } from '../execution/steps.ts'
 import { notAnInteger } from '../wire/errors.ts'
-import type { Protocol } from '../wire/reply.ts'
+import type { Protocol, Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
-import type { Fold } from './expiry.ts'
+import type { KeyState } from './key-state.ts'
+import type { QueuedCalls } from './queued-calls.ts'
 
 export interface Command {
   /** The lowercase name. A subcommand's name has the form `client|id`. */
@@ -28,9 +29,31 @@ export interface Command {
   /** Whether the command runs at once inside `MULTI`, instead of being queued. */
   readonly isImmediate?: boolean
   readonly subcommands?: readonly Command[]
-  /** Validates the arguments and returns the work to do. Throws a CommandError or a RingholdError to refuse. */
-  readonly run: (call: Call) => Work
+  /**
+   * Runs a command that has no keys, or returns its steps. Like the functions below, it throws a CommandError or a
+   * RingholdError to refuse the command.
+   */
+  readonly run?: (call: Call) => Work
+  /**
+   * Runs a command for one of its keys at that key's coordinator, and returns the reply. The key is argument 1, and the
+   * arguments of other keys are left out. It must not throw after it has changed the key.
+   */
+  readonly apply?: (key: KeyState, call: Arguments) => Reply
+  /**
+   * Returns a step that uses Ringhold's own get, set or delete for the key at an index, or undefined if the arguments
+   * need `apply`. It is used when the command runs on its own, and saves the encoding of a program.
+   */
+  readonly plain?: (call: Call, key: Key, keyAt: number) => Step | undefined
+  /** Validates the arguments of all keys before any key is changed. */
+  readonly check?: (call: Call) => void
+  /** Whether the reply lists the replies for the keys. Otherwise their numbers are added up. */
+  readonly isList?: boolean
+  /** Whether the command adds to a value, so that it cannot undo a later write if it is delayed. */
+  readonly isCumulative?: boolean
 }
+
+/** A command and its arguments. */
+export type Arguments = Pick<Call, 'command' | 'request'>
 
 /** The statistics and settings that `INFO` and `CONFIG GET` report. */
 export interface ServerInfo {
@@ -88,7 +111,8 @@ export interface ClientState {
 }
 
 export interface Transaction {
-  readonly calls: Call[]
+  /** The queued commands, or undefined once the transaction has been aborted. */
+  calls: QueuedCalls | undefined
   /** The cache that the next queued command will use. A `SELECT` inside the transaction changes it. */
   cache: string
   memoryBytes: number
@@ -102,11 +126,6 @@ export class Call {
   readonly request: Request
   readonly client: ClientState
   readonly cache: string
-  /**
-   * For a write inside `MULTI`: the later `EXPIRE` commands whose TTL it sets (see `Fold`), by the argument index of
-   * the key. For such an `EXPIRE`: the same `Fold` object, which shows whether the write has set the TTL.
-   */
-  folds: Map<number, Fold> | undefined = undefined
 
   constructor(command: Command, request: Request, client: ClientState, cache: string) {
     this.command = command

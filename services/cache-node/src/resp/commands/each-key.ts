@@ -1,57 +1,71 @@
-/** Runs a command with several keys as one step per key. The steps are independent, so the command is not atomic. */
+/** Turns a command on keys into one step per key. The steps are independent, so only each of them is atomic. */
 import type { Key } from '../execution/key.ts'
-import { DeferredReply, type Part, type Script, Scripted, Sequence, type Work } from '../execution/steps.ts'
-import { CommandError } from '../wire/errors.ts'
-import { noReply, type Reply } from '../wire/reply.ts'
+import { type KeyCommand, Operating } from '../execution/operating.ts'
+import {
+  DeferredReply,
+  errorReplyOf,
+  ListHeader,
+  type Part,
+  Sequence,
+  type Step,
+  Total,
+  type Work,
+} from '../execution/steps.ts'
 import type { Call } from './command.ts'
 
-/** Returns the logic to run for one key of a multi-key command. `index` is the key's position in the request. */
-type ScriptOf = (key: Key, index: number) => Script
+/** Returns the `EXPIRE` that has to take effect together with the write of a key, if there is one. */
+export type FoldOf = (key: Key, keyAt: number) => KeyCommand | undefined
 
-/** The combined result of the keys that have been answered so far. */
-interface Total {
-  reply: Reply
-}
-
-/** A step that adds its reply to a total instead of sending it. */
-class Contribution extends Scripted {
-  readonly #total: Total
-
-  constructor(key: Key, kind: 'read' | 'write', script: Script, total: Total) {
-    super(key, kind, script)
-    this.#total = total
-  }
-
-  override finish(reply: Reply): void {
-    const total = this.#total
-    if (typeof total.reply === 'number' && typeof reply === 'number') total.reply += reply
-    else if (!(total.reply instanceof CommandError)) total.reply = reply
-    super.finish(noReply)
+/** Returns the steps or the reply of a command. If its arguments are invalid, it returns the error as the reply. */
+export function workOf(call: Call, foldOf?: FoldOf): Work {
+  const { command } = call
+  try {
+    if (command.run !== undefined) return command.run(call)
+    command.check?.(call)
+    if (command.isList) return new Sequence(listed(call))
+    return call.request.count > 1 + call.keyStep
+      ? new Sequence(totalled(call, foldOf))
+      : stepOf(call, 1, undefined, foldOf)
+  } catch (error) {
+    return errorReplyOf(error, call.client.backend)
   }
 }
 
-/**
- * Runs a script for each key of a call. The reply is the first error if there is one, else the sum of the scripts'
- * numbers, or else their common reply.
- */
-export function eachKey(call: Call, kind: 'read' | 'write', scriptOf: ScriptOf): Work {
-  if (call.request.count > 1 + call.keyStep) return new Sequence(contributions(call, kind, scriptOf))
-  const key = call.key()
-  return new Scripted(key, kind, scriptOf(key, 1))
+/** Returns the part of a call that concerns the key at an index. */
+export function keyCommandOf({ command, request }: Call, keyAt: number, total?: Total): KeyCommand {
+  const { keys, access, isCumulative } = command
+  const to = keys === 'first' ? request.count : keys === 'pairs' ? keyAt + 2 : keyAt + 1
+  const effect = access === 'get' ? 'reads' : isCumulative ? 'adds' : 'overwrites'
+  return { request, from: keyAt + 1, to, effect, total }
 }
 
-function* contributions(call: Call, kind: 'read' | 'write', scriptOf: ScriptOf): Generator<Part> {
-  const total: Total = { reply: 0 }
-  for (let index = 1; index < call.request.count; index += call.keyStep) {
-    const key = call.key(index)
-    yield new Contribution(key, kind, scriptOf(key, index), total)
+function stepOf(call: Call, keyAt: number, total: Total | undefined, foldOf: FoldOf | undefined): Step {
+  const key = call.key(keyAt)
+  const fold = foldOf?.(key, keyAt)
+  const plain = fold === undefined ? call.command.plain?.(call, key, keyAt) : undefined
+  if (plain !== undefined) {
+    plain.total = total
+    return plain
   }
-  yield new DeferredReply(() =>
-    kind === 'write' && total.reply instanceof CommandError ? partial(total.reply) : total.reply,
-  )
+  const step = new Operating(key)
+  step.add(keyCommandOf(call, keyAt, total))
+  if (fold !== undefined) step.add(fold)
+  return step
 }
 
-/** Returns the error for a write of which some keys failed. It must not claim that nothing was changed. */
-function partial({ message }: CommandError): CommandError {
-  return new CommandError(`${message.replace(/^TRYAGAIN/, 'ERR')} The other keys may have been changed.`)
+function* listed(call: Call): Generator<Part> {
+  const { count } = call.request
+  const header = new ListHeader(count - 1)
+  yield header
+  for (let index = 1; index < count && !header.hasFailed; index++) {
+    const step = stepOf(call, index, undefined, undefined)
+    step.list = header
+    yield step
+  }
+}
+
+function* totalled(call: Call, foldOf: FoldOf | undefined): Generator<Part> {
+  const total = new Total(call.command.access !== 'get')
+  for (let index = 1; index < call.request.count; index += call.keyStep) yield stepOf(call, index, total, foldOf)
+  yield new DeferredReply(() => total.reply)
 }

@@ -1,9 +1,8 @@
-/** Expiry arguments, the conditions of `EXPIRE`, and the folding of an `EXPIRE` into a write. */
+/** Expiry arguments, and the conditions of `EXPIRE`. */
 import { ttlMsMax } from '@ringhold/sdk/protocol'
-import type { Change } from '../execution/updates.ts'
-import { CommandError } from '../wire/errors.ts'
+import { CommandError, notAnInteger } from '../wire/errors.ts'
 import { int64Max, int64Min } from '../wire/integer.ts'
-import type { Call } from './command.ts'
+import type { Arguments } from './command.ts'
 
 /** How an argument gives an expiry: as a duration or as a Unix time, and in which unit. */
 export interface ExpiryUnit {
@@ -33,57 +32,50 @@ export const expireUnits: ReadonlyMap<string, ExpiryUnit> = new Map<string, Expi
  */
 const sameExpiryMs = 50
 
-export class Expiry {
-  readonly isAbsolute: boolean
-  readonly #ms: number
-
-  /** Throws Redis' error if the time does not fit into 64 bits. */
-  constructor({ command }: Call, amount: bigint, unit: ExpiryUnit) {
-    const ms = amount * unit.ms
-    const isHuge = ms > ttlMsMax && ms + (unit.isAbsolute ? 0n : BigInt(Date.now())) > int64Max
-    if (isHuge || ms < int64Min) throw invalidExpiry(command.name)
-    this.isAbsolute = unit.isAbsolute
-    this.#ms = Number(ms)
-  }
-
-  /** Returns the TTL from now on, which is 0 or negative for a time in the past. */
-  ttlMs(): number {
-    return Math.min(ttlMsMax, this.isAbsolute ? this.#ms - Date.now() : this.#ms)
-  }
+/**
+ * Parses an expiry argument, and returns the TTL from the Unix time `wallMs` on, which is 0 or negative for a time in
+ * the past. Throws Redis' error if the time does not fit into 64 bits.
+ */
+function ttlMsOf({ command, request }: Arguments, index: number, unit: ExpiryUnit, wallMs: number): number {
+  const amount = request.integer(index)
+  if (amount === undefined) throw notAnInteger()
+  const ms = amount * unit.ms
+  const isHuge = ms > ttlMsMax && ms + (unit.isAbsolute ? 0n : BigInt(Math.floor(wallMs))) > int64Max
+  if (isHuge || ms < int64Min) throw invalidExpiry(command.name)
+  return Math.min(ttlMsMax, Number(ms) - (unit.isAbsolute ? wallMs : 0))
 }
 
-/** Parses the expiry of `SET` and its relatives, which must be positive. */
-export function positiveExpiry(call: Call, index: number, unit: ExpiryUnit): Expiry {
-  const amount = call.integer(index)
-  if (amount <= 0n) throw invalidExpiry(call.command.name)
-  return new Expiry(call, amount, unit)
+/** Parses the expiry argument of `SET` or a similar command, which must be positive, and returns its TTL. */
+export function positiveTtlMs(call: Arguments, index: number, unit: ExpiryUnit, wallMs: number): number {
+  const ttlMs = ttlMsOf(call, index, unit, wallMs)
+  if (ttlMs + (unit.isAbsolute ? wallMs : 0) <= 0) throw invalidExpiry(call.command.name)
+  return ttlMs
 }
 
 const conditions = ['nx', 'xx', 'gt', 'lt'] as const
 
 /** The arguments of one of the `EXPIRE` commands. */
 export class Expire {
-  readonly expiry: Expiry
-  readonly #conditions = new Set<(typeof conditions)[number]>()
+  /** The new TTL, which is 0 or negative for a time in the past. */
+  readonly ttlMs: number
+  readonly #isAbsolute: boolean
+  readonly #conditions: (typeof conditions)[number][] = []
 
-  /** Throws Redis' errors for invalid arguments. */
-  constructor(call: Call, unit: ExpiryUnit) {
+  /** Throws Redis' errors for invalid arguments. `wallMs` is the current Unix time. */
+  constructor(call: Arguments, unit: ExpiryUnit, wallMs: number) {
     const { request } = call
     const given = this.#conditions
     for (let index = 3; index < request.count; index++) {
       const condition = conditions.find((word) => request.is(index, word))
       if (condition === undefined) throw new CommandError(`ERR Unsupported option ${request.text(index)}`)
-      given.add(condition)
+      if (!given.includes(condition)) given.push(condition)
     }
-    if (given.has('nx') && given.size > 1)
+    if (given.includes('nx') && given.length > 1)
       throw new CommandError('ERR NX and XX, GT or LT options at the same time are not compatible')
-    if (given.has('gt') && given.has('lt'))
+    if (given.includes('gt') && given.includes('lt'))
       throw new CommandError('ERR GT and LT options at the same time are not compatible')
-    this.expiry = new Expiry(call, call.integer(2), unit)
-  }
-
-  get isConditional(): boolean {
-    return this.#conditions.size > 0
+    this.ttlMs = ttlMsOf(call, 2, unit, wallMs)
+    this.#isAbsolute = unit.isAbsolute
   }
 
   /**
@@ -92,47 +84,12 @@ export class Expire {
    */
   allows(currentTtlMs: number | undefined): boolean {
     const given = this.#conditions
-    if (currentTtlMs === undefined) return !given.has('xx') && !given.has('gt')
-    const gainMs = this.expiry.ttlMs() - currentTtlMs
-    const marginMs = this.expiry.isAbsolute ? sameExpiryMs : 0
-    if (given.has('gt')) return gainMs > marginMs
-    return given.has('lt') ? gainMs < -marginMs : !given.has('nx')
+    if (currentTtlMs === undefined) return !given.includes('xx') && !given.includes('gt')
+    const gainMs = this.ttlMs - currentTtlMs
+    const marginMs = this.#isAbsolute ? sameExpiryMs : 0
+    if (given.includes('gt')) return gainMs > marginMs
+    return given.includes('lt') ? gainMs < -marginMs : !given.includes('nx')
   }
-}
-
-/**
- * An `EXPIRE` inside `MULTI` that is merged (folded) into the preceding write of its key. The write then sets value and
- * TTL together, so that a crash between the two commands cannot leave the key without its TTL. If the write does not
- * set the TTL, the `EXPIRE` runs as usual.
- */
-export class Fold {
-  isApplied = false
-  readonly #expire: Expire
-
-  constructor(expire: Expire) {
-    this.#expire = expire
-  }
-
-  /**
-   * Returns the TTL that the write should set instead of `ownTtlMs`, or undefined if the `EXPIRE` would not set a TTL.
-   */
-  ttlMsAfter(ownTtlMs: number | undefined): number | undefined {
-    const ttlMs = this.#expire.expiry.ttlMs()
-    return ttlMs > 0 && this.#expire.allows(ownTtlMs) ? ttlMs : undefined
-  }
-}
-
-/**
- * Returns the change with the TTL of an `EXPIRE` that follows it in the same `MULTI`, or unchanged if there is none.
- */
-export function withFold(change: Change, fold: Fold | undefined): Change {
-  const { entry, reply } = change
-  const ttlMs = entry && fold?.ttlMsAfter(entry.ttlMs)
-  if (entry === undefined || fold === undefined || ttlMs === undefined) return change
-  const onCommitted = (): void => {
-    fold.isApplied = true
-  }
-  return { entry: { ...entry, ttlMs }, reply, onCommitted }
 }
 
 function invalidExpiry(command: string): CommandError {

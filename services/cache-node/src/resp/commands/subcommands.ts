@@ -1,4 +1,4 @@
-import { status } from '../wire/reply.ts'
+import { type Reply, status } from '../wire/reply.ts'
 import type { Command } from './command.ts'
 
 /**
@@ -6,14 +6,14 @@ import type { Command } from './command.ts'
  * a subcommand. By default, it requires one.
  */
 export function withSubcommands(
-  { name, summary, run }: Pick<Command, 'name' | 'summary'> & Partial<Pick<Command, 'run'>>,
+  { name, summary, run }: Pick<Command, 'name' | 'summary' | 'run'>,
   subcommands: readonly Command[],
 ): Command {
-  const help: Command = {
+  const help = {
     name: 'help',
     arity: 2,
     summary: 'Lists the subcommands.',
-    run: () => all.map((each) => status(`${each.name.replace('|', ' ').toUpperCase()}: ${each.summary}`)),
+    run: (): Reply => all.map((each) => status(`${each.name.replace('|', ' ').toUpperCase()}: ${each.summary}`)),
   }
   const all: Command[] = [...subcommands, help].map((each) => ({ ...each, name: `${name}|${each.name}` }))
   return { name, arity: run === undefined ? -2 : -1, summary, subcommands: all, run: run ?? help.run }

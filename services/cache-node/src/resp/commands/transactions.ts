@@ -1,21 +1,17 @@
-/** `MULTI` and `EXEC`: a batch of commands that run in order. It is neither isolated nor atomic. */
-import { errorReplyOf, type Part, Sequence, type Work } from '../execution/steps.ts'
+/** `MULTI` and `EXEC`: a batch of commands that run in order, and atomically for each key (see exec.ts). */
+import { Sequence } from '../execution/steps.ts'
 import { CommandError } from '../wire/errors.ts'
-import { arrayOf, ok, type Reply, status } from '../wire/reply.ts'
+import { ok, type Reply, status } from '../wire/reply.ts'
 import type { Call, ClientState, Command, Transaction } from './command.ts'
 import { selectedCacheOf } from './databases.ts'
-import { Expire, expireUnits, Fold } from './expiry.ts'
+import { execParts } from './exec.ts'
+import { QueuedCalls } from './queued-calls.ts'
 
 /** The most memory that the commands queued by one `MULTI` may take. */
 export const transactionBytesMax = 33_554_432
 
 const queued = status('QUEUED')
 const immediate = { arity: 1, isImmediate: true } as const
-/**
- * The commands that read a TTL. A later `EXPIRE` must not be folded into a write before one of them, because it would
- * then see the new TTL too early.
- */
-const ttlReads = new Set(['ttl', 'pttl', 'expiretime', 'pexpiretime'])
 
 export const transactionCommands: readonly Command[] = [
   {
@@ -24,19 +20,18 @@ export const transactionCommands: readonly Command[] = [
     summary: 'Starts queueing commands.',
     run: ({ client }) => {
       if (client.transaction !== undefined) throw new CommandError('ERR MULTI calls can not be nested')
-      client.transaction = { calls: [], cache: client.cache, memoryBytes: 0, isAborted: false }
+      client.transaction = { calls: new QueuedCalls(client), cache: client.cache, memoryBytes: 0, isAborted: false }
       return ok
     },
   },
   {
     name: 'exec',
     ...immediate,
-    summary: 'Runs the queued commands in order, without isolation.',
+    summary: 'Runs the queued commands in order. Neighbouring commands on one key are atomic.',
     run: ({ client }) => {
-      const { calls, isAborted } = end(client, 'EXEC')
-      if (isAborted) throw new CommandError('EXECABORT Transaction discarded because of previous errors.')
-      foldExpires(calls)
-      return new Sequence(partsOf(calls))
+      const { calls } = end(client, 'EXEC')
+      if (calls === undefined) throw new CommandError('EXECABORT Transaction discarded because of previous errors.')
+      return new Sequence(execParts(calls))
     },
   },
   {
@@ -52,13 +47,12 @@ export const transactionCommands: readonly Command[] = [
 
 /** Queues a call. Throws if the transaction becomes too large. */
 export function enqueue(transaction: Transaction, call: Call): Reply {
-  if (transaction.isAborted) return queued
-  transaction.memoryBytes += call.request.memoryBytes
+  if (transaction.calls === undefined) return queued
+  transaction.memoryBytes += transaction.calls.add(call)
   if (transaction.memoryBytes > transactionBytesMax)
     throw new CommandError(
       `ERR the queued commands exceed the limit of ${transactionBytesMax} bytes; use smaller batches`,
     )
-  transaction.calls.push(call)
   if (call.command.name === 'select')
     transaction.cache = unlessInvalid(() => selectedCacheOf(call.request)) ?? call.cache
   return queued
@@ -67,16 +61,7 @@ export function enqueue(transaction: Transaction, call: Call): Reply {
 /** Makes `EXEC` fail, and frees the queued commands. */
 export function abort(transaction: Transaction): void {
   transaction.isAborted = true
-  transaction.calls.length = 0
-}
-
-/** Returns the steps or the reply of a command. If its arguments are invalid, it returns the error as the reply. */
-export function workOf(call: Call): Work {
-  try {
-    return call.command.run(call)
-  } catch (error) {
-    return errorReplyOf(error, call.client.backend)
-  }
+  transaction.calls = undefined
 }
 
 function end(client: ClientState, command: string): Transaction {
@@ -84,41 +69,6 @@ function end(client: ClientState, command: string): Transaction {
   if (transaction === undefined) throw new CommandError(`ERR ${command} without MULTI`)
   client.transaction = undefined
   return transaction
-}
-
-function* partsOf(calls: readonly Call[]): Generator<Part> {
-  yield arrayOf(calls.length)
-  for (const call of calls) {
-    const work = workOf(call)
-    if (work instanceof Sequence) yield* work.parts
-    else yield work
-  }
-}
-
-/**
- * Folds each `EXPIRE` into the last write of its key (see `Fold`), unless a command in between reads or changes the
- * TTL.
- */
-function foldExpires(calls: readonly Call[]): void {
-  if (!calls.some(({ command }) => expireUnits.has(command.name))) return
-  const writes = new Map<string, { readonly call: Call; readonly index: number }>()
-  for (const call of calls) {
-    const { name, access } = call.command
-    if (access === 'clear') writes.clear()
-    if (call.keyStep === 0 || (access === 'get' && !ttlReads.has(name))) continue
-    for (let index = 1; index < call.request.count; index += call.keyStep) {
-      const { id } = call.key(index)
-      const write = writes.get(id)
-      const unit = expireUnits.get(name)
-      const fold = write && unit && unlessInvalid(() => new Fold(new Expire(call, unit)))
-      if (write !== undefined && fold !== undefined) {
-        write.call.folds = (write.call.folds ?? new Map()).set(write.index, fold)
-        call.folds = new Map([[index, fold]])
-      }
-      if (access === 'set' || access === 'increment') writes.set(id, { call, index })
-      else writes.delete(id)
-    }
-  }
 }
 
 /** Returns parsed arguments, or undefined if they are invalid. The command reports the error when it runs. */

@@ -1,9 +1,7 @@
 /** How the values of Redis clients are stored. */
 import { isUtf8 as isLargeUtf8 } from 'node:buffer'
 import { isUtf8, RingholdError } from '@ringhold/sdk/protocol'
-import { valueBytesMaxOf } from '../../config/caches.ts'
-import type { Entry } from '../execution/updates.ts'
-import type { Call } from './command.ts'
+import type { ProgramSettings } from '../wire/program.ts'
 
 /**
  * Values of at least this size are checked for UTF-8 by Node's native function. For smaller ones, JavaScript is faster.
@@ -19,22 +17,10 @@ export function contentTypeOf(value: Uint8Array): string {
   return isText ? 'text/plain; charset=utf-8' : 'application/octet-stream'
 }
 
-/** Throws RINGHOLD_VALUE_TOO_LARGE if the call's cache does not accept a value of this size. */
-export function checkSize({ client, cache }: Call, bytes: number): void {
-  const bytesMax = valueBytesMaxOf(client.backend.caches, cache)
-  if (bytes <= bytesMax) return
-  const detail = `the value is ${bytes} bytes, but the limit of cache "${cache}" is ${bytesMax} bytes`
+/** Throws RINGHOLD_VALUE_TOO_LARGE if a cache does not accept a value of this size. */
+export function checkSize(settings: Pick<ProgramSettings, 'cache' | 'valueBytesMax'>, bytes: number): void {
+  if (bytes <= settings.valueBytesMax) return
+  const { cache, valueBytesMax } = settings
+  const detail = `the value is ${bytes} bytes, but the limit of cache "${cache}" is ${valueBytesMax} bytes`
   throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
-}
-
-/** Returns the TTL of a new entry for which the client has given none. */
-export function defaultTtlMsOf({ client, cache }: Call): number | undefined {
-  return client.backend.caches.get(cache)?.ttlMs
-}
-
-/** Returns an entry with a modified value. It keeps the tags and the TTL of the entry that it replaces. */
-export function modified(call: Call, before: Entry | undefined, value: Uint8Array): Entry {
-  checkSize(call, value.length)
-  const ttlMs = before === undefined ? defaultTtlMsOf(call) : before.ttlMs
-  return { value, contentType: contentTypeOf(value), tags: before?.tags, ttlMs }
 }

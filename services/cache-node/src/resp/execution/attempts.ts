@@ -6,7 +6,7 @@
  * other write with an unknown outcome fails.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { type CommandView, type Hit, type Outcome, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
+import { type CommandView, type Outcome, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
 import { type CommandCallback, type CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Backend, Caller } from './backend.ts'
@@ -96,12 +96,12 @@ class Attempts implements CommandCallback {
     this.#receiver = receiver
   }
 
-  succeed({ outcome, by }: CommandResult): void {
+  succeed({ outcome }: CommandResult): void {
     if (this.#uncertainAttempts > 0 && this.#command.condition !== undefined && isConflict(outcome)) {
       // The conflict may have been caused by this command's own earlier attempt, so its outcome is unknown.
       const detail = 'the reply to a conditional write was lost, and the key has changed since'
       this.#receiver.reject(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail }))
-    } else this.#receiver.resolve(outcome.type === 'hit' && by !== this.#backend.self ? copyOf(outcome) : outcome)
+    } else this.#receiver.resolve(outcome)
   }
 
   fail(error: unknown): void {
@@ -121,7 +121,6 @@ class Attempts implements CommandCallback {
 
   #retry(): void {
     const command = this.#command
-    this.#receiver.caller.checkHangUp()
     if (this.#uncertainAttempts === 0) {
       // No attempt has taken effect, so reset the idempotency key. Nodes might refuse the old one as too old.
       command.client = 0
@@ -146,9 +145,4 @@ function mayRetry(error: unknown, caller: Caller, elapsedMs: number): boolean {
 /** Returns an exponential backoff with jitter. */
 function backoffMs(retries: number): number {
   return Math.min(lastBackoffMs, firstBackoffMs * 2 ** retries) * (0.5 + Math.random() / 2)
-}
-
-/** Copies a hit that came from another node, because it points into the receive buffer of the peer connection. */
-function copyOf({ type, value, contentType, version, ttlMs, tags }: Hit): Hit {
-  return { type, value: Buffer.from(value), contentType, version, ttlMs, tags: tags && Buffer.from(tags) }
 }

@@ -1,6 +1,7 @@
-import type { CommandView } from '@ringhold/sdk/protocol'
+import type { CommandView, Version } from '@ringhold/sdk/protocol'
 import type { Caches } from '../../config/caches.ts'
 import type { CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
+import type { Operate } from '../../replication/commands/operation.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Scans } from '../../scans/scans.ts'
 
@@ -18,8 +19,10 @@ export interface Backend {
   ) => CommandResult | DeferredResult | undefined
   /** Returns the ring token of the key in `bytes`. */
   readonly tokenOf: (key: { readonly bytes: Uint8Array; readonly from: number; readonly to: number }) => number
-  /** Returns whether this node is the only member of the ring. */
-  readonly isAlone: () => boolean
+  /** Runs the program of an operation on an entry, as a coordinator does. */
+  readonly operate: Operate
+  /** Returns a version that is at least as high as that of every write that this node has seen. */
+  readonly version: () => Version
   /** Returns the node's monotonic time in milliseconds. */
   readonly now: () => number
   /** Called with unexpected errors, which indicate a bug in the node. */
@@ -31,8 +34,8 @@ export interface Caller {
   /** Whether the connection is closed. The node then starts no more work for it. */
   readonly destroyed: boolean
   /**
-   * Called before a command is retried. Closes the connection if the client has hung up, because the client may since
-   * have written a newer value through another node.
+   * Called before a flush or a scan is retried. Closes the connection if the client has hung up, because the client may
+   * since have written a newer value through another node.
    */
   checkHangUp(): void
 }

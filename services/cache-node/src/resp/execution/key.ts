@@ -50,6 +50,13 @@ export class Key {
     return `${this.cache}/${latin1Of(this.bytes.subarray(this.from, this.to))}`
   }
 
+  equals(other: Key): boolean {
+    const { bytes, from, to } = this
+    if (other.token !== this.token || other.cache !== this.cache || other.to - other.from !== to - from) return false
+    for (let at = from; at < to; at++) if (bytes[at] !== other.bytes[other.from + at - from]) return false
+    return true
+  }
+
   /** Creates a command on this key. */
   command(type: CommandView['type']): CommandView {
     const command = new CommandView()

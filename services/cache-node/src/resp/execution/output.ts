@@ -5,7 +5,7 @@ import { type BufferPools, ReplyBuffers } from '../../net/buffer-pools.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import { highWaterMarkOf, type SessionTransport } from '../../session/session.ts'
 import { CommandError } from '../wire/errors.ts'
-import { bytesOf, encode, framingBytes, type Protocol, type Reply, writeBulkFrame } from '../wire/reply.ts'
+import { bytesOf, encode, framingBytes, type Protocol, Replies, type Reply, writeBulkFrame } from '../wire/reply.ts'
 
 /** A value larger than this needs a buffer from the shared pool, and waits if none is free. */
 const smallValueBytes = 16_384
@@ -43,6 +43,11 @@ export class Output implements HitSink {
     this.#writer = new FrameWriter(undefined, this.#buffers)
   }
 
+  /** Whether the unsent replies have outgrown the connection's own buffer. */
+  get isLarge(): boolean {
+    return this.#writer.isLent
+  }
+
   /** Returns whether the client reads its replies fast enough to get more. Flushes a full buffer first. */
   hasCapacity(): boolean {
     if (this.#isKeepingUp && !this.#writer.isLent) return true
@@ -54,6 +59,10 @@ export class Output implements HitSink {
   }
 
   write(reply: Reply): void {
+    if (reply instanceof Replies) {
+      for (const each of reply.list) this.write(each)
+      return
+    }
     if (reply instanceof CommandError) this.#options.counters.errors++
     this.#writer.reserve(bytesOf(reply))
     encode(this.#writer, reply, this.protocol)

@@ -3,14 +3,13 @@
  *
  *      SET a ───────► GET a ─►        a step waits for earlier steps on its key, unless all of them only read
  *      GET b ─►                       a step on another key starts at once, but its reply waits for its turn
+ *      INCR c · INCR c ─►             neighbouring operations on one key are merged
  *
  * Keys are told apart by their ring token. Keys that share a token wait for each other, which is harmless.
  */
 import { bytesOf, noReply, type Reply } from '../wire/reply.ts'
-import type { Backend, Caller } from './backend.ts'
-import type { Output } from './output.ts'
-import { Barrier, DeferredReply, type Part, Step, type StepHost } from './steps.ts'
-import type { Updates } from './updates.ts'
+import { Operating } from './operating.ts'
+import { Barrier, DeferredReply, ListHeader, type Part, Step, type StepHost } from './steps.ts'
 
 /** A connection starts no further step while this many are unanswered. */
 export const stepsMax = 256
@@ -23,40 +22,45 @@ const smallValueBytes = 4_096
  */
 const valueSizeDecay = 7 / 8
 
-export interface PipelineOptions {
-  readonly backend: Backend
-  readonly updates: Updates
-  readonly caller: Caller
-  readonly output: Output
+export interface PipelineOptions
+  extends Pick<StepHost, 'backend' | 'fallback' | 'largeReplies' | 'presence' | 'caller' | 'output'> {
   /** Called when a step has changed asynchronously. The connection must call `advance()` soon, but not at once. */
   readonly onChange: () => void
 }
 
 export class Pipeline implements StepHost {
-  readonly backend: Backend
-  readonly updates: Updates
-  readonly caller: Caller
-  readonly output: Output
+  readonly backend: StepHost['backend']
+  readonly fallback: StepHost['fallback']
+  readonly largeReplies: StepHost['largeReplies']
+  readonly presence: StepHost['presence']
+  readonly caller: StepHost['caller']
+  readonly output: StepHost['output']
   now = 0
   /** The total size of the complete replies that wait for an earlier reply. */
   heldBytes = 0
+  /** The size that the next values are expected to have. Fewer steps run at once if their values are large. */
+  expectedBytes = 0
   readonly #onChange: () => void
   /** The unanswered steps, oldest first. */
   readonly #steps: Step[] = []
-  /** The unfinished steps of each ring token, oldest first. */
-  readonly #byToken = new Map<number, Step[]>()
-  /** The steps that have finished, but are still listed in `#byToken`. */
-  readonly #finished: Step[] = []
-  /** The size that the next values are expected to have. Fewer steps run at once if their values are large. */
-  #expectedBytes = 0
-  #isAdvancing = false
+  /** The last step, if it is an operation that has not been started because the next command may still join it. */
+  #open: Operating | undefined
+  /** The numbers of steps that wait for earlier ones, and of unfinished writes. */
+  #waiting = 0
+  #writes = 0
+  /** Whether a step has finished since the waiting steps were last checked. */
+  #hasFinished = false
+  /** Whether a method of the pipeline is running, so that changes of steps are noticed without `onChange`. */
+  #isBusy = false
 
-  constructor({ backend, updates, caller, output, onChange }: PipelineOptions) {
-    this.backend = backend
-    this.updates = updates
-    this.caller = caller
-    this.output = output
-    this.#onChange = onChange
+  constructor(options: PipelineOptions) {
+    this.backend = options.backend
+    this.fallback = options.fallback
+    this.largeReplies = options.largeReplies
+    this.presence = options.presence
+    this.caller = options.caller
+    this.output = options.output
+    this.#onChange = options.onChange
   }
 
   /** The oldest unanswered step. */
@@ -66,52 +70,72 @@ export class Pipeline implements StepHost {
 
   /** Returns whether the pipeline can take another step or reply, or the connection must wait. */
   hasCapacity(): boolean {
-    const steps = this.#steps
-    const { length } = steps
-    if (length > 0) {
-      const isBlocked = steps[length - 1] instanceof Barrier || (steps[0] as Step).state === 'deferred'
-      const bytes = Math.max(this.heldBytes, length * this.#expectedBytes)
-      if (isBlocked || length >= stepsMax || bytes >= heldReplyBytesMax) return false
-    }
-    return this.output.hasCapacity()
+    return !this.#isFull() && this.output.hasCapacity()
   }
 
-  /** Adds a step, or a reply that is known already. `position` becomes the step's position in the input. */
+  /**
+   * Adds a step, or a reply that is known already. `position` becomes the step's position in the input. Call
+   * `advance()` after the last one.
+   */
   add(part: Part, position: number): void {
+    if (part === noReply || (part instanceof Operating && this.#open?.merge(part))) return
+    this.#isBusy = true
+    this.#close()
     if (part instanceof Step) this.#addStep(part, position)
     else if (this.#steps.length === 0) this.output.write(part)
     else this.#addReply(part, position)
+    this.#isBusy = false
   }
 
-  /** Starts the steps whose predecessors have finished, and writes the complete replies in request order. */
-  advance(): void {
-    this.#isAdvancing = true
+  /**
+   * Starts the steps whose predecessors have finished, and writes the complete replies in request order. Returns whether
+   * any step has been answered.
+   */
+  advance(): boolean {
+    const { length } = this.#steps
+    if (length === 0) return false
+    this.#isBusy = true
+    this.#close()
     for (;;) {
-      for (let step = this.#finished.pop(); step !== undefined; step = this.#finished.pop()) this.#release(step)
+      if (this.#hasFinished && this.#waiting > 0) this.#startWaiting()
       const { first } = this
       if (first === undefined || first.state === 'running' || !this.output.hasCapacity()) break
-      if (first.state === 'deferred') this.#start(first)
+      if (first.state === 'deferred' || (first instanceof ListHeader && this.#isSettled(first))) this.#start(first)
       if (first.state !== 'done') break
       this.#writeFirst()
     }
-    this.#isAdvancing = false
+    this.#isBusy = false
+    return this.#steps.length < length
   }
 
   isNext(step: Step): boolean {
-    return this.#steps[0] === step
+    return this.#steps[0] === step && !step.list?.hasFailed
   }
 
   mayHold(step: Step, bytes: number): boolean {
-    return bytes <= smallValueBytes || this.isNext(step) || this.heldBytes + this.#expect(bytes) <= heldReplyBytesMax
+    if (bytes <= smallValueBytes) return true
+    this.#expect(bytes)
+    return this.#steps[0] === step || this.heldBytes + bytes <= heldReplyBytesMax
   }
 
   changed(step: Step): void {
-    const { state, reply, isTracked } = step
-    if (state === 'done' && reply !== noReply) this.heldBytes += bytesOf(reply)
-    if (reply instanceof Uint8Array) this.#expect(reply.length)
-    if (!isTracked) return
-    if (state === 'done' && step.token >= 0) this.#finished.push(step)
-    if (!this.#isAdvancing) this.#onChange()
+    const { state, reply, stage } = step
+    if (state === 'done') {
+      if (reply !== noReply) this.heldBytes += bytesOf(reply)
+      if (reply instanceof Uint8Array) this.#expect(reply.length)
+      if (step.isWrite) this.#writes--
+      if (stage !== undefined) stage.unfinished--
+      this.#hasFinished = true
+    }
+    if (!this.#isBusy) this.#onChange()
+  }
+
+  #isFull(): boolean {
+    const steps = this.#steps
+    const { length } = steps
+    if (length === 0) return false
+    const isBlocked = steps[length - 1] instanceof Barrier || (steps[0] as Step).state === 'deferred'
+    return isBlocked || length >= stepsMax || Math.max(this.heldBytes, length * this.expectedBytes) >= heldReplyBytesMax
   }
 
   #addReply(reply: Reply, position: number): void {
@@ -121,25 +145,73 @@ export class Pipeline implements StepHost {
   }
 
   #addStep(step: Step, position: number): void {
-    const { token } = step
     this.#accept(step, position)
-    const earlier = this.#byToken.size === 0 ? undefined : this.#byToken.get(token)
-    const mayStart = earlier === undefined || !(step.isWrite || earlier.some(isWrite))
-    if (step.state === 'waiting' ? mayStart : this.isNext(step)) this.#start(step)
-    if (step.state === 'done') {
-      if (this.isNext(step)) this.#writeFirst()
-      return
-    }
-    step.isTracked = true
-    if (earlier !== undefined) earlier.push(step)
-    else if (token >= 0) this.#byToken.set(token, [step])
+    if (step instanceof Operating) this.#open = step
+    else this.#schedule(step)
   }
 
   #accept(step: Step, position: number): void {
     step.host = this
     step.acceptedAt = this.now
     step.position = position
+    if (step.stage !== undefined) step.stage.unfinished++
     this.#steps.push(step)
+  }
+
+  /** Schedules the operation that was open for more commands. */
+  #close(): void {
+    const step = this.#open
+    this.#open = undefined
+    if (step !== undefined) this.#schedule(step)
+  }
+
+  /** Starts the last step if it may run, and writes its reply if that is complete and next. */
+  #schedule(step: Step): void {
+    const at = this.#steps.length - 1
+    const mayStart = step.token >= 0 ? this.#mayStart(step, at) : at === 0 && step.state === 'deferred'
+    if (step.isWrite) this.#writes++
+    if (mayStart) this.#start(step)
+    else if (step.token >= 0) this.#waiting++
+    if (step.state === 'done' && at === 0) this.#writeFirst()
+  }
+
+  /** Returns whether the step at an index has no earlier stage, and no earlier step on its key, to wait for. */
+  #mayStart(step: Step, index: number): boolean {
+    const { token, isWrite, stage, blocker } = step
+    if (stage?.before?.unfinished || (blocker !== undefined && blocker.state !== 'done')) return false
+    if (!isWrite && this.#writes === 0) return true
+    for (let at = index - 1; at >= 0; at--) {
+      const other = this.#steps[at] as Step
+      if (other.token !== token || other.state === 'done' || !(isWrite || other.isWrite)) continue
+      step.blocker = other
+      return false
+    }
+    step.blocker = undefined
+    return true
+  }
+
+  #startWaiting(): void {
+    const steps = this.#steps
+    for (let at = 0; at < steps.length && this.#waiting > 0; at++) {
+      const step = steps[at] as Step
+      if (step.state !== 'waiting' || step.token < 0 || !this.#mayStart(step, at)) continue
+      this.#waiting--
+      this.#start(step)
+    }
+    // Steps that have finished during this pass could only unblock later ones, which the pass has reached as well.
+    this.#hasFinished = false
+  }
+
+  /** Returns whether all reads of a list that the pipeline can hold have ended. The list's header is the first step. */
+  #isSettled(header: ListHeader): boolean {
+    const steps = this.#steps
+    const end = Math.min(steps.length, 1 + header.count)
+    if (end <= header.count && !this.#isFull()) return false
+    for (let at = end - 1; at > 0; at--) {
+      const { state } = steps[at] as Step
+      if (state === 'waiting' || state === 'running') return false
+    }
+    return true
   }
 
   #start(step: Step): void {
@@ -148,34 +220,14 @@ export class Pipeline implements StepHost {
   }
 
   #writeFirst(): void {
-    const { reply } = this.#steps.shift() as Step
+    const { reply, list } = this.#steps.shift() as Step
     if (reply === noReply) return
     this.heldBytes -= bytesOf(reply)
-    this.output.write(reply)
+    if (!list?.hasFailed) this.output.write(reply)
   }
 
-  /** Removes a finished step from its token's list, and starts the steps that were waiting for it. */
-  #release(finished: Step): void {
-    const steps = this.#byToken.get(finished.token) as Step[]
-    if (steps.length === 1) {
-      this.#byToken.delete(finished.token)
-      return
-    }
-    steps.splice(steps.indexOf(finished), 1)
-    for (const [at, step] of steps.entries()) {
-      if (step.isWrite && at > 0) break
-      if (step.state === 'waiting') this.#start(step)
-      if (step.isWrite) break
-    }
+  /** Updates the expected value size with the size of a value that was read. */
+  #expect(bytes: number): void {
+    this.expectedBytes = Math.max(bytes, Math.floor(this.expectedBytes * valueSizeDecay))
   }
-
-  /** Updates the expected value size with the size of a value that was read. Returns `bytes` unchanged. */
-  #expect(bytes: number): number {
-    this.#expectedBytes = Math.max(bytes, Math.floor(this.#expectedBytes * valueSizeDecay))
-    return bytes
-  }
-}
-
-function isWrite(step: Step): boolean {
-  return step.isWrite
 }

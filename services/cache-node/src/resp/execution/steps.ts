@@ -2,19 +2,21 @@
  * Steps are the units that a connection executes and answers in order (pipeline.ts). Most commands are one step. A
  * command with several keys, and `EXEC`, are a sequence of steps.
  */
-import { type CommandView, freshOf, type Hit, type Miss, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/protocol'
 import { CommandError, commandErrorOf } from '../wire/errors.ts'
-import { noReply, type Reply } from '../wire/reply.ts'
-import { type Receiver, submit } from './attempts.ts'
+import { arrayOf, noReply, type Reply } from '../wire/reply.ts'
 import type { Backend, Caller } from './backend.ts'
-import type { Key } from './key.ts'
+import type { CasFallback } from './cas-fallback.ts'
+import type { LargeReplies } from './large-replies.ts'
 import type { Output } from './output.ts'
-import type { Update, Updater, Updates } from './updates.ts'
+import type { Presence } from './presence.ts'
 
-/** The parts of a connection's pipeline that its steps use. */
+/** The parts of a connection's pipeline that a step uses to execute its command and to deliver the reply. */
 export interface StepHost {
   readonly backend: Backend
-  readonly updates: Updates
+  readonly fallback: CasFallback
+  readonly largeReplies: LargeReplies
+  readonly presence: Presence
   readonly caller: Caller
   readonly output: Output
   /** The monotonic time in milliseconds, read after the current requests arrived. */
@@ -26,6 +28,8 @@ export interface StepHost {
    * records the size, to predict that of later values.
    */
   mayHold(step: Step, bytes: number): boolean
+  /** The size that the connection's next values are expected to have. */
+  readonly expectedBytes: number
   /** Called when a step is done or has been deferred. */
   changed(step: Step): void
 }
@@ -36,7 +40,13 @@ export abstract class Step {
   reply: Reply = noReply
   /** The ring token of the step's key, or -1 if the step has no key. */
   readonly token: number
-  readonly isWrite: boolean
+  isWrite: boolean
+  /** Set if the reply is added to that of a command with several keys, instead of being sent. */
+  total: Total | undefined = undefined
+  /** Set if the reply is an element of a list. */
+  list: ListHeader | undefined = undefined
+  /** Set if the step belongs to a `MULTI` that runs strictly in order. */
+  stage: Stage | undefined = undefined
   /** The pipeline sets the remaining fields when it accepts the step. */
   host!: StepHost
   acceptedAt = 0
@@ -45,11 +55,8 @@ export abstract class Step {
    * unanswered steps.
    */
   position = 0
-  /**
-   * Whether the step did not finish synchronously, so that the pipeline must start the steps that wait for it when it
-   * finishes.
-   */
-  isTracked = false
+  /** The earlier step on the same ring token that a waiting step was last found to wait for. */
+  blocker: Step | undefined = undefined
 
   constructor(token: number, isWrite: boolean) {
     this.token = token
@@ -63,7 +70,8 @@ export abstract class Step {
   abstract start(): void
 
   finish(reply: Reply): void {
-    this.reply = reply
+    this.total?.add(reply)
+    this.reply = this.total !== undefined ? noReply : this.list === undefined ? reply : this.list.elementOf(reply)
     this.state = 'done'
     this.host.changed(this)
   }
@@ -132,111 +140,61 @@ export class Barrier extends Step {
   }
 }
 
-/**
- * A step that replies with a key's value. If earlier replies are pending and there is no memory to keep the value, it
- * reads the key again after they have been written.
- */
-export class Read extends Step implements Receiver {
-  readonly #key: Key
+/** The steps of one command, or of neighbouring commands on one key, in a `MULTI` that runs strictly in order. */
+export class Stage {
+  /** The stage that must end before the steps of this one start. */
+  readonly before: Stage | undefined
+  /** The number of steps that the pipeline has accepted and that have not finished. */
+  unfinished = 0
 
-  constructor(key: Key) {
-    super(key.token, false)
-    this.#key = key
+  constructor(before: Stage | undefined) {
+    this.before = before
+  }
+}
+
+/** The reply of a command with several keys: the first error, else the sum of their numbers, or else their common reply. */
+export class Total {
+  reply: Reply = 0
+  readonly #isPartial: boolean
+
+  /** `isPartial` says that the keys are written one by one, so that an error must not claim that nothing was changed. */
+  constructor(isPartial: boolean) {
+    this.#isPartial = isPartial
   }
 
-  start(): void {
-    const { backend, output, now } = this.host
-    const sink = this.host.isNext(this) ? output : undefined
-    if (!submit(backend, this.#key.command('get'), this, sink, now)) return
-    if (output.isDeferred) this.state = 'deferred'
-    else this.finish(noReply)
-  }
-
-  resolve(outcome: Outcome): void {
-    const hit = hitOf(outcome)
-    if (hit === undefined) this.finish(null)
-    else if (this.host.mayHold(this, hit.value.length)) this.finish(hit.value)
-    else {
-      this.state = 'deferred'
-      this.host.changed(this)
-    }
+  add(reply: Reply): void {
+    if (this.reply instanceof CommandError) return
+    if (typeof this.reply === 'number' && typeof reply === 'number') this.reply += reply
+    else if (!(reply instanceof CommandError && this.#isPartial)) this.reply = reply
+    else this.reply = new CommandError(`${reply.message} The other keys may have been changed.`)
   }
 }
 
 /**
- * A generator that implements a Redis command for one key. It yields Ringhold commands, such as `get`, and receives
- * their outcomes. It returns the Redis reply, or a read-modify-write that produces the reply.
+ * The start of the reply to `MGET`. Clients take every element of that list for a value, so a key that cannot be read
+ * must fail the whole command. The pipeline therefore holds the header back until all reads have ended, or until it is
+ * full. A read that fails after the header was sent counts as a miss.
  */
-export type Script = Generator<CommandView, Reply | Update, Outcome>
+export class ListHeader extends Step {
+  readonly count: number
+  /** Whether the reply is an error instead of a list, so that the replies of the reads are dropped. */
+  hasFailed = false
+  #error: CommandError | undefined
 
-/** A step that runs a `Script`. It finishes synchronously if all of the script's commands do. */
-export class Scripted extends Step implements Receiver, Updater {
-  readonly #key: Key
-  readonly #script: Script
-  /**
-   * True during this step's call of `submit`. A result that arrives at any other time comes from inside the replication
-   * engine, where the next command must not be started synchronously.
-   */
-  #isSubmitting = false
+  constructor(count: number) {
+    super(-1, false)
+    this.count = count
+  }
 
-  constructor(key: Key, kind: 'read' | 'write', script: Script) {
-    super(key.token, kind === 'write')
-    this.#key = key
-    this.#script = script
+  /** Returns the element for the reply of a read. */
+  elementOf(reply: Reply): Reply {
+    if (!(reply instanceof CommandError)) return reply
+    this.#error ??= reply
+    return null
   }
 
   start(): void {
-    this.#continue(undefined, true)
+    this.hasFailed = this.#error !== undefined
+    this.finish(this.#error ?? arrayOf(this.count))
   }
-
-  resolve(outcome: Outcome): void {
-    this.#continue(outcome, this.#isSubmitting)
-  }
-
-  #continue(outcome: Outcome | undefined, maySubmit: boolean): void {
-    let next: IteratorResult<CommandView, Reply | Update>
-    try {
-      next = this.#script.next(outcome as Outcome)
-    } catch (error) {
-      this.reject(error)
-      return
-    }
-    if (next.done && typeof next.value !== 'function') this.finish(next.value)
-    else if (maySubmit) this.#submit(next.value as CommandView | Update)
-    else this.#submitSoon(next.value as CommandView | Update)
-  }
-
-  #submitSoon(work: CommandView | Update): void {
-    queueMicrotask(() => this.#submit(work))
-  }
-
-  #submit(work: CommandView | Update): void {
-    const { backend, updates } = this.host
-    this.#isSubmitting = true
-    if (typeof work === 'function') updates.add(this.#key, work, this)
-    else submit(backend, work, this)
-    this.#isSubmitting = false
-  }
-}
-
-/** Applies an update to a key, and replies with its result. */
-export class Updating extends Step implements Updater {
-  readonly #key: Key
-  readonly #update: Update
-
-  constructor(key: Key, update: Update) {
-    super(key.token, true)
-    this.#key = key
-    this.#update = update
-  }
-
-  start(): void {
-    this.host.updates.add(this.#key, this.#update, this)
-  }
-}
-
-/** Returns the hit in the outcome of a command that reads, or undefined for a miss. */
-export function hitOf(outcome: Outcome): Hit | undefined {
-  const fresh = freshOf(outcome as Hit | Miss)
-  return fresh.type === 'hit' ? fresh : undefined
 }

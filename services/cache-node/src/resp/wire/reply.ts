@@ -22,6 +22,15 @@ export class Verbatim {
   }
 }
 
+/** The replies of several commands, which are sent one after another. */
+export class Replies {
+  readonly list: readonly Reply[]
+
+  constructor(list: readonly Reply[]) {
+    this.list = list
+  }
+}
+
 /**
  * A reply. Bytes and strings are bulk strings, and a string has one character per byte. `null` is the reply for a
  * missing value. A Map or a Set is a flat array in RESP2.
@@ -35,6 +44,7 @@ export type Reply =
   | Raw
   | Verbatim
   | CommandError
+  | Replies
   | Reply[]
   | Map<string, Reply>
   | Set<Reply>
@@ -64,7 +74,7 @@ export function bytesOf(reply: Reply): number {
   if (reply instanceof Uint8Array || typeof reply === 'string') return framingBytes + reply.length
   if (reply instanceof CommandError) return framingBytes + reply.message.length
   let bytes = framingBytes
-  for (const element of reply) bytes += bytesOf(element)
+  for (const element of reply instanceof Replies ? reply.list : reply) bytes += bytesOf(element)
   return bytes
 }
 
@@ -78,6 +88,7 @@ export function encode(writer: FrameWriter, reply: Reply, protocol: Protocol): v
   else if (typeof reply === 'number' || typeof reply === 'bigint') writer.latin1(`:${reply}\r\n`)
   else if (typeof reply === 'string') writer.latin1(`$${reply.length}\r\n${reply}\r\n`)
   else if (reply instanceof CommandError) writer.latin1(`-${printable(reply.message)}\r\n`)
+  else if (reply instanceof Replies) for (const each of reply.list) encode(writer, each, protocol)
   else if (reply instanceof Verbatim) {
     if (protocol === 3) writer.latin1(`=${reply.text.length + 4}\r\ntxt:${reply.text}\r\n`)
     else encode(writer, reply.text, protocol)

@@ -1,0 +1,179 @@
+/**
+ * The coordinator's side of batched forwarding (forward-batches.ts). It executes each command that can start at once,
+ * and declines the others with a `held` frame, so that no command holds back the replies to other clients. The reply
+ * is sent when the writes of the batch have been replicated.
+ */
+import {
+  CommandView,
+  FrameWriter,
+  type Outcome,
+  RingholdError,
+  type Version,
+  writeError,
+  writeHitHead,
+  writeOutcome,
+} from '@ringhold/sdk/protocol'
+import type { ReplicationContext } from '../context.ts'
+import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
+import { ForwardedReader } from '../wire/forwarded.ts'
+import type { PeerReply, PeerRequest } from '../wire/messages.ts'
+import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './command-result.ts'
+import type { LocalExecution } from './local-execution.ts'
+import { lateAfterMs } from './writes.ts'
+
+/** The most bytes of values in the reply to one batch. The commands beyond it are declined. */
+export const answerBytesMax = 262_144
+
+const declined: Outcome = { type: 'held' }
+const nowhere = new Uint8Array(0)
+
+export interface BatchExecutionOptions {
+  readonly context: ReplicationContext
+  /** Validates and executes a command. Returns 'must-wait' if it cannot start at once, for whatever reason. */
+  readonly tryExecute: LocalExecution['tryExecute']
+}
+
+export class BatchExecution {
+  readonly #context: ReplicationContext
+  readonly #tryExecute: LocalExecution['tryExecute']
+  readonly #reader = new ForwardedReader()
+  readonly #command = new CommandView()
+  readonly #writer = new FrameWriter(0)
+  readonly #sink = new AnswerSink(this.#writer)
+
+  constructor({ context, tryExecute }: BatchExecutionOptions) {
+    this.#context = context
+    this.#tryExecute = tryExecute
+  }
+
+  /** Executes a batch that was sent when the sender's clock was at `sentAt`. Throws if a frame is malformed. */
+  serve(
+    { client, frames }: PeerRequest & { type: 'commands' },
+    sentAt: Version,
+    reply: (reply: PeerReply) => void,
+  ): void {
+    const { now, wallMs, clock } = this.#context
+    const command = this.#command
+    const writer = this.#writer
+    const agoMs = clock.agoMs(sentAt, wallMs)
+    const answers = new Answers(writer, reply)
+    writer.clear()
+    this.#reader.feed(frames)
+    while (this.#reader.nextCommand(command)) {
+      const { id, isWrite } = command
+      command.client = client
+      command.guard = isWrite && agoMs >= lateAfterMs ? { version: sentAt, lateAt: now } : undefined
+      const mayStart = (!isWrite || agoMs < command.leftMs) && writer.length < answerBytesMax
+      try {
+        const result = mayStart ? this.#execute(command, answers) : declined
+        if (result !== undefined) writeOutcome(writer, id, result)
+      } catch (error) {
+        if (!(error instanceof RingholdError)) throw error
+        writeError(writer, id, error)
+      }
+    }
+    answers.started()
+  }
+
+  /** Returns a command's outcome, or undefined if it has been written already or is still to come. */
+  #execute(command: CommandView, answers: Answers): Outcome | undefined {
+    const sink = this.#sink
+    sink.id = command.id
+    const done = command.isWrite ? new Answer(answers, command.id) : noCallback
+    const result = this.#tryExecute(command, done, sink)
+    if (result === 'must-wait') return declined
+    if (result === HIT_IN_SINK) return sink.isDeferred ? declined : undefined
+    if (result === undefined) answers.missing++
+    // Only the forwarding node knows whether a late write's client is still waiting.
+    return command.guard !== undefined && result?.outcome.type === 'condition-failed' ? declined : result?.outcome
+  }
+}
+
+/** The callback for reads, which complete synchronously. */
+const noCallback: CommandCallback = { succeed: () => {}, fail: () => {} }
+
+/** Collects the answers of one batch. */
+class Answers {
+  /** The number of writes that are waiting for replicas. */
+  missing = 0
+  readonly #writer: FrameWriter
+  readonly #reply: (reply: PeerReply) => void
+  #immediate: Uint8Array = nowhere
+  readonly #later: Answer[] = []
+
+  /** `writer` is shared by all batches, and is empty between calls. */
+  constructor(writer: FrameWriter, reply: (reply: PeerReply) => void) {
+    this.#writer = writer
+    this.#reply = reply
+  }
+
+  /** Takes the answers that were known at once from the writer, and replies if no other is missing. */
+  started(): void {
+    if (this.#writer.length > 0) this.#immediate = this.#writer.take()
+    if (this.missing === 0) this.#reply({ type: 'answers', frames: this.#immediate })
+  }
+
+  add(answer: Answer): void {
+    if (this.#later.push(answer) < this.missing) return
+    const writer = this.#writer
+    writer.reserve(this.#immediate.length)
+    writer.raw(this.#immediate)
+    for (const { id, result } of this.#later) {
+      if (result instanceof RingholdError) writeError(writer, id, result)
+      else writeOutcome(writer, id, result)
+    }
+    this.#reply({ type: 'answers', frames: writer.take() })
+  }
+}
+
+/** Receives the result of one write of a batch. */
+class Answer implements CommandCallback {
+  readonly id: number
+  result: Outcome | RingholdError = declined
+  readonly #answers: Answers
+
+  constructor(answers: Answers, id: number) {
+    this.#answers = answers
+    this.id = id
+  }
+
+  succeed({ outcome }: CommandResult): void {
+    this.result = outcome
+    this.#answers.add(this)
+  }
+
+  fail(error: RingholdError): void {
+    this.result = error
+    this.#answers.add(this)
+  }
+}
+
+/** Lets the store copy the value of a hit straight into the reply. */
+class AnswerSink implements HitSink {
+  /** The id of the command that is being executed. */
+  id = 0
+  target: Uint8Array = nowhere
+  at = 0
+  length = 0
+  contentType = ''
+  version = 0
+  expiresAt: number | undefined = undefined
+  ttlMs: number | undefined = undefined
+  now = 0
+  isWhole = false
+  tags: Uint8Array | undefined = undefined
+  isDeferred = false
+  readonly #writer: FrameWriter
+
+  constructor(writer: FrameWriter) {
+    this.#writer = writer
+  }
+
+  onFound(): void {
+    const writer = this.#writer
+    this.isDeferred = writer.length + this.length > answerBytesMax
+    this.ttlMs = ttlMsLeft(this.expiresAt, this.now)
+    if (!this.isDeferred) this.at = writeHitHead(writer, this.id, this, this.length)
+    this.target = this.isDeferred ? nowhere : writer.buffer
+  }
+}

@@ -1,0 +1,247 @@
+/**
+ * Forwards the commands of clients that do not know the ring in batches, one request per coordinator and event-loop
+ * iteration. The coordinator executes what it can at once, and declines the rest (batch-execution.ts).
+ *
+ *      command ─► batch ─► coordinator ─┬─► outcome ─► client
+ *                                       └─► declined, refused, slow or lost ─► routing.ts, one command at a time
+ *
+ * A batch has one reply, so its commands must not wait for different things. Reads therefore travel apart from writes,
+ * and writes are grouped by the replicas that they wait for.
+ */
+import {
+  type CommandView,
+  FrameReader,
+  FrameWriter,
+  RingholdError,
+  readAnswer,
+  type Version,
+} from '@ringhold/sdk/protocol'
+import type { ReplicationContext } from '../context.ts'
+import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
+import type { Readiness } from '../ownership/decide.ts'
+import type { Ownership } from '../ownership/ownership.ts'
+import type { PeerStates } from '../peer-states.ts'
+import type { PeerRpc } from '../rpc.ts'
+import { writeForwarded } from '../wire/forwarded.ts'
+import { messageBytesMax } from '../wire/layout.ts'
+import type { RpcResult } from '../wire/messages.ts'
+import type { CommandCallback } from './command-result.ts'
+import type { Counters } from './local-execution.ts'
+import type { Replica, ReplicaLogs } from './replica-logs.ts'
+import { type Routing, replyMarginMs } from './routing.ts'
+import { attemptTimeoutMs, bytesOf, newPendingCommand, type PendingCommand, type WaitingCommands } from './waiting.ts'
+
+/** A batch is sent as soon as it has this many commands or bytes. */
+const commandsMax = 512
+const bytesMax = 65_536
+/** A command with a larger value or program, or an operation that may have a larger reply, is forwarded on its own. */
+export const batchedBytesMax = 8_192
+
+/** The commands for one coordinator. Their position is their id in the request and the reply. */
+class Batch {
+  readonly owner: string
+  readonly isWrite: boolean
+  /** The time within which the coordinator may start a write. */
+  readonly leftMs: number
+  readonly commands: CommandView[] = []
+  readonly callbacks: CommandCallback[] = []
+  /** For each write, the sequence number of its idempotency key, and the version that is reserved for its retries. */
+  readonly sequences: number[] = []
+  readonly reserved: Version[] = []
+  /** The routing state of each command, once the batch is so slow that its reads are hedged. Until then it is empty. */
+  readonly pending: PendingCommand[] = []
+  bytes = 0
+  sentAt = 0
+
+  constructor(owner: string, isWrite: boolean, leftMs: number) {
+    this.owner = owner
+    this.isWrite = isWrite
+    this.leftMs = leftMs
+  }
+}
+
+export interface ForwardBatchesOptions {
+  readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
+  readonly ownership: Ownership
+  readonly replicas: ReplicaLogs
+  readonly waiting: WaitingCommands
+  readonly routing: Routing
+  readonly hedges: HedgedForwards
+  readonly counters: Counters
+  readonly readiness: (now: number) => Readiness
+}
+
+export class ForwardBatches {
+  readonly #options: ForwardBatchesOptions
+  readonly #context: ReplicationContext
+  /** The unsent batches: those of reads by their coordinator, and those of writes by the list of their owners. */
+  readonly #open = new Map<Replica | readonly Replica[], Batch>()
+  readonly #writer = new FrameWriter(0)
+  readonly #reader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
+
+  constructor(options: ForwardBatchesOptions) {
+    this.#options = options
+    this.#context = options.context
+  }
+
+  /** Whether any batch is waiting for `flush()`. */
+  get hasUnsent(): boolean {
+    return this.#open.size > 0
+  }
+
+  /**
+   * Adds a command to the batch for its coordinator. Returns false, and does nothing, if the command must be routed on
+   * its own.
+   */
+  add(command: CommandView, done: CommandCallback): boolean {
+    const { ownership, replicas, waiting, counters } = this.#options
+    const { token, isWrite } = command
+    const bytes = bytesOf(command)
+    if (bytes > batchedBytesMax || !this.#isSimple(command) || ownership.state(token) !== 'none') return false
+    const owners = replicas.of(token)
+    const [first] = owners
+    if (first === undefined || first.name !== this.#context.ring.coordinator(token)) return false
+    const group = isWrite ? owners : first
+    const batch = this.#open.get(group) ?? this.#begin(group, first.name, command)
+    if (batch === undefined || !waiting.admitBatched(command)) return false
+    counters.forwarded++
+    batch.commands.push(command.isBorrowed ? command.kept() : command)
+    batch.callbacks.push(done)
+    batch.bytes += bytes
+    if (batch.commands.length >= commandsMax || batch.bytes >= bytesMax) {
+      this.#open.delete(group)
+      this.#send(batch)
+    }
+    return true
+  }
+
+  /** Sends all batches. */
+  flush(): void {
+    if (this.#open.size === 0) return
+    for (const batch of this.#open.values()) this.#send(batch)
+    this.#open.clear()
+  }
+
+  /**
+   * Returns whether a command needs no order among others, has no deadline or history of its own, and cannot have a
+   * large reply unless it is a get.
+   */
+  #isSimple({ type, client, sequence, reserved, dueAt, guard, valueBytesMax = 0 }: CommandView): boolean {
+    if (type === 'lease' || type === 'take' || type === 'get-and-touch' || valueBytesMax > batchedBytesMax) return false
+    const isFirstAttempt = client === 0 && sequence === 0 && reserved === 0
+    const isLate = guard !== undefined && guard.lateAt <= this.#context.now
+    return isFirstAttempt && dueAt === Number.POSITIVE_INFINITY && !isLate
+  }
+
+  /** Opens a batch, unless this node or the coordinator is in any state that routing has to handle. */
+  #begin(group: Replica | readonly Replica[], owner: string, command: CommandView): Batch | undefined {
+    const { peers, rpc, readiness } = this.#options
+    const isHealthy = peers.stateOf(owner) === 'responding' && !peers.isSuspect(owner) && !peers.isUnreachable(owner)
+    if (!isHealthy || peers.lacksBatches(owner) || readiness(this.#context.now) !== 'yes') return undefined
+    const batch = new Batch(owner, command.isWrite, attemptTimeoutMs(command, this.#context, rpc.roundTrips))
+    this.#open.set(group, batch)
+    return batch
+  }
+
+  #send(batch: Batch): void {
+    const { rpc } = this.#options
+    const { now, wallMs, clock } = this.#context
+    const { owner, isWrite, leftMs, commands } = batch
+    for (let id = 0; id < commands.length; id++) {
+      const sequence = isWrite ? this.#context.nextForwardedSequence() : 0
+      if (isWrite) {
+        batch.sequences.push(sequence)
+        batch.reserved.push(clock.next(wallMs))
+      }
+      writeForwarded(this.#writer, commands[id] as CommandView, {
+        id,
+        isDirect: false,
+        sequence,
+        leftMs,
+        hasValueLimit: true,
+      })
+    }
+    batch.sentAt = now
+    rpc.send({
+      to: owner,
+      request: { type: 'commands', client: isWrite ? this.#context.forwardingClient : 0, frames: this.#writer.take() },
+      onResult: (result) => this.#completed(batch, result),
+      timeoutMs: isWrite ? leftMs + replyMarginMs(this.#context, rpc.roundTrips) : leftMs,
+      onSlow: isWrite ? undefined : () => this.#hedge(batch),
+    })
+  }
+
+  #hedge(batch: Batch): void {
+    const { waiting, hedges } = this.#options
+    if (batch.pending.length === 0) {
+      waiting.dismissBatched(batch.commands)
+      for (let id = 0; id < batch.commands.length; id++) batch.pending.push(this.#pendingOf(batch, id))
+    }
+    for (const pending of batch.pending) hedges.slow(pending, batch.owner)
+  }
+
+  #completed(batch: Batch, result: RpcResult): void {
+    const { waiting, peers } = this.#options
+    const { owner, commands } = batch
+    if (batch.pending.length === 0) waiting.dismissBatched(commands)
+    const reply = result.type === 'reply' ? result.reply : undefined
+    if (reply?.type === 'answers') {
+      this.#answered(batch, reply.frames)
+      return
+    }
+    const isUnsupported = reply?.type === 'refused' && reply.error.code === 'RINGHOLD_UNSUPPORTED'
+    if (isUnsupported) peers.batchUnsupported(owner)
+    for (let id = 0; id < commands.length; id++) this.#route(batch, id, isUnsupported ? 'declined' : result)
+  }
+
+  #answered(batch: Batch, frames: Uint8Array): void {
+    const { owner, callbacks, pending } = batch
+    const reader = this.#reader
+    reader.feed(frames)
+    while (reader.next()) {
+      const { id } = reader
+      const outcome = readAnswer(reader)
+      const done = callbacks[id]
+      if (done === undefined) throw reader.bad(`the batch has no command with the id ${id}`)
+      if (outcome instanceof RingholdError)
+        this.#route(batch, id, { type: 'reply', reply: { type: 'refused', error: outcome } })
+      else if (outcome.type === 'held') this.#route(batch, id, 'declined')
+      else if (pending.length > 0) this.#route(batch, id, { type: 'reply', reply: { type: 'outcome', outcome } })
+      else done.succeed({ outcome, by: owner })
+    }
+  }
+
+  /** Hands a command to routing, as if it had been forwarded on its own with this result. */
+  #route(batch: Batch, id: number, result: RpcResult | 'declined'): void {
+    const { routing } = this.#options
+    const pending = batch.pending[id] ?? this.#pendingOf(batch, id)
+    if (result === 'declined') {
+      routing.resume(pending)
+      return
+    }
+    if (batch.isWrite) {
+      pending.command.client = this.#context.forwardingClient
+      pending.command.sequence = batch.sequences[id] as number
+      pending.reserved = batch.reserved[id] as Version
+    }
+    routing.forwardCompleted(pending, batch, result)
+  }
+
+  #pendingOf({ commands, callbacks, sentAt }: Batch, id: number): PendingCommand {
+    const { waiting, rpc } = this.#options
+    const { settings } = this.#context
+    const command = commands[id] as CommandView
+    const { token, dueAt } = command
+    const done = callbacks[id] as CommandCallback
+    const pending = newPendingCommand(
+      { command, token, origin: 'plain', done, dueAt },
+      { now: sentAt, settings },
+      rpc.roundTrips,
+    )
+    pending.rankedUnder = this.#context.ring.checksum
+    waiting.admitUnbatched(pending)
+    return pending
+  }
+}

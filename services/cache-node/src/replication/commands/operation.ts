@@ -1,0 +1,187 @@
+/**
+ * An operation is a small program that the coordinator runs on one key, atomically and at one instant:
+ *
+ *      (entry, time) ─► (entry, reply)
+ *
+ * The Redis port sends its commands to the data in this form. The replication engine treats the program and the reply
+ * as opaque bytes, and replicates the resulting entry as an ordinary write. An operation travels as a `get` command if
+ * it only reads, and otherwise as a `set` command. Its reply comes back as the value of a hit.
+ */
+import type { CommandView, Outcome, Version } from '@ringhold/sdk/protocol'
+import { freshOf } from '../../store/content-types.ts'
+import type { Entry, ReadTarget } from '../../store/store.ts'
+import type { ReplicationContext } from '../context.ts'
+import type { OpenRounds } from '../invalidation/open-rounds.ts'
+import type { Ownership } from '../ownership/ownership.ts'
+import { type DerivedWrite, replyType } from './derive.ts'
+import type { Counters } from './local-execution.ts'
+
+/** A key's entry as an operation sees it. Reading `value` may copy it out of the store, but `valueBytes` is free. */
+export interface OperationEntry extends Omit<Entry, 'version'> {
+  readonly valueBytes: number
+}
+
+/** The time of an operation. `now` is monotonic like an entry's `expiresAt`, and `wallMs` is Unix time. */
+export interface OperationTime {
+  readonly now: number
+  readonly wallMs: number
+}
+
+export interface OperationResult {
+  /** Whether the operation has written or deleted the key. If so, `entry` is the new entry, or undefined for none. */
+  readonly isWritten: boolean
+  readonly entry: OperationEntry | undefined
+  readonly reply: Uint8Array
+  /** The reads that count in the node's statistics. */
+  readonly hits: number
+  readonly misses: number
+}
+
+/** Runs an operation's program. It must have no side effects, because the engine may discard a result and run it again. */
+export type Operate = (program: Uint8Array, entry: OperationEntry | undefined, time: OperationTime) => OperationResult
+
+/**
+ * The largest reply that is saved to answer a retry. It is replicated together with the new value, and both must fit
+ * into one peer message. A retry of an operation with a larger reply reports an unknown outcome.
+ */
+export const savedReplyBytesMax = 4_194_304
+
+const nowhere = new Uint8Array(0)
+
+export interface OperationsOptions {
+  readonly context: ReplicationContext
+  readonly ownership: Ownership
+  readonly openRounds: OpenRounds
+  readonly counters: Counters
+  readonly operate: Operate
+}
+
+/** Runs operations on the entries of the local store. */
+export class Operations {
+  readonly #options: OperationsOptions
+  readonly #context: ReplicationContext
+  readonly #head = new EntryHead()
+
+  constructor(options: OperationsOptions) {
+    this.#options = options
+    this.#context = options.context
+  }
+
+  /** Runs an operation that only reads. */
+  read(command: CommandView): Outcome {
+    const result = this.#run(command, this.#stored(command))
+    this.#count(command, result)
+    return outcomeOf(result.reply, 0)
+  }
+
+  /**
+   * Runs an operation that may write, and returns its write, or its outcome if it has written nothing. `pending` is the
+   * entry that the key's writes in flight will leave. A reply that rests on those writes may only be sent after them,
+   * so if there is nothing to write, the operation must wait and run again.
+   */
+  derive(command: CommandView, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
+    const fresh = pending && freshOf(pending, this.#context.now)
+    const before = pending === undefined ? this.#stored(command) : fresh && entryOf(fresh)
+    const result = this.#run(command, before)
+    const { isWritten, entry, reply } = result
+    if (!isWritten && pending !== undefined) return 'must-wait'
+    this.#count(command, result)
+    if (!isWritten) return outcomeOf(reply, 0)
+    return {
+      entry: entry && {
+        value: entry.value,
+        contentType: entry.contentType,
+        expiresAt: entry.expiresAt,
+        tags: entry.tags,
+      },
+      isReplySaved: reply.length <= savedReplyBytesMax,
+      outcome: (version) => outcomeOf(reply, version),
+    }
+  }
+
+  #run(command: CommandView, entry: OperationEntry | undefined): OperationResult {
+    return this.#options.operate(command.operation as Uint8Array, entry, this.#context)
+  }
+
+  /**
+   * Returns the key's stored entry. For a write, an entry that an invalidation in progress is about to delete counts as
+   * absent, because a new version would let it survive (see open-rounds.ts).
+   */
+  #stored(command: CommandView): OperationEntry | undefined {
+    const { store, now } = this.#context
+    const { ownership, openRounds } = this.#options
+    const head = this.#head
+    if (store.readInto(command.token, command, now, head) !== 'hit') return undefined
+    const entry = new StoredEntry(head, command, this.#context)
+    const inheritedUpTo = ownership.inheritedUpTo(command.token)
+    if (command.isWrite && openRounds.coversInherited(command.cache, entry, inheritedUpTo)) return undefined
+    return entry.isFresh ? entry : undefined
+  }
+
+  #count({ cache }: CommandView, { hits, misses }: OperationResult): void {
+    if (hits + misses === 0) return
+    const { counters } = this.#options
+    const ofCache = counters.cacheReads.of(cache)
+    counters.hits += hits
+    counters.misses += misses
+    ofCache.hits += hits
+    ofCache.misses += misses
+  }
+}
+
+/** A read target that receives everything about an entry except its value. */
+class EntryHead implements ReadTarget {
+  readonly isWhole = true
+  target = nowhere
+  at = 0
+  length = 0
+  contentType = ''
+  version = 0
+  expiresAt: number | undefined = undefined
+  tags: Uint8Array | undefined = undefined
+  /** The entry's tags. The store sets `tags` only during `onFound`. */
+  foundTags: Uint8Array | undefined = undefined
+
+  onFound(): void {
+    this.foundTags = this.tags
+  }
+}
+
+/** An entry whose value stays in the store until it is needed. It is valid only while its operation runs. */
+class StoredEntry implements OperationEntry {
+  /** Whether ordinary reads see the entry, which they do not if it is a stale value or a cached miss of `getOrSet`. */
+  readonly isFresh: boolean
+  readonly valueBytes: number
+  readonly contentType: string
+  readonly version: Version
+  readonly expiresAt: number | undefined
+  readonly tags: Uint8Array | undefined
+  readonly #command: CommandView
+  readonly #context: ReplicationContext
+  #value: Uint8Array | undefined
+
+  constructor(head: EntryHead, command: CommandView, context: ReplicationContext) {
+    const fresh = freshOf(head, context.now)
+    this.isFresh = fresh !== undefined
+    this.valueBytes = head.length
+    this.contentType = (fresh ?? head).contentType
+    this.version = head.version
+    this.expiresAt = (fresh ?? head).expiresAt
+    this.tags = head.foundTags
+    this.#command = command
+    this.#context = context
+  }
+
+  get value(): Uint8Array {
+    this.#value ??= (this.#context.store.change(this.#command, this.#context.now) as Entry).value
+    return this.#value
+  }
+}
+
+function entryOf({ value, contentType, expiresAt, tags }: Entry): OperationEntry {
+  return { value, valueBytes: value.length, contentType, expiresAt, tags }
+}
+
+function outcomeOf(reply: Uint8Array, version: Version): Outcome {
+  return { type: 'hit', value: reply, contentType: replyType, version }
+}

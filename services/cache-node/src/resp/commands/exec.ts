@@ -1,0 +1,126 @@
+/**
+ * Turns the commands of a `MULTI` into steps.
+ *
+ *      SET a 0 NX · INCR a │ MSET b 1 c 2 │ GET d
+ *      one operation       │ two steps    │ one step         each stage starts when the one before it has ended
+ *
+ * Neighbouring commands on one key become one operation, which is atomic and isolated.
+ */
+import type { Key } from '../execution/key.ts'
+import { Operating } from '../execution/operating.ts'
+import { DeferredReply, errorReplyOf, type Part, Sequence, Stage, Step, Total, type Work } from '../execution/steps.ts'
+import { arrayOf, noReply } from '../wire/reply.ts'
+import type { Call } from './command.ts'
+import { keyCommandOf, workOf } from './each-key.ts'
+import { Folds } from './folds.ts'
+import type { QueuedCalls } from './queued-calls.ts'
+
+/**
+ * The most commands of a `MULTI` that take effect strictly in order. A longer one is a bulk load, which keeps only the
+ * order of the commands on each key, and so does not wait for one round trip after another.
+ */
+export const orderedCommandsMax = 32
+/** A command with more keys than this is not checked for naming the same key every time. */
+const comparedKeysMax = 16
+
+/** Returns the steps and replies of `EXEC`. */
+export function* execParts(calls: QueuedCalls): Generator<Part> {
+  const folds = new Folds(calls)
+  yield* folds.find()
+  yield arrayOf(calls.length)
+  let before: Stage | undefined
+  for (let index = 0; index < calls.length; ) {
+    const stage = calls.length <= orderedCommandsMax ? new Stage(before) : undefined
+    const end = yield* endOfRun(calls, index)
+    const parts = end - index > 1 ? runParts(calls, folds, index, end) : callParts(calls, folds, index)
+    for (const part of parts) {
+      if (stage !== undefined && part instanceof Step && part.token >= 0) {
+        part.stage = stage
+        before = stage
+      }
+      yield part
+    }
+    index = end
+  }
+}
+
+/**
+ * Returns the index after the neighbouring commands on one key that start at `first`. Commands between them that use
+ * no key, such as `PING`, do not end the run.
+ */
+function* endOfRun(calls: QueuedCalls, first: number): Generator<Part, number> {
+  const key = first + 1 < calls.length ? onlyKeyOf(calls.callAt(first)) : undefined
+  let end = first + 1
+  for (let index = end; key !== undefined && index < calls.length; index++) {
+    if (calls.commandAt(index).access !== undefined) {
+      if (!onlyKeyOf(calls.callAt(index))?.equals(key)) break
+      end = index + 1
+    }
+    yield noReply
+  }
+  return end
+}
+
+/** Returns a call's key, or undefined if it has none or several different ones. */
+function onlyKeyOf(call: Call): Key | undefined {
+  const { keyStep, request } = call
+  if (keyStep === 0 || request.count > 1 + keyStep * comparedKeysMax) return undefined
+  const key = call.key()
+  for (let index = 1 + keyStep; index < request.count; index += keyStep)
+    if (!call.key(index).equals(key)) return undefined
+  return key
+}
+
+function callParts(calls: QueuedCalls, folds: Folds, index: number): Iterable<Part> {
+  const folded = folds.replyAt(index)
+  if (folded !== undefined) return [new DeferredReply(() => folded.reply)]
+  return partsOf(workOf(calls.callAt(index), (_, keyAt) => folds.take(index, keyAt)))
+}
+
+function partsOf(work: Work): Iterable<Part> {
+  return work instanceof Sequence ? work.parts : [work]
+}
+
+/** Returns the steps for the commands from `first` up to `end`, which all have the same key or none. */
+function* runParts(calls: QueuedCalls, folds: Folds, first: number, end: number): Generator<Part> {
+  const key = calls.callAt(first).key()
+  let step = new Operating(key)
+  for (let index = first; index < end; index++) {
+    const call = calls.callAt(index)
+    if (!step.hasCapacityFor(call.request)) {
+      yield step
+      step = new Operating(key)
+    }
+    const folded = folds.replyAt(index)
+    if (folded !== undefined) step.addReply(folded)
+    else if (call.keyStep > 0) addCall(step, call, (keyAt) => folds.take(index, keyAt))
+    else {
+      const work = workOf(call)
+      if (work instanceof Step || work instanceof Sequence) {
+        yield step
+        yield* partsOf(work)
+        step = new Operating(key)
+      } else step.addReply(work)
+    }
+    yield noReply
+  }
+  yield step
+}
+
+function addCall(step: Operating, call: Call, foldOf: (keyAt: number) => ReturnType<Folds['take']>): void {
+  const { command, request, keyStep } = call
+  try {
+    command.check?.(call)
+  } catch (error) {
+    step.addReply(errorReplyOf(error, call.client.backend))
+    return
+  }
+  const total = command.isList || request.count <= 1 + keyStep ? undefined : new Total(false)
+  if (command.isList) step.addReply(arrayOf(request.count - 1))
+  for (let keyAt = 1; keyAt < request.count; keyAt += keyStep) {
+    step.add(keyCommandOf(call, keyAt, total))
+    const fold = foldOf(keyAt)
+    if (fold !== undefined) step.add(fold)
+  }
+  if (total !== undefined) step.addReply(total)
+}

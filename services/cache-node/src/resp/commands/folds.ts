@@ -1,0 +1,82 @@
+/**
+ * Folds an `EXPIRE` inside `MULTI` into the last write of its key, although other commands come between them. The write
+ * then sets value and TTL together, so that a crash cannot leave the key without its TTL.
+ */
+import type { KeyCommand } from '../execution/operating.ts'
+import { type Part, Total } from '../execution/steps.ts'
+import { CommandError } from '../wire/errors.ts'
+import { noReply } from '../wire/reply.ts'
+import type { Call } from './command.ts'
+import { keyCommandOf } from './each-key.ts'
+import { Expire, expireUnits } from './expiry.ts'
+import type { QueuedCalls } from './queued-calls.ts'
+
+/** The commands that read a TTL. An `EXPIRE` is not moved in front of them. */
+const ttlReads = new Set(['ttl', 'pttl', 'expiretime', 'pexpiretime'])
+/** The search yields after this many commands or keys, so that the connection can end its time slice. */
+const searchedPerYield = 16
+/** A write's position is its command's index times this number, plus the index of its key among the arguments. */
+const argumentsPerCommand = 2 ** 21
+
+export class Folds {
+  readonly #calls: QueuedCalls
+  /** The index of each folded `EXPIRE`, by the position of the write that it joins. */
+  readonly #byWrite = new Map<number, number>()
+  /** The replies of the folded `EXPIRE` commands that have been started, by their index. */
+  readonly #replies = new Map<number, Total>()
+
+  constructor(calls: QueuedCalls) {
+    this.#calls = calls
+  }
+
+  /** Finds the folds. It reads the commands from last to first, so that it only has to remember the keys of `EXPIRE`. */
+  *find(): Generator<Part> {
+    const calls = this.#calls
+    const expires = new Map<string, number>()
+    let searched = 0
+    for (let index = calls.length - 1; index >= 0; index--) {
+      const { name, access, keys } = calls.commandAt(index)
+      if (access === 'clear') expires.clear()
+      const isIrrelevant = keys === undefined || (access === 'get' && !ttlReads.has(name))
+      if (isIrrelevant || (expires.size === 0 && !expireUnits.has(name))) continue
+      const call = calls.callAt(index)
+      const { keyStep, request } = call
+      for (let keyAt = request.count - 1 - ((request.count - 2) % keyStep); keyAt > 0; keyAt -= keyStep) {
+        const { id } = call.key(keyAt)
+        const expireAt = expires.get(id)
+        if (expireAt !== undefined && (access === 'set' || access === 'increment'))
+          this.#byWrite.set(index * argumentsPerCommand + keyAt, expireAt)
+        if (setsTtl(call)) expires.set(id, index)
+        else expires.delete(id)
+        if (++searched % searchedPerYield === 0 || request.lengthOf(keyAt) > 4_096) yield noReply
+      }
+    }
+  }
+
+  /** Returns the `EXPIRE` that is folded into a write, which the caller must run, or undefined if there is none. */
+  take(index: number, keyAt: number): KeyCommand | undefined {
+    const expireAt = this.#byWrite.get(index * argumentsPerCommand + keyAt)
+    if (expireAt === undefined) return undefined
+    const total = new Total(false)
+    this.#replies.set(expireAt, total)
+    return keyCommandOf(this.#calls.callAt(expireAt), 1, total)
+  }
+
+  /** Returns the reply of the command at an index if it has been taken, and undefined if it still has to run. */
+  replyAt(index: number): Total | undefined {
+    const total = this.#replies.get(index)
+    this.#replies.delete(index)
+    return total
+  }
+}
+
+/** Returns whether a call is a valid `EXPIRE` with a time in the future. */
+function setsTtl(call: Call): boolean {
+  const unit = expireUnits.get(call.command.name)
+  try {
+    return unit !== undefined && new Expire(call, unit, Date.now()).ttlMs > 0
+  } catch (error) {
+    if (error instanceof CommandError) return false
+    throw error
+  }
+}

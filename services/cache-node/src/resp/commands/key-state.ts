@@ -1,0 +1,128 @@
+/** One key as the commands of an operation read and change it. Nothing reaches the store until they have all run. */
+import type { OperationEntry, OperationTime } from '../../replication/commands/operation.ts'
+import { ttlMsLeft } from '../../replication/hit-sink.ts'
+import type { ProgramSettings } from '../wire/program.ts'
+import { checkSize, contentTypeOf } from './values.ts'
+
+/** An entry that a command has written. Its content type is computed only if it is the operation's final entry. */
+class WrittenEntry implements OperationEntry {
+  readonly value: Uint8Array
+  readonly valueBytes: number
+  readonly expiresAt: number | undefined
+  readonly tags: Uint8Array | undefined
+  /** The content type, or undefined if it follows from the value. */
+  readonly givenType: string | undefined
+
+  constructor(value: Uint8Array, expiresAt: number | undefined, tags?: Uint8Array, givenType?: string) {
+    this.value = value
+    this.valueBytes = value.length
+    this.expiresAt = expiresAt
+    this.tags = tags
+    this.givenType = givenType
+  }
+
+  get contentType(): string {
+    return this.givenType ?? contentTypeOf(this.value)
+  }
+}
+
+export class KeyState {
+  /** The key's entry, or undefined if the key does not exist. A write replaces the object, and never changes it. */
+  entry: OperationEntry | undefined
+  isWritten = false
+  hits = 0
+  misses = 0
+  /** The work of the commands so far. One unit is the copying of a byte, or about a nanosecond. */
+  work = 0
+  readonly settings: ProgramSettings
+  /** The Unix time of the operation, in milliseconds. */
+  readonly wallMs: number
+  readonly #now: number
+  /** The result of the last `append`, and the buffer that has it at its start, with space for more. */
+  #appended: { readonly value: Uint8Array; readonly buffer: Uint8Array } | undefined
+
+  constructor(entry: OperationEntry | undefined, settings: ProgramSettings, { now, wallMs }: OperationTime) {
+    this.entry = entry
+    this.settings = settings
+    this.wallMs = wallMs
+    this.#now = now
+  }
+
+  /** The remaining TTL in milliseconds, or undefined if the key does not exist or never expires. */
+  get ttlMs(): number | undefined {
+    return ttlMsLeft(this.entry?.expiresAt, this.#now)
+  }
+
+  /** The entry's content type, unless a command of this operation has left it to follow from the value. */
+  get contentType(): string | undefined {
+    return this.entry instanceof WrittenEntry ? this.entry.givenType : this.entry?.contentType
+  }
+
+  /** Returns the entry, and counts a hit or a miss. */
+  read(): OperationEntry | undefined {
+    if (this.entry === undefined) this.misses++
+    else this.hits++
+    return this.entry
+  }
+
+  /**
+   * Stores a new value without tags. Without a TTL, it gets the cache's default, and with 'kept', that of the entry that
+   * it replaces. A TTL that is not positive deletes the key.
+   */
+  replace(value: Uint8Array, ttlMs: number | 'kept' | undefined): void {
+    checkSize(this.settings, value.length)
+    if (ttlMs === 'kept') this.#write(new WrittenEntry(value, this.#keptExpiry()))
+    else if (ttlMs !== undefined && ttlMs <= 0) this.delete()
+    else this.#write(new WrittenEntry(value, this.#expiryOf(ttlMs ?? this.settings.defaultTtlMs)))
+  }
+
+  /** Changes the value, and keeps the entry's tags and TTL. */
+  modify(value: Uint8Array, contentType?: string): void {
+    checkSize(this.settings, value.length)
+    this.#write(new WrittenEntry(value, this.#keptExpiry(), this.entry?.tags, contentType))
+  }
+
+  /** Adds bytes to the end of the value, and returns its new length. Many calls together take linear time. */
+  append(suffix: Uint8Array): number {
+    const before = this.entry?.valueBytes ?? 0
+    const length = before + suffix.length
+    checkSize(this.settings, length)
+    const isRepeated = this.#appended !== undefined && this.#appended.value === this.entry?.value
+    let buffer = isRepeated ? this.#appended?.buffer : undefined
+    if (buffer === undefined || buffer.length < length) {
+      buffer = new Uint8Array(isRepeated ? 2 * length : length)
+      if (this.entry !== undefined) buffer.set(this.entry.value)
+      this.work += before
+    }
+    buffer.set(suffix, before)
+    this.#appended = { value: buffer.subarray(0, length), buffer }
+    this.modify(this.#appended.value)
+    return length
+  }
+
+  /** Changes the TTL of an existing key. Undefined removes it, and a TTL that is not positive deletes the key. */
+  expire(ttlMs: number | undefined): void {
+    const { entry } = this
+    if (entry === undefined) return
+    if (ttlMs !== undefined && ttlMs <= 0) this.delete()
+    else this.#write(new WrittenEntry(entry.value, this.#expiryOf(ttlMs), entry.tags, this.contentType))
+  }
+
+  /** Deletes the key. Even for a missing key this is a write, which ends the loads of `getOrSet` that are in progress. */
+  delete(): void {
+    this.#write(undefined)
+  }
+
+  #write(entry: OperationEntry | undefined): void {
+    this.entry = entry
+    this.isWritten = true
+  }
+
+  #keptExpiry(): number | undefined {
+    return this.entry === undefined ? this.#expiryOf(this.settings.defaultTtlMs) : this.entry.expiresAt
+  }
+
+  #expiryOf(ttlMs: number | undefined): number | undefined {
+    return ttlMs === undefined ? undefined : this.#now + ttlMs
+  }
+}

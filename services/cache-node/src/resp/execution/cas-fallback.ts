@@ -1,0 +1,157 @@
+/**
+ * Runs operations on this node when a key's coordinator is of version 0.2.0, which cannot run them. Only a rolling
+ * upgrade from that version needs this file.
+ *
+ *      read the entry ─► run all waiting operations ─► write if the version is unchanged ─► reply, or start again
+ *
+ * A node runs one round per key at a time, for all its connections together.
+ */
+import {
+  type CommandView,
+  type Counted,
+  freshOf,
+  type Hit,
+  type Miss,
+  type Outcome,
+  RingholdError,
+} from '@ringhold/sdk/protocol'
+import { replyType } from '../../replication/commands/derive.ts'
+import type { OperationEntry } from '../../replication/commands/operation.ts'
+import { parseInteger } from '../wire/integer.ts'
+import { isConflict, type Receiver, retryMsMax, submit } from './attempts.ts'
+import type { Backend } from './backend.ts'
+import type { Key } from './key.ts'
+
+interface Waiting {
+  readonly program: Uint8Array
+  readonly receiver: Receiver
+}
+
+interface Round {
+  readonly entry: OperationEntry | undefined
+  readonly isWritten: boolean
+  readonly replies: readonly Uint8Array[]
+}
+
+/** The most operations of one key that are combined into one write. */
+const roundOperations = 64
+
+export class CasFallback {
+  readonly #backend: Backend
+  readonly #queues = new Map<string, Waiting[]>()
+
+  constructor(backend: Backend) {
+    this.#backend = backend
+  }
+
+  /** Runs an operation that no node has executed. It may be called from inside the replication engine. */
+  run(key: Key, program: Uint8Array, receiver: Receiver): void {
+    const { id } = key
+    const queue = this.#queues.get(id) ?? []
+    queue.push({ program, receiver })
+    if (this.#queues.has(id)) return
+    this.#queues.set(id, queue)
+    queueMicrotask(() => this.#drain(key, queue))
+  }
+
+  async #drain(key: Key, queue: Waiting[]): Promise<void> {
+    while (queue.length > 0) {
+      const batch = queue.splice(0, roundOperations)
+      try {
+        let replies = await this.#round(key, batch)
+        for (const startedAt = this.#backend.now(); replies === undefined; replies = await this.#round(key, batch)) {
+          const detail = `other clients kept changing the key for ${retryMsMax} ms, so it could not be updated atomically`
+          if (this.#backend.now() - startedAt > retryMsMax) throw new RingholdError('RINGHOLD_OVERLOADED', { detail })
+        }
+        for (const [at, value] of replies.entries())
+          batch[at]?.receiver.resolve({ type: 'hit', value, contentType: replyType, version: 0 })
+      } catch (error) {
+        for (const { receiver } of batch) receiver.reject(error)
+      }
+    }
+    this.#queues.delete(key.id)
+  }
+
+  /** Returns the replies of a batch, or undefined if the key was changed meanwhile. Times count from the read. */
+  async #round(key: Key, batch: readonly Waiting[]): Promise<readonly Uint8Array[] | undefined> {
+    const read = key.command('get')
+    read.isWhole = true
+    const found = freshOf((await this.#execute(read, batch)) as Hit | Miss)
+    const before =
+      found.type === 'hit' ? { ...found, valueBytes: found.value.length, expiresAt: found.ttlMs } : undefined
+    const { entry, isWritten, replies } = this.#operate(batch, before)
+    if (!isWritten || (entry ?? before) === undefined) return replies
+    if (before !== undefined && this.#isAddition(batch, before, entry)) return this.#add(key, batch, before, entry)
+    const write = key.command(entry === undefined ? 'delete' : 'set')
+    write.condition = before === undefined ? { type: 'absent' } : { type: 'version', versions: [before.version] }
+    if (entry !== undefined) {
+      const { value, contentType, tags, expiresAt } = entry
+      // A TTL that was read is rounded up. Writing it back unchanged would keep a busy key from ever expiring.
+      const ttlMs = expiresAt !== undefined && expiresAt === before?.expiresAt ? Math.max(1, expiresAt - 1) : expiresAt
+      Object.assign(write, { value, contentType, tags, ttlMs, neverExpires: ttlMs === undefined })
+    }
+    return isConflict(await this.#execute(write, batch)) ? undefined : replies
+  }
+
+  /** Returns whether a batch adds the same amount to a counter whatever its value, and leaves it a TTL if it has one. */
+  #isAddition(
+    batch: readonly Waiting[],
+    before: OperationEntry,
+    after: OperationEntry | undefined,
+  ): after is OperationEntry {
+    const [from, to] = [parseInteger(before.value), after && parseInteger(after.value)]
+    if (from === undefined || to === undefined || (before.expiresAt && !after?.expiresAt)) return false
+    const next = this.#operate(batch, withCount(before, from + 1n)).entry
+    return next !== undefined && parseInteger(next.value) === to + 1n
+  }
+
+  /**
+   * Runs a batch as an increment. Old nodes keep incrementing a busy counter, so a write that requires an unchanged
+   * version might never succeed.
+   */
+  async #add(
+    key: Key,
+    batch: readonly Waiting[],
+    before: OperationEntry,
+    after: OperationEntry,
+  ): Promise<readonly Uint8Array[]> {
+    const increment = key.command('increment')
+    increment.by = (parseInteger(after.value) as bigint) - (parseInteger(before.value) as bigint)
+    increment.ttlMs = after.expiresAt
+    const { value, created } = (await this.#execute(increment, batch)) as Counted
+    if (after.expiresAt !== before.expiresAt && !created) {
+      const touch = key.command('touch')
+      touch.ttlMs = after.expiresAt
+      await this.#execute(touch, batch)
+    }
+    return this.#operate(batch, withCount(before, value - increment.by)).replies
+  }
+
+  #operate(batch: readonly Waiting[], before: OperationEntry | undefined): Round {
+    const round = { entry: before, isWritten: false, replies: [] as Uint8Array[] }
+    for (const { program } of batch) {
+      const { entry, isWritten, reply } = this.#backend.operate(program, round.entry, { now: 0, wallMs: Date.now() })
+      round.entry = entry
+      round.isWritten ||= isWritten
+      round.replies.push(reply)
+    }
+    return round
+  }
+
+  /** Executes a command for a batch. It stops retrying once all clients of the batch have disconnected. */
+  #execute(command: CommandView, batch: readonly Waiting[]): Promise<Outcome> {
+    const caller = {
+      get destroyed() {
+        return batch.every(({ receiver }) => receiver.caller.destroyed)
+      },
+      checkHangUp: () => {},
+    }
+    const acceptedAt = this.#backend.now()
+    return new Promise((resolve, reject) => submit(this.#backend, command, { caller, acceptedAt, resolve, reject }))
+  }
+}
+
+function withCount(entry: OperationEntry, count: bigint): OperationEntry {
+  const value = Buffer.from(String(count))
+  return { ...entry, value, valueBytes: value.length }
+}

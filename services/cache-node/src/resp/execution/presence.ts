@@ -1,0 +1,159 @@
+/**
+ * Keeps the delayed writes of a client that has gone from undoing later writes. Such a client has typically timed out,
+ * and has continued on a connection to another node.
+ *
+ * Each write carries a guard: the version at which its client was last seen to be connected. If the write is late, and
+ * its key has a higher version, the coordinator does not execute it, and this node checks on the client:
+ *
+ *      the client is still connected                          the write runs, because the client is waiting for it
+ *      the later write came from a gone client of this node   the write runs, in the order of arrival
+ *      otherwise                                              the write loses
+ */
+import type { CommandView, Version } from '@ringhold/sdk/protocol'
+import { lateAfterMs } from '../../replication/commands/writes.ts'
+import type { Backend } from './backend.ts'
+
+export type Guard = NonNullable<CommandView['guard']>
+
+/** If the port has done nothing for this long, not even its periodic tick, the process has stalled. */
+const stallMs = 150
+/** For this long after a stall, input counts as received before it, because it may have waited in the kernel. */
+const afterStallMs = 100
+/** The most versions that `GoneWrites` remembers, and the time for which it does so after the last one. */
+export const goneWritesMax = 786_432
+const goneWritesMs = 15_000
+
+/** The time at which the port's input counts as received, and the writes of all its gone clients. */
+export class Arrivals {
+  readonly goneWrites = new GoneWrites()
+  readonly #backend: Pick<Backend, 'version'>
+  #current: Guard | undefined
+  #beforeStall: Guard | undefined
+  #stallEndsAt = Number.NEGATIVE_INFINITY
+
+  constructor(backend: Pick<Backend, 'version'>) {
+    this.#backend = backend
+  }
+
+  /** Call it every 100 ms, so that a longer gap shows a stall. */
+  tick(now: number): void {
+    this.observe(now)
+    this.goneWrites.tick(now)
+  }
+
+  /** Returns the guard for input that is read now. Call it whenever a connection works. */
+  observe(now: number): Guard {
+    const last = this.#current
+    if (last !== undefined && now - (last.lateAt - lateAfterMs) > stallMs) {
+      this.#beforeStall = last
+      this.#stallEndsAt = now + afterStallMs
+    }
+    this.#current = { version: this.#backend.version(), lateAt: now + lateAfterMs }
+    return now < this.#stallEndsAt ? (this.#beforeStall as Guard) : this.#current
+  }
+}
+
+/** The connection whose client a `Presence` watches. */
+export interface Watched {
+  /** Whether the connection is closed, or the client has closed its side. */
+  readonly hasGone: boolean
+  /** Reads all input that has reached this machine, which shows whether the client has gone, and then calls `done`. */
+  readToEnd(done: () => void): void
+}
+
+/** One connection's knowledge of whether its client is still there. */
+export class Presence {
+  /** The guard for the writes that start now. */
+  guard: Guard
+  readonly #arrivals: Arrivals
+  readonly #connection: Watched
+  readonly #now: () => number
+  /** The versions that this connection has written since the version of its guard. */
+  #written: Version[] = []
+
+  constructor(arrivals: Arrivals, connection: Watched, now: () => number) {
+    this.#arrivals = arrivals
+    this.#connection = connection
+    this.#now = now
+    this.guard = arrivals.observe(now())
+  }
+
+  /** Records that the port is working. `isReading` says that the node would have noticed if the client had gone. */
+  observe(now: number, isReading: boolean): void {
+    const guard = this.#arrivals.observe(now)
+    if (!isReading || guard.lateAt <= this.guard.lateAt) return
+    this.guard = guard
+    if (this.#written.length > 0) this.#written = []
+  }
+
+  wrote(version: Version): void {
+    if (this.#connection.hasGone) this.#arrivals.goneWrites.add(version, this.#now())
+    else if (this.#written.length < goneWritesMax) this.#written.push(version)
+  }
+
+  /** Records that the client has gone. */
+  gone(): void {
+    for (const version of this.#written.splice(0)) this.#arrivals.goneWrites.add(version, this.#now())
+  }
+
+  /**
+   * Decides about a late write whose key has been written at `version`. Calls `done` asynchronously, with 'lost' or
+   * with the guard under which to submit the write again.
+   */
+  decide(version: Version, done: (guard: Guard | 'lost' | undefined) => void): void {
+    const connection = this.#connection
+    const resolve = (): void => {
+      if (!connection.hasGone) done(undefined)
+      else if (version <= this.guard.version || this.#arrivals.goneWrites.has(version))
+        done({ version: Math.max(version, this.guard.version), lateAt: this.guard.lateAt })
+      else done('lost')
+    }
+    if (connection.hasGone || version <= this.guard.version) queueMicrotask(resolve)
+    else connection.readToEnd(resolve)
+  }
+}
+
+/** A set of versions, as a hash table with linear probing. A forgotten version counts as a member. */
+export class GoneWrites {
+  #table = new Float64Array(0)
+  #size = 0
+  #highest: Version = 0
+  #forgottenUpTo: Version = 0
+  #addedAt = 0
+
+  add(version: Version, now: number): void {
+    if (this.#size === goneWritesMax) this.#forget()
+    if (this.#size >= 0.75 * this.#table.length) {
+      const old = this.#table
+      this.#table = new Float64Array(Math.max(64, 2 * old.length))
+      for (const each of old) if (each !== 0) this.#table[this.#slotOf(each)] = each
+    }
+    this.#table[this.#slotOf(version)] = version
+    this.#size++
+    this.#highest = Math.max(this.#highest, version)
+    this.#addedAt = now
+  }
+
+  has(version: Version): boolean {
+    return version <= this.#forgottenUpTo || (this.#size > 0 && this.#table[this.#slotOf(version)] === version)
+  }
+
+  /** Frees the table once no gone client has written for longer than a write is retried. */
+  tick(now: number): void {
+    if (this.#size > 0 && now - this.#addedAt > goneWritesMs) this.#forget()
+  }
+
+  #forget(): void {
+    this.#table = new Float64Array(0)
+    this.#size = 0
+    this.#forgottenUpTo = this.#highest
+  }
+
+  /** Returns the slot that has a version, or the empty one in which it belongs. */
+  #slotOf(version: Version): number {
+    const table = this.#table
+    let slot = Math.imul(version | 0, 0x9e3779b1) >>> (Math.clz32(table.length) + 1)
+    while (table[slot] !== 0 && table[slot] !== version) slot = (slot + 1) & (table.length - 1)
+    return slot
+  }
+}

@@ -1,0 +1,57 @@
+/**
+ * Runs the Redis commands of an operation at the key's coordinator, as a pure function of the key's entry and the time.
+ * All commands see the same time, so a key cannot expire between two of them.
+ */
+import { RingholdError } from '@ringhold/sdk/protocol'
+import type { OperationEntry, OperationResult, OperationTime } from '../replication/commands/operation.ts'
+import { KeyState } from './commands/key-state.ts'
+import { checkArity, commandOf } from './commands/table.ts'
+import { operationBytesMax } from './execution/operating.ts'
+import { CommandError, commandErrorOf } from './wire/errors.ts'
+import { encodeResult, encodeTooLarge, Program, resultBytes } from './wire/program.ts'
+import type { Reply } from './wire/reply.ts'
+
+/** The most work of one operation, in the units of `KeyState.work`. It takes about 30 ms. */
+export const operationWorkMax = 33_554_432
+
+/**
+ * Runs a program. If its commands exceed `operationBytesMax` of replies or `operationWorkMax`, only those before the
+ * limit take effect and have a reply, but always at least one.
+ */
+export function operate(bytes: Uint8Array, stored: OperationEntry | undefined, time: OperationTime): OperationResult {
+  const program = new Program(bytes)
+  const state = new KeyState(stored, program, time)
+  const replies: Reply[] = []
+  let { entry, isWritten, hits, misses } = state
+  let replyBytes = 0
+  while (state.work < operationWorkMax) {
+    const reply = applyNext(program, state)
+    if (reply === undefined) break
+    const total = replyBytes + resultBytes(reply)
+    if (total > operationBytesMax && replies.length > 0) break
+    replies.push(reply)
+    replyBytes = total
+    ;({ entry, isWritten, hits, misses } = state)
+  }
+  if (replyBytes > program.replyBytesMax)
+    return { isWritten: false, entry: stored, reply: encodeTooLarge(replyBytes), hits: 0, misses: 0 }
+  return { isWritten, entry, reply: encodeResult(replies, replyBytes), hits, misses }
+}
+
+/** Runs the program's next command, and returns its reply or its error. Returns undefined after the last command. */
+function applyNext(program: Program, state: KeyState): Reply | undefined {
+  try {
+    const request = program.next()
+    if (request === undefined) return undefined
+    const command = commandOf(request)
+    checkArity(command, request)
+    if (command.apply === undefined) throw new CommandError(`ERR '${command.name}' is not a command on one key`)
+    return command.apply(state, { command, request })
+  } catch (error) {
+    // Creating an error captures a stack trace, which takes as long as many commands.
+    state.work += 10_000
+    if (error instanceof CommandError) return error
+    if (error instanceof RingholdError) return commandErrorOf(error)
+    throw error
+  }
+}

@@ -1,0 +1,197 @@
+/**
+ * The program of an operation is a list of Redis commands on one key, and its result is the list of their replies. Both
+ * travel between nodes. Numbers are little-endian.
+ *
+ *      program    reply bytes max u32 · value bytes max u32 · default TTL u53 (0: none) · cache chars u8 · cache ·
+ *                 command …
+ *      command    count u32 · (bytes u32 · argument) …          the key is left empty
+ *      result     (tag u8 · payload) …                          one per command that was executed
+ *
+ * A result can instead be the one tag `tooLarge`, with the number of bytes that the replies need.
+ */
+import { FrameWriter } from '@ringhold/sdk/protocol'
+import { CommandError } from './errors.ts'
+import { ok, Raw, type Reply } from './reply.ts'
+import { latin1Of, Request } from './request.ts'
+
+/** The settings of the node that has the client's connection, which the coordinator enforces. */
+export interface ProgramSettings {
+  /** If the replies need more bytes than this, the operation changes nothing. */
+  readonly replyBytesMax: number
+  readonly valueBytesMax: number
+  readonly defaultTtlMs: number | undefined
+  readonly cache: string
+}
+
+/** A command's arguments for one key: those of `request` from index `from` up to `to`, after the name and the key. */
+export interface KeyArguments {
+  readonly request: Request
+  readonly from: number
+  readonly to: number
+}
+
+const settingsBytes = 17
+const tags = { null: 0, ok: 1, byte: 2, integer: 3, bytes: 4, raw: 5, error: 6, tooLarge: 7 } as const
+/** Programs up to this size are cut from one shared buffer. */
+const smallProgramBytes = 2_048
+const shared = new FrameWriter()
+
+/** Returns the bytes that a command takes in a program. */
+export function commandBytes({ request, from, to }: KeyArguments): number {
+  let bytes = 12 + request.lengthOf(0)
+  for (let index = from; index < to; index++) bytes += 4 + request.lengthOf(index)
+  return bytes
+}
+
+export function encodeProgram(settings: ProgramSettings, commands: readonly KeyArguments[]): Uint8Array {
+  const { cache } = settings
+  let bytes = settingsBytes + cache.length
+  for (const command of commands) bytes += commandBytes(command)
+  const writer = bytes <= smallProgramBytes ? shared : new FrameWriter(bytes)
+  writer.u32(settings.replyBytesMax)
+  writer.u32(settings.valueBytesMax)
+  writer.u53(settings.defaultTtlMs ?? 0)
+  writer.u8(cache.length)
+  writer.latin1(cache)
+  for (const { request, from, to } of commands) {
+    writer.u32(2 + to - from)
+    writeArgument(writer, request, 0)
+    writer.u32(0)
+    for (let index = from; index < to; index++) writeArgument(writer, request, index)
+  }
+  return writer === shared ? writer.take() : writer.bytes
+}
+
+/** Appends a whole request in the format of a program's command. The caller must have reserved the bytes. */
+export function writeRequest(writer: FrameWriter, request: Request): void {
+  writer.u32(request.count)
+  for (let index = 0; index < request.count; index++) writeArgument(writer, request, index)
+}
+
+function writeArgument(writer: FrameWriter, request: Request, index: number): void {
+  const { bytes } = request
+  const from = request.from(index)
+  const to = request.to(index)
+  writer.u32(to - from)
+  // Copying a few bytes one by one is faster than allocating a view to copy from.
+  if (to - from > 32) writer.raw(request.view(index))
+  else for (let at = from; at < to; at++) writer.u8(bytes[at] as number)
+}
+
+/** Decodes the command that starts at an offset. Throws if it runs past the end of the bytes. */
+export function readRequest(bytes: Uint8Array, start: number): Request {
+  const offsets: number[] = []
+  let at = start + 4
+  for (let left = u32At(bytes, start); left > 0; left--) {
+    const to = at + 4 + u32At(bytes, at)
+    if (to > bytes.length) throw new CommandError('ERR the program of an operation is truncated')
+    offsets.push(at + 4 - start, to - start)
+    at = to
+  }
+  return new Request(bytes, start, offsets)
+}
+
+/** Decodes a program, one command at a time. */
+export class Program implements ProgramSettings {
+  readonly replyBytesMax: number
+  readonly valueBytesMax: number
+  readonly defaultTtlMs: number | undefined
+  readonly #bytes: Uint8Array
+  #at: number
+
+  constructor(bytes: Uint8Array) {
+    this.replyBytesMax = u32At(bytes, 0)
+    this.valueBytesMax = u32At(bytes, 4)
+    this.defaultTtlMs = u32At(bytes, 8) + u32At(bytes, 12) * 2 ** 32 || undefined
+    this.#bytes = bytes
+    this.#at = settingsBytes + (bytes[settingsBytes - 1] as number)
+  }
+
+  get cache(): string {
+    return latin1Of(this.#bytes.subarray(settingsBytes, settingsBytes + (this.#bytes[settingsBytes - 1] as number)))
+  }
+
+  /** Returns the next command, or undefined after the last one. */
+  next(): Request | undefined {
+    const start = this.#at
+    if (!(start < this.#bytes.length)) return undefined
+    // A malformed command throws, and then ends the program.
+    this.#at = this.#bytes.length
+    const request = readRequest(this.#bytes, start)
+    if (request.count > 0) this.#at = request.to(request.count - 1)
+    return request
+  }
+}
+
+/** Returns the bytes that a reply takes in a result. */
+export function resultBytes(reply: Reply): number {
+  if (reply === null || reply === ok) return 1
+  if (typeof reply === 'number' || typeof reply === 'bigint') return reply >= 0 && reply < 256 ? 2 : 9
+  return 5 + payloadOf(reply).length
+}
+
+/** Encodes the replies of an operation, which take `bytes` bytes together. */
+export function encodeResult(replies: readonly Reply[], bytes: number): Uint8Array {
+  const writer = new FrameWriter(bytes)
+  for (const reply of replies) {
+    if (reply === null || reply === ok) writer.u8(reply === null ? tags.null : tags.ok)
+    else if (typeof reply === 'number' || typeof reply === 'bigint') writeInteger(writer, reply)
+    else {
+      const payload = payloadOf(reply)
+      writer.u8(typeof payload !== 'string' ? tags.bytes : reply instanceof Raw ? tags.raw : tags.error)
+      writer.u32(payload.length)
+      if (typeof payload === 'string') writer.latin1(payload)
+      else writer.raw(payload)
+    }
+  }
+  return writer.buffer
+}
+
+/** Encodes the result of an operation that has changed nothing, because its replies need this many bytes. */
+export function encodeTooLarge(bytes: number): Uint8Array {
+  return Uint8Array.of(tags.tooLarge, bytes, bytes >>> 8, bytes >>> 16, bytes >>> 24)
+}
+
+/** Returns the replies in a result, or the number of bytes that they need if they were too large. */
+export function decodeResult(bytes: Uint8Array): Reply[] | number {
+  if (bytes[0] === tags.tooLarge) return u32At(bytes, 1)
+  const replies: Reply[] = []
+  for (let at = 0; at < bytes.length; ) {
+    const tag = bytes[at++]
+    if (tag === tags.null || tag === tags.ok) replies.push(tag === tags.null ? null : ok)
+    else if (tag === tags.byte) replies.push(bytes[at++] as number)
+    else if (tag === tags.integer) {
+      const [low, high] = [u32At(bytes, at), u32At(bytes, at + 4) | 0]
+      replies.push(Math.abs(high) < 2 ** 20 ? high * 2 ** 32 + low : (BigInt(high) << 32n) + BigInt(low))
+      at += 8
+    } else {
+      const payload = bytes.subarray(at + 4, at + 4 + u32At(bytes, at))
+      at += 4 + payload.length
+      if (tag === tags.bytes) replies.push(payload)
+      else replies.push(tag === tags.raw ? new Raw(latin1Of(payload)) : new CommandError(latin1Of(payload)))
+    }
+  }
+  return replies
+}
+
+function writeInteger(writer: FrameWriter, integer: number | bigint): void {
+  const isByte = integer >= 0 && integer < 256
+  writer.u8(isByte ? tags.byte : tags.integer)
+  if (isByte) writer.u8(Number(integer))
+  else if (typeof integer === 'bigint') writer.i64(integer)
+  else {
+    writer.u32(integer)
+    writer.u32(Math.floor(integer / 2 ** 32))
+  }
+}
+
+/** Returns the bytes or the text of a reply. Commands on one key have no other replies of variable length. */
+function payloadOf(reply: Reply): Uint8Array | string {
+  if (reply instanceof Uint8Array) return reply
+  return reply instanceof Raw ? reply.text : (reply as CommandError).message
+}
+
+function u32At(bytes: Uint8Array, at: number): number {
+  const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8) | ((bytes[at + 2] as number) << 16)
+  return (low | ((bytes[at + 3] as number) << 24)) >>> 0
+}
