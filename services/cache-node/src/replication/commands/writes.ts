@@ -314,7 +314,8 @@ export class Writes {
     const { now, settings } = this.#context
     const version = command.reserved || this.#context.clock.next(this.#context.wallMs)
     if (derived?.entry !== undefined) return { type: 'entry', version, ...derived.entry }
-    if (command.type !== 'set') return { type: 'tombstone', version, keptUntil: now + settings.tombstoneGraceMs }
+    if (derived !== undefined || command.type !== 'set')
+      return { type: 'tombstone', version, keptUntil: now + settings.tombstoneGraceMs }
     const { value, contentType, ttlMs, tags } = command
     const expiresAt = ttlMs === undefined ? undefined : now + ttlMs
     return { type: 'entry', value, contentType, version, expiresAt, tags }
