@@ -181,6 +181,28 @@ test('clients that each send 16 MiB before they read take turns', async (t) => {
   t.strictSame(await Promise.all(Array.from({ length: 6 }, receivedBytes)), new Array(6).fill(expected))
 })
 
+test('the keys and values of a very large request stay intact when its buffer is freed', async (t) => {
+  const kept: CommandView[] = []
+  const begin: Backend['begin'] = (command, ...rest) => {
+    kept.push(command)
+    return backend.begin(command, ...rest)
+  }
+  const client = new RedisClient(t, (await listenerOn(t, node, { backend: { ...backend, begin } })).port)
+  const mset = ['MSET', ...['h1', 'h2', 'h3'].flatMap((key) => [key, megabyte])]
+  const replies = await client.all(mset, 'DEL h3', 'MULTI', mset, 'STRLEN h3', 'EXEC')
+  t.strictSame(replies, ['+OK', 1, '+OK', '+QUEUED', '+QUEUED', ['+OK', megabyte.length]])
+  const [{ bytes, from, to, value }] = kept as [CommandView]
+  t.strictSame([Buffer.from(bytes.subarray(from, to)).toString(), value.length], ['h1', megabyte.length])
+})
+
+test('120,000 small writes fit into one transaction', async (t) => {
+  const sets = Array.from({ length: 120_000 }, (_, at) => encoded(`SET bulk:${at % 1_000} ${'v'.repeat(20)}`))
+  const socket = await deafSocket(t, node.respPort)
+  socket.write(`MULTI\r\n${sets.join('')}EXEC\r\nQUIT\r\n`, () => socket.resume())
+  await new Promise((closed) => socket.once('close', closed))
+  t.equal(socket.bytesRead, '+QUEUED\r\n+OK\r\n'.length * sets.length + '+OK\r\n*120000\r\n+OK\r\n'.length)
+})
+
 test('large listings take turns, and give their memory back when their clients disconnect', async (t) => {
   const page = new Array<string>(1_000).fill('k'.repeat(500))
   const callers = new Set<unknown>()
@@ -221,6 +243,9 @@ test('a command whose work grows with its arguments lets other connections run i
       ['0', []],
     ],
     [['KEYS', 'x'], []],
+    [['SET', 'options', 'v', ...many('EX', '1', 'nx'), 'EX', '1000'], '+OK'],
+    [['EXPIRE', 'options', '500', ...many('LT', 'XX')], 1],
+    [['GETEX', 'options', ...many('PX', '1'), 'PX'], '-ERR syntax error'],
     [
       ['SCAN', '0', 'MATCH', `[${'a-j'.repeat(400_000)}]`],
       ['0', []],

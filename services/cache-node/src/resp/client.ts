@@ -7,6 +7,8 @@ import type { Access } from './access.ts'
 import { Call, type ClientState, type Command, type Transaction } from './commands/command.ts'
 import { cachesOf, databases } from './commands/databases.ts'
 import { workOf } from './commands/each-key.ts'
+import { distinctArguments, withoutRepeatedOptions } from './commands/repeated-options.ts'
+import { type Sliced, sliced } from './commands/sliced.ts'
 import { checkArity, commandOf } from './commands/table.ts'
 import { abort, enqueue } from './commands/transactions.ts'
 import type { Backend } from './execution/backend.ts'
@@ -55,7 +57,9 @@ export class Client implements ClientState {
       if (!command.isOpen) this.access.checkAuthenticated()
       const call = new Call(command, request, this, transaction?.cache ?? this.cache)
       if (!this.#admits(call)) return undefined
-      return transaction === undefined || command.isImmediate ? workOf(call) : enqueue(transaction, call)
+      return request.count > distinctArguments && command.keys === 'first'
+        ? this.#startShortened(call)
+        : this.#start(call)
     } catch (error) {
       if (error instanceof HttpRequestError) throw error
       const reply = errorReplyOf(error, this.backend)
@@ -63,6 +67,25 @@ export class Client implements ClientState {
       if (command?.name !== 'exec' || !this.access.isAuthenticated) return reply
       this.transaction = undefined
       return new CommandError(`EXECABORT Transaction discarded because of: ${reply.message.replace(/^ERR /, '')}`)
+    }
+  }
+
+  #start(call: Call): Work {
+    const { transaction } = this
+    return transaction === undefined || call.command.isImmediate ? workOf(call) : enqueue(transaction, call)
+  }
+
+  #startShortened(call: Call): Work {
+    return sliced(() => this.#shortened(call))(call)
+  }
+
+  *#shortened(call: Call): Sliced<Work> {
+    const request = yield* withoutRepeatedOptions(call)
+    try {
+      return this.#start(new Call(call.command, request, this, call.cache))
+    } catch (error) {
+      if (this.transaction !== undefined) abort(this.transaction)
+      throw error
     }
   }
 

@@ -13,6 +13,8 @@ import { acceptBurst } from '../net/accept-burst.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
 import type { Overload } from '../net/load-shedding.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
+import { countBufferedInput } from '../runtime/tuning/buffer-garbage.ts'
+import { free } from '../runtime/tuning/free.ts'
 import { outputBytesMax, SocketTransport } from '../session/command-stream.ts'
 import { Access } from './access.ts'
 import { Client } from './client.ts'
@@ -108,6 +110,8 @@ export class Connection implements Caller, InputHolder, Watched {
   readonly #slice: TimeSlice
   /** The steps and replies of the current request that have not been added to the pipeline yet. */
   #parts: Iterator<Part> | undefined
+  /** The buffers of the transient requests in flight, each with the position at which its request ends. */
+  readonly #transient: { readonly bytes: Uint8Array; readonly end: number }[] = []
   /** The request that waits for the rate limit. */
   #throttled: Request | undefined
   /** The memory that `KEYS` or `SCAN` holds, and the larger amount that it is waiting for. */
@@ -127,6 +131,8 @@ export class Connection implements Caller, InputHolder, Watched {
   #authenticatedAt: number
   /** Whether execution last stopped because the next request had not arrived completely. */
   #needsInput = true
+  /** Whether the parser last stopped after a block of input, without a request to execute. */
+  #isMidRequest = false
   #hasInputEnded = false
   /** The callbacks of `readToEnd` that are waiting. */
   #onReadToEnd: (() => void)[] | undefined
@@ -270,6 +276,7 @@ export class Connection implements Caller, InputHolder, Watched {
 
   #receive(chunk: Uint8Array): void {
     if (this.#isClosed || this.#client.isQuitting) return
+    countBufferedInput(chunk.length)
     this.#parser.feed(chunk)
     this.#receivedChunks++
     this.#needsInput = false
@@ -316,12 +323,14 @@ export class Connection implements Caller, InputHolder, Watched {
     for (let parts = 1; (pipeline.hasCapacity() && this.#addPart()) || pipeline.advance(); parts++) {
       // An overloaded node shortens the time slice to one step, so that every connection still makes progress.
       const isOverloaded = overload.sheds()
-      const isLarge = this.#parsedBytes - this.#position >= largeRequestBytes
+      const isLarge = this.#isMidRequest || this.#parsedBytes - this.#position >= largeRequestBytes
       if (parts % partsBetweenChecks !== 0 && !isLarge && !isOverloaded) continue
       this.#isSliceExhausted = isOverloaded || this.#slice.isExhausted(pipeline.now)
       if (this.#isSliceExhausted) break
       pipeline.now = now()
     }
+    if (this.#needsInput && this.#parser.unreadBytes >= largeRequestBytes)
+      this.#isSliceExhausted ||= this.#slice.isExhausted(pipeline.now)
     if (!this.#isSliceExhausted) return
     pipeline.advance()
     this.#workSoon()
@@ -347,14 +356,17 @@ export class Connection implements Caller, InputHolder, Watched {
     try {
       const request = this.#throttled ?? this.#parser.next(client.access.isAuthenticated)
       this.#needsInput = request === undefined
+      this.#isMidRequest = request?.count === 0
       if (request === undefined) return false
-      if (request.count === 0) return true
+      if (this.#isMidRequest) return true
       if (this.#throttled === undefined) this.#shared.counters.commands++
       const { transaction } = client
       const work = client.dispatch(request)
       this.#throttled = work === undefined ? request : undefined
       if (work === undefined) return false
       this.#parsedBytes += request.memoryBytes
+      if (request.isTransient && transaction === undefined)
+        this.#transient.push({ bytes: request.bytes, end: this.#parsedBytes })
       // The queued commands of a transaction are in flight from its `EXEC` on.
       if (transaction !== client.transaction) this.#parsedBytes += transaction?.memoryBytes ?? 0
       if (work instanceof Sequence) this.#parts = work.parts
@@ -378,6 +390,15 @@ export class Connection implements Caller, InputHolder, Watched {
     const queuedBytes = transaction === undefined || transaction.isAborted ? 0 : transaction.memoryBytes
     const inFlightBytes = this.#parsedBytes - (this.#pipeline.first?.position ?? this.#position)
     return this.#parser.memoryBytes + (this.#throttled?.memoryBytes ?? 0) + queuedBytes + inFlightBytes
+  }
+
+  /** Frees the buffers of the transient requests that have been answered. */
+  #freeAnswered(): void {
+    const position = this.#pipeline.first?.position ?? this.#position
+    for (let [oldest] = this.#transient; oldest !== undefined && oldest.end <= position; [oldest] = this.#transient) {
+      free(oldest.bytes)
+      this.#transient.shift()
+    }
   }
 
   #growListing(bytes: number): Promise<void> {
@@ -411,6 +432,7 @@ export class Connection implements Caller, InputHolder, Watched {
     else if (isIdle && (this.#client.isQuitting || (this.#hasInputEnded && this.#needsInput))) this.#end()
     else {
       this.#updatePosition()
+      if (this.#transient.length > 0) this.#freeAnswered()
       this.#grantListing()
       this.#setPaused(!this.#mayRead(isIdle && this.#throttled === undefined, isOutputFull))
       if (this.#isLeaving && isIdle && this.#needsInput) this.#quitIfSilent()
@@ -424,7 +446,8 @@ export class Connection implements Caller, InputHolder, Watched {
     budget.set(this, bytes)
     const readsAhead = isOutputFull || this.#onReadToEnd !== undefined
     const wantsInput = this.#needsInput || this.#parser.unreadBytes < (readsAhead ? readAheadBytesMax : bufferedBytes)
-    const need = isOutputFull ? 'read-ahead' : this.#client.transaction === undefined ? 'request' : 'batch'
+    const isBatch = this.#client.transaction !== undefined || this.#parser.isInBatch
+    const need = isOutputFull ? 'read-ahead' : isBatch ? 'batch' : 'request'
     if (this.#wanted === undefined) {
       if (wantsInput && (isIdle || isOutputFull)) return budget.acquire(this, bytes, need)
       budget.stopWaiting(this)

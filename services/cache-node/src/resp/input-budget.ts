@@ -18,8 +18,8 @@ export const allowanceBytes = 131_072
 export const turnsMax = 2
 
 /**
- * What a connection needs more memory for: one request, a transaction or a list of keys, or input that it cannot
- * execute because its client has not read the earlier replies.
+ * What a connection needs more memory for: a request on one key, a batch (a transaction, a request with many arguments,
+ * or a list of keys), or input that it cannot execute because its client has not read the earlier replies.
  */
 export type Need = 'request' | 'batch' | 'read-ahead'
 

@@ -84,7 +84,7 @@ export class RespListener {
       fallback: new CasFallback(backend),
       largeReplies: new LargeReplies(pools),
       arrivals: new Arrivals(backend),
-      budget: new InputBudget(pools.commands.bytes),
+      budget: new InputBudget(pools.commands.bytes / 2),
       overload: this.#overload,
       counters: this.#counters,
       unreadiness: options.unreadiness,

@@ -1,10 +1,13 @@
 /** TLS for the Redis port, with the same certificates and rules as the client port. */
 import type { Socket } from 'node:net'
-import { createServer, TLSSocket } from 'node:tls'
+import { createServer } from 'node:tls'
 import type { TlsOptions } from '../net/tls-server.ts'
 
 /** The first byte of a TLS handshake record (RFC 8446 §5.1). */
 const handshakeByte = 0x16
+
+/** The TCP socket below each TLS socket. */
+const tcpSockets = new WeakMap<Socket, Socket>()
 
 /**
  * Returns a function that takes a new connection, and passes it to `serve` once it is secure. A plaintext client is
@@ -16,7 +19,19 @@ export function tlsAcceptor(
   serve: (socket: Socket) => void,
 ): (socket: Socket) => void {
   const tlsOptions = { ...certificates.options, requestCert: isMutual, rejectUnauthorized: isMutual }
-  const server = createServer({ ...tlsOptions, handshakeTimeout: handshakeMs }, serve)
+  const byAddresses = new Map<string, Socket>()
+  const server = createServer({ ...tlsOptions, handshakeTimeout: handshakeMs }, (secure) => {
+    const tcp = byAddresses.get(addressesOf(secure))
+    if (tcp === undefined) return void secure.destroy()
+    tcpSockets.set(secure, tcp)
+    serve(secure)
+  })
+  const beginHandshake = (socket: Socket): void => {
+    const addresses = addressesOf(socket)
+    byAddresses.set(addresses, socket)
+    socket.once('close', () => byAddresses.get(addresses) === socket && byAddresses.delete(addresses))
+    server.emit('connection', socket)
+  }
   server.on('tlsClientError', (_error, socket) => socket.destroy())
   certificates.onChange(() => server.setSecureContext(certificates.options))
   return (socket) => {
@@ -30,7 +45,7 @@ export function tlsAcceptor(
       else {
         clearTimeout(deadline)
         socket.unshift(first)
-        if (first[0] === handshakeByte) server.emit('connection', socket)
+        if (first[0] === handshakeByte) beginHandshake(socket)
         else serve(socket)
       }
     })
@@ -43,8 +58,13 @@ export function tlsAcceptor(
  */
 export function abortSocket(socket: Socket): void {
   // Node.js can reset only the TCP socket below a TLS socket, and only while it is not in the middle of a shutdown.
-  const tcp = socket instanceof TLSSocket ? (socket as { _parent?: Socket })._parent : socket
+  const tcp = tcpSockets.get(socket) ?? socket
   const isShuttingDown = socket.writableEnded && !socket.writableFinished && socket.writableLength === 0
-  if (!socket.destroyed && !isShuttingDown) tcp?.resetAndDestroy()
+  if (!socket.destroyed && !tcp.destroyed && !isShuttingDown) tcp.resetAndDestroy()
   socket.destroy()
+}
+
+/** Returns a string that identifies a TCP connection of this port. */
+function addressesOf({ localAddress, remoteAddress, remotePort }: Socket): string {
+  return `${localAddress} ${remoteAddress} ${remotePort}`
 }

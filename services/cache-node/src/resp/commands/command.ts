@@ -145,7 +145,9 @@ export class Call {
 
   key(index = 1): Key {
     const { request } = this
-    const key = new Key(this.cache, request.bytes, request.from(index), request.to(index))
+    const key = request.isTransient
+      ? new Key(this.cache, request.view(index), 0, request.lengthOf(index))
+      : new Key(this.cache, request.bytes, request.from(index), request.to(index))
     key.token = this.client.backend.tokenOf(key)
     return key
   }

@@ -9,14 +9,11 @@
  * Text that looks like an escaped key is escaped too, so that two Redis keys never share an entry.
  */
 import { createHash, hash } from 'node:crypto'
-import { CommandView, defaultLimits, isUtf8, shortenedStartOf } from '@ringhold/sdk/protocol'
+import { CommandView, defaultLimits, digestChars, isUtf8, shortenedStartOf } from '@ringhold/sdk/protocol'
 import { latin1Of } from '../wire/request.ts'
 
 const escapeBase = 0xf700
-const emptyKey = String.fromCharCode(escapeBase)
-const escapedKey = /^[^\x80-\uf77f\uf800-\uffff]*$/
-const escapedByte = /[\uf780-\uf7ff]/g
-const emptyKeyBytes = Buffer.from(emptyKey)
+const emptyKey = Buffer.from(String.fromCharCode(escapeBase))
 /** The UTF-8 of each byte's escaped form as a little-endian number, with its length in the highest byte. */
 const escapes = Uint32Array.from({ length: 256 }, (_, byte) => {
   const utf8 = Buffer.from(String.fromCharCode(byte < 0x80 ? byte : escapeBase + byte))
@@ -75,25 +72,33 @@ export class Key {
  * short form addresses the same entry.
  */
 export function redisKeyOf(stored: string): Uint8Array {
-  return unescaped(stored) ?? Buffer.from(stored)
+  const bytes = Buffer.from(stored)
+  return unescaped(bytes) ?? bytes
 }
 
 function storedKeyOf(key: Uint8Array): Uint8Array {
-  if (key.length === 0) return emptyKeyBytes
+  if (key.length === 0) return emptyKey
   const isEscaped = needsEscape(key)
   const start = isEscaped ? escapedPiece(key, 0) : key
   if (start.length <= defaultLimits.keyBytesMax) return isEscaped ? Buffer.from(start) : key
-  const prefix = shortenedStartOf(start, defaultLimits)
-  if (!isEscaped || key.length <= pieceBytes) return Buffer.from(prefix + hash('sha256', start))
-  const digest = createHash('sha256').update(start)
-  for (let from = pieceBytes; from < key.length; from += pieceBytes) digest.update(escapedPiece(key, from))
-  return Buffer.from(prefix + digest.digest('hex'))
+  if (!isEscaped) return Buffer.from(shortenedStartOf(key, defaultLimits) + hash('sha256', key))
+  // This is the form that `shortenedStartOf` gives, without the cost of decoding and encoding the escape characters.
+  let end = defaultLimits.keyBytesMax - digestChars
+  while (((start[end] as number) & 0xc0) === 0x80) end--
+  const stored = Buffer.allocUnsafe(end + digestChars)
+  stored.set(start.subarray(0, end))
+  stored.write(`#${key.length <= pieceBytes ? hash('sha256', start) : digestOfEscaped(key)}`, end, 'latin1')
+  return stored
+}
+
+function digestOfEscaped(key: Uint8Array): string {
+  const digest = createHash('sha256')
+  for (let from = 0; from < key.length; from += pieceBytes) digest.update(escapedPiece(key, from))
+  return digest.digest('hex')
 }
 
 function needsEscape(key: Uint8Array): boolean {
-  if (key.length === 0 || !isUtf8(key)) return true
-  // Only a key with the byte 0xef can look like an escaped key, because all escape characters begin with it in UTF-8.
-  return key.includes(0xef) && unescaped(Buffer.from(key).toString()) !== undefined
+  return !isUtf8(key) || unescaped(key) !== undefined
 }
 
 /** Returns the escaped form of the piece of a key that starts at `from`. The result is valid until the next call. */
@@ -108,13 +113,21 @@ function escapedPiece(key: Uint8Array, from: number): Uint8Array {
   return scratch.subarray(0, length)
 }
 
-/** Returns the key whose escaped form is `text`, or undefined if there is none. */
-function unescaped(text: string): Uint8Array | undefined {
-  if (text === emptyKey) return new Uint8Array(0)
-  if (text.search(escapedByte) < 0 || !escapedKey.test(text)) return undefined
-  // Latin-1 encoding keeps the low byte of each character.
-  const key = Buffer.from(text, 'latin1')
-  return needsEscape(key) ? key : undefined
+/** Returns the key whose escaped form is the UTF-8 in `text`, or undefined if there is none. */
+function unescaped(text: Uint8Array): Uint8Array | undefined {
+  // All escape characters begin with the byte 0xef.
+  if (!text.includes(0xef)) return undefined
+  if (text.length === emptyKey.length && emptyKey.equals(text)) return new Uint8Array(0)
+  const key = Buffer.allocUnsafe(text.length)
+  let length = 0
+  for (let at = 0; at < text.length; at++) {
+    const byte = text[at] as number
+    if (byte < 0x80) key[length++] = byte
+    else if (byte !== 0xef || ((text[at + 1] as number) & 0xfe) !== 0x9e) return undefined
+    else key[length++] = ((text[++at] as number) << 6) | ((text[++at] as number) & 0x3f)
+  }
+  const original = key.subarray(0, length)
+  return needsEscape(original) ? original : undefined
 }
 
 function isAscii(bytes: Uint8Array, from: number, to: number): boolean {

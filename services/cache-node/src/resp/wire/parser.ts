@@ -30,6 +30,12 @@ const lengthDigits = 10
 const largeBufferBytes = 131_072
 const [tlsHandshake, lineFeed, carriageReturn, dollar, asterisk, minus, zero] = [0x16, 10, 13, 0x24, 0x2a, 0x2d, 0x30]
 const blockBytes = 65_536
+/** No command on a single key needs more arguments than this. */
+const singleKeyArguments = 8
+/** A buffer that would grow beyond this size gets the size of the largest request, so that it is not copied again. */
+const hugeBufferBytes = 4_194_304
+/** A longer list of offsets is packed into a typed array, which is cheaper to grow and to garbage-collect. */
+const plainOffsets = 4_096
 const nothing = new Uint8Array(0)
 const emptyRequest = new Request(nothing, 0, [])
 
@@ -45,6 +51,8 @@ export class RequestParser {
   /** The number of arguments that the current request still lacks, or 0 before its header. */
   #missing = 0
   #offsets: number[] = []
+  /** The offsets that precede `#offsets` in a request with very many arguments. */
+  #packed: Int32Array | undefined
   /** The number that `#readLength` parsed last. */
   #length = 0
   /** Whether a returned request points into the buffer, which must then be left to the garbage collector. */
@@ -62,7 +70,13 @@ export class RequestParser {
 
   /** The memory that the unread input occupies, in bytes. */
   get memoryBytes(): number {
-    return this.unreadBytes === 0 ? 0 : memoryOf(this.unreadBytes, this.#offsets.length >>> 1)
+    const offsets = this.#offsets.length + (this.#packed?.length ?? 0)
+    return this.unreadBytes === 0 ? 0 : memoryOf(this.unreadBytes, offsets >>> 1)
+  }
+
+  /** Whether the incomplete request still lacks many arguments, as a large `MSET` does. */
+  get isInBatch(): boolean {
+    return this.#missing > singleKeyArguments
   }
 
   /** Copies a chunk of input. */
@@ -83,8 +97,11 @@ export class RequestParser {
     this.#isIncomplete = request === undefined
     if (request === undefined) return this.#takeBlock()
     this.#start = this.#at
-    this.#isReferenced = true
     const restBytes = this.#end - this.#start
+    // The rest moves to another buffer below, which leaves this one to the request alone.
+    if (this.#bytes.length > hugeBufferBytes && restBytes < this.#bytes.length / 4)
+      request.isTransient = !this.#isReferenced
+    this.#isReferenced = true
     if (restBytes === 0) this.#dropBuffer()
     else if (this.#bytes.length > largeBufferBytes && restBytes < this.#bytes.length / 4) this.#move(2 * restBytes)
     return request
@@ -97,6 +114,7 @@ export class RequestParser {
     this.#backlogBytes = 0
     this.#dropBuffer()
     this.#offsets = []
+    this.#packed = undefined
     this.#missing = 0
   }
 
@@ -108,7 +126,11 @@ export class RequestParser {
   }
 
   #append(chunk: Uint8Array): void {
-    if (this.#end + chunk.length > this.#bytes.length) this.#move(2 * (this.#end - this.#start) + chunk.length)
+    if (this.#end + chunk.length > this.#bytes.length) {
+      const unreadBytes = this.#end - this.#start
+      const size = 2 * unreadBytes + chunk.length
+      this.#move(size > hugeBufferBytes ? Math.max(unreadBytes + chunk.length, requestBytesMax + 2 * blockBytes) : size)
+    }
     this.#bytes.set(chunk, this.#end)
     this.#end += chunk.length
     this.#isIncomplete = false
@@ -157,7 +179,7 @@ export class RequestParser {
       this.#checkCount(isAuthenticated)
       this.#at = next
       this.#missing = Math.max(0, this.#length)
-    }
+    } else if (this.#offsets.length > plainOffsets) this.#packed = this.#packOffsets()
     const bytes = this.#bytes
     const start = this.#start
     const offsets = this.#offsets
@@ -174,8 +196,24 @@ export class RequestParser {
       offsets.push(from - start, to - start)
       this.#at = to + 2
     }
+    const all = this.#packed === undefined ? offsets : this.#packOffsets()
     this.#offsets = []
-    return new Request(bytes, start, offsets)
+    this.#packed = undefined
+    return new Request(bytes, start, all)
+  }
+
+  /** Empties `#offsets`, and returns all offsets of the current request. Their buffer has spare capacity to grow. */
+  #packOffsets(): Int32Array {
+    const before = this.#packed ?? new Int32Array(0)
+    const length = before.length + this.#offsets.length
+    let all = new Int32Array(before.buffer)
+    if (all.length < length) {
+      all = new Int32Array(Math.min(2 * length, length + 2 * this.#missing))
+      all.set(before)
+    }
+    all.set(this.#offsets, before.length)
+    this.#offsets = []
+    return all.subarray(0, length)
   }
 
   /**

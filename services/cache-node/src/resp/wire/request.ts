@@ -16,11 +16,16 @@ export class Request {
   readonly count: number
   /** The memory that the request occupies, in bytes. */
   readonly memoryBytes: number
+  /**
+   * Whether `bytes` is freed as soon as the request has been answered, because it is too large to leave to the garbage
+   * collector. Nothing but the request may then point into it.
+   */
+  isTransient = false
   readonly #base: number
-  readonly #offsets: readonly number[]
+  readonly #offsets: ArrayLike<number>
 
   /** `offsets` has the start and the end of each argument, counted from `base`. */
-  constructor(bytes: Uint8Array, base: number, offsets: readonly number[]) {
+  constructor(bytes: Uint8Array, base: number, offsets: ArrayLike<number>) {
     this.bytes = bytes
     this.count = offsets.length >>> 1
     this.memoryBytes = memoryOf(offsets[offsets.length - 1] ?? 0, this.count)
@@ -42,14 +47,16 @@ export class Request {
     return this.to(index) - this.from(index)
   }
 
-  /** Returns an argument's bytes without copying them. */
+  /** Returns an argument's bytes. They are copied only if the request is transient. */
   view(index: number): Uint8Array {
-    return this.bytes.subarray(this.from(index), this.to(index))
+    const bytes = this.bytes.subarray(this.from(index), this.to(index))
+    return this.isTransient ? bytes.slice() : bytes
   }
 
   /** Returns the start of an argument as a string with one character per byte. */
   text(index: number, chars = 128): string {
-    return latin1Of(this.view(index).subarray(0, chars))
+    const from = this.from(index)
+    return latin1Of(this.bytes.subarray(from, Math.min(this.to(index), from + chars)))
   }
 
   /** Returns whether an argument is the given lowercase word, in any case. */

@@ -1,0 +1,34 @@
+/**
+ * Shortens a command on one key that repeats its options, such as `SET k v NX NX NX …`. Redis accepts any number of
+ * them, but a command is parsed and sent to its coordinator in one piece, which must not take long.
+ */
+import { Request } from '../wire/request.ts'
+import type { Arguments } from './command.ts'
+import { expiryUnits } from './expiry.ts'
+import { argumentsPerYield, type Sliced } from './sliced.ts'
+
+/** A command on one key that has more arguments than this repeats an option, or is invalid. */
+export const distinctArguments = 16
+
+/** Returns an equivalent request that has each option once. An option that takes a time keeps the last one. */
+export function* withoutRepeatedOptions({ command, request }: Arguments): Sliced<Request> {
+  const kept = Array.from({ length: Math.abs(command.arity) }, (_, index) => index)
+  const positions = new Map<string, number>()
+  for (let index = kept.length, options = 1; index < request.count && kept.length < distinctArguments; options++) {
+    const option = request.text(index).toLowerCase()
+    const takesTime = Object.hasOwn(expiryUnits, option)
+    const position = positions.get(option)
+    if (takesTime && index + 1 === request.count) kept.push(index)
+    else if (position === undefined) positions.set(option, kept.push(index, ...(takesTime ? [index + 1] : [])) - 1)
+    else if (takesTime) kept[position] = index + 1
+    index += takesTime ? 2 : 1
+    if (options % argumentsPerYield === 0) yield
+  }
+  const offsets: number[] = []
+  for (const index of kept) {
+    const from = offsets.at(-1) ?? 0
+    offsets.push(from, from + request.lengthOf(index))
+  }
+  const { buffer, byteOffset, length } = Buffer.concat(kept.map((index) => request.view(index)))
+  return new Request(new Uint8Array(buffer, byteOffset, length), 0, offsets)
+}
