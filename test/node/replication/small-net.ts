@@ -173,6 +173,19 @@ export class SmallNode {
 
   /** Starts a command and returns an object whose `answer` field is set when the command completes. */
   execute(command: ByteCommand, origin: Origin = 'plain'): { answer: Answer | undefined } {
+    const box = this.#start(command, origin)
+    this.perform(this.engine.takeEffects())
+    return box
+  }
+
+  /** Starts several commands in one event-loop iteration. */
+  pipeline(commands: readonly ByteCommand[]): { answer: Answer | undefined }[] {
+    const boxes = commands.map((command) => this.#start(command, 'plain'))
+    this.perform(this.engine.takeEffects())
+    return boxes
+  }
+
+  #start(command: ByteCommand, origin: Origin): { answer: Answer | undefined } {
     const box: { answer: Answer | undefined } = { answer: undefined }
     const set = (answer: Answer) => {
       if (box.answer !== undefined) throw new Error('a command was answered twice')
@@ -186,7 +199,6 @@ export class SmallNode {
       if (!(error instanceof RingholdError)) throw error
       set(error)
     }
-    this.perform(this.engine.takeEffects())
     return box
   }
 

@@ -6,7 +6,7 @@
  * key, so that the replica can deduplicate a retry. Hints are limited in size and age; anti-entropy repair covers the
  * ones that are dropped.
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import type { Outcome, Version } from '@ringhold/sdk/protocol'
 import type { Change, KeyLocation } from '../../store/store.ts'
 import type { Repair } from '../anti-entropy/repair.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -21,8 +21,10 @@ import type { ReplicatedRecord, RpcResult } from '../wire/messages.ts'
 import { encodeRecords } from '../wire/records.ts'
 import type { Write } from './in-flight-write.ts'
 
-/** The estimated memory of a hint, not counting its key. */
+/** The estimated memory of a hint, not counting its key and its saved reply's value. */
 const overheadBytes = 64
+/** The largest reply of an operation or a `take` that a hint keeps for retries, because hints must stay small. */
+export const hintedReplyBytesMax = 1_024
 /** The maximum number of hints replayed in one request. */
 const batchMax = 256
 /**
@@ -36,6 +38,8 @@ interface Hint {
   readonly version: Version
   readonly idempotencyKey: IdempotencyKey | undefined
   readonly at: number
+  /** The estimated memory of the hint. */
+  readonly bytes: number
 }
 
 interface HintBacklog {
@@ -58,15 +62,25 @@ export interface HintedHandoffOptions {
 
 /**
  * Returns a write's idempotency key if the stored record still includes that write, and undefined otherwise. A record
- * includes the write if both have the same version. A later value of a counter also includes an earlier increment.
+ * includes the write if both have the same version. A later record also includes an earlier increment, operation or
+ * `take`, whose saved reply has its own version.
  */
 export function idempotencyKeyIn(
   change: Change,
-  { version, idempotencyKey }: Omit<Hint, 'location' | 'at'>,
+  { version, idempotencyKey }: Pick<Hint, 'version' | 'idempotencyKey'>,
 ): IdempotencyKey | undefined {
-  const isIncluded =
-    change.version === version || (change.version > version && idempotencyKey?.savedReply?.type === 'counted')
+  const reply = idempotencyKey?.savedReply
+  const hasShortReply =
+    reply?.type === 'counted' || (reply?.type === 'hit' && reply.value.length <= hintedReplyBytesMax)
+  const isIncluded = change.version === version || (change.version > version && hasShortReply)
   return isIncluded ? idempotencyKey : undefined
+}
+
+/** Returns the saved reply as a hint keeps it. Its value is copied, because it may be a view of a larger buffer. */
+function hintedReplyOf({ savedReply }: Write): Outcome | undefined {
+  if (savedReply?.type !== 'hit') return savedReply
+  const { value } = savedReply
+  return value.length > hintedReplyBytesMax ? undefined : { ...savedReply, value: new Uint8Array(value) }
 }
 
 export class HintedHandoff {
@@ -113,19 +127,17 @@ export class HintedHandoff {
   add(owner: string, write: Write): void {
     const { token, cache, key } = write.location
     const backlog = this.#backlog(owner)
-    const bytes = key.length + overheadBytes
+    const savedReply = hintedReplyOf(write)
+    const bytes = key.length + overheadBytes + (savedReply?.type === 'hit' ? savedReply.value.length : 0)
     if (backlog.bytes + bytes > this.#context.settings.hintBytesMax) {
       this.leaveToRepair(owner, { token })
       return
     }
     // Copy the key, because it is a view that would keep the whole receive buffer alive.
     const location = { token, cache, key: new Uint8Array(key) }
-    // Keep the idempotency key, but not the saved reply of a `take`. That reply contains the value, and hints must stay
-    // small.
     const { client, sequence } = write
-    const savedReply = write.savedReply?.type === 'hit' ? undefined : write.savedReply
     const idempotencyKey = sequence === 0 ? undefined : { client, sequence, savedReply }
-    backlog.hints.push({ location, version: write.change.version, idempotencyKey, at: this.#context.now })
+    backlog.hints.push({ location, version: write.change.version, idempotencyKey, at: this.#context.now, bytes })
     backlog.bytes += bytes
     this.#size++
     this.#progress.setHasHints(owner, true)
@@ -214,7 +226,7 @@ export class HintedHandoff {
   }
 
   #drop(owner: string, backlog: HintBacklog, count: number): void {
-    for (const { location } of backlog.hints.splice(0, count)) backlog.bytes -= location.key.length + overheadBytes
+    for (const { bytes } of backlog.hints.splice(0, count)) backlog.bytes -= bytes
     this.#size -= count
     if (backlog.hints.length > 0) return
     this.#backlogs.delete(owner)

@@ -133,9 +133,9 @@ export class DedupTable {
     this.#heads[head] = number
     this.#clients[at] = client
     this.#sequences[at] = sequence
-    // A replica can learn an increment's outcome together with a later value of the counter, and `version` is then that
-    // value's. A retry must get the increment's own version, which is in its saved reply.
-    this.#versions[at] = savedReply?.type === 'counted' ? savedReply.version : version
+    // A replica can learn the outcome of an increment or an operation together with a later value of the key, and
+    // `version` is then that value's. A retry must get the write's own version, which is in its saved reply.
+    this.#versions[at] = savedReply?.type === 'counted' || savedReply?.type === 'hit' ? savedReply.version : version
     this.#tokens[at] = token
     this.#types[at] = outcomeTypes.indexOf(type)
     return number

@@ -1,0 +1,104 @@
+/** Tests how operations are replicated with group commit, and how their retries are answered. */
+import { RingholdError } from '@ringhold/sdk/protocol'
+import { test } from 'tap'
+import { groupedValueBytesMax } from '#node/replication/commands/group-commit.js'
+import { hintedReplyBytesMax } from '#node/replication/commands/hinted-handoff.js'
+import { savedReplyBytesMax } from '#node/replication/commands/operation.js'
+import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
+import { decodeResult } from '#node/resp/wire/program.js'
+import { operationOf, type RedisCommand } from '../operations.ts'
+import { type Answer, SmallNet } from '../small-net.ts'
+import { recordsIn } from '../wire/apply.ts'
+
+const forgotten = { code: 'RINGHOLD_OWNER_TIMEOUT', executed: 'unknown' }
+
+function fleet() {
+  const net = new SmallNet(['a', 'b'], { settings: { claimTokensMax: 16_384 } })
+  net.setView(net.all)
+  net.run(100)
+  const key = net.keyOf('a', ['a', 'b'])
+  const operation = (command: RedisCommand, sequence = 0) =>
+    Object.assign(operationOf({ cache: 'default', key: Buffer.from(key) }, [command]), { client: sequence, sequence })
+  /** Returns the number of records in each replication request since the last call. */
+  const groups = () => net.sent.splice(0).flatMap(({ request }) => recordsIn(request).length || [])
+  return { net, key, operation, groups, a: net.node('a'), b: net.node('b') }
+}
+
+function replyOf({ answer }: { answer: Answer | undefined }): unknown {
+  if (answer === undefined || answer instanceof RingholdError || answer.outcome.type !== 'hit') return answer
+  const [reply] = decodeResult(answer.outcome.value) as unknown[]
+  return reply instanceof Uint8Array ? Buffer.from(reply).toString() : reply
+}
+
+test('the writes that arrive while a group is in flight share one round trip to the replica', async (t) => {
+  const { net, key, operation, groups, a, b } = fleet()
+  net.fate = () => 10
+  const boxes = a.pipeline([operation(['INCR']), operation(['INCR'])])
+  for (let count = 0; count < 5; count++) {
+    net.run(1)
+    boxes.push(a.execute(operation(['INCR'])))
+  }
+  t.strictSame(groups(), [2], 'the later writes are held')
+  net.run(35)
+  t.strictSame(groups(), [5])
+  t.strictSame(boxes.map(replyOf), [1, 2, 3, 4, 5, 6, 7])
+  t.equal(b.storedValue(key), '7')
+})
+
+test('operations on a value that is too large for group commit take one round trip each', async (t) => {
+  const { net, operation, groups, a } = fleet()
+  const appends = ['x'.repeat(groupedValueBytesMax), 'x', 'x', 'x'].map((suffix) => operation(['APPEND', suffix]))
+  const boxes = a.pipeline(appends)
+  net.run(10)
+  t.strictSame(groups(), [2, 1, 1])
+  t.strictSame(
+    boxes.map(replyOf),
+    [0, 1, 2, 3].map((more) => groupedValueBytesMax + more),
+  )
+})
+
+test('an operation that writes nothing does not answer from a value that is still in flight', async (t) => {
+  const { net, operation, a } = fleet()
+  net.fate = () => 10
+  const boxes = a.pipeline([operation(['SET', 'first']), operation(['SET', 'second', 'NX', 'GET'])])
+  net.run(19)
+  t.equal(boxes[1]?.answer, undefined)
+  net.run(1)
+  t.equal(boxes.map(replyOf)[1], 'first')
+})
+
+test('the retry of an operation whose reply was too large to save has an unknown outcome', async (t) => {
+  for (const bytes of [savedReplyBytesMax - 100, savedReplyBytesMax + 1]) {
+    const { net, key, operation, a } = fleet()
+    const value = 'x'.repeat(bytes)
+    a.set(key, value)
+    net.run(5)
+    const first = a.execute(operation(['GETDEL'], 1))
+    net.run(5)
+    t.ok(replyOf(first) === value)
+    a.set(key, 'later')
+    net.run(5)
+    const retried = replyOf(a.execute(operation(['GETDEL'], 1)))
+    if (bytes > savedReplyBytesMax) t.match(retried, forgotten)
+    else t.ok(retried === value)
+    t.equal(a.storedValue(key), 'later')
+  }
+})
+
+test('a replica that gets operations as hints answers their retries, unless the reply was too large', async (t) => {
+  const { net, key, operation, a, b } = fleet()
+  net.fate = () => 'lost'
+  const commands: RedisCommand[] = [['INCR'], ['INCR'], ['GETSET', 'x'.repeat(hintedReplyBytesMax)], ['GETSET', 'last']]
+  const send = (node: typeof a) => commands.map((command, at) => node.execute(operation(command, at + 1)))
+  const first = send(a)
+  net.run(4 * settings.replicaTimeoutMs)
+  net.fate = () => 1
+  net.run(2 * settings.replicaTimeoutMs)
+  a.isDown = true
+  const retries = send(b)
+  net.run(100)
+  t.strictSame(retries.slice(0, 3).map(replyOf), [1, 2, '2'])
+  t.match(retries[0]?.answer, { ...first[0]?.answer, by: 'b' }, 'with its own version')
+  t.match(retries[3]?.answer, forgotten)
+  t.equal(b.storedValue(key), 'last')
+})

@@ -1,0 +1,55 @@
+/** Builds the operations that the Redis port would send, and decodes batches of forwarded commands. */
+import { CommandView, FrameReader, type Outcome, type RingholdError, readAnswer } from '@ringhold/sdk/protocol'
+import { ForwardedReader } from '#node/replication/wire/forwarded.js'
+import { messageBytesMax } from '#node/replication/wire/layout.js'
+import type { PeerRequest } from '#node/replication/wire/messages.js'
+import { encodeProgram, type KeyArguments } from '#node/resp/wire/program.js'
+import { Request } from '#node/resp/wire/request.js'
+
+/** The name of a Redis command, and its arguments after the key. */
+export type RedisCommand = readonly [name: string, ...rest: (string | Uint8Array)[]]
+
+const bytesMax = 16_777_216
+
+export function operationOf(
+  { cache, key }: { readonly cache: string; readonly key: Uint8Array },
+  commands: readonly RedisCommand[],
+  isWrite = true,
+): CommandView {
+  const command = CommandView.of({ type: 'get', cache, key })
+  const settings = { replyBytesMax: bytesMax, valueBytesMax: bytesMax, defaultTtlMs: undefined, cache }
+  if (isWrite) command.type = 'set'
+  command.contentType = 'application/octet-stream'
+  command.operation = encodeProgram(settings, commands.map(argumentsOf))
+  return command
+}
+
+/** Returns the commands that a request forwards. In a batch, their position is their id. */
+export function commandsIn(request: PeerRequest): CommandView[] {
+  if (request.type === 'command') return [CommandView.of(request.command)]
+  if (request.type !== 'commands') return []
+  const reader = new ForwardedReader()
+  const commands: CommandView[] = []
+  reader.feed(request.frames)
+  for (let view = new CommandView(); reader.nextCommand(view); view = new CommandView()) commands.push(view)
+  return commands
+}
+
+/** Returns the answers in the reply to a batch, by the ids of their commands. */
+export function answersIn(frames: Uint8Array): Map<number, Outcome | RingholdError> {
+  const reader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
+  const answers = new Map<number, Outcome | RingholdError>()
+  reader.feed(frames)
+  while (reader.next()) answers.set(reader.id, readAnswer(reader))
+  return answers
+}
+
+function argumentsOf([name, ...rest]: RedisCommand): KeyArguments {
+  const parts = [name, '', ...rest].map((part) => Buffer.from(part))
+  let at = 0
+  const offsets = parts.flatMap(({ length }) => {
+    at += length
+    return [at - length, at]
+  })
+  return { request: new Request(Buffer.concat(parts), 0, offsets), from: 2, to: parts.length }
+}
