@@ -276,6 +276,25 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/peers/mac': {
     'an invalid segment length is rejected before a buffer is allocated for it': ['peers/mac#segmentBytesMax'],
   },
+  'node/replication/commands/batches': {
+    "reads beyond the byte limit of a batch's reply are forwarded again on their own": [
+      'replication/commands/batch-execution#answerBytesMax',
+    ],
+    'a large write is forwarded on its own, after the batch that was begun before it': [
+      'replication/commands/forward-batches#batchedBytesMax',
+    ],
+  },
+  'node/replication/commands/operations': {
+    'operations on a value that is too large for group commit take one round trip each': [
+      'replication/commands/group-commit#groupedValueBytesMax',
+    ],
+    'the retry of an operation whose reply was too large to save has an unknown outcome': [
+      'replication/commands/operation#savedReplyBytesMax',
+    ],
+    'a replica that gets operations as hints answers their retries, unless the reply was too large': [
+      'replication/commands/hinted-handoff#hintedReplyBytesMax',
+    ],
+  },
   'node/replication/commands/derive': {
     'a retried take whose saved value was dropped fails, and does not take the new value': [
       'replication/settings#dedupValueBytesMax',
@@ -421,6 +440,7 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'replication/rebalance/sync': ['requestBytesMax'],
   'replication/rebalance/pull-queue': ['entriesMax', 'tokensMax'],
   'replication/rebalance/pulls': ['batchesMax', 'deferForClaimsMsMax'],
+  'replication/commands/forward-batches': ['bytesMax', 'commandsMax'],
   'replication/commands/hinted-handoff': ['batchMax'],
   'replication/commands/replica-logs': ['batchMax'],
   'replication/commands/routing': ['behindMax'],

@@ -89,6 +89,21 @@ test('cleared entries do not reappear when a partitioned node returns or a new n
     t.strictSame(remainingKeys(net, name), [], `read through ${name} a second later`)
 })
 
+test('a returning node that keeps its ring tokens gets a missed clear without waiting for gossip', async (t) => {
+  const net = fleetWithKeys(['a', 'b', 'c'])
+  net.fate = ({ from, to }) => (from === 'c' || to === 'c' ? 'refused' : 1)
+  net.setView({ a: 'alive', b: 'alive', c: 'dead' }, ['a', 'b'])
+  net.setView({ a: 'dead', b: 'dead', c: 'alive' }, ['c'])
+  net.run(200)
+  const cleared = clear(net, 'a')
+  net.run(20)
+  t.equal(cleared.error, 'none')
+  net.fate = () => 1
+  net.setView(net.all)
+  net.run(60)
+  t.strictSame(remainingKeys(net, 'c'), [])
+})
+
 test('a clear waits for an unresponsive member until that member is declared dead', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   net.node('c').isDown = true

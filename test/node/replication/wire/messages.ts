@@ -1,8 +1,10 @@
 /** Random generators (fast-check arbitraries) for the requests and replies that nodes send to each other. */
 
+import { type ByteCommand, type CommandView, FrameWriter, type Outcome, writeOutcome } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
 import { type DedupEntry, outcomeTypes } from '#node/replication/dedup/dedup-table.js'
 import { TokenSet } from '#node/replication/token-set.js'
+import { writeForwarded } from '#node/replication/wire/forwarded.js'
 import type {
   KeyVersion,
   PeerEnvelope,
@@ -12,6 +14,7 @@ import type {
   TokenDigest,
 } from '#node/replication/wire/messages.js'
 import { anyCommand, anyError, anyOutcome, anyTags } from '../../../sdk/protocol/frames/arbitraries.ts'
+import { operationOf } from '../operations.ts'
 import { applyOf } from './apply.ts'
 
 const whole = fc.maxSafeNat()
@@ -67,6 +70,24 @@ const shortOrLongTokens = fc.oneof(
 )
 const ring = fc.stringMatching(/^[0-9a-f]{0,16}$/)
 
+/** A get or a set that carries a program, which is opaque to the wire format. */
+export const anyOperation: fc.Arbitrary<CommandView> = fc
+  .record({ cache, key, isWrite: fc.boolean(), operation: fc.uint8Array({ maxLength: 200 }) })
+  .map(({ isWrite, operation, ...place }) => Object.assign(operationOf(place, [], isWrite), { operation }))
+export const anyForwarded: fc.Arbitrary<ByteCommand> = fc.oneof(anyCommand, anyOperation)
+
+export function forwardedFrames(commands: readonly ByteCommand[]): Uint8Array {
+  const writer = new FrameWriter()
+  for (const [id, command] of commands.entries()) writeForwarded(writer, command, { id, isDirect: false })
+  return writer.take()
+}
+
+function answerFrames(outcomes: readonly Outcome[]): Uint8Array {
+  const writer = new FrameWriter()
+  for (const [id, outcome] of outcomes.entries()) writeOutcome(writer, id, outcome)
+  return writer.take()
+}
+
 export const anyEnvelope: fc.Arbitrary<PeerEnvelope> = fc.record({
   from: fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/),
   incarnation: whole,
@@ -77,6 +98,8 @@ export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
   fc.record({ type: type('command'), command: anyCommand }),
   fc.record({ type: type('command'), command: anyCommand, failover: fc.constant(true) }),
   fc.record({ type: type('command'), command: anyCommand, hedge: fc.constant(true) }),
+  fc.record({ type: type('command'), command: anyCommand, guard: fc.record({ version: whole, leftMs: u32 }) }),
+  fc.record({ type: type('commands'), client: whole, frames: list(anyForwarded).map(forwardedFrames) }),
   fc.record({ type: type('permit'), ring, incarnation: whole, number: whole, tokens: shortOrLongTokens }),
   list(anyRecord).map(applyOf),
   fc.record({ type: type('claim'), ring, tokens: anyTokens }),
@@ -103,6 +126,7 @@ export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
 
 export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
   fc.record({ type: type('outcome'), outcome: anyOutcome }),
+  fc.record({ type: type('answers'), frames: list(anyOutcome).map(answerFrames) }),
   fc.record({
     type: type('applied'),
     results: list(fc.constantFrom('stored' as const, 'too-large' as const, 'full' as const)),

@@ -9,6 +9,7 @@ import { PeerWriter } from '#node/replication/wire/peer-writer.js'
 import { RecordReader } from '#node/replication/wire/records.js'
 import {
   allCapabilities,
+  type ByteCommand,
   CommandView,
   capabilities,
   capabilityOf,
@@ -17,8 +18,17 @@ import {
   RingholdError,
 } from '#sdk/protocol/index.js'
 import { holds } from '../../../property.ts'
+import { commandsIn } from '../operations.ts'
 import { applyOf, recordsIn } from './apply.ts'
-import { anyEnvelope, anyRefusal, anyReply, anyRequest } from './messages.ts'
+import {
+  anyEnvelope,
+  anyForwarded,
+  anyOperation,
+  anyRefusal,
+  anyReply,
+  anyRequest,
+  forwardedFrames,
+} from './messages.ts'
 
 const id = fc.nat({ max: 0xffff_ffff })
 const fault = 'RINGHOLD_BAD_REQUEST'
@@ -93,6 +103,25 @@ test('a forwarded write carries its reserved version', (t) => {
     t.match(reader.request(), { request: { command: { reserved, client: 7, sequence: 9, leftMs: 100 } } })
   }
   t.end()
+})
+
+test('an operation keeps its program, and the other commands of its batch get none', async (t) => {
+  const essenceOf = (command: ByteCommand) => {
+    const { type, cache, key, operation } = CommandView.of(command)
+    return plain({ type, cache, key, operation })
+  }
+  const arrives = (request: PeerRequest, sent: readonly ByteCommand[]) => {
+    const [writer, reader] = [newWriter(), newReader()]
+    writer.request(1, { envelope, request })
+    reader.feed(writer.take())
+    assert.ok(reader.next())
+    assert.deepEqual(commandsIn(reader.request().request).map(essenceOf), sent.map(essenceOf))
+  }
+  const isKept = fc.property(anyOperation, fc.array(anyForwarded, { maxLength: 6 }), (command, batch) => {
+    arrives({ type: 'command', command }, [command])
+    arrives({ type: 'commands', client: 7, frames: forwardedFrames(batch) }, batch)
+  })
+  holds(t, 'alone and in a batch', isKept, 100)
 })
 
 test('every reply survives encoding and decoding, with its ID and envelope', async (t) => {
