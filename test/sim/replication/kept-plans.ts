@@ -13,7 +13,46 @@ export const longPause = 'a node without hedging pauses until it is declared dea
 /** The name of the plan in which only tag invalidations are dropped, so that no tombstone raises a version floor. */
 export const overflowingTags = 'only the budget for tag invalidations overflows during a partition'
 
+export const lostIncrements =
+  'a flapping link loses the records of two increments but delivers the next, and the coordinator in a two-node fleet crashes'
+export const lostReplies = 'connection resets lose the replies to batches and operations'
+export const slowOperations = 'operations on one key overlap, because replicas are far away'
+
 export const keptPlans: Readonly<Record<string, Plan>> = {
+  [lostReplies]: {
+    seed: 1,
+    nodes: 3,
+    seedsKnown: 3,
+    copies: 2,
+    keys: 20,
+    clients: 2,
+    gapMs: 10,
+    latencyMs: [2, 20],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0,
+    tombstoneGraceMs: 60000,
+    hasRedisClient: true,
+    chaosMs: 3000,
+    faults: [{ type: 'reset', at: 500, ms: 2000, share: 0.1 }],
+  },
+  [slowOperations]: {
+    seed: 1,
+    nodes: 2,
+    seedsKnown: 2,
+    copies: 2,
+    keys: 20,
+    clients: 1,
+    gapMs: 3,
+    latencyMs: [5, 60],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0,
+    tombstoneGraceMs: 60000,
+    hasRedisClient: true,
+    chaosMs: 3000,
+    faults: [],
+  },
   [longPause]: {
     seed: 49,
     nodes: 3,
@@ -1737,6 +1776,66 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'leave', at: 3280, node: 3, ms: 6743 },
       { type: 'leave', at: 5101, node: 3, ms: 516 },
       { type: 'leave', at: 8538, node: 3, ms: 2136 },
+    ],
+  },
+  'a replica misses an increment, receives the next one, which includes it, and takes over before the first is answered':
+    {
+      seed: 8000420,
+      nodes: 2,
+      seedsKnown: 4,
+      copies: 2,
+      keys: 20,
+      clients: 1,
+      gapMs: 10,
+      latencyMs: [0.5, 3],
+      ordered: true,
+      duplicates: 0,
+      expiring: 0,
+      tombstoneGraceMs: 180000,
+      chaosMs: 7624,
+      faults: [
+        { type: 'split', at: 6092, ms: 178, side: [1, 3], ways: 'both' },
+        { type: 'crash', at: 6624, node: 1, ms: 7422 },
+      ],
+    },
+  [lostIncrements]: {
+    seed: 9001582,
+    nodes: 2,
+    seedsKnown: 5,
+    copies: 3,
+    keys: 20,
+    clients: 1,
+    gapMs: 10,
+    latencyMs: [0.5, 3],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0,
+    tombstoneGraceMs: 60000,
+    chaosMs: 3151,
+    faults: [
+      { type: 'flap', at: 1148, node: 1, times: 4, periodMs: 101 },
+      { type: 'crash', at: 2151, node: 2, ms: 71 },
+    ],
+  },
+  'a flapping link loses the records of two increments but delivers the next, and a newly joined replica takes over': {
+    seed: 9001936,
+    nodes: 1,
+    seedsKnown: 6,
+    copies: 2,
+    keys: 20,
+    clients: 1,
+    gapMs: 6,
+    latencyMs: [0.2, 1],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0,
+    tombstoneGraceMs: 60000,
+    chaosMs: 9735,
+    faults: [
+      { type: 'join', at: 1277, nodes: [7, 8] },
+      { type: 'flap', at: 5729, node: 1, times: 5, periodMs: 297 },
+      { type: 'leave', at: 6738, node: 6, ms: 28 },
+      { type: 'crash', at: 8735, node: 1, ms: 9968 },
     ],
   },
 }

@@ -28,6 +28,10 @@ const sometimes = [
   'key scan',
   'hedged read',
   'unresponsive',
+  'operation',
+  'batch of several commands',
+  'declined in a batch',
+  'late write',
 ]
 const runsPerReport = 200
 const crowdedEvery = 10

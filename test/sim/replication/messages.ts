@@ -53,6 +53,8 @@ export function copyOfRequest(request: PeerRequest): PeerRequest {
       return { ...request, records: request.records.slice() }
     case 'command':
       return request.command instanceof CommandView ? { ...request, command: read(request.command) } : request
+    case 'commands':
+      return { ...request, frames: request.frames.slice() }
     case 'compare':
       return { ...request, digests: request.digests.slice() }
     case 'fetch':
@@ -66,6 +68,8 @@ export function copyOfRequest(request: PeerRequest): PeerRequest {
 
 export function copyOfReply(reply: PeerReply): PeerReply {
   switch (reply.type) {
+    case 'answers':
+      return { ...reply, frames: reply.frames.slice() }
     case 'released':
       return { ...reply, held: copyOf(reply.held), digests: reply.digests.slice() }
     case 'compared':
@@ -80,12 +84,13 @@ export function copyOfReply(reply: PeerReply): PeerReply {
 }
 
 /**
- * Returns a copy of a command as a peer would decode it. The absolute deadline is dropped, because it refers to the
- * sender's clock.
+ * Returns a copy of a command as a peer would decode it. The absolute deadline and the guard are dropped, because they
+ * refer to the sender's clock.
  */
 function read(command: CommandView): CommandView {
   const copy = command.kept()
   copy.dueAt = Number.POSITIVE_INFINITY
+  copy.guard = undefined
   copy.leftMs = command.leftMs
   return copy
 }

@@ -18,6 +18,9 @@
  *     This also holds while nodes are paused, and a paused coordinator serves no read once its replica has taken over.
  */
 import { ackOf, type ByteCommand, conditionOf, type Outcome } from '@ringhold/sdk/protocol'
+import { operationOf } from '#node/replication/wire/forwarded.js'
+import { decodeResult, Program } from '#node/resp/wire/program.js'
+import type { Reply } from '#node/resp/wire/reply.js'
 import type { Change } from '#node/store/store.js'
 import { History, type IssuedVersion } from './history.ts'
 import { readValue, type SimKey } from './keys.ts'
@@ -158,8 +161,18 @@ export class Oracle {
   }
 
   #writtenBy(command: ByteCommand): Written | undefined {
-    const written = command.type === 'set' ? readValue(command.value) : undefined
-    return this.#writes[written?.operation ?? -1]
+    if (command.type !== 'set') return undefined
+    const program = operationOf(command)
+    const request = program && new Program(program).next()
+    const value = request?.is(0, 'set') ? request.view(2) : command.value
+    return this.#writes[readValue(value)?.operation ?? -1]
+  }
+
+  /** Returns the version under which a node has stored a value, or 0 if none has. Redis replies have no versions. */
+  versionOf(key: Uint8Array, value: Uint8Array): number {
+    const operation = readValue(value)?.operation
+    const issued = [...(this.#byName.get(Buffer.from(key).toString('latin1'))?.issued ?? [])]
+    return Math.max(0, ...issued.filter(([, each]) => each.operation === operation).map(([version]) => version))
   }
 
   /** Called when a node issues a version, which marks the start of a write's execution. */
@@ -391,16 +404,23 @@ export class Oracle {
 
   // Checks on the results that nodes report.
 
-  /** Called when a key's coordinator has finished executing a command. */
-  executed(node: SimNode, command: ByteCommand, outcome: Outcome): void {
+  /**
+   * Called when a key's coordinator has finished executing a command. `isDelayed` says that the outcome may have waited
+   * for other writes of its batch, so the node's present state says nothing about it.
+   */
+  executed(node: SimNode, command: ByteCommand, result: Outcome, isDelayed = false): void {
+    // The reply of an operation has a version if it has written, but does not report the number of copies.
+    const hasOperationWritten = operationOf(command) !== undefined && result.type === 'hit' && result.version > 0
+    const outcome: Outcome = hasOperationWritten ? { type: 'replaced', version: result.version, copies: 1 } : result
     const isDeclinedHedge = command.type === 'get' && outcome.type === 'held'
-    if (node.isZombie && !isDeclinedHedge)
+    if (node.isZombie && !isDeclinedHedge && !isDelayed)
       this.breach(`${node.name} executed a command after a pause, before any peer had replied`)
     const history = this.#byName.get(Buffer.from(command.key).toString('latin1'))
     const { type } = outcome
     // Skip the keys of the counter and tag workloads, which run their own checks.
     if (history === undefined) return
-    if (type === 'hit' || type === 'miss') this.#checkNotTakenOver(node, history)
+    if (type === 'hit' && operationOf(command) !== undefined) this.#checkIsStored(node, history, outcome.value)
+    if ((type === 'hit' || type === 'miss') && !isDelayed) this.#checkNotTakenOver(node, history)
     if (type !== 'created' && type !== 'replaced' && type !== 'deleted' && type !== 'absent') return
     const { version, copies } = outcome
     if (version === undefined || copies === undefined) return
@@ -408,7 +428,7 @@ export class Oracle {
     const { name, token } = history.key
     // Check only writes that this node executed itself. The node may merely have forwarded the write for a peer that
     // could not reach the coordinator.
-    const isJudged = this.isStrict && isAckAll(command) && node.hasIssued(version)
+    const isJudged = this.isStrict && isAckAll(command) && node.hasIssued(version) && !isDelayed
     const other = isJudged ? this.#coordinatorBeside(node, token) : undefined
     if (other !== undefined) {
       this.breach(`${node.name} acknowledged ${name} at ${version} after ${other.name} had become its coordinator`)
@@ -417,6 +437,13 @@ export class Oracle {
       this.breach(`${node.name} acknowledged ${copies} copies of ${name} at ${version}, but only ${ever} existed`)
     // Cap the count at the replication factor, because one of the copies may be on a former owner that will drop it.
     this.#acknowledged(history, version, Math.min(copies, ever, this.#copies))
+  }
+
+  /** Checks that the result of an operation that has written nothing does not show a value that is only in flight. */
+  #checkIsStored(node: SimNode, { key }: History, result: Uint8Array): void {
+    const [value] = decodeResult(result) as Reply[]
+    if (value instanceof Uint8Array && this.versionOf(key.bytes, value) === 0)
+      this.breach(`${node.name} answered an operation with a value of ${key.name} that no node has stored`)
   }
 
   /** Checks that a coordinator does not serve a read while a replica has taken the key's token over. */

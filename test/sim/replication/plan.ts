@@ -80,6 +80,8 @@ export interface Plan {
    * on timeout.
    */
   readonly hasPlainCaller?: boolean
+  /** Whether the last client acts as a Redis client (redis-calls.ts), and increments come in bursts. */
+  readonly hasRedisClient?: boolean
   /** The delay after which clients and forwarding nodes hedge reads. If absent, hedging and quick failover are off. */
   readonly hedgeAfterMs?: number
   /** Limits so small that a run reaches them many times. If absent, the limits in sim-settings.ts apply. */
@@ -179,6 +181,7 @@ export function planOf(seed: number): Plan {
     tombstoneGraceMs: oneOf(random, [24_000, 60_000, 180_000]),
     ...(streamOf(seed, 'clears')() < 0.3 && { clears: true }),
     ...(seed % 4 === 3 && { hasTickets: true }),
+    ...(streamOf(seed, 'redis')() < 0.5 && { hasRedisClient: true }),
     ...hedgingOf(streamOf(seed, 'hedging')),
     ...(isTiny && { limits: tinyLimitsOf(streamOf(seed, 'limits')) }),
     chaosMs: Math.round(isSeedGone ? partitionedUntilMs : chaosMs),

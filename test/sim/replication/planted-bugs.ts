@@ -1,5 +1,13 @@
 /** Deliberate bugs that the simulator must catch. Each one replaces a piece of one module's compiled source. */
-import { longPause, overflowingPartition, overflowingTags, shortPauses } from './kept-plans.ts'
+import {
+  longPause,
+  lostIncrements,
+  lostReplies,
+  overflowingPartition,
+  overflowingTags,
+  shortPauses,
+  slowOperations,
+} from './kept-plans.ts'
 import { tinyFrom } from './plan.ts'
 import type { Plant } from './plant-hook.ts'
 
@@ -210,7 +218,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a write starts after its deadline',
     seed: 232,
     file: '/replication/engine.js',
-    find: 'command.dueAt <= moment.now',
+    find: 'command.dueAt <= now',
     replace: 'false',
   },
   {
@@ -224,8 +232,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a take does not wait for an in-flight take of the same key',
     seed: 3,
     file: '/replication/commands/writes.js',
-    find: '|| isRetry || isDerived(command);',
-    replace: "|| isRetry || (isDerived(command) && command.type !== 'take');",
+    find: '|| isRetry || isDerived(command) ||',
+    replace: "|| isRetry || (isDerived(command) && command.type !== 'take') ||",
   },
   {
     name: 'a scan lists the keys of tokens that are still syncing',
@@ -303,6 +311,41 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '/replication/engine.js',
     find: 'this.#permits.stalled();',
     replace: '',
+  },
+  {
+    name: 'group commit sends a write before the replicas have replied to the one that it builds on',
+    seed: lostIncrements,
+    file: '/replication/commands/group-commit.js',
+    find: 'run.held.length > 0 || run.requests !== requests',
+    replace: 'false',
+  },
+  {
+    name: "an operation's reply is not saved for its retries",
+    seed: lostReplies,
+    file: '/replication/commands/operation.js',
+    find: 'reply.length <= savedReplyBytesMax',
+    replace: 'false',
+  },
+  {
+    name: 'a write of a batch loses its idempotency key and its reserved version when it is retried',
+    seed: lostReplies,
+    file: '/replication/commands/forward-batches.js',
+    find: 'if (batch.isWrite) {',
+    replace: 'if (false) {',
+  },
+  {
+    name: 'an operation that writes nothing answers from a value that is still in flight',
+    seed: slowOperations,
+    file: '/replication/commands/operation.js',
+    find: 'if (!isWritten && pending !== undefined)',
+    replace: 'if (false)',
+  },
+  {
+    name: 'an operation ignores the writes in flight that it should build on',
+    seed: lostReplies,
+    file: '/replication/commands/writes.js',
+    find: 'operations.derive(command, pending)',
+    replace: 'operations.derive(command, undefined)',
   },
 ]
 

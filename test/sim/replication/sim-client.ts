@@ -19,7 +19,8 @@ import {
 import { cacheName, contentType, fleetName } from './keys.ts'
 import type { End } from './network.ts'
 import type { ClientRequest } from './oracle.ts'
-import type { Answer } from './sim-node.ts'
+import { RedisCall } from './redis-calls.ts'
+import type { Answer, SimNode } from './sim-node.ts'
 import { oneOf, type Random, streamOf } from './streams.ts'
 import type { World } from './world.ts'
 
@@ -57,6 +58,7 @@ export class SimClient implements End {
   readonly #random: Random
   readonly #breakers = new Map<string, Breaker>()
   #routes: Routes | undefined
+  #connected: SimNode | undefined
   #waiting: (() => void)[] = []
   readonly #number: number
   #sequence = 0
@@ -94,8 +96,10 @@ export class SimClient implements End {
     const { plan, clients } = this.#world
     const { hedgeAfterMs } = plan
     const isHedged = mayHedge && hedgeAfterMs !== undefined && command.type === 'get'
+    // Nodes hedge the reads of Redis clients, so a read that must not be hedged is sent as by the SDK.
+    if (this === clients.at(-1) && plan.hasRedisClient && (mayHedge || command.type !== 'get')) this.#sendRedis(call)
     // The last client sends its reads through any node, so that nodes hedge too.
-    if (this === clients.at(-1) && (plan.hasPlainCaller || isHedged)) this.#sendPlain(call)
+    else if (this === clients.at(-1) && (plan.hasPlainCaller || isHedged)) this.#sendPlain(call)
     else {
       this.#step(call)
       if (isHedged) this.#world.schedule.after(hedgeAfterMs, () => this.#hedge(call))
@@ -121,21 +125,38 @@ export class SimClient implements End {
   }
 
   #sendPlain(call: Call): void {
+    const to = oneOf(this.#random, this.#world.running)
+    const sent = { command: call.command, client: 0, sequence: 0, until: Number.POSITIVE_INFINITY }
+    this.#sendOnce(call, to, (caller, reply) => to.command({ ...sent, caller }, 'plain', reply))
+  }
+
+  /** Sends a command to the node that the client is connected to. Now and then the client connects to another one. */
+  #sendRedis(call: Call): void {
     const world = this.#world
-    const to = oneOf(this.#random, world.running)
+    if (!this.#connected?.isRunning || this.#random() < 0.02) this.#connected = oneOf(this.#random, world.running)
+    const node = this.#connected
+    const options = { world, node, command: call.command, isMulti: this.#random() < 0.6 }
+    this.#sendOnce(call, node, (caller, reply) => new RedisCall({ ...options, caller, reply }).start())
+  }
+
+  #sendOnce(
+    call: Call,
+    to: SimNode,
+    serve: (caller: { readonly destroyed: boolean }, reply: (answer: Answer) => void) => void,
+  ): void {
+    const world = this.#world
     const caller = {
       get destroyed() {
         return call.isOver
       },
     }
-    const sent = { command: call.command, client: 0, sequence: 0, until: Number.POSITIVE_INFINITY, caller }
     call.mayHaveRun = true
     world.network.exchange<Answer>({
       from: this,
       to,
       serve: (reply) => {
         world.oracle.arrived(call.command)
-        to.command(sent, 'plain', reply)
+        serve(caller, reply)
       },
       settled: (settled) => {
         if (settled.type === 'reply' && settled.reply.type === 'outcome') this.#succeed(call, settled.reply)

@@ -25,6 +25,7 @@ import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from '#no
 import { operate } from '#node/resp/operate.js'
 import type { ScanPage, ScanRequest } from '#node/scans/scan.js'
 import { HybridClock, nodeIdsMax } from '#node/store/hybrid-clock.js'
+import { answersIn, commandsIn } from '../../node/replication/operations.ts'
 import { recordsIn } from '../../node/replication/wire/apply.ts'
 import { cacheName, fleetName, keysOf } from './keys.ts'
 import type { LocalClock } from './local-clock.ts'
@@ -61,6 +62,8 @@ export interface SentCommand {
 const gossipTickMs = 100
 const { tickIntervalMs: busyTickMs, idleTickIntervalMs: idleTickMs } = defaultReplicationSettings
 const sweepMs = 100
+/** The duration of an event-loop iteration of a busy node. */
+const iterationMs = 5
 /** How long a leaving node waits for its peers to take over its tokens. The value is the same as in production. */
 const leaveTimeoutMs = 10_000
 
@@ -85,7 +88,7 @@ export class SimNode implements Server {
   readonly #rings: RingOfView
   readonly #waiting: (() => void)[] = []
   readonly #gossipAnswers = new Map<number, (message: PeerMessage) => void>()
-  readonly #answers = new Map<number, { command: ByteCommand | undefined; reply: (answered: Replied) => void }>()
+  readonly #answers = new Map<number, { commands: CommandView[]; reply: (answered: Replied) => void }>()
   readonly #effects: ReplicationEffect[] = []
   #isPerforming = false
   #isZombie = false
@@ -285,21 +288,32 @@ export class SimNode implements Server {
         view.caller = caller
         view.dueAt = this.localNow + until - this.#world.now
       }
-      const succeed = ({ outcome, by, isHedged }: CommandResult) => {
-        if (by === this.name) this.#world.oracle.executed(this, command, outcome)
-        reply({ type: 'outcome', outcome, by, ring: this.ring.checksum, isHedged: isHedged === true })
-      }
-      const fail = (error: RingholdError) => reply({ type: 'error', error, ring: this.ring.checksum })
-      try {
-        const done = { succeed, fail }
-        const executed = this.engine.execute(view, origin, this.#moment, done)
-        if (executed !== undefined && executed !== HIT_IN_SINK) succeed(executed)
-      } catch (error) {
-        if (!(error instanceof RingholdError)) throw error
-        fail(error)
-      }
+      this.#execute(view, origin, reply)
       this.#perform(this.engine.takeEffects())
     })
+  }
+
+  /** Handles a Redis client's command. Its messages leave at the end of an event-loop iteration, so batches can form. */
+  pipelined(view: CommandView, reply: (answer: Answer) => void): void {
+    this.#input(() => {
+      this.#execute(view, 'plain', reply)
+      this.#later(iterationMs, () => this.#perform(this.engine.takeEffects()))
+    })
+  }
+
+  #execute(view: CommandView, origin: Origin, reply: (answer: Answer) => void): void {
+    const succeed = ({ outcome, by, isHedged }: CommandResult) => {
+      if (by === this.name) this.#world.oracle.executed(this, view, outcome)
+      reply({ type: 'outcome', outcome, by, ring: this.ring.checksum, isHedged: isHedged === true })
+    }
+    const fail = (error: RingholdError) => reply({ type: 'error', error, ring: this.ring.checksum })
+    try {
+      const executed = this.engine.execute(view, origin, this.#moment, { succeed, fail })
+      if (executed !== undefined && executed !== HIT_IN_SINK) succeed(executed)
+    } catch (error) {
+      if (!(error instanceof RingholdError)) throw error
+      fail(error)
+    }
   }
 
   /** Handles a request to clear a cache or to invalidate tags. */
@@ -334,7 +348,7 @@ export class SimNode implements Server {
   request(envelope: PeerEnvelope, request: PeerRequest, reply: (answered: Replied) => void): void {
     this.#input(() => {
       const id = ++this.#requests
-      this.#answers.set(id, { command: request.type === 'command' ? request.command : undefined, reply })
+      this.#answers.set(id, { commands: commandsIn(request), reply })
       withBorrowedBuffers(request, (read) => this.#perform(this.engine.receive(id, envelope, read, this.#moment)))
     })
   }
@@ -489,7 +503,7 @@ export class SimNode implements Server {
             this.#perform(this.engine.requestCompleted(id, { type: 'reply', envelope, reply: read }, this.#moment)),
           )
         }),
-      mayRepeat: request.type !== 'command',
+      mayRepeat: request.type !== 'command' && request.type !== 'commands',
     })
   }
 
@@ -508,12 +522,25 @@ export class SimNode implements Server {
   #answer({ requestId, envelope, reply }: Extract<ReplicationEffect, { type: 'reply' }>): void {
     const waiting = this.#answers.get(requestId)
     this.#answers.delete(requestId)
-    if (waiting?.command && reply.type === 'outcome') {
-      this.#world.oracle.executed(this, waiting.command, reply.outcome)
-    }
+    if (waiting !== undefined) this.#noteExecuted(waiting.commands, reply)
     if (reply.type === 'records') this.#noteSyntheticTombstones(reply.records)
     this.#world.replied(this, reply)
     waiting?.reply({ envelope, reply: copyOfReply(reply) })
+  }
+
+  /** Tells the invariant checker about the outcomes in the reply to forwarded commands. */
+  #noteExecuted(commands: readonly CommandView[], reply: PeerReply): void {
+    const { oracle } = this.#world
+    if (reply.type === 'outcome') oracle.executed(this, commands[0] as CommandView, reply.outcome)
+    if (reply.type !== 'answers') return
+    const answers = answersIn(reply.frames)
+    if (answers.size !== commands.length) oracle.breach(`${this.name} left a command of a batch without an answer`)
+    for (const [id, answer] of answers) {
+      const command = commands[id] as CommandView
+      if (answer instanceof RingholdError) continue
+      if (answer.type === 'held') this.#world.count('declined in a batch')
+      else oracle.executed(this, command, answer, command.isWrite && commands.length > 1)
+    }
   }
 }
 

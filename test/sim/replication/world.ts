@@ -8,6 +8,7 @@ import { isGone, type Member } from '@ringhold/sdk/membership'
 import type { PeerMessage } from '#node/membership/membership.js'
 import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 import type { KeyLocation } from '#node/store/store.js'
+import { commandsIn } from '../../node/replication/operations.ts'
 import { Schedule } from '../schedule.ts'
 import { Chaos, nameOf } from './chaos.ts'
 import { Clearing } from './commands/clearing.ts'
@@ -254,7 +255,9 @@ export class World {
   asked(node: SimNode, to: string, request: PeerRequest): void {
     this.trace(`${node.name} asks ${to} ${request.type}`, request.type === 'apply' ? request.records.length : 0)
     this.count(request.type)
-    if (request.type === 'command') this.oracle.forwarded(request.command)
+    const commands = commandsIn(request)
+    if (commands.length > 1) this.count('batch of several commands')
+    for (const command of commands) this.oracle.forwarded(command)
   }
 
   replied(node: SimNode, reply: PeerReply): void {

@@ -6,12 +6,14 @@
 import { cacheName } from '../keys.ts'
 import type { Fault } from '../plan.ts'
 import type { SimNode } from '../sim-node.ts'
-import { oneOf, type Random, streamOf } from '../streams.ts'
+import { integerBetween, oneOf, type Random, streamOf } from '../streams.ts'
 import type { World } from '../world.ts'
 
 const names = ['count-1', 'count-2', 'count-3', 'count-4']
 /** The average number of operations of the main get/set/delete workload per counter increment. */
 const operationsPerIncrement = 5
+/** The most increments of one counter that are sent within a round trip, so that they are committed in groups. */
+const burstMax = 4
 /** The kinds of fault that never lose an acknowledged write. */
 const gentle: ReadonlySet<Fault['type']> = new Set(['leave', 'join', 'reset', 'old-ring', 'replay-gossip'])
 
@@ -37,8 +39,11 @@ export class Counting {
     const { schedule, plan } = this.#world
     const next = () => {
       if (!this.#isOn) return
-      this.#one(oneOf(this.#random, names))
-      schedule.after(2 * this.#random() * operationsPerIncrement * plan.gapMs, next)
+      const name = oneOf(this.#random, names)
+      const burst = plan.hasRedisClient ? integerBetween(this.#random, [1, burstMax]) : 1
+      this.#one(name, burst)
+      for (let at = 1; at < burst; at++) schedule.after(this.#random() * plan.latencyMs[1], () => this.#one(name, 1))
+      schedule.after(2 * this.#random() * burst * operationsPerIncrement * plan.gapMs, next)
     }
     next()
   }
@@ -77,13 +82,13 @@ export class Counting {
     }
   }
 
-  #one(name: string): void {
+  #one(name: string, by: number): void {
     const count = this.#counts.get(name) as Count
-    count.asked++
-    const command = { type: 'increment', cache: cacheName, key: Buffer.from(name), by: 1n } as const
+    count.asked += by
+    const command = { type: 'increment', cache: cacheName, key: Buffer.from(name), by: BigInt(by) } as const
     oneOf(this.#random, this.#world.clients).call(name, command, (ending) => {
-      if (ending.type === 'counted') count.acknowledged++
-      else if (ending.type === 'failed' && ending.executed === 'no') (this.#counts.get(name) as Count).asked--
+      if (ending.type === 'counted') count.acknowledged += by
+      else if (ending.type === 'failed' && ending.executed === 'no') (this.#counts.get(name) as Count).asked -= by
     })
   }
 }

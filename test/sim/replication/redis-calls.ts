@@ -1,0 +1,111 @@
+/**
+ * Lets a simulated client act as a Redis client. Its commands become operations, which the real `operate` runs, and
+ * their replies become the outcomes that the workloads check. The node retries as in resp/execution/attempts.ts.
+ *
+ *      increment by n    n times INCR            get       GET and PTTL
+ *      set               SET [NX | XX] GET       delete    GET and DEL
+ *      take              GETDEL
+ */
+import { type ByteCommand, CommandView, type Hit, type Outcome, type RingholdError } from '@ringhold/sdk/protocol'
+import { lateAfterMs } from '#node/replication/commands/writes.js'
+import { isConflict, resendsMax } from '#node/resp/execution/attempts.js'
+import { decodeResult } from '#node/resp/wire/program.js'
+import { operationOf, type RedisCommand } from '../../node/replication/operations.ts'
+import { contentType } from './keys.ts'
+import type { Answer, SimNode } from './sim-node.ts'
+import type { World } from './world.ts'
+
+const backoffMs = 40
+
+export interface RedisCallOptions {
+  readonly world: World
+  readonly node: SimNode
+  readonly command: ByteCommand
+  /** Whether a set, get or delete is sent as an operation, as it is inside a `MULTI`. */
+  readonly isMulti: boolean
+  readonly caller: { readonly destroyed: boolean }
+  readonly reply: (answer: Answer) => void
+}
+
+/** The attempts of one command, on the node that has the client's connection. */
+export class RedisCall {
+  readonly #options: RedisCallOptions
+  readonly #view: CommandView
+  /** The number of attempts that may have taken effect. */
+  #uncertainAttempts = 0
+
+  constructor(options: RedisCallOptions) {
+    const { command, node, isMulti, caller } = options
+    const program = programOf(command, isMulti)
+    const view = program ? operationOf(command, program, command.type !== 'get') : CommandView.of(command)
+    view.caller = caller
+    if ((command.type === 'set' || command.type === 'delete') && view.condition === undefined)
+      view.guard = { version: node.engine.versionAt(node.wallMs), lateAt: node.localNow + lateAfterMs }
+    this.#options = options
+    this.#view = view
+  }
+
+  start(): void {
+    const view = this.#view
+    if (this.#uncertainAttempts === 0 && view.reserved === 0) view.client = view.sequence = 0
+    this.#options.node.pipelined(view, (answer) =>
+      answer.type === 'outcome' ? this.#succeeded(answer) : this.#failed(answer.error, answer),
+    )
+  }
+
+  #succeeded(answer: Answer & { type: 'outcome' }): void {
+    const { world, command, reply } = this.#options
+    const view = this.#view
+    const { outcome } = answer
+    if (view.guard !== undefined && outcome.type === 'condition-failed') {
+      // The write is late, and runs without its guard unless the client has gone.
+      world.count('late write')
+      view.guard = undefined
+      world.schedule.after(1, () => this.start())
+    } else if (view.operation !== undefined) {
+      world.count('operation')
+      reply({ ...answer, outcome: outcomeOf(world, command, outcome as Hit) })
+    } else if (this.#uncertainAttempts === 0 || view.condition === undefined || !isConflict(outcome)) reply(answer)
+  }
+
+  #failed(error: RingholdError, answer: Answer): void {
+    const { world, command, caller, reply } = this.#options
+    const view = this.#view
+    if (view.isWrite && error.executed === 'unknown') this.#uncertainAttempts++
+    if (command.type === 'increment' && world.plan.limits === undefined && /no longer available/.test(error.message))
+      world.oracle.breach(`the retry of an INCR was recognized, but its reply was not saved`)
+    const isSafe = this.#uncertainAttempts === 0 || (view.reserved !== 0 && this.#uncertainAttempts <= resendsMax)
+    if (isSafe && error.retryable && !caller.destroyed) world.schedule.after(backoffMs, () => this.start())
+    else reply(answer)
+  }
+}
+
+/** Returns the Redis commands with the same effect as a command, or undefined if it is sent as it is. */
+function programOf(command: ByteCommand, isMulti: boolean): RedisCommand[] | undefined {
+  const { type, by, value, ttlMs, tags, condition, ack } = CommandView.of(command)
+  if (ack !== undefined || tags !== undefined) return undefined
+  if (type === 'increment') return Array.from({ length: Number(by) }, () => ['INCR'])
+  if (type === 'take') return [['GETDEL']]
+  if (type === 'get') return isMulti ? [['GET'], ['PTTL']] : undefined
+  if (type === 'delete') return isMulti && condition === undefined ? [['GET'], ['DEL']] : undefined
+  if (command.type !== 'set' || command.contentType !== contentType) return undefined
+  const set: RedisCommand = ['SET', value, ...(ttlMs === undefined ? [] : ['PX', String(ttlMs)])]
+  if (condition === undefined) return isMulti ? [set] : undefined
+  if (condition.type !== 'absent' && condition.type !== 'present') return undefined
+  return [[...set, condition.type === 'absent' ? 'NX' : 'XX', 'GET']]
+}
+
+/** Translates an operation's reply, whose version is 0 if the operation has written nothing. */
+function outcomeOf({ oracle }: World, { type, key }: ByteCommand, { value: result, version }: Hit): Outcome {
+  const replies = decodeResult(result)
+  if (typeof replies === 'number' || replies.some((reply) => reply instanceof Error))
+    throw new Error(`an operation has failed: ${replies}`)
+  const [first] = replies
+  if (type === 'increment')
+    return { type: 'counted', value: BigInt(replies.at(-1) as number), created: first === 1, version, copies: 1 }
+  const value = first instanceof Uint8Array ? first : undefined
+  if (type === 'set' && version > 0) return { type: 'replaced', version, copies: 1 }
+  if (type === 'delete') return { type: 'deleted', version, copies: 1 }
+  if (value === undefined) return { type: 'miss' }
+  return { type: 'hit', value, contentType, version: version || oracle.versionOf(key, value) }
+}
