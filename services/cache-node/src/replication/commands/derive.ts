@@ -19,9 +19,6 @@ export interface DerivedWrite {
   readonly outcome: (version: Version, copies: number) => Outcome
 }
 
-/** The content type of the hit that carries an operation's reply. */
-export const replyType = 'application/octet-stream'
-
 const miss: Outcome = { type: 'miss' }
 /** The content type of a new counter. Counters are stored as decimal text, which any client can read as JSON. */
 const contentType = 'application/json'

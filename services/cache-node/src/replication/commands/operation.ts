@@ -11,9 +11,10 @@ import type { CommandView, Outcome, Version } from '@ringhold/sdk/protocol'
 import { freshOf } from '../../store/content-types.ts'
 import type { Entry, ReadTarget } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
+import { replyType } from '../dedup/saved-replies.ts'
 import type { OpenRounds } from '../invalidation/open-rounds.ts'
 import type { Ownership } from '../ownership/ownership.ts'
-import { type DerivedWrite, replyType } from './derive.ts'
+import type { DerivedWrite } from './derive.ts'
 import type { Counters } from './local-execution.ts'
 
 /** A key's entry as an operation sees it. Reading `value` may copy it out of the store, but `valueBytes` is free. */

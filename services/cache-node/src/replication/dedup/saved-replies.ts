@@ -6,7 +6,9 @@
  * arrays, whose pages use memory only once they are written.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
-import { replyType } from '../commands/derive.ts'
+
+/** The content type of the hit that carries an operation's reply. */
+export const replyType = 'application/octet-stream'
 
 /** The heap memory used by one long reply, excluding its value. */
 export const overheadBytes = 384

@@ -15,8 +15,8 @@ import {
   type Outcome,
   RingholdError,
 } from '@ringhold/sdk/protocol'
-import { replyType } from '../../replication/commands/derive.ts'
 import type { OperationEntry } from '../../replication/commands/operation.ts'
+import { replyType } from '../../replication/dedup/saved-replies.ts'
 import { parseInteger } from '../wire/integer.ts'
 import { isConflict, type Receiver, retryMsMax, submit } from './attempts.ts'
 import type { Backend } from './backend.ts'
