@@ -47,6 +47,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/resp/access': {
     'a revoked access token gets no more of a long reply, with or without TLS': ['resp/connection#revokedMs'],
   },
+  'node/resp/wire/flat-reply': {
+    'a nested reply over the limit is refused before all of it is encoded': [
+      'resp/wire/flat-reply#nestedReplyBytesMax',
+    ],
+  },
   'node/resp/limits': {
     'a client that keeps sending after a protocol error is disconnected': ['resp/connection#closingMs'],
     'PING and INFO show that a node cannot serve, unless it is fenced only briefly': [

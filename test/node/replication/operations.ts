@@ -17,7 +17,13 @@ export function operationOf(
   isWrite = true,
 ): CommandView {
   const command = CommandView.of({ type: 'get', cache, key })
-  const settings = { replyBytesMax: bytesMax, valueBytesMax: bytesMax, defaultTtlMs: undefined, cache }
+  const settings = {
+    replyBytesMax: bytesMax,
+    valueBytesMax: bytesMax,
+    defaultTtlMs: undefined,
+    protocol: 2,
+    cache,
+  } as const
   if (isWrite) command.type = 'set'
   command.contentType = 'application/octet-stream'
   command.operation = encodeProgram(settings, commands.map(argumentsOf))

@@ -8,8 +8,8 @@ import { KeyState } from './commands/key-state.ts'
 import { checkArity, commandOf } from './commands/table.ts'
 import { operationBytesMax } from './execution/operating.ts'
 import { CommandError, commandErrorOf } from './wire/errors.ts'
+import { type FlatReply, flatten } from './wire/flat-reply.ts'
 import { encodeResult, encodeTooLarge, Program, resultBytes } from './wire/program.ts'
-import type { Reply } from './wire/reply.ts'
 
 /** The most work of one operation, in the units of `KeyState.work`. It takes about 30 ms. */
 export const operationWorkMax = 33_554_432
@@ -21,7 +21,7 @@ export const operationWorkMax = 33_554_432
 export function operate(bytes: Uint8Array, stored: OperationEntry | undefined, time: OperationTime): OperationResult {
   const program = new Program(bytes)
   const state = new KeyState(stored, program, time)
-  const replies: Reply[] = []
+  const replies: FlatReply[] = []
   let { entry, isWritten, hits, misses } = state
   let replyBytes = 0
   while (state.work < operationWorkMax) {
@@ -38,16 +38,22 @@ export function operate(bytes: Uint8Array, stored: OperationEntry | undefined, t
   return { isWritten, entry, reply: encodeResult(replies, replyBytes), hits, misses }
 }
 
-/** Runs the program's next command, and returns its reply or its error. Returns undefined after the last command. */
-function applyNext(program: Program, state: KeyState): Reply | undefined {
+/**
+ * Runs the program's next command, and returns its reply or its error. A command that throws changes nothing. Returns
+ * undefined after the last command.
+ */
+function applyNext(program: Program, state: KeyState): FlatReply | undefined {
+  const { entry, isWritten } = state
   try {
     const request = program.next()
     if (request === undefined) return undefined
     const command = commandOf(request)
     checkArity(command, request)
     if (command.apply === undefined) throw new CommandError(`ERR '${command.name}' is not a command on one key`)
-    return command.apply(state, { command, request })
+    return flatten(command.apply(state, { command, request }), program.protocol, state)
   } catch (error) {
+    state.entry = entry
+    state.isWritten = isWritten
     // Creating an error captures a stack trace, which takes as long as many commands.
     state.work += 10_000
     if (error instanceof CommandError) return error

@@ -32,11 +32,11 @@ export function workOf(call: Call, foldOf?: FoldOf): Work {
 }
 
 /** Returns the part of a call that concerns the key at an index. */
-export function keyCommandOf({ command, request }: Call, keyAt: number, total?: Total): KeyCommand {
+export function keyCommandOf({ command, request, client }: Call, keyAt: number, total?: Total): KeyCommand {
   const { keys, access, isCumulative } = command
   const to = keys === 'first' ? request.count : keys === 'pairs' ? keyAt + 2 : keyAt + 1
   const effect = access === 'get' ? 'reads' : isCumulative ? 'adds' : 'overwrites'
-  return { request, from: keyAt + 1, to, effect, total }
+  return { request, from: keyAt + 1, to, effect, protocol: client.protocol, total }
 }
 
 function stepOf(call: Call, keyAt: number, total: Total | undefined, foldOf: FoldOf | undefined): Step {

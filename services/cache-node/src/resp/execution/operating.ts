@@ -8,7 +8,7 @@ import { type Hit, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import { CommandError } from '../wire/errors.ts'
 import { commandBytes, decodeResult, encodeProgram, type KeyArguments } from '../wire/program.ts'
-import { noReply, Replies, type Reply } from '../wire/reply.ts'
+import { noReply, type Protocol, Replies, type Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 import { submit } from './attempts.ts'
 import type { Key } from './key.ts'
@@ -38,6 +38,8 @@ const overtaken = new CommandError(
 export interface KeyCommand extends KeyArguments {
   /** Whether the command only reads, adds to the value, or replaces the value or its TTL. */
   readonly effect: 'reads' | 'adds' | 'overwrites'
+  /** The protocol in which the client expects the reply. */
+  readonly protocol: Protocol
   /** Set if the reply is added to a total instead of being sent. */
   readonly total: Total | undefined
 }
@@ -115,7 +117,9 @@ export class Operating extends GuardedStep {
     const replyBytesMax = Math.max(neededBytes, usualBytes + replyBytesPerCommand * commands.length)
     const { cache } = this.#key
     const valueBytesMax = valueBytesMaxOf(backend.caches, cache)
-    const settings = { replyBytesMax, valueBytesMax, defaultTtlMs: backend.caches.get(cache)?.ttlMs, cache }
+    // `HELLO` is a step of its own, so all commands of an operation have the same protocol.
+    const { protocol } = commands[0] as KeyCommand
+    const settings = { replyBytesMax, valueBytesMax, defaultTtlMs: backend.caches.get(cache)?.ttlMs, protocol, cache }
     const command = this.#key.command(this.isWrite ? 'set' : 'get')
     command.operation = encodeProgram(settings, commands)
     command.contentType = 'application/octet-stream'

@@ -2,8 +2,8 @@
  * The program of an operation is a list of Redis commands on one key, and its result is the list of their replies. Both
  * travel between nodes. Numbers are little-endian.
  *
- *      program    reply bytes max u32 · value bytes max u32 · default TTL u53 (0: none) · cache chars u8 · cache ·
- *                 command …
+ *      program    reply bytes max u32 · value bytes max u32 · default TTL u53 (0: none) · protocol u8 ·
+ *                 cache chars u8 · cache · command …
  *      command    count u32 · (bytes u32 · argument) …          the key is left empty
  *      result     (tag u8 · payload) …                          one per command that was executed
  *
@@ -11,7 +11,8 @@
  */
 import { FrameWriter } from '@ringhold/sdk/protocol'
 import { CommandError } from './errors.ts'
-import { ok, Raw, type Reply } from './reply.ts'
+import type { FlatReply } from './flat-reply.ts'
+import { Encoded, ok, type Protocol, Raw, type Reply } from './reply.ts'
 import { latin1Of, Request } from './request.ts'
 
 /** The settings of the node that has the client's connection, which the coordinator enforces. */
@@ -20,6 +21,8 @@ export interface ProgramSettings {
   readonly replyBytesMax: number
   readonly valueBytesMax: number
   readonly defaultTtlMs: number | undefined
+  /** The client's protocol, in which the coordinator encodes nested replies. */
+  readonly protocol: Protocol
   readonly cache: string
 }
 
@@ -30,8 +33,8 @@ export interface KeyArguments {
   readonly to: number
 }
 
-const settingsBytes = 17
-const tags = { null: 0, ok: 1, byte: 2, integer: 3, bytes: 4, raw: 5, error: 6, tooLarge: 7 } as const
+const settingsBytes = 18
+const tags = { null: 0, ok: 1, byte: 2, integer: 3, bytes: 4, raw: 5, error: 6, tooLarge: 7, encoded: 8 } as const
 /** Programs up to this size are cut from one shared buffer. */
 const smallProgramBytes = 2_048
 const shared = new FrameWriter()
@@ -51,6 +54,7 @@ export function encodeProgram(settings: ProgramSettings, commands: readonly KeyA
   writer.u32(settings.replyBytesMax)
   writer.u32(settings.valueBytesMax)
   writer.u53(settings.defaultTtlMs ?? 0)
+  writer.u8(settings.protocol)
   writer.u8(cache.length)
   writer.latin1(cache)
   for (const { request, from, to } of commands) {
@@ -96,6 +100,7 @@ export class Program implements ProgramSettings {
   readonly replyBytesMax: number
   readonly valueBytesMax: number
   readonly defaultTtlMs: number | undefined
+  readonly protocol: Protocol
   readonly #bytes: Uint8Array
   #at: number
 
@@ -103,6 +108,7 @@ export class Program implements ProgramSettings {
     this.replyBytesMax = u32At(bytes, 0)
     this.valueBytesMax = u32At(bytes, 4)
     this.defaultTtlMs = u32At(bytes, 8) + u32At(bytes, 12) * 2 ** 32 || undefined
+    this.protocol = bytes[16] === 3 ? 3 : 2
     this.#bytes = bytes
     this.#at = settingsBytes + (bytes[settingsBytes - 1] as number)
   }
@@ -124,21 +130,22 @@ export class Program implements ProgramSettings {
 }
 
 /** Returns the bytes that a reply takes in a result. */
-export function resultBytes(reply: Reply): number {
+export function resultBytes(reply: FlatReply): number {
   if (reply === null || reply === ok) return 1
   if (typeof reply === 'number' || typeof reply === 'bigint') return reply >= 0 && reply < 256 ? 2 : 9
   return 5 + payloadOf(reply).length
 }
 
 /** Encodes the replies of an operation, which take `bytes` bytes together. */
-export function encodeResult(replies: readonly Reply[], bytes: number): Uint8Array {
+export function encodeResult(replies: readonly FlatReply[], bytes: number): Uint8Array {
   const writer = new FrameWriter(bytes)
   for (const reply of replies) {
     if (reply === null || reply === ok) writer.u8(reply === null ? tags.null : tags.ok)
     else if (typeof reply === 'number' || typeof reply === 'bigint') writeInteger(writer, reply)
     else {
       const payload = payloadOf(reply)
-      writer.u8(typeof payload !== 'string' ? tags.bytes : reply instanceof Raw ? tags.raw : tags.error)
+      if (typeof payload === 'string') writer.u8(reply instanceof Raw ? tags.raw : tags.error)
+      else writer.u8(reply instanceof Encoded ? tags.encoded : tags.bytes)
       writer.u32(payload.length)
       if (typeof payload === 'string') writer.latin1(payload)
       else writer.raw(payload)
@@ -168,6 +175,7 @@ export function decodeResult(bytes: Uint8Array): Reply[] | number {
       const payload = bytes.subarray(at + 4, at + 4 + u32At(bytes, at))
       at += 4 + payload.length
       if (tag === tags.bytes) replies.push(payload)
+      else if (tag === tags.encoded) replies.push(new Encoded(payload))
       else replies.push(tag === tags.raw ? new Raw(latin1Of(payload)) : new CommandError(latin1Of(payload)))
     }
   }
@@ -185,10 +193,11 @@ function writeInteger(writer: FrameWriter, integer: number | bigint): void {
   }
 }
 
-/** Returns the bytes or the text of a reply. Commands on one key have no other replies of variable length. */
-function payloadOf(reply: Reply): Uint8Array | string {
+/** Returns the bytes or the text of a reply. */
+function payloadOf(reply: Uint8Array | Encoded | Raw | CommandError): Uint8Array | string {
   if (reply instanceof Uint8Array) return reply
-  return reply instanceof Raw ? reply.text : (reply as CommandError).message
+  if (reply instanceof Encoded) return reply.bytes
+  return reply instanceof Raw ? reply.text : reply.message
 }
 
 function u32At(bytes: Uint8Array, at: number): number {

@@ -13,6 +13,15 @@ export class Raw {
   }
 }
 
+/** A reply that a coordinator has encoded in the client's protocol. The node that sends it only copies the bytes. */
+export class Encoded {
+  readonly bytes: Uint8Array
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes
+  }
+}
+
 /** A reply of human-readable text, such as that of `INFO`. RESP3 has its own type for it, the verbatim string. */
 export class Verbatim {
   readonly text: string
@@ -42,6 +51,7 @@ export type Reply =
   | bigint
   | null
   | Raw
+  | Encoded
   | Verbatim
   | CommandError
   | Replies
@@ -73,6 +83,7 @@ export function bytesOf(reply: Reply): number {
   if (reply instanceof Raw || reply instanceof Verbatim) return framingBytes + reply.text.length
   if (reply instanceof Uint8Array || typeof reply === 'string') return framingBytes + reply.length
   if (reply instanceof CommandError) return framingBytes + reply.message.length
+  if (reply instanceof Encoded) return framingBytes + reply.bytes.length
   let bytes = framingBytes
   for (const element of reply instanceof Replies ? reply.list : reply) bytes += bytesOf(element)
   return bytes
@@ -88,16 +99,36 @@ export function encode(writer: FrameWriter, reply: Reply, protocol: Protocol): v
   else if (typeof reply === 'number' || typeof reply === 'bigint') writer.latin1(`:${reply}\r\n`)
   else if (typeof reply === 'string') writer.latin1(`$${reply.length}\r\n${reply}\r\n`)
   else if (reply instanceof CommandError) writer.latin1(`-${printable(reply.message)}\r\n`)
+  else if (reply instanceof Encoded) writer.raw(reply.bytes)
   else if (reply instanceof Replies) for (const each of reply.list) encode(writer, each, protocol)
   else if (reply instanceof Verbatim) {
     if (protocol === 3) writer.latin1(`=${reply.text.length + 4}\r\ntxt:${reply.text}\r\n`)
     else encode(writer, reply.text, protocol)
   } else {
-    const elements = reply instanceof Map ? [...reply].flat() : [...reply]
-    if (protocol === 2 || Array.isArray(reply)) writer.latin1(`*${elements.length}\r\n`)
-    else writer.latin1(`${reply instanceof Map ? '%' : '~'}${reply.size}\r\n`)
-    for (const element of elements) encode(writer, element, protocol)
+    writer.latin1(headerOf(reply, protocol))
+    for (const element of elementsOf(reply)) encode(writer, element, protocol)
   }
+}
+
+type Aggregate = Reply[] | Map<string, Reply> | Set<Reply>
+
+export function isAggregate(reply: Reply): reply is Aggregate {
+  return Array.isArray(reply) || reply instanceof Map || reply instanceof Set
+}
+
+/** Returns the line that precedes the elements of an array, a map or a set. */
+export function headerOf(reply: Aggregate, protocol: Protocol): string {
+  if (Array.isArray(reply)) return `*${reply.length}\r\n`
+  if (reply instanceof Set) return `${protocol === 3 ? '~' : '*'}${reply.size}\r\n`
+  return protocol === 3 ? `%${reply.size}\r\n` : `*${2 * reply.size}\r\n`
+}
+
+/** Returns the elements of an array or a set, or the keys and values of a map in turn. */
+export function elementsOf(reply: Aggregate): Iterable<Reply> {
+  if (!(reply instanceof Map)) return reply
+  const elements: Reply[] = []
+  for (const [key, value] of reply) elements.push(key, value)
+  return elements
 }
 
 /** Appends a bulk string without its content, and returns the offset in `writer.buffer` at which the content goes. */
