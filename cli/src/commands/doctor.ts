@@ -24,7 +24,7 @@ export function addDoctor(program: Command, shell: Shell): void {
     .command('doctor')
     .summary('check the fleet for problems and suggest fixes')
     .description(
-      'Queries every node and reports ring disagreements, dead or unreachable members, under-replicated ring tokens, clock skew, unresolvable host names, nearly full memory, CPU starvation, mixed versions, inconsistent cache settings and empty access token files. Exits with code 4 if it finds a problem.',
+      'Queries every node and reports ring disagreements, dead or unreachable members, under-replicated ring tokens, clock skew, unresolvable host names, nearly full memory, CPU starvation, mixed versions, inconsistent cache settings, refused Redis commands and empty access token files. Exits with code 4 if it finds a problem.',
     )
     .addHelpText('before', examples('ringhold doctor', "ringhold doctor --json | jq -r '.findings[].text'"))
     .action((_options, command: Command) =>

@@ -8,6 +8,7 @@ import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { type HotKey, hotKeysOf, hotKeysText } from '../fleet/hot-keys.ts'
 import { addressOf, fetchStats, type NodeStats, type RequestOptions } from '../fleet/node-api.ts'
+import { refusedCommandsOf, refusedCommandsText } from '../fleet/refused-commands.ts'
 import { areAllMembersUp, type SurveyedMember, shownStatus, surveyFleet } from '../fleet/survey.ts'
 import { type Load, type Moves, movesOf, type Total, totalOf } from '../fleet/totals.ts'
 import { bytesText, countText, percentText } from '../output/format.ts'
@@ -15,7 +16,7 @@ import type { Report } from '../output/report.ts'
 import { tableOf } from '../output/table.ts'
 import { type Painter, statusCell } from '../output/terminal.ts'
 
-interface StatsRow {
+interface StatsRow extends Pick<NodeStats, 'refusedCommands'> {
   readonly node: string
   readonly status: Status | 'unreachable'
   /** The node's entry and byte counts. Undefined if the node did not respond. */
@@ -31,7 +32,7 @@ export function addStats(program: Command, shell: Shell): void {
     .command('stats')
     .summary('show entries and memory per node, rebalancing and hot keys')
     .description(
-      'Shows how many entries each node coordinates (ENTRIES) and holds as a replica (REPLICAS). During rebalancing, it also shows the ring tokens moving to each node (MOVING), the entries still to transfer (LEFT) and the transfer rate (RATE). A second table lists the hot keys. Exits with code 4 if a member is dead or unreachable.',
+      'Shows how many entries each node coordinates (ENTRIES) and holds as a replica (REPLICAS). During rebalancing, it also shows the ring tokens moving to each node (MOVING), the entries still to transfer (LEFT) and the transfer rate (RATE). Further tables list the hot keys and the refused Redis commands. Exits with code 4 if a member is dead or unreachable.',
     )
     .option('--cache <name>', 'count only this cache')
     .addHelpText(
@@ -53,12 +54,13 @@ export async function countEntries(context: Context, cache: string | undefined):
   const moving = movesOf(nodes.map(({ moves }) => moves))
   const underReplicatedTokens = nodes.reduce((sum, node) => sum + (node.underReplicatedTokens ?? 0), 0)
   const hotKeys = hotKeysOf(nodes).filter((hot) => cache === undefined || hot.cache === cache)
+  const refusedCommands = refusedCommandsOf(nodes)
   const isHealthy = areAllMembersUp(survey) && nodes.every(({ load }) => load !== undefined)
   return {
     document: {
       fleet: survey.fleet,
       cache,
-      nodes: nodes.map(({ load, moves, hotKeys: _hotKeys, ...node }, at) => ({
+      nodes: nodes.map(({ load, moves, hotKeys: _hotKeys, refusedCommands: _refused, ...node }, at) => ({
         ...node,
         ...load,
         ofMean: ofMean[at],
@@ -66,8 +68,12 @@ export async function countEntries(context: Context, cache: string | undefined):
       })),
       total: { ...total, moving, underReplicatedTokens },
       hotKeys,
+      refusedCommands,
     },
-    text: tableText(nodes, { ...total, ofMean }, context.paint) + hotKeysText(hotKeys),
+    text:
+      tableText(nodes, { ...total, ofMean }, context.paint) +
+      hotKeysText(hotKeys) +
+      refusedCommandsText(refusedCommands),
     exitCode: isHealthy ? exitCodes.ok : exitCodes.degraded,
   }
 }
@@ -86,6 +92,7 @@ async function fetchRow(member: SurveyedMember, cache: string | undefined, askin
       moves: movesTo(stats),
       underReplicatedTokens,
       hotKeys: stats.hotKeys,
+      refusedCommands: stats.refusedCommands,
     }
   } catch {
     // The node stopped responding after the survey. Show it as unreachable, and still report the other nodes.

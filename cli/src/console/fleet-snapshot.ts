@@ -6,6 +6,7 @@ import { type CacheTotals, cacheTotalsOf } from '../fleet/cache-totals.ts'
 import { type HotKey, hotKeysOf } from '../fleet/hot-keys.ts'
 import type { NodeStats } from '../fleet/node-api.ts'
 import type { Rates } from '../fleet/rates.ts'
+import { type RefusedCommand, refusedCommandsOf } from '../fleet/refused-commands.ts'
 import { mergeMembers, type Survey, shownStatus, viewsOf } from '../fleet/survey.ts'
 import { plural } from '../output/format.ts'
 
@@ -45,6 +46,7 @@ export interface FleetSnapshot {
   /** All nodes, sorted by name. */
   readonly nodes: readonly NodeSnapshot[]
   readonly condition: Condition
+  readonly refusedCommands: readonly RefusedCommand[]
   /** The most requested keys of the fleet. Empty for a page that may not see the names of caches and keys. */
   readonly hotKeys: readonly HotKey[]
   /** The totals of each cache. Absent for a page that may not see the names of caches and keys. */
@@ -95,8 +97,18 @@ export function snapshotOf(
     }
   })
   const condition = conditionOf(nodes, copies, differences)
+  const refusedCommands = refusedCommandsOf(stats)
   const names = { hotKeys: hotKeysOf(stats), contents: cacheTotalsOf(stats) }
-  return { fleet: survey.fleet, ringSeed, copies, ...(ring !== undefined && { ring }), nodes, condition, ...names }
+  return {
+    fleet: survey.fleet,
+    ringSeed,
+    copies,
+    ...(ring !== undefined && { ring }),
+    nodes,
+    condition,
+    refusedCommands,
+    ...names,
+  }
 }
 
 /** Returns a snapshot without the names of caches and keys, which can be secrets such as session IDs. */

@@ -1,8 +1,10 @@
 /** The checks of `ringhold doctor`: pure functions that turn the nodes' responses into findings with advice. */
 import type { Topology } from '@ringhold/sdk/protocol'
-import { bytesText, percentText, secondsText } from '../output/format.ts'
+import { bytesText, countText, percentText, secondsText } from '../output/format.ts'
+import { printable } from '../output/terminal.ts'
 import { agreementOf } from './agreement.ts'
 import type { NodeHealth, NodeNotice, NodeStats } from './node-api.ts'
+import { refusedCommandsOf } from './refused-commands.ts'
 import { type Survey, shownStatus, viewsOf } from './survey.ts'
 
 export interface Finding {
@@ -28,6 +30,7 @@ export type FindingCode =
   | 'releases-differ'
   | 'caches-differ'
   | 'too-slow'
+  | 'commands-refused'
   | NodeNotice['code']
 
 /** Findings that may disappear once the fleet has converged. `doctor` rechecks them before it reports them. */
@@ -65,6 +68,7 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...clocks(evidence),
     ...differences(evidence),
     ...load(evidence),
+    ...refusals(evidence),
   ]
   return [...findings.filter(isProblem), ...findings.filter((finding) => !isProblem(finding))]
 }
@@ -206,6 +210,18 @@ function load({ stats }: Evidence): Finding[] {
     }
     return found
   })
+}
+
+function refusals({ stats }: Evidence): Finding[] {
+  const refusing = [...stats].filter(([, each]) => refusedCommandsOf([each]).length > 0)
+  if (refusing.length === 0) return []
+  const counts = refusedCommandsOf([...stats.values()]).map(
+    ({ command, count }) => `${printable(command)} (${countText(count)})`,
+  )
+  const text = `unsupported Redis commands were refused since the nodes started: ${counts.join(', ')}`
+  const advice =
+    'A library may hide these errors, and then fail to cache, invalidate or limit. To find the client, search the logs of the nodes for "refused a Redis command".'
+  return [notice('commands-refused', namesOf(refusing), text, advice)]
 }
 
 function groupsOf(stats: Evidence['stats'], keyOf: (stats: NodeStats) => string): Map<string, string[]> {

@@ -32,6 +32,8 @@ export interface NodeStats {
   /** Total number of caches on the node. Undefined if `caches` lists all of them. */
   readonly cacheCount?: number
   readonly hotKeys?: readonly HotKey[]
+  /** The counts of unsupported Redis commands, by name. Older nodes and nodes without a Redis port have none. */
+  readonly refusedCommands?: Readonly<Record<string, number>> | undefined
   /** The node's Ringhold version. Older nodes do not report it. */
   readonly release?: string
   readonly gossip?: { readonly stretch: number }

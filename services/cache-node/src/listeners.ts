@@ -37,7 +37,7 @@ import type { EventLog } from './observability/event-log.ts'
 import type { PeerServer } from './peers/peer-server.ts'
 import type { Replicator } from './peers/replicator.ts'
 import type { Executor } from './replication/commands/executor.ts'
-import { RespListener, type RespListenerOptions, type RespStats } from './resp/listener.ts'
+import { RespListener, type RespListenerOptions } from './resp/listener.ts'
 import { operate } from './resp/operate.ts'
 import type { SharedTimer } from './runtime/shared-timer.ts'
 import type { Scans } from './scans/scans.ts'
@@ -97,7 +97,6 @@ interface ClientPortParts extends CommandParts, HealthParts, FleetSource {
   readonly watches: Watches
   readonly replicator: Pick<Replicator, 'reportSilent'>
   readonly durations: Durations
-  readonly resp: RespStats | undefined
   readonly isBehind: boolean
 }
 
@@ -244,6 +243,7 @@ export function respListener(
     authorizer: node.authorizer,
     pools: node.pools,
     timer,
+    logger,
     unreadiness: () => unreadinessOf(node),
     // Some clients send INFO on every connection, so call the expensive `statsOf` only once, for the version.
     facts: () => {

@@ -16,6 +16,7 @@ import type { Counters } from './replication/commands/local-execution.ts'
 import { ttlMsLeft } from './replication/hit-sink.ts'
 import type { Readiness } from './replication/ownership/decide.ts'
 import type { ReplicationStatus } from './replication/status.ts'
+import type { RespStats } from './resp/listener.ts'
 import type { NodeClock } from './runtime/node-clock.ts'
 import type { ByteStore } from './store/byte-store.ts'
 import type { CacheStats } from './store/store.ts'
@@ -43,6 +44,7 @@ export interface StatsSource extends StoreSource {
   readonly gossip: NodeStats['gossip']
   readonly streams: number
   readonly unsentBytes: number
+  readonly resp: RespStats | undefined
 }
 
 /** The parts of a node that decide whether it is ready for requests. */
@@ -113,6 +115,7 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
     },
     hotKeys: node.samples.hotKeys.top(performance.now()),
     gossip: node.gossip,
+    ...(node.resp && { refusedCommands: node.resp.refusedCommands }),
   }
 }
 

@@ -49,6 +49,15 @@ test('a healthy fleet has no findings', async (t) => {
   t.strictSame(diagnose(fleetWhere()), [])
 })
 
+test('the refused commands of all nodes add up to one notice', async (t) => {
+  const fleet = fleetWhere({ stats: { refusedCommands: { sadd: 2, zadd: 1 } } })
+  const stats = new Map(fleet.stats).set('a', { ...healthyStats, refusedCommands: { zadd: 4 } })
+  const [finding, ...others] = diagnose({ ...fleet, stats })
+  t.match(finding, { code: 'commands-refused', level: 'notice', nodes: ['a', 'c'], text: /: zadd \(5\), sadd \(2\)$/ })
+  t.strictSame(others, [])
+  t.strictSame(diagnose(fleetWhere({ stats: { refusedCommands: {} } })), [])
+})
+
 test('each kind of problem produces one finding with advice', async (t) => {
   const view = undefined
   const rows: [Changes, code: string, level: string, text: RegExp][] = [

@@ -1,6 +1,7 @@
-/** The Overview view: fleet-wide statistics, the member list and the hot keys. */
+/** The Overview view: fleet-wide statistics, the member list, the hot keys and the refused Redis commands. */
 
 import type { HotKey } from '../../fleet/hot-keys.ts'
+import type { RefusedCommand } from '../../fleet/refused-commands.ts'
 import { bytesText, countText, latencyText, percentText } from '../../output/format.ts'
 import type { Sample } from '../fleet-feed.ts'
 import type { FleetSnapshot, NodeSnapshot } from '../fleet-snapshot.ts'
@@ -95,6 +96,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
     el('h2', {}, 'Hot keys'),
     el('table', { class: 'worded keys' }, el('thead', {}, headOf('Key', 'Cache', 'Operations per second')), hotRows),
   )
+  const refused = refusedTable()
   let drawn: unknown
   return {
     element: el(
@@ -105,6 +107,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
       el('div', { class: 'charts' }, ...charts.map(({ chart }) => chart.element)),
       el('table', { class: 'worded' }, el('thead', {}, headOf('Node', 'Status', 'Keys', 'Ops/s', 'Memory')), rows),
       hot,
+      refused.element,
     ),
     update: (fleet) => {
       for (const { of, large, small } of cells) {
@@ -115,6 +118,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
       nodes.update(presentOf(fleet))
       hotKeys.update(fleet.hotKeys)
       hot.hidden = fleet.hotKeys.length === 0
+      refused.update(fleet.refusedCommands)
       if (drawn === live.samples) return
       drawn = live.samples
       const span = spanOf(live.samples)
@@ -147,6 +151,33 @@ function hotKeyRow(live: Live, { cache, key }: HotKey): Component<HotKey> {
   return {
     element: el('tr', {}, el('th', { scope: 'row' }, name), el('td', {}, cache), perSecond),
     update: (hotKey) => setText(perSecond, countText(hotKey.perSecond)),
+  }
+}
+
+function refusedTable(): Component<readonly RefusedCommand[]> {
+  const rows = el('tbody')
+  const list = new KeyedList<RefusedCommand>(rows, ({ command }) => command, refusedRow)
+  const element = el(
+    'div',
+    {},
+    el('h2', {}, 'Refused Redis commands'),
+    el('p', {}, "Ringhold does not support these, and a library may hide the errors. The nodes' logs name the client."),
+    el('table', {}, el('thead', {}, headOf('Command', 'Refusals')), rows),
+  )
+  return {
+    element,
+    update: (refused) => {
+      list.update(refused)
+      element.hidden = refused.length === 0
+    },
+  }
+}
+
+function refusedRow({ command }: RefusedCommand): Component<RefusedCommand> {
+  const cell = el('td')
+  return {
+    element: el('tr', {}, el('th', { scope: 'row' }, command), cell),
+    update: ({ count }) => setText(cell, countText(count)),
   }
 }
 

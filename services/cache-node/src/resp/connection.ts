@@ -27,8 +27,9 @@ import { Pipeline } from './execution/pipeline.ts'
 import { type Arrivals, Presence, type Watched } from './execution/presence.ts'
 import { type Part, Sequence } from './execution/steps.ts'
 import type { InputBudget, InputHolder } from './input-budget.ts'
+import type { Refusals } from './refusals.ts'
 import { abortSocket } from './tls.ts'
-import { HttpRequestError, ProtocolError } from './wire/errors.ts'
+import { type CommandError, HttpRequestError, ProtocolError } from './wire/errors.ts'
 import { RequestParser } from './wire/parser.ts'
 import type { Request } from './wire/request.ts'
 
@@ -93,6 +94,7 @@ export interface Shared {
   readonly loop: LoopCounter
   readonly timeouts: RespTimeouts
   readonly counters: { commands: number; errors: number }
+  readonly refusals: Refusals
   readonly facts: () => ServerInfo
   readonly unreadiness: () => Unreadiness
 }
@@ -146,8 +148,7 @@ export class Connection implements Caller, InputHolder, Watched {
   #isClosed = false
 
   constructor(socket: Socket, id: number, shared: Shared) {
-    const { backend, authorizer, pools, fallback, largeReplies, arrivals, budget, loop, counters, facts, unreadiness } =
-      shared
+    const { backend, authorizer, pools, fallback, largeReplies, arrivals, budget, loop, facts, unreadiness } = shared
     const { now } = backend
     const transport = new SocketTransport(socket, now)
     const workSoon = this.onBudget
@@ -164,7 +165,7 @@ export class Connection implements Caller, InputHolder, Watched {
     this.#transport = transport
     this.#authenticatedAt = now()
     this.#client = new Client({ id, backend, access, facts, unreadiness, listingMemory })
-    this.#output = new Output({ transport, pools, user, counters })
+    this.#output = new Output({ transport, pools, user, onError: (error) => this.#countError(error) })
     this.#presence = new Presence(arrivals, this, now)
     const parts = { output: this.#output, presence: this.#presence }
     this.#pipeline = new Pipeline({ ...parts, backend, fallback, largeReplies, caller: this, onChange: workSoon })
@@ -266,6 +267,12 @@ export class Connection implements Caller, InputHolder, Watched {
     const now = backend.now()
     const isSending = budget.isWaiting(this) || (budget.hasTurn(this) && this.#hasSentWithin(now, timeouts.lingerMs))
     if (!isSending || this.#transport.stuckMs(now) > timeouts.stalledMs) this.destroy()
+  }
+
+  #countError(error: CommandError): void {
+    const { name, access } = this.#client
+    this.#shared.counters.errors++
+    if (access.isAuthenticated) this.#shared.refusals.record(error, { name, address: this.#socket.remoteAddress })
   }
 
   /** Lets the commands in flight finish briefly, and then discards everything that the client has not received. */

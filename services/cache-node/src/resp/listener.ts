@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type ListenOptions, type Server, type Socket } from 'node:net'
+import type { FastifyBaseLogger } from 'fastify'
 import type { Authorizer } from '../auth/authorizer.ts'
 import type { Unreadiness } from '../http/admin/health-routes.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
@@ -19,6 +20,7 @@ import { CasFallback } from './execution/cas-fallback.ts'
 import { LargeReplies } from './execution/large-replies.ts'
 import { Arrivals } from './execution/presence.ts'
 import { InputBudget } from './input-budget.ts'
+import { Refusals } from './refusals.ts'
 import { tlsAcceptor } from './tls.ts'
 
 /** The statistics for the `INFO` command that come from the node. The listener adds those about connections. */
@@ -28,6 +30,7 @@ export interface RespListenerOptions {
   readonly backend: Backend
   readonly authorizer: Authorizer
   readonly pools: BufferPools
+  readonly logger: Pick<FastifyBaseLogger, 'warn'>
   readonly timer: Pick<SharedTimer, 'every'>
   readonly facts: () => NodeInfo
   readonly unreadiness: () => Unreadiness
@@ -48,6 +51,7 @@ export interface RespStats {
   readonly refusedConnections: number
   readonly commands: number
   readonly errors: number
+  readonly refusedCommands: Readonly<Record<string, number>>
 }
 
 /**
@@ -87,6 +91,7 @@ export class RespListener {
       budget: new InputBudget(pools.commands.bytes / 2),
       overload: this.#overload,
       counters: this.#counters,
+      refusals: new Refusals(options.logger),
       unreadiness: options.unreadiness,
       facts: () => ({
         ...options.facts(),
@@ -114,7 +119,7 @@ export class RespListener {
   }
 
   get stats(): RespStats {
-    return { connections: this.#connections.size, ...this.#counters }
+    return { connections: this.#connections.size, ...this.#counters, refusedCommands: this.#shared.refusals.counts }
   }
 
   /** Bytes waiting in the output buffers of all connections. */

@@ -242,6 +242,12 @@ function addResp(add: Add, resp: RespStats | undefined): void {
   ])
   add('ringhold_resp_commands_total', 'counter', 'Commands received from Redis clients.', [resp.commands])
   add('ringhold_resp_errors_total', 'counter', 'Error replies sent to Redis clients.', [resp.errors])
+  add(
+    'ringhold_resp_refused_commands_total',
+    'counter',
+    'Redis commands and scripts that were refused as unsupported, by name.',
+    ...Object.entries(resp.refusedCommands).map(([command, count]) => [count, { command }] as const),
+  )
 }
 
 function labelsOf(labels: Labels): string {

@@ -134,6 +134,12 @@ const NodeStats = Type.Object({
   hotKeys: Type.Array(Type.Object({ cache: Type.String(), key: Type.String(), perSecond: Type.Number() }), {
     description: 'Up to 10 keys that each receive at least 1% of the client commands on this node, hottest first.',
   }),
+  refusedCommands: Type.Optional(
+    Type.Record(Type.String(), Count, {
+      description:
+        'Redis commands and scripts that were refused as unsupported, by name. Absent if the Redis port is off.',
+    }),
+  ),
   store: StoreStats,
   copies: CopiesStats,
   gossip: GossipStats,

@@ -15,8 +15,8 @@ export interface OutputOptions {
   readonly transport: SessionTransport
   readonly pools: BufferPools
   readonly user: PoolUser
-  /** The counter of error replies. */
-  readonly counters: { errors: number }
+  /** Called for each error reply. */
+  readonly onError: (error: CommandError) => void
 }
 
 export class Output implements HitSink {
@@ -63,7 +63,7 @@ export class Output implements HitSink {
       for (const each of reply.list) this.write(each)
       return
     }
-    if (reply instanceof CommandError) this.#options.counters.errors++
+    if (reply instanceof CommandError) this.#options.onError(reply)
     this.#writer.reserve(bytesOf(reply))
     encode(this.#writer, reply, this.protocol)
   }

@@ -1,0 +1,45 @@
+/** The names of Redis commands that a node does not have. A subcommand's name has the form `config|set`. */
+
+/**
+ * The commands that clients try while they connect, to discover the topology or an optional feature. They expect that a
+ * server may refuse them.
+ */
+export const probeNames: ReadonlySet<string> = namesOf(`
+  cluster sentinel readonly readwrite role module
+  client|capa client|maint_notifications client|no-evict client|no-touch
+`)
+
+/** The commands whose absence can break an application or a tool. */
+export const unsupportedNames: ReadonlySet<string> = namesOf(`
+  sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember smove spop srandmember srem
+  sscan sunion sunionstore
+
+  bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop
+  zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem zremrangebylex
+  zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore
+
+  blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset ltrim
+  rpop rpoplpush rpush rpushx
+
+  xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim
+
+  psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe
+
+  hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl
+
+  bitcount bitfield bitfield_ro bitop bitpos getbit setbit pfadd pfcount pfmerge geoadd geodist geohash geopos
+  georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
+
+  copy delex delifeq dump lcs migrate move msetex msetnx object randomkey renamenx restore setrange sort sort_ro substr
+  unwatch wait waitaof watch fcall fcall_ro function script|debug script|kill
+
+  acl bgrewriteaof bgsave debug failover lastsave latency memory monitor psync replconf replicaof save shutdown slaveof
+  slowlog swapdb sync command|getkeys config|resetstat config|rewrite config|set client|caching client|info client|kill
+  client|list client|pause client|reply client|tracking client|trackinginfo client|unblock client|unpause
+
+  bf.add bf.exists ft.create ft.info ft.search json.get json.set ts.add
+`)
+
+function namesOf(text: string): ReadonlySet<string> {
+  return new Set(text.trim().split(/\s+/))
+}
