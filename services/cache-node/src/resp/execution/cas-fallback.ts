@@ -107,23 +107,26 @@ export class CasFallback {
 
   /**
    * Runs a batch as an increment. Old nodes keep incrementing a busy counter, so a write that requires an unchanged
-   * version might never succeed.
+   * version might never succeed. Returns undefined if a batch that only changes the TTL finds the key gone.
    */
   async #add(
     key: Key,
     batch: readonly Waiting[],
     before: OperationEntry,
     after: OperationEntry,
-  ): Promise<readonly Uint8Array[]> {
+  ): Promise<readonly Uint8Array[] | undefined> {
     const increment = key.command('increment')
+    const touch = key.command('touch')
     increment.by = (parseInteger(after.value) as bigint) - (parseInteger(before.value) as bigint)
-    increment.ttlMs = after.expiresAt
-    const { value, created } = (await this.#execute(increment, batch)) as Counted
-    if (after.expiresAt !== before.expiresAt && !created) {
-      const touch = key.command('touch')
-      touch.ttlMs = after.expiresAt
-      await this.#execute(touch, batch)
+    increment.ttlMs = touch.ttlMs = after.expiresAt
+    const changesTtl = after.expiresAt !== before.expiresAt
+    // An increment by zero would bring a key that was deleted meanwhile back as 0.
+    if (increment.by === 0n) {
+      const isGone = changesTtl && isConflict(await this.#execute(touch, batch))
+      return isGone ? undefined : this.#operate(batch, before).replies
     }
+    const { value, created } = (await this.#execute(increment, batch)) as Counted
+    if (changesTtl && !created) await this.#execute(touch, batch)
     return this.#operate(batch, withCount(before, value - increment.by)).replies
   }
 
