@@ -7,6 +7,7 @@
  * Neighbouring commands on one key become one operation, which is atomic and isolated.
  */
 import type { Key } from '../execution/key.ts'
+import { listElements } from '../execution/list-elements.ts'
 import { Operating } from '../execution/operating.ts'
 import { DeferredReply, errorReplyOf, type Part, Sequence, Stage, Step, Total, type Work } from '../execution/steps.ts'
 import { arrayOf, noReply } from '../wire/reply.ts'
@@ -21,7 +22,7 @@ import type { QueuedCalls } from './queued-calls.ts'
  */
 export const orderedCommandsMax = 32
 /** A command with more keys than this is not checked for naming the same key every time. */
-const comparedKeysMax = 16
+export const comparedKeysMax = 16
 
 /** Returns the steps and replies of `EXEC`. */
 export function* execParts(calls: QueuedCalls): Generator<Part> {
@@ -115,8 +116,14 @@ function addCall(step: Operating, call: Call, foldOf: (keyAt: number) => ReturnT
     step.addReply(errorReplyOf(error, call.client.backend))
     return
   }
-  const total = command.isList || request.count <= 1 + keyStep ? undefined : new Total(false)
-  if (command.isList) step.addReply(arrayOf(request.count - 1))
+  if (command.isList) {
+    for (const [at, element] of listElements(request.count - 1).entries()) {
+      step.add(keyCommandOf(call, 1 + at, element))
+      step.addReply(element)
+    }
+    return
+  }
+  const total = request.count <= 1 + keyStep ? undefined : new Total(false)
   for (let keyAt = 1; keyAt < request.count; keyAt += keyStep) {
     step.add(keyCommandOf(call, keyAt, total))
     const fold = foldOf(keyAt)
