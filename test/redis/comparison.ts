@@ -4,7 +4,7 @@ import { type Command, type Connection, itemsOf, type Reply } from '#support/res
 
 /** Parts of error messages that client libraries look for. They belong to an error's class, as its first word does. */
 const errorPhrases =
-  /unknown command|unknown subcommand|wrong number of arguments|syntax error|not an integer|not a valid float|would overflow|invalid expire time/
+  /unknown command|unknown subcommand|wrong number of arguments|syntax error|hash value is not an? \w+|no such key|not an integer|not a valid float|would overflow|invalid expire time/
 
 /** The replies of these commands describe the server, so only their types are compared. */
 const describesServer = /^(INFO|TIME|HELLO|CLIENT ID)\b/

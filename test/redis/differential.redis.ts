@@ -6,7 +6,15 @@ import fc from 'fast-check'
 import t, { type Test, test } from 'tap'
 import { type Command, Connection, itemsOf } from '#support/resp-connection.js'
 import { Comparison } from './comparison.ts'
-import { batch, comparableOf, type Draft, denseTransaction, resolved, scanOptions } from './random-commands.ts'
+import {
+  batch,
+  comparableOf,
+  type Draft,
+  denseTransaction,
+  hashBatch,
+  resolved,
+  scanOptions,
+} from './random-commands.ts'
 import { replicated, startNodes, startRedis } from './servers.ts'
 
 const runs = Number(process.env.RESP_RUNS ?? 25)
@@ -25,6 +33,15 @@ const sequence: fc.Arbitrary<Step[]> = fc.array(
 const transactions: fc.Arbitrary<Step[]> = fc.array(
   fc.record({ node: fc.nat(nodes.length - 1), drafts: denseTransaction, scan: fc.constant(null) }),
   { minLength: 1, maxLength: 4, size: 'max' },
+)
+
+const hashes: fc.Arbitrary<Step[]> = fc.array(
+  fc.record({
+    node: fc.nat(nodes.length - 1),
+    drafts: hashBatch,
+    scan: fc.constantFrom(['TYPE', 'hash'], ['TYPE', 'string']),
+  }),
+  { minLength: 1, maxLength: 3, size: 'max' },
 )
 
 interface Step {
@@ -62,7 +79,7 @@ async function compareContents(comparison: Comparison): Promise<void> {
   for (const database of ['0', '1', '15']) {
     const [, listed] = await comparison.check([['SELECT', database], ['KEYS', '*'], ['DBSIZE']])
     const keys = itemsOf(listed).map((key) => `${key}`.slice(1))
-    await comparison.check(keys.flatMap((key) => ['GET', 'PEXPIRETIME'].map((name) => [name, key])))
+    await comparison.check(keys.flatMap((key) => ['GET', 'HGETALL', 'PEXPIRETIME'].map((name) => [name, key])))
   }
 }
 
@@ -90,12 +107,17 @@ for (const protocol of ['2', '3']) {
     const property = fc.asyncProperty(transactions, (steps) => compare(steps, protocol, true))
     await checkSequences(t, property, 2 * seed + Number(protocol))
   })
+
+  test(`commands on hashes in RESP${protocol} get the replies of Redis`, async (t) => {
+    const property = fc.asyncProperty(hashes, (steps) => compare(steps, protocol, true))
+    await checkSequences(t, property, 2 * seed + Number(protocol))
+  })
 }
 
 const longKey = 'k'.repeat(513)
 /** The last reply to each list of commands differs on purpose, as docs/redis-protocol.md describes. */
 const differences: readonly [rule: string, commands: Command[], ofNode: RegExp, ofRedis: RegExp][] = [
-  ['hashes are unknown', [['HSET', 'a', 'field', '1']], /^-ERR unknown command/, /^:1$/],
+  ['lists are unknown', [['LPUSH', 'a', '1']], /^-ERR unknown command/, /^:1$/],
   ['WATCH is unknown', [['WATCH', 'a']], /^-ERR unknown command/, /^\+OK$/],
   ['Lua is unknown', [['EVAL', 'return 1', '0']], /^-ERR unknown command/, /^:1$/],
   ['the user name is ignored', [['AUTH', 'ada', 'password']], /^\+OK$/, /^-WRONGPASS /],

@@ -151,6 +151,24 @@ const scanOption = fc.oneof(
 const flushMode = some(oneOf('ASYNC', 'SYNC', 'async'), 0, 1)
 const clientName = oneOf('shop', 'worker-1', '', 'two words', 'a\nb')
 
+const field = mostly(oneOf('a', 'b', 'ab', 'user:1'), oneOf(...oddKeys, '', '1', '\xff\xfe', utf8('größe')))
+/** Redis keeps the order of the fields only while a hash has no long value. */
+const fieldValue = fc.oneof(integer, integer, float, text)
+
+const hashWritesOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
+  words(oneOf('HSET', 'HMSET'), key, some(words(field, fieldValue), 1, 3)),
+  words('HSET', key, some(words(field, fieldValue), 4, 12)),
+  words('HSETNX', key, field, fieldValue),
+  words('HDEL', key, some(field, 1, 6)),
+  words('HINCRBY', key, field, integer),
+  words('HINCRBYFLOAT', key, field, float),
+]
+const hashReadsOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
+  words(oneOf('HGET', 'HEXISTS', 'HSTRLEN'), key, field),
+  words('HMGET', key, mostly(some(field, 1, 5), some(field, 16, 20))),
+  words(oneOf('HGETALL', 'HGETALL', 'HKEYS', 'HVALS', 'HLEN'), key),
+  words('HSCAN', key, mostly(oneOf('0'), oneOf('7', 'start')), some(scanOption, 0, 2)),
+]
 const writesOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
   words('SET', key, value),
   words('SET', key, value, expiry),
@@ -169,11 +187,13 @@ const writesOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
   words('PEXPIREAT', key, unixMilliseconds, conditions),
   words(oneOf('PERSIST', 'GETDEL'), key),
   words(oneOf('DEL', 'UNLINK'), some(key, 1, 3)),
+  ...Array.from({ length: 3 }, () => fc.oneof(...hashWritesOn(key))),
 ]
 const readsOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
   words(oneOf('GET', 'GET', 'STRLEN', 'TYPE'), key),
   words(oneOf('TTL', 'PTTL', 'EXPIRETIME', 'PEXPIRETIME'), key),
   words(oneOf('MGET', 'MGET', 'EXISTS', 'TOUCH'), some(key, 1, 4)),
+  fc.oneof(words('GETRANGE', key, integer, integer), fc.oneof(...hashReadsOn(key))),
 ]
 const [writes, reads] = [writesOn(key), readsOn(key)]
 const others = [
@@ -215,7 +235,13 @@ function mutated(command: fc.Arbitrary<Draft>): fc.Arbitrary<Draft> {
 }
 
 const command = mutated(
-  fc.oneof(...writes, ...reads, ...reads, ...Array.from({ length: 5 }, () => fc.oneof(...others))),
+  fc.oneof(
+    words('RENAME', key, key),
+    ...writes,
+    ...reads,
+    ...reads,
+    ...Array.from({ length: 5 }, () => fc.oneof(...others)),
+  ),
 )
 const queued = fc.oneof({ arbitrary: command, weight: 30 }, { arbitrary: words('MULTI'), weight: 1 })
 const transaction = fc
@@ -247,7 +273,7 @@ export function commandsOn(name: string): fc.Arbitrary<Draft[]> {
 
 const fewKeys = ['a', 'b', 'ab', 'user:1']
 const fewKey = oneOf(...fewKeys)
-const onFewKeys = fc.oneof(...writesOn(fewKey), ...readsOn(fewKey))
+const onFewKeys = fc.oneof(...writesOn(fewKey), ...readsOn(fewKey), words('RENAME', fewKey, fewKey))
 /** An MSET and the EXPIREs of its keys, as Django sends them, with other commands on those keys in between. */
 const expiringMset = fc.shuffledSubarray(fewKeys, { minLength: 1 }).chain((names) => {
   const expires = names.map((name) =>
@@ -268,6 +294,20 @@ export const denseTransaction: fc.Arbitrary<Draft[]> = fc
     size: 'max',
   })
   .map((blocks) => [['MULTI'], ...blocks.flat(), ['EXEC']])
+
+const onHashes = mutated(
+  fc.oneof(...hashWritesOn(fewKey), ...hashReadsOn(fewKey), words('RENAME', fewKey, fewKey), onFewKeys, onFewKeys),
+)
+/** Commands and transactions on a few keys that mostly hold hashes. */
+export const hashBatch: fc.Arbitrary<Draft[]> = fc
+  .array(
+    mostly(
+      single(onHashes),
+      fc.array(onHashes, { maxLength: 6 }).map((drafts): Draft[] => [['MULTI'], ...drafts, ['EXEC']]),
+    ),
+    { minLength: 10, maxLength: 40, size: 'max' },
+  )
+  .map((blocks) => blocks.flat())
 
 /** The options of a scan that is followed to its end. */
 export const scanOptions: fc.Arbitrary<Draft> = some(scanOption, 0, 3)

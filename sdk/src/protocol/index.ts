@@ -68,6 +68,7 @@ export {
 } from './frame-layout.ts'
 export { FrameReader, type FrameReaderOptions, type FrameRoom } from './frame-reader.ts'
 export { FrameWriter, type HandedOver, type WriterMemory } from './frame-writer.ts'
+export { countHashFields, hashFieldsMax, hashItemEnd, hashItemHeadBytes, hashType } from './hash-value.ts'
 export { HedgeBudget } from './hedge-budget.ts'
 export {
   defaultContentType,

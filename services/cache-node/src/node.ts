@@ -170,7 +170,7 @@ export class CacheNode {
       random: Math.random,
       readiness: (now) => this.readiness(now),
       memory: this.#pool,
-      operate,
+      operate: (program, entry, { now, wallMs }) => operate(program, entry, { now, wallMs, peers: this.replicator }),
       settings: { dedupWritesMax: dedupWritesFor(config.memoryBytesMax), hedgeAfterMs: config.hedgeAfterMs },
     })
     this.#secretFile = watchSecretFile(config.secretFile, this.#keyring)

@@ -32,7 +32,7 @@ const backend: Backend = {
 }
 
 test('metrics count the connections, commands, errors and reads of Redis clients', async (t) => {
-  await redis.all('GET missing', 'HGET a b')
+  await redis.all('GET missing', 'LPUSH a b')
   const metrics = await (await fetch(`${node.clientUrl}/metrics`)).text()
   const expected = ['resp_connections 1', 'resp_commands_total 2', 'resp_errors_total 1', 'gets_total{result="miss"} 1']
   for (const line of expected) t.match(metrics, `\nringhold_${line}\n`)
@@ -104,7 +104,7 @@ test('connections beyond the limits are refused, an overloaded node refuses no c
   const connectionLimit = new ConnectionLimit({ port: 'Redis', openFiles: node.openFiles, logger, connectionsMax: 1 })
   const { port } = await listenerOn(t, node, { connectionLimit, overload: { tick: () => {}, sheds: () => true } })
   const client = new RedisClient(t, port)
-  t.match(await client.all('SET slowed 1', 'HGET a b'), [/OK/, /^-ERR unknown/])
+  t.match(await client.all('SET slowed 1', 'LPUSH a b'), [/OK/, /^-ERR unknown/])
   t.strictSame(await new RedisClient(t, port).raw(''), ['-ERR max number of clients reached'])
   t.match(
     await client.one('INFO stats'),

@@ -83,6 +83,8 @@ export class PeerLink<Request, Reply> {
   /** Requests that need a capability. They wait here until a handshake shows whether the peer supports it. */
   #held: { readonly id: number; readonly request: Request }[] = []
   #capabilities = 0
+  /** Whether `#capabilities` comes from a handshake with the peer's current process. */
+  #areCapabilitiesKnown = false
   #numbers = 0
   #connection: Connection | undefined
   #sessionKeys: SessionKeys | undefined
@@ -125,6 +127,16 @@ export class PeerLink<Request, Reply> {
 
   get url(): string {
     return this.#options.url
+  }
+
+  /** Returns whether a handshake has shown that the peer lacks a capability. */
+  lacks(capability: number): boolean {
+    return this.#areCapabilitiesKnown && (this.#capabilities & capability) === 0
+  }
+
+  /** Records that the peer has restarted, possibly with another version. */
+  peerRestarted(): void {
+    this.#areCapabilitiesKnown &&= this.#connection !== undefined
   }
 
   /**
@@ -242,6 +254,7 @@ export class PeerLink<Request, Reply> {
       // A peer with fewer capabilities could not decode the requests that are already encoded, so they fail.
       if ((this.#capabilities & ~upgraded.knows) !== 0) this.#giveUpWritten('failed')
       this.#capabilities = upgraded.knows
+      this.#areCapabilitiesKnown = true
       this.#writer.peerCapabilities = upgraded.knows
       return this.#open(upgraded)
     }

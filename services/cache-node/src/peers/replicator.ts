@@ -8,7 +8,7 @@
  *       node  ─ viewChanged, …►└───────────────────┘── suspect-ring ─► gossip                    │
  *                                        ▲───────────────────────────────────────────────────────┘
  */
-import type { View } from '@ringhold/sdk/membership'
+import { isGone, type View } from '@ringhold/sdk/membership'
 import type { Limits } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
@@ -65,6 +65,7 @@ export class Replicator {
   readonly #links = new Map<string, ReplicationLink>()
   /** The queue of effects that have not been performed yet. */
   readonly #effects: ReplicationEffect[] = []
+  #view: View = new Map()
   #isPerforming = false
   #isScheduled = false
   #batchTimer: NodeJS.Timeout | undefined
@@ -131,9 +132,23 @@ export class Replicator {
   }
 
   viewChanged(change: ViewChange): void {
-    for (const [name, link] of this.#links)
-      if (change.view.get(name)?.urls.peer !== link.url) this.#closeLink(name, link)
+    for (const [name, link] of this.#links) {
+      const member = change.view.get(name)
+      if (member?.urls.peer !== link.url) this.#closeLink(name, link)
+      else if (member.instance !== this.#view.get(name)?.instance) link.peerRestarted()
+    }
+    this.#view = new Map(change.view)
     this.#perform(this.#options.engine.viewChanged(change, this.#moment()))
+  }
+
+  /**
+   * Returns the name of a running member that is known to lack a capability. A node connects to every member when it
+   * claims its ring tokens, so it knows their capabilities before it coordinates a key.
+   */
+  memberWithout(capability: number): string | undefined {
+    for (const [name, link] of this.#links)
+      if (link.lacks(capability) && !isGone(this.#view.get(name)?.status ?? 'left')) return name
+    return undefined
   }
 
   woke(): void {

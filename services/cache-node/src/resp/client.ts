@@ -57,7 +57,7 @@ export class Client implements ClientState {
       if (!command.isOpen) this.access.checkAuthenticated()
       const call = new Call(command, request, this, transaction?.cache ?? this.cache)
       if (!this.#admits(call)) return undefined
-      return request.count > distinctArguments && command.keys === 'first'
+      return request.count > distinctArguments && command.keys === 'first' && !command.isVariadic
         ? this.#startShortened(call)
         : this.#start(call)
     } catch (error) {

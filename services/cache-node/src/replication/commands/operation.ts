@@ -26,6 +26,8 @@ export interface OperationEntry extends Omit<Entry, 'version'> {
 export interface OperationTime {
   readonly now: number
   readonly wallMs: number
+  /** The members as the coordinator knows them at that time. It is absent if the operation runs on another node. */
+  readonly peers?: { memberWithout(capability: number): string | undefined }
 }
 
 export interface OperationResult {

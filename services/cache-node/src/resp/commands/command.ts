@@ -28,9 +28,11 @@ export interface Command {
   readonly isOpen?: boolean
   /** Whether the command runs at once inside `MULTI`, instead of being queued. */
   readonly isImmediate?: boolean
+  /** Whether the arguments after the key are data of any number, and not options that may be repeated. */
+  readonly isVariadic?: boolean
   readonly subcommands?: readonly Command[]
   /**
-   * Runs a command that has no keys, or returns its steps. Like the functions below, it throws a CommandError or a
+   * Runs a command that has no `apply`, or returns its steps. Like the functions below, it throws a CommandError or a
    * RingholdError to refuse the command.
    */
   readonly run?: (call: Call) => Work

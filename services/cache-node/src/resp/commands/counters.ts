@@ -5,6 +5,7 @@ import { latin1Of } from '../wire/request.ts'
 import type { Arguments, Command } from './command.ts'
 import type { KeyState } from './key-state.ts'
 import { formatLongDouble, type LongDouble, longDoubleChars, parseLongDouble, sumOf, zero } from './long-double.ts'
+import { checkString } from './values.ts'
 
 const counter = { access: 'increment', keys: 'first', isCumulative: true } as const
 const jsonType = 'application/json'
@@ -36,43 +37,57 @@ export const counterCommands: readonly Command[] = [
   { name: 'incrbyfloat', arity: 3, ...counter, summary: 'Adds a decimal number to a value.', apply: addFloat },
 ]
 
-function amountOf({ request }: Arguments): bigint {
-  const amount = request.integer(2)
+/** Returns the integer argument at an index, or throws Redis' error. */
+export function amountOf({ request }: Arguments, index = 2): bigint {
+  const amount = request.integer(index)
   if (amount === undefined) throw notAnInteger()
   return amount
 }
 
 function add(key: KeyState, by: bigint): number | bigint {
+  checkString(key)
   const { entry } = key
   const current = entry === undefined ? 0n : parseInteger(entry.value)
   if (current === undefined) throw notAnInteger()
+  const sum = integerSumOf(current, by)
+  key.modify(digitsOf(String(sum)), entry === undefined ? jsonType : key.contentType)
+  return sum
+}
+
+/** Returns a sum as a reply, or throws Redis' error if it needs more than 64 bits. */
+export function integerSumOf(current: bigint, by: bigint): number | bigint {
   const sum = current + by
   if (sum < int64Min || sum > int64Max) throw new CommandError('ERR increment or decrement would overflow')
   const number = Number(sum)
-  const reply = Number.isSafeInteger(number) ? number : sum
-  key.modify(bytesOf(String(reply)), entry === undefined ? jsonType : key.contentType)
-  return reply
+  return Number.isSafeInteger(number) ? number : sum
 }
 
 function addFloat(key: KeyState, { request }: Arguments): Uint8Array {
-  const current = key.entry === undefined ? zero : floatOf(key.entry.value)
-  const amount = floatOf(request.view(2))
-  const sum = current === 'infinite' || amount === 'infinite' ? undefined : sumOf(current, amount)
-  if (sum === undefined) throw new CommandError('ERR increment would produce NaN or Infinity')
-  const value = bytesOf(formatLongDouble(sum))
-  key.work += floatWork + digitWork * value.length
+  checkString(key)
+  const value = floatSumOf(key, key.entry === undefined ? zero : floatOf(key.entry.value), floatOf(request.view(2)))
   // Keep the JSON content type of a counter, so that the SDK still reads it as a number.
   key.modify(value, key.contentType === jsonType ? jsonType : undefined)
   return value
 }
 
-function floatOf(bytes: Uint8Array): LongDouble | 'infinite' {
+/** Returns a sum as a value to store, and adds the work to the key's. Throws Redis' error unless it is finite. */
+export function floatSumOf(key: KeyState, current: LongDouble | 'infinite', by: LongDouble | 'infinite'): Uint8Array {
+  const sum = current === 'infinite' || by === 'infinite' ? undefined : sumOf(current, by)
+  if (sum === undefined) throw new CommandError('ERR increment would produce NaN or Infinity')
+  const value = digitsOf(formatLongDouble(sum))
+  key.work += floatWork + digitWork * value.length
+  return value
+}
+
+/** Parses a decimal number, or throws an error with the given text. */
+export function floatOf(bytes: Uint8Array, error = 'ERR value is not a valid float'): LongDouble | 'infinite' {
   const number = parseLongDouble(latin1Of(bytes.subarray(0, longDoubleChars)))
-  if (number === undefined) throw new CommandError('ERR value is not a valid float')
+  if (number === undefined) throw new CommandError(error)
   return number
 }
 
-function bytesOf(digits: string): Uint8Array {
+/** Returns the text of a number as bytes. */
+export function digitsOf(digits: string): Uint8Array {
   const bytes = new Uint8Array(digits.length)
   for (let at = 0; at < digits.length; at++) bytes[at] = digits.charCodeAt(at)
   return bytes

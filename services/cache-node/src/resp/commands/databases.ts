@@ -8,6 +8,7 @@ import { noReply, ok, Raw } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 import type { Call, Command } from './command.ts'
 import { Glob } from './glob.ts'
+import { keyTypes } from './key-types.ts'
 import { Listing } from './listing.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 
@@ -102,11 +103,11 @@ function* keys(call: Call): Sliced<Work> {
 function* scan(call: Call): Sliced<Work> {
   const { request, client } = call
   const first = cursorOf(request.text(1))
-  let [patternAt, count, isOfStrings] = [0, defaultCount, true]
+  let [patternAt, count, typeAt] = [0, defaultCount, 0]
   for (let index = 2; index < request.count; index += 2) {
     if (index + 1 === request.count) throw syntaxError()
     if (request.is(index, 'match')) patternAt = index + 1
-    else if (request.is(index, 'type')) isOfStrings = request.is(index + 1, 'string')
+    else if (request.is(index, 'type')) typeAt = index + 1
     else if (request.is(index, 'count')) count = Number(call.integer(index + 1))
     else throw syntaxError()
     if (count < 1) throw syntaxError()
@@ -116,7 +117,8 @@ function* scan(call: Call): Sliced<Work> {
     const bytes = Buffer.from(key)
     return client.backend.tokenOf({ bytes, from: 0, to: bytes.length })
   }
-  if (first >= tokenCount || !isOfStrings) return ['0', []]
+  const type = keyTypes.find((name) => typeAt > 0 && request.is(typeAt, name))
+  if (first >= tokenCount || (typeAt > 0 && type === undefined)) return ['0', []]
   const nextOf = (cursor: string | undefined) => (cursor === undefined ? tokenCount : Number.parseInt(cursor, 10))
   // A page may end partway through a ring token. Leave that token's keys for the next call, which starts there. If it
   // is the first token of this call, keep them and fetch another page, so that the scan makes progress.
@@ -128,7 +130,7 @@ function* scan(call: Call): Sliced<Work> {
   return listing.reply(async (step) => {
     let cursor: string | undefined = String(first)
     for (let limit = Math.min(count, pageKeys) + 1; cursor !== undefined && nextOf(cursor) === first; ) {
-      cursor = await listing.addPage(step, { cursor, limit, select })
+      cursor = await listing.addPage(step, { cursor, limit, select, type })
       limit = Math.min(2 * limit, pageKeys)
     }
     const next = String(nextOf(cursor) % tokenCount)
@@ -136,7 +138,8 @@ function* scan(call: Call): Sliced<Work> {
   })
 }
 
-function cursorOf(text: string): number {
+/** Parses the cursor of a scan, or throws Redis' error. */
+export function cursorOf(text: string): number {
   const cursor = /^[+-]?\d+$/.test(text) ? BigInt(text) : undefined
   if (cursor === undefined || cursor >= 2n ** 64n || cursor <= -(2n ** 64n))
     throw new CommandError('ERR invalid cursor')

@@ -17,6 +17,8 @@ const bytesPerYield = 4_096
 export class Glob {
   /** ASCII text with which the stored form of every matching key starts. */
   readonly prefix: string = ''
+  /** The number of comparisons that all calls of `matches` have made. */
+  steps = 0
   readonly #elements: readonly Element[]
   readonly #matchesEmpty: boolean
 
@@ -44,7 +46,8 @@ export class Glob {
     }
   }
 
-  matches(key: Uint8Array): boolean {
+  /** Returns whether a key matches. It gives up, and returns false, once `steps` exceeds `stepsMax`. */
+  matches(key: Uint8Array, stepsMax: number = Number.POSITIVE_INFINITY): boolean {
     if (key.length === 0) return this.#matchesEmpty
     const elements = this.#elements
     let next = 0
@@ -52,6 +55,7 @@ export class Glob {
     let afterRun = -1
     let runEnd = 0
     for (let at = 0; at < key.length; ) {
+      if (++this.steps > stepsMax) return false
       const element = elements[next++]
       const byte = key[at] as number
       if (element === 'run') {

@@ -37,14 +37,16 @@ export class KeyState {
   readonly settings: ProgramSettings
   /** The Unix time of the operation, in milliseconds. */
   readonly wallMs: number
+  readonly peers: OperationTime['peers']
   readonly #now: number
   /** The result of the last `append`, and the buffer that has it at its start, with space for more. */
   #appended: { readonly value: Uint8Array; readonly buffer: Uint8Array } | undefined
 
-  constructor(entry: OperationEntry | undefined, settings: ProgramSettings, { now, wallMs }: OperationTime) {
+  constructor(entry: OperationEntry | undefined, settings: ProgramSettings, { now, wallMs, peers }: OperationTime) {
     this.entry = entry
     this.settings = settings
     this.wallMs = wallMs
+    this.peers = peers
     this.#now = now
   }
 

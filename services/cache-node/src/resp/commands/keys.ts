@@ -1,12 +1,14 @@
 /** The commands that delete keys, check for them, and read or change their TTL. */
+import { hashType } from '@ringhold/sdk/protocol'
 import type { Key } from '../execution/key.ts'
 import { PlainWrite } from '../execution/key-steps.ts'
 import { status } from '../wire/reply.ts'
 import type { Call, Command } from './command.ts'
 import { Expire, type ExpiryUnit, expireUnits, expiryUnits } from './expiry.ts'
 import type { KeyState } from './key-state.ts'
+import { renameCommand } from './rename.ts'
 
-const [stringType, noType] = [status('string'), status('none')]
+const types = { string: status('string'), hash: status('hash'), none: status('none') }
 const removal = {
   arity: -2,
   access: 'delete',
@@ -27,9 +29,10 @@ export const keyCommands: readonly Command[] = [
     arity: 2,
     access: 'get',
     keys: 'first',
-    summary: 'Returns "string" if the key exists, and "none" otherwise.',
-    apply: (key) => (key.read() ? stringType : noType),
+    summary: 'Returns "string" or "hash" if the key exists, and "none" otherwise.',
+    apply: (key) => (key.read() === undefined ? types.none : key.contentType === hashType ? types.hash : types.string),
   },
+  renameCommand,
   ...[...expireUnits].map(([name, unit]) => expireCommand(name, unit)),
   {
     name: 'persist',

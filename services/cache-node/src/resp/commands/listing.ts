@@ -13,6 +13,7 @@ import { arrayOf, framingBytes, noReply, Raw, type Reply } from '../wire/reply.t
 import { latin1Of } from '../wire/request.ts'
 import type { Call } from './command.ts'
 import type { Glob } from './glob.ts'
+import { type KeyType, keysOfType } from './key-types.ts'
 
 /** The largest reply of `KEYS` and `SCAN`. */
 export const listingBytesMax = 16_777_216
@@ -20,12 +21,16 @@ export const listingBytesMax = 16_777_216
 const chunkBytes = 8_192
 /** The time slice is checked after this many keys. Matching one key takes less than a millisecond. */
 const keysBetweenChecks = 8
+/** The keys of a page are matched, and checked for their type, in batches of this many. */
+const batchKeys = 128
 
 export interface PageOptions {
   readonly cursor: string
   readonly limit: number
   /** Chooses among the stored keys of the page, given the cursor of the next page. Default: all keys. */
   readonly select?: (keys: readonly string[], next: string | undefined) => readonly string[]
+  /** The type that the keys must have. Default: any. */
+  readonly type?: KeyType | undefined
 }
 
 export class Listing {
@@ -49,14 +54,15 @@ export class Listing {
   }
 
   /** Adds the matching keys of one page, and returns the cursor of the next. Throws if the reply becomes too large. */
-  async addPage(step: Barrier, { cursor, limit, select }: PageOptions): Promise<string | undefined> {
+  async addPage(step: Barrier, { cursor, limit, select, type }: PageOptions): Promise<string | undefined> {
     const { cache, client } = this.#call
     const { backend, listingMemory } = client
     await listingMemory.grow(this.#heldBytes + limit * (defaultLimits.keyBytesMax + framingBytes))
     const request = { cache, prefix: this.#glob.prefix, cursor, limit }
     const attempt = { caller: step.caller, acceptedAt: backend.now() }
     const page = await withRetries(backend, attempt, () => backend.scans.keys(request, step.caller))
-    await this.#add(select?.(page.keys, page.cursor) ?? page.keys)
+    for await (const keys of this.#matching(select?.(page.keys, page.cursor) ?? page.keys))
+      this.#add(type === undefined ? keys : await keysOfType(step, cache, keys, type))
     if (this.#replyBytes > listingBytesMax)
       throw new CommandError(`ERR the matching keys exceed the reply limit of ${listingBytesMax} bytes; use SCAN`)
     return page.cursor
@@ -82,17 +88,25 @@ export class Listing {
     listingMemory.shrink(0)
   }
 
-  async #add(storedKeys: readonly string[]): Promise<void> {
+  /** Returns the Redis keys that match the pattern, in batches. */
+  async *#matching(storedKeys: readonly string[]): AsyncGenerator<Uint8Array[]> {
     const { now } = this.#call.client.backend
     let sliceEndsAt = now() + sliceMs
-    let text = ''
+    const batch: Uint8Array[] = []
     for (const [at, stored] of storedKeys.entries()) {
       if (at % keysBetweenChecks === 0 && now() > sliceEndsAt) {
         await nextIteration()
         sliceEndsAt = now() + sliceMs
       }
       const key = redisKeyOf(stored)
-      if (!this.#glob.matches(key)) continue
+      if (this.#glob.matches(key) && batch.push(key) === batchKeys) yield batch.splice(0)
+    }
+    yield batch
+  }
+
+  #add(keys: readonly Uint8Array[]): void {
+    let text = ''
+    for (const key of keys) {
       this.#count++
       this.#replyBytes += key.length + framingBytes
       text += `$${key.length}\r\n${latin1Of(key)}\r\n`

@@ -1,15 +1,16 @@
 /** The commands that read and write whole values. */
+import { hashType } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import type { Key } from '../execution/key.ts'
 import { PlainWrite, Read } from '../execution/key-steps.ts'
 import type { Step } from '../execution/steps.ts'
-import { syntaxError, wrongArity } from '../wire/errors.ts'
+import { notAnInteger, syntaxError, wrongArity } from '../wire/errors.ts'
 import { ok, type Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 import type { Arguments, Call, Command } from './command.ts'
 import { type ExpiryUnit, expiryUnits, positiveTtlMs } from './expiry.ts'
 import type { KeyState } from './key-state.ts'
-import { checkSize, contentTypeOf } from './values.ts'
+import { checkSize, checkString, contentTypeOf } from './values.ts'
 
 const timedWords = ['ex', 'px', 'exat', 'pxat'] as const
 
@@ -27,14 +28,26 @@ const writing = { access: 'set', keys: 'first' } as const
 
 export const stringCommands: readonly Command[] = [
   { name: 'get', arity: 2, ...reading, keys: 'first', summary: 'Reads a value.' },
-  { name: 'mget', arity: -2, ...reading, keys: 'all', isList: true, summary: 'Reads several values.' },
+  {
+    name: 'mget',
+    arity: -2,
+    ...reading,
+    keys: 'all',
+    isList: true,
+    summary: 'Reads several values.',
+    apply: (key) => (key.contentType === hashType ? null : get(key)),
+  },
+  { name: 'getrange', arity: 4, access: 'get', keys: 'first', summary: 'Reads a part of a value.', apply: getRange },
   {
     name: 'strlen',
     arity: 2,
     access: 'get',
     keys: 'first',
     summary: 'Returns the size of a value in bytes.',
-    apply: (key) => key.read()?.valueBytes ?? 0,
+    apply: (key) => {
+      checkString(key)
+      return key.read()?.valueBytes ?? 0
+    },
   },
   {
     name: 'set',
@@ -116,7 +129,10 @@ export const stringCommands: readonly Command[] = [
     ...writing,
     isCumulative: true,
     summary: 'Adds bytes to the end of a value.',
-    apply: (key, { request }) => key.append(request.view(2)),
+    apply: (key, { request }) => {
+      checkString(key)
+      return key.append(request.view(2))
+    },
   },
 ]
 
@@ -135,7 +151,18 @@ function timedSet(name: string, unit: ExpiryUnit, unitName: string): Command {
 }
 
 function get(key: KeyState): Uint8Array | null {
+  checkString(key)
   return key.read()?.value ?? null
+}
+
+/** Returns the bytes between two inclusive offsets. A negative offset counts from the end. */
+function getRange(key: KeyState, { request }: Arguments): Uint8Array {
+  const [first, last] = [request.integer(2), request.integer(3)]
+  if (first === undefined || last === undefined) throw notAnInteger()
+  const value = get(key)
+  if (value === null || (first < 0n && first > last)) return new Uint8Array(0)
+  const offsetOf = (index: bigint): number => Math.max(0, Number(index) + (index < 0n ? value.length : 0))
+  return value.subarray(offsetOf(first), offsetOf(last) + 1)
 }
 
 function set(key: KeyState, call: Arguments): Reply {

@@ -6,6 +6,7 @@ import type { Command } from './command.ts'
 import { connectionCommands } from './connection.ts'
 import { counterCommands } from './counters.ts'
 import { databaseCommands } from './databases.ts'
+import { hashCommands } from './hashes.ts'
 import { keyCommands } from './keys.ts'
 import { serverCommands } from './server.ts'
 import { stringCommands } from './strings.ts'
@@ -38,6 +39,7 @@ const commandCommand: Command = withSubcommands(
 /** The commands by the name of their group in Redis' documentation. */
 const groups: Readonly<Record<string, readonly Command[]>> = {
   string: [...stringCommands, ...counterCommands],
+  hash: hashCommands,
   generic: [...keyCommands, ...databaseCommands],
   transactions: transactionCommands,
   connection: connectionCommands,
@@ -95,7 +97,8 @@ function namedIn(request: Request): readonly (Command | undefined)[] {
 function infoOf({ name, arity, access, keys, isOpen, subcommands = [] }: Command): Reply {
   const isRead = access === 'get' || access === 'keys' || access === 'count'
   const flags = access === undefined ? (isOpen ? ['no_auth'] : []) : [isRead ? 'readonly' : 'write']
-  const positions = keys === undefined ? [0, 0, 0] : [1, keys === 'first' ? 1 : -1, keys === 'pairs' ? 2 : 1]
+  const lastKey = keys === 'first' ? 1 : Math.max(-1, arity - 1)
+  const positions = keys === undefined ? [0, 0, 0] : [1, lastKey, keys === 'pairs' ? 2 : 1]
   const none = new Set<Reply>()
   return [name, arity, new Set(flags.map(status)), ...positions, none, none, none, subcommands.map(infoOf)]
 }

@@ -1,7 +1,10 @@
 /** How the values of Redis clients are stored. */
 import { isUtf8 as isLargeUtf8 } from 'node:buffer'
-import { isUtf8, RingholdError } from '@ringhold/sdk/protocol'
+import { hashType, isUtf8, RingholdError } from '@ringhold/sdk/protocol'
+import { CommandError } from '../wire/errors.ts'
 import type { ProgramSettings } from '../wire/program.ts'
+
+export const wrongType = new CommandError('WRONGTYPE Operation against a key holding the wrong kind of value')
 
 /**
  * Values of at least this size are checked for UTF-8 by Node's native function. For smaller ones, JavaScript is faster.
@@ -23,4 +26,9 @@ export function checkSize(settings: Pick<ProgramSettings, 'cache' | 'valueBytesM
   const { cache, valueBytesMax } = settings
   const detail = `the value is ${bytes} bytes, but the limit of cache "${cache}" is ${valueBytesMax} bytes`
   throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
+}
+
+/** Throws Redis' error if a key holds a hash. */
+export function checkString({ contentType }: { readonly contentType: string | undefined }): void {
+  if (contentType === hashType) throw wrongType
 }

@@ -1,0 +1,43 @@
+/** Selects the keys of one type for `SCAN … TYPE`. It runs `TYPE` at each key's coordinator, so no value is fetched. */
+import { type Hit, RingholdError } from '@ringhold/sdk/protocol'
+import { outcomeOf } from '../execution/awaited.ts'
+import { Key } from '../execution/key.ts'
+import type { Barrier } from '../execution/steps.ts'
+import { decodeResult, encodeProgram } from '../wire/program.ts'
+import { type Raw, status } from '../wire/reply.ts'
+import { Request } from '../wire/request.ts'
+
+export const keyTypes = ['string', 'hash'] as const
+export type KeyType = (typeof keyTypes)[number]
+
+const typeCommand = { request: new Request(new TextEncoder().encode('type'), 0, [0, 4]), from: 1, to: 1 }
+const replyBytesMax = 64
+
+/** Returns those of the Redis keys that have a type. It checks all of them concurrently. */
+export async function keysOfType(
+  step: Barrier,
+  cache: string,
+  keys: readonly Uint8Array[],
+  type: KeyType,
+): Promise<Uint8Array[]> {
+  const program = encodeProgram({ replyBytesMax, valueBytesMax: 0, defaultTtlMs: undefined, protocol: 2, cache }, [
+    typeCommand,
+  ])
+  const hasType = async (bytes: Uint8Array): Promise<boolean> => {
+    const key = new Key(cache, bytes, 0, bytes.length)
+    key.token = step.host.backend.tokenOf(key)
+    const command = key.command('get')
+    command.operation = program
+    command.valueBytesMax = replyBytesMax
+    try {
+      const [reply] = decodeResult(((await outcomeOf(step, command)) as Hit).value) as Raw[]
+      return reply?.text === status(type).text
+    } catch (error) {
+      // A coordinator of version 0.2.0 runs no operations, and has only strings.
+      if (error instanceof RingholdError && error.code === 'RINGHOLD_UNSUPPORTED') return type === 'string'
+      throw error
+    }
+  }
+  const results = await Promise.all(keys.map(hasType))
+  return keys.filter((_, at) => results[at])
+}
