@@ -81,9 +81,17 @@ export class Presence {
   /** Records that the port is working. `isReading` says that the node would have noticed if the client had gone. */
   observe(now: number, isReading: boolean): void {
     const guard = this.#arrivals.observe(now)
-    if (!isReading || guard.lateAt <= this.guard.lateAt) return
+    if (!isReading || guard.lateAt <= this.guard.lateAt || guard.version < this.guard.version) return
     this.guard = guard
-    if (this.#written.length > 0) this.#written = []
+    if (this.#written.length === 0) return
+    // A guard from before a stall does not cover the writes that have completed since.
+    const firstNewer = this.#written.findIndex((version) => version > guard.version)
+    if (firstNewer !== 0) this.#written = firstNewer < 0 ? [] : this.#written.slice(firstNewer)
+  }
+
+  /** Records that the client has flushed a cache up to `version`, so that its later writes do not lose to that flush. */
+  flushed(version: Version): void {
+    this.guard = { version, lateAt: this.guard.lateAt }
   }
 
   wrote(version: Version): void {
