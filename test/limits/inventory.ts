@@ -52,6 +52,28 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/wire/flat-reply#nestedReplyBytesMax',
     ],
   },
+  'node/resp/execution/operations': {
+    'a short transaction runs strictly in order, and a longer one only for each key': [
+      'resp/commands/exec#orderedCommandsMax',
+    ],
+    'commands on one key beyond the limits of an operation run in parts, each exactly once': [
+      'resp/execution/operating#operationCommandsMax',
+      'resp/execution/operating#operationBytesMax',
+      'resp/operate#operationWorkMax',
+      'resp/commands/exec#comparedKeysMax',
+    ],
+    'writes with large replies wait for memory before they run, and lose no value': [
+      'resp/execution/large-replies#largeReplyBytesMax',
+    ],
+  },
+  'node/resp/execution/presence': {
+    'a late write of a client that has gone loses to a later write, unless it only adds': [
+      'replication/commands/writes#lateAfterMs',
+    ],
+    "beyond the limit of gone clients' writes, all older versions count as theirs": [
+      'resp/execution/presence#goneWritesMax',
+    ],
+  },
   'node/resp/limits': {
     'a client that keeps sending after a protocol error is disconnected': ['resp/connection#closingMs'],
     'PING and INFO show that a node cannot serve, unless it is fenced only briefly': [
@@ -445,11 +467,14 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'replication/rebalance/sync': ['requestBytesMax'],
   'replication/rebalance/pull-queue': ['entriesMax', 'tokensMax'],
   'replication/rebalance/pulls': ['batchesMax', 'deferForClaimsMsMax'],
-  'replication/commands/forward-batches': ['bytesMax', 'commandsMax'],
+  'replication/commands/forward-batches': ['bytesMax', 'commandsMax', 'valueBytesMax'],
+  'replication/commands/local-execution': ['slicedBytesMax'],
   'replication/commands/hinted-handoff': ['batchMax'],
   'replication/commands/replica-logs': ['batchMax'],
   'replication/commands/routing': ['behindMax'],
   'replication/commands/waiting': ['backoffMsMax'],
+  'resp/connection': ['readsToEndMax'],
+  'resp/execution/operating': ['mergedBytesMax', 'mergedCommandsMax'],
   'observability/hot-keys': ['countersMax', 'samplesPerTickMax'],
   'session/command-stream': ['copiedBytesMax'],
   'session/hit-frame': ['smallBytesMax'],
