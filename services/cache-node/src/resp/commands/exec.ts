@@ -62,10 +62,11 @@ function* endOfRun(calls: QueuedCalls, first: number): Generator<Part, number> {
   return end
 }
 
-/** Returns a call's key, or undefined if it has none or several different ones. */
+/** Returns a call's key, or undefined if it has none or several different ones, or cannot join an operation. */
 function onlyKeyOf(call: Call): Key | undefined {
   const { keyStep, request } = call
-  if (keyStep === 0 || request.count > 1 + keyStep * comparedKeysMax) return undefined
+  if (call.command.apply === undefined || keyStep === 0 || request.count > 1 + keyStep * comparedKeysMax)
+    return undefined
   const key = call.key()
   for (let index = 1 + keyStep; index < request.count; index += keyStep)
     if (!call.key(index).equals(key)) return undefined
