@@ -12,7 +12,7 @@ import { Task } from './call/deadlocks.ts'
 import { type CallSettings, callSettingsOf } from './call-options.ts'
 import { type CacheContext, getCommand, getWithTagsCommand, type SetOptions, setCommand } from './commands.ts'
 import { badOption } from './fleet/fleet.ts'
-import { RingholdError, withUnknownOutcome } from './protocol/index.ts'
+import { hashType, RingholdError, storedHashOf, withUnknownOutcome } from './protocol/index.ts'
 import { setDecoder } from './results.ts'
 import { withTimeout } from './time/aborts.ts'
 import { now, setImmediate, setTimeout } from './time/timers.ts'
@@ -141,7 +141,10 @@ async function tryOnce<T>(
   const ttlMs = options.ttlMs ?? (entry === undefined ? target.ttlMs : entry.ttlMs)
   const condition = version === undefined ? { ifAbsent: true } : { ifVersion: version }
   const { tags = entry?.tags } = options
-  const command = setCommand({ ...target, ttlMs }, key, value, { ...options, tags, ...condition })
+  // A hash stays a hash, because its Redis clients could not read it as JSON.
+  const { contentType = entry?.contentType === hashType ? hashType : undefined } = options
+  const stored = contentType === hashType ? storedHashOf(value) : value
+  const command = setCommand({ ...target, ttlMs }, key, stored, { ...options, tags, contentType, ...condition })
   engine.loads.supersede(command)
   return (await engine.run(command, call, setDecoder)).stored ? value : conflict
 }

@@ -18,6 +18,16 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/hedging/replica-reads#hedgedValueBytesMax',
     ],
   },
+  'node/resp/commands/hashes': {
+    'the fields of a hash and of a command are limited': ['protocol/limits#hashFieldsMax'],
+    'HSCAN refuses a long or slow pattern, and HMGET a huge reply': [
+      'resp/commands/hashes#hashPatternBytesMax',
+      'resp/commands/hashes#hashMatchStepsMax',
+    ],
+    'RENAME copies a key again that was changed meanwhile, but not for ever': [
+      'resp/commands/rename#renameAttemptsMax',
+    ],
+  },
   'node/store/deletion-records': {
     'tombstones beyond their budget replace the oldest ones, and neither evict entries nor block writes': [
       'store/version-floors#tombstonesShareMax',

@@ -14,6 +14,7 @@ import { RedisClient, type RedisNode } from '#chaos/soak/redis-client.js'
 import type { NodeProcess } from '#support/node-process.js'
 import { patienceMs, until } from '#support/until.js'
 import { RollingFleet } from '../end-to-end/rolling-fleet.ts'
+import { RedisClient as PlainClient } from '../node/resp/redis-client.ts'
 import { RedisLedger } from './redis-ledger.ts'
 import { releasedNode, releasedSdk, releases } from './released-build.ts'
 
@@ -99,12 +100,29 @@ test('a rolling upgrade under load fails no SDK call, and neither loses, resurre
     t.strictSame(faults(), [], `no call has failed, and no reply was wrong, ${stage}`)
     t.ok(findings.hits - hits > keyCount / 2, 'the reads found values to check')
   }
+  /** Creates hashes through the first node, on enough keys to reach every coordinator, and returns the replies. */
+  const createHashes = async (): Promise<string[]> => {
+    const client = new PlainClient(t, await fleet.nodes[0]?.respPort())
+    const replies = await client.all(...indexes.slice(0, 50).map((index) => `HSET hash:${index} a b`))
+    return [...new Set(replies.map((reply) => String(reply).replace(/:.*/, '')))]
+  }
   try {
     await verify('before the upgrade')
     for (const index of fleet.urls.keys()) {
       await fleet.replace(index, { env })
       await verify(`with ${index + 1} of 3 nodes upgraded`)
+      t.strictSame(
+        await createHashes(),
+        [index < 2 ? '-ERR RINGHOLD_UNSUPPORTED' : '1'],
+        'hashes need all nodes upgraded',
+      )
     }
+    t.strictSame(await newClient.get('hash:0'), { a: 'b' })
+    t.strictSame(
+      await oldClient.get('hash:0'),
+      Uint8Array.of(1, 0, 0, 0, 97, 1, 0, 0, 0, 98),
+      'an old client gets bytes',
+    )
     await fleet.replace(0, { env })
     await verify('after a restart of the upgraded fleet')
   } finally {

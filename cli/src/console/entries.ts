@@ -7,17 +7,21 @@ import type { Cache, ExportedEntry } from '@ringhold/sdk'
 import {
   checkTtlMs,
   defaultContentType,
+  hashJsonOf,
+  hashType,
   keptType,
   RingholdError,
+  readHashFields,
   staleMsOf,
+  storedHashOf,
   unmarkedType,
 } from '@ringhold/sdk/protocol'
 
 /**
  * How a value is represented in the editor. Browsers turn every line break of a text field into LF, so `crlf` marks
- * text whose line breaks must be turned back into CRLF.
+ * text whose line breaks must be turned back into CRLF. `fields` is a Redis hash as a JSON object.
  */
-export type Encoding = 'text' | 'crlf' | 'base64'
+export type Encoding = 'text' | 'crlf' | 'base64' | 'fields'
 
 /** An entry as the page shows it. */
 export interface ShownEntry {
@@ -89,7 +93,7 @@ export async function saveEntry(
   if (ttlMs !== undefined && ttlMs !== null) checkTtlMs(ttlMs)
   if (version === undefined) {
     const options = { contentType: typeOf(edit), ttlMs: ttlMs ?? undefined, tags, ifAbsent: true }
-    return (await cache.set(key, decode(edit), options)).stored ? 'saved' : 'conflict'
+    return (await cache.set(key, checked(decode(edit), options.contentType), options)).stored ? 'saved' : 'conflict'
   }
   if ([value, contentType, ttlMs, tags].every((field) => field === undefined)) {
     return (await cache.getBytes(key))?.version === version ? 'unchanged' : 'conflict'
@@ -105,20 +109,32 @@ function edited(stored: ExportedEntry, edit: EntryEdit): ExportedEntry {
   // That period is kept, unless the entry no longer expires.
   const staleMs = ttlMs === null ? 0 : (staleMsOf(stored.contentType) ?? 0)
   const expiresAt = typeof ttlMs === 'number' ? Date.now() + ttlMs + staleMs : undefined
+  const contentType = edit.contentType === undefined ? unmarkedType(stored.contentType) : typeOf(edit)
+  if (edit.encoding === 'fields' && contentType !== hashType)
+    throw badEdit('the content type of a hash cannot be changed; delete the key, and add it again')
   return {
-    value: edit.value === undefined ? stored.value : decode(edit),
-    contentType: keptType(edit.contentType === undefined ? unmarkedType(stored.contentType) : typeOf(edit), staleMs),
+    value: checked(edit.value === undefined ? stored.value : decode(edit), contentType),
+    contentType: keptType(contentType, staleMs),
     expiresAt: ttlMs === undefined ? stored.expiresAt : expiresAt,
     tags: edit.tags ?? stored.tags,
   }
+}
+
+/** Returns a value that is about to be stored. Throws if it has the content type of a hash, but is not one. */
+function checked(value: Uint8Array, contentType: string): Uint8Array {
+  if (contentType !== hashType || readHashFields(value) !== undefined) return value
+  throw badEdit(`the value is not a valid hash, so it needs another content type than ${hashType}`)
 }
 
 function typeOf({ contentType, encoding }: EntryEdit): string {
   return contentType || (encoding === 'base64' ? defaultContentType : 'text/plain; charset=utf-8')
 }
 
-/** Returns a value as text if a text field can hold it without loss, and in base64 otherwise. */
+/** Returns a hash as its fields, and another value as text if a text field can hold it without loss, or in base64. */
 export function encode(value: Uint8Array, contentType: string): Pick<ShownEntry, 'value' | 'encoding'> {
+  const fields = contentType === hashType ? readHashFields(value) : undefined
+  if (fields !== undefined)
+    return { value: JSON.stringify(JSON.parse(hashJsonOf(fields)), null, 2), encoding: 'fields' }
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
   if (isUtf8(bytes) && !/;\s*charset=(?!"?(utf-?8|us-ascii))/i.test(contentType)) {
     const text = bytes.toString()
@@ -131,12 +147,31 @@ export function encode(value: Uint8Array, contentType: string): Pick<ShownEntry,
 
 /** Reverses `encode`. Throws RINGHOLD_BAD_REQUEST for invalid base64, which Node.js would silently skip. */
 export function decode({ value = '', encoding }: Pick<EntryEdit, 'value' | 'encoding'>): Buffer {
-  if (typeof value !== 'string') throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: '"value" must be a string' })
+  if (typeof value !== 'string') throw badEdit('"value" must be a string')
+  if (encoding === 'fields') return Buffer.from(hashOf(value))
   if (encoding !== 'base64') return Buffer.from(encoding === 'crlf' ? value.replaceAll('\n', '\r\n') : value)
   const compact = value.replace(/\s/g, '')
   const bytes = Buffer.from(compact, 'base64')
   if (bytes.toString('base64') === compact) return bytes
-  throw new RingholdError('RINGHOLD_BAD_REQUEST', {
-    detail: 'the value is binary, so it must be valid base64 with padding',
-  })
+  throw badEdit('the value is binary, so it must be valid base64 with padding')
+}
+
+/** Parses the fields of a hash. It refuses JSON numbers, because parsing may have rounded them. */
+function hashOf(json: string): Uint8Array {
+  try {
+    const parsed: unknown = JSON.parse(json)
+    if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) throw badEdit('it is not a JSON object')
+    const fields = Object.entries(parsed).map(([name, value]) => {
+      if (typeof value === 'string') return [name, value]
+      if (typeof value?.base64 === 'string') return [name, decode({ value: value.base64, encoding: 'base64' })]
+      throw badEdit(`the field ${JSON.stringify(name.slice(0, 64))} must be a string or { "base64": "…" }`)
+    })
+    return storedHashOf(Object.fromEntries(fields))
+  } catch (error) {
+    throw badEdit(`the hash is invalid: ${(error as RingholdError).facts?.detail ?? (error as Error).message}`)
+  }
+}
+
+function badEdit(detail: string): RingholdError {
+  return new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
 }

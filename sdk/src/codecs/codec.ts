@@ -7,6 +7,7 @@
  *       Buffer        application/octet-stream; type=buffer     Buffer
  *       anything else application/json                          parsed JSON (a Date becomes a string)
  *       with a codec  the codec's, for objects and BigInt       the result of the codec's `decode`
+ *       a Redis hash  application/vnd.ringhold.hash             an object of strings and bytes
  *
  * A client that does not know the `type=buffer` parameter (RFC 2046 §4.5.1) reads a Buffer as plain bytes. curl sends a
  * form content type by default, so that type is not taken literally: such a value is read as a JSON object or array if
@@ -18,11 +19,14 @@ import {
   checkContentType,
   defaultLimits,
   type Hit,
+  hashType,
   isUtf8,
   isWellFormed,
   type Limits,
   ReceivedHit,
   RingholdError,
+  readHashFields,
+  storedHashOf,
   utf8BytesPerUnit,
   utf8Length,
 } from '../protocol/index.ts'
@@ -86,6 +90,8 @@ export interface EncodeOptions {
  */
 export function encode(value: unknown, { contentType, codec, limits = defaultLimits }: EncodeOptions = {}): Encoded {
   if (contentType !== undefined) checkContentType(contentType, limits)
+  if (contentType === hashType && !ArrayBuffer.isView(value))
+    return encode(storedHashOf(value), { contentType, limits })
   // An explicit content type bypasses the codec, because the caller wants a format that other clients can read.
   const encoded = codec && !contentType && isForCodec(value) ? encodedBy(codec, value) : encodedOf(value, limits)
   checkSize(encoded, limits)
@@ -158,6 +164,7 @@ function decodeStored(stored: Stored, codec: Codec | undefined): unknown {
     if (contentType === bufferType) return bufferCopyOf(viewOf(stored))
     for (const { contentType: type, decode } of codec === undefined ? [typedJson] : [codec, typedJson])
       if (contentType === type) return decode(copyOf(viewOf(stored)))
+    if (contentType === hashType) return fieldsOf(viewOf(stored))
     const semicolon = contentType.indexOf(';')
     const type = (semicolon < 0 ? contentType : contentType.slice(0, semicolon)).trim().toLowerCase()
     if (type === jsonType || type.endsWith('+json')) return parseJson(textOf(stored))
@@ -171,6 +178,15 @@ function decodeStored(stored: Stored, codec: Codec | undefined): unknown {
     })
   }
   return copyOf(viewOf(stored))
+}
+
+/** Returns the fields of a hash as an object. Even a field named `__proto__` becomes an own property. */
+function fieldsOf(hash: Uint8Array): Record<string, string | Uint8Array> {
+  const fields = readHashFields(hash)
+  if (fields === undefined) throw new RingholdError('RINGHOLD_NOT_A_HASH')
+  return Object.fromEntries(
+    Array.from(fields, ([name, value]) => [name, typeof value === 'string' ? value : copyOf(value)]),
+  )
 }
 
 /** Parses JSON. An integer that would lose digits as a number, such as a large counter, is returned as a string. */

@@ -66,6 +66,7 @@ export const errorTable = {
     'The stored value is not an integer',
     'Counters must be decimal integers: overwrite the key with one, or use another key.',
   ),
+  RINGHOLD_NOT_A_HASH: entry(409, 'The stored value is not a hash', 'Read the key as a plain value, or delete it.'),
   RINGHOLD_OUT_OF_RANGE: entry(
     409,
     'The result would be out of range',

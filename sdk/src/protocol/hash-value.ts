@@ -6,10 +6,9 @@
  *
  * Any client can store other bytes under the content type, so a reader validates them first.
  */
+import { hashFieldsMax } from './limits.ts'
 
 export const hashType = 'application/vnd.ringhold.hash'
-/** The most fields of a hash. It bounds the time of a command that lists them. */
-export const hashFieldsMax = 65_536
 /** The size of the length that precedes each name and each value. */
 export const hashItemHeadBytes = 4
 

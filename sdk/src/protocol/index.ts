@@ -68,7 +68,8 @@ export {
 } from './frame-layout.ts'
 export { FrameReader, type FrameReaderOptions, type FrameRoom } from './frame-reader.ts'
 export { FrameWriter, type HandedOver, type WriterMemory } from './frame-writer.ts'
-export { countHashFields, hashFieldsMax, hashItemEnd, hashItemHeadBytes, hashType } from './hash-value.ts'
+export { hashJsonOf, readHashFields, storedHashOf } from './hash-fields.ts'
+export { countHashFields, hashItemEnd, hashItemHeadBytes, hashType } from './hash-value.ts'
 export { HedgeBudget } from './hedge-budget.ts'
 export {
   defaultContentType,
@@ -98,6 +99,7 @@ export {
   cachesMax,
   conditionVersionsMax,
   defaultLimits,
+  hashFieldsMax,
   highestLimits,
   type Limits,
   tagBytesMax,

@@ -16,9 +16,10 @@ import { type HealthOptions, healthRoutes } from './http/admin/health-routes.ts'
 import { type Durations, metricsRoute } from './http/admin/metrics-route.ts'
 import { statsRoute } from './http/admin/stats-route.ts'
 import { type TopologyFeed, topologyRoute } from './http/admin/topology-route.ts'
-import { batchRoute } from './http/keys/batch.ts'
+import { type BatchRouteOptions, batchRoute } from './http/keys/batch.ts'
 import { keyChanges } from './http/keys/changes.ts'
 import { KeyOrder, type RestExecute } from './http/keys/exchange.ts'
+import { fieldsRoute } from './http/keys/fields.ts'
 import { keysRoutes } from './http/keys/list.ts'
 import { KeyReads } from './http/keys/read.ts'
 import { keyRoutes } from './http/keys/routes.ts'
@@ -107,7 +108,7 @@ interface PeerPortParts extends PortParts, HealthParts {
 }
 
 /** The routes whose replies can be megabytes and do not come from the buffer pool. */
-const largeReplyRoute = /^GET .*\/keys$|^POST .*\/(batch|get-and-touch)$/
+const largeReplyRoute = /^GET .*\/(keys|fields)$|^POST .*\/(batch|get-and-touch)$/
 
 /** Creates the listener for clients, with the HTTP API and the upgrade to the binary protocol. */
 export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger): ClientListener {
@@ -174,14 +175,12 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     localKeys: (request, caller) => node.scans.localKeys(request, caller),
     mayList: (request, cache) => allowed(authorizer.principalOf(request), { type: 'keys', cache }),
   })
-  app.register(batchRoute, {
-    self,
-    execute: (request, command, origin) => {
-      authorizer.authorize(request, command)
-      return executor.execute(command, origin)
-    },
-    pool: pools.commands,
-  })
+  const executeAuthorized: BatchRouteOptions['execute'] = (request, command, origin) => {
+    authorizer.authorize(request, command)
+    return executor.execute(command, origin)
+  }
+  app.register(batchRoute, { self, execute: executeAuthorized, pool: pools.commands })
+  app.register(fieldsRoute, { execute: executeAuthorized })
   app.register(topologyRoute, { feed: node.topologyFeed, ringChecksum: () => node.ring.checksum, whenRevoked })
   app.register(statsRoute, {
     stats: (cache, request, after) => {

@@ -7,7 +7,8 @@ import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../integration/in-process-fleet.ts'
-import { called, stateFolder } from '../ringhold.ts'
+import { RedisClient } from '../../node/resp/redis-client.ts'
+import { called, calledWithInput, stateFolder } from '../ringhold.ts'
 import { fleetOf, keysIn, numbered } from './backup-fleet.ts'
 
 test('a backup carries all caches into a fleet of another size', async (t) => {
@@ -134,4 +135,21 @@ test('a cache that the access token cannot read fails the backup instead of bein
   t.match(await run('backup', file, '--cache', 'empty'), { code: 1, stderr: /RINGHOLD_FORBIDDEN.*"empty"/ })
   t.match(await run('backup', file, '--cache', 'pages'), { code: 0, stdout: /Saved 1 entry/ })
   t.match(await run('dump', '--cache', 'pages'), { code: 0, stdout: /"home"/ })
+})
+
+test('a backup and a dump restore hashes with their fields, order and TTL', async (t) => {
+  const file = join(stateFolder(t), 'hashes.jsonl.gz')
+  const { nodes, run, flags } = await fleetOf(t, 1, { respPort: 0 })
+  const redis = new RedisClient(t, nodes[0]?.respPort)
+  const text = ['name', 'Ada', '2', '', '__proto__', '\r\n']
+  const binary = ['\xff', '\0\xfe', 'long', 'x'.repeat(200)]
+  await redis.all(['HSET', 'text', ...text], ['HSET', 'binary', ...binary], 'EXPIRE text 1000')
+  await run('backup', file)
+  const dump = (await run('dump')).stdout
+  for (const restore of [() => run('restore', file), () => calledWithInput(['restore', ...flags], dump)]) {
+    t.equal(await redis.one('DEL text binary'), 2)
+    await restore()
+    const replies = await redis.all('HGETALL text', 'HGETALL binary', 'PERSIST text', 'PERSIST binary')
+    t.strictSame(replies, [text, binary, 1, 0])
+  }
 })

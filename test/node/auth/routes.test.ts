@@ -40,6 +40,7 @@ const any: RequiredScope = { scope: 'none' }
 const needs: Readonly<Record<string, RequiredScope>> = {
   [`GET ${key}`]: { scope: 'read' },
   [`HEAD ${key}`]: { scope: 'read' },
+  [`GET ${key}/fields`]: { scope: 'read' },
   [`PUT ${key}`]: { scope: 'write' },
   [`DELETE ${key}`]: { scope: 'write' },
   [`PATCH ${key}`]: { scope: 'write', body: { ttlMs: 60_000 } },

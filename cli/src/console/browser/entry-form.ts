@@ -17,6 +17,11 @@ const units = [
   ['min', 60_000],
 ] as const
 
+const encodingNotes: Partial<Record<ShownEntry['encoding'], string>> = {
+  base64: ' The value is binary, so it is shown in base64.',
+  fields: ' The value is a Redis hash, whose fields are shown as JSON.',
+}
+
 type Field = HTMLInputElement | HTMLTextAreaElement
 
 /**
@@ -93,7 +98,7 @@ export class EntryForm {
     if (target !== this.#target) return this.#note.textContent ?? ''
     this.#show(entry)
     this.#value.focus()
-    const coding = entry.encoding === 'base64' ? ' The value is binary, so it is shown in base64.' : ''
+    const coding = encodingNotes[entry.encoding] ?? ''
     return `Version ${entry.version}, ${plural(entry.bytes, 'byte')}, TTL: ${timeText(entry.ttlMs)}.${coding}`
   }
 

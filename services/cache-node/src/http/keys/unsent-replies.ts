@@ -1,5 +1,5 @@
 /**
- * Limits the memory of large HTTP replies that do not use the buffer pool: batches, listings and get-and-touch.
+ * Limits the memory of large HTTP replies that do not use the buffer pool: batches, listings, hashes and get-and-touch.
  * Otherwise, clients that never read these replies could exhaust the heap.
  *
  * A request for such a reply first waits until the earlier replies on its connection have been sent. It also waits

@@ -11,7 +11,8 @@ export const keyTypes = ['string', 'hash'] as const
 export type KeyType = (typeof keyTypes)[number]
 
 const typeCommand = { request: new Request(new TextEncoder().encode('type'), 0, [0, 4]), from: 1, to: 1 }
-const replyBytesMax = 64
+/** More than the reply of `TYPE` needs. */
+const replyBytes = 64
 
 /** Returns those of the Redis keys that have a type. It checks all of them concurrently. */
 export async function keysOfType(
@@ -20,15 +21,16 @@ export async function keysOfType(
   keys: readonly Uint8Array[],
   type: KeyType,
 ): Promise<Uint8Array[]> {
-  const program = encodeProgram({ replyBytesMax, valueBytesMax: 0, defaultTtlMs: undefined, protocol: 2, cache }, [
-    typeCommand,
-  ])
+  const program = encodeProgram(
+    { replyBytesMax: replyBytes, valueBytesMax: replyBytes, defaultTtlMs: undefined, protocol: 2, cache },
+    [typeCommand],
+  )
   const hasType = async (bytes: Uint8Array): Promise<boolean> => {
     const key = new Key(cache, bytes, 0, bytes.length)
     key.token = step.host.backend.tokenOf(key)
     const command = key.command('get')
     command.operation = program
-    command.valueBytesMax = replyBytesMax
+    command.valueBytesMax = replyBytes
     try {
       const [reply] = decodeResult(((await outcomeOf(step, command)) as Hit).value) as Raw[]
       return reply?.text === status(type).text

@@ -275,6 +275,6 @@ function checkUpgraded({ peers }: KeyState): void {
 
 function corrupt(): CommandError {
   return new CommandError(
-    `ERR RINGHOLD_BAD_VALUE: the value has the content type ${hashType}, but is not a valid hash; delete or replace the key`,
+    `ERR RINGHOLD_NOT_A_HASH: the value has the content type ${hashType}, but is not a valid hash; delete or replace the key`,
   )
 }

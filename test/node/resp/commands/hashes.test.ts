@@ -1,0 +1,205 @@
+/** Tests hashes and `RENAME` on two nodes. test/redis compares the replies with those of a real Redis. */
+
+import { Ringhold } from '@ringhold/sdk'
+import {
+  type ByteCommand,
+  hashFieldsMax,
+  hashType,
+  RingholdError,
+  readHashFields,
+  storedHashOf,
+} from '@ringhold/sdk/protocol'
+import fc from 'fast-check'
+import tap, { type Test, test } from 'tap'
+import { type EntryEdit, readEntry, saveEntry } from '#cli/console/entries.js'
+import type { CacheNode } from '#node/index.js'
+import { hashMatchStepsMax, hashPatternBytesMax } from '#node/resp/commands/hashes.js'
+import { renameAttemptsMax } from '#node/resp/commands/rename.js'
+import { fleetOf } from '../../../cli/backup/backup-fleet.ts'
+import { holds } from '../../../property.ts'
+import { RedisClient } from '../redis-client.ts'
+
+const caches = new Map([['timed', { ttlMs: 60_000, valueBytesMax: 20 }]])
+const { nodes, run, json } = await fleetOf(tap, 2, { respPort: 0, caches })
+const [first] = nodes as [CacheNode]
+const clients = nodes.map((node) => new RedisClient(tap, node.respPort))
+const [redis] = clients as [RedisClient]
+const sdk = await Ringhold.connect({ nodes: [first.clientUrl], timeoutMs: 60_000 })
+tap.teardown(() => sdk.destroy())
+const range = (length: number): number[] => Array.from({ length }, (_, at) => at)
+const fieldsUrl = (key: string): string => `${first.clientUrl}/v1/caches/default/keys/${encodeURIComponent(key)}/fields`
+const oddFields = ['name', 'Ada', '__proto__', 'x', '\xff', '\xfe\0']
+const oddJson = '{"name":"Ada","__proto__":"x","\uf7ff":{"base64":"/gA="}}'
+
+/** Calls `before` with each command that the first node starts during a test. */
+function intercept(t: Test, before: (command: ByteCommand) => void): void {
+  const { executor } = first
+  const { begin } = executor
+  executor.begin = (command, ...rest) => {
+    before(command as ByteCommand)
+    return begin.call(executor, command, ...rest)
+  }
+  t.teardown(() => {
+    executor.begin = begin
+  })
+}
+
+test('concurrent changes of one hash are exact, and keep its TTL and tags', async (t) => {
+  await sdk.set('hot', { n: 0 }, { contentType: hashType, ttlMs: 600_000, tags: ['a'] })
+  await Promise.all(
+    clients.map((client, id) =>
+      client.all(...range(50).flatMap((at) => ['HINCRBY hot n 1', `HSET hot ${id}:${at} x`])),
+    ),
+  )
+  t.strictSame(await redis.all('HGET hot n', 'HLEN hot', 'PERSIST hot'), ['100', 101, 1])
+  t.strictSame((await sdk.exportEntry('hot'))?.tags, ['a'])
+})
+
+test("a hash has its cache's default TTL and size limit, and RENAME adds no TTL", async (t) => {
+  const client = new RedisClient(t, first.respPort)
+  t.strictSame(await client.all('SELECT timed', 'HSET h a 1 b 2', 'PERSIST h'), ['+OK', 2, 1])
+  t.match(await client.one('HSET h a 3 b 22'), /^-ERR RINGHOLD_VALUE_TOO_LARGE: the value is 21 bytes/)
+  t.strictSame(await client.all('RENAME h g', 'HVALS g', 'TTL g'), ['+OK', ['1', '2'], -1])
+})
+
+test('the fields of a hash and of a command are limited', async (t) => {
+  const names = range(hashFieldsMax).map((at) => at.toString(36))
+  t.equal(await redis.one(['HSET', 'full', ...names.flatMap((name) => [name, ''])]), hashFieldsMax)
+  t.match(await redis.one('HSET full one-more x'), /the hash would have 65537 fields/)
+  t.match(await redis.one(['HDEL', 'full', 'one-more', ...names]), /the command has 65537 fields/)
+  const writes = (): number => nodes.reduce((sum, { counters }) => sum + counters.sets, 0)
+  const before = writes()
+  const replies = await redis.all('MULTI', ...range(20).map((at) => `HSET full 0 ${at}`), 'HGET full 0', 'EXEC')
+  t.strictSame(replies.at(-1), [...range(20).fill(0), '19'])
+  t.ok(writes() - before > 1, 'the work on a large hash splits a transaction into several operations')
+  t.strictSame(await redis.all(['HDEL', 'full', ...names], 'EXISTS full'), [hashFieldsMax, 0])
+})
+
+test('HSCAN refuses a long or slow pattern, and HMGET a huge reply', async (t) => {
+  await redis.one(['HSET', 'long', 'a'.repeat(hashMatchStepsMax / 256), '', 'v', 'x'.repeat(500_000)])
+  const scan = (pattern: string) => redis.one(['HSCAN', 'long', '0', 'MATCH', pattern])
+  t.strictSame(await scan('?'.repeat(hashPatternBytesMax)), ['0', []])
+  t.match(await scan('?'.repeat(hashPatternBytesMax + 1)), /the pattern has 1025 bytes/)
+  t.match(await scan(`*${'a'.repeat(512)}b`), /takes more than \d+ steps/)
+  t.match(await redis.one(`HMGET long${' v'.repeat(1_000)}`), /^-ERR RINGHOLD_VALUE_TOO_LARGE/)
+})
+
+test('other bytes under the content type of a hash give an error in every interface', async (t) => {
+  const field = '\x01\0\0\0a\x01\0\0\0b'
+  for (const bytes of [
+    '',
+    '{"a":1}',
+    '\xff\xff\xff\xff',
+    field.slice(0, 5),
+    field.slice(0, -1),
+    `${field}\0`,
+    field + field,
+  ]) {
+    await sdk.set('bad', Buffer.from(bytes, 'latin1'), { contentType: hashType })
+    for (const reply of await redis.all('HGET bad a', 'HGETALL bad', 'HSET bad a 1', 'HDEL bad a b c d'))
+      t.match(reply, /^-ERR RINGHOLD_NOT_A_HASH/)
+    await t.rejects(sdk.get('bad'), { code: 'RINGHOLD_BAD_REPLY' })
+    t.match(await (await fetch(fieldsUrl('bad'))).json(), { status: 409, code: 'RINGHOLD_NOT_A_HASH' })
+  }
+  t.match(await run('get', 'bad'), { code: 1, stderr: /RINGHOLD_NOT_A_HASH/ })
+  t.equal(await redis.one('DEL bad'), 1)
+})
+
+test('no hash is created while a member is of an older version', async (t) => {
+  await redis.one('HSET existing a 1')
+  for (const { replicator } of nodes) t.capture(replicator, 'memberWithout', () => 'n3')
+  const replies = await redis.all('HSET new a 1', 'HINCRBY new a 1', 'EXISTS new', 'HINCRBY existing a 1')
+  t.match(replies, [/^-ERR RINGHOLD_UNSUPPORTED: n3 is older/, /^-ERR RINGHOLD_UNSUPPORTED/, 0, 2])
+})
+
+test('the SDK, HTTP and the CLI read a hash as its fields', async (t) => {
+  await redis.one(['HSET', 'a/b', ...oddFields])
+  const fields = await sdk.get<object>('a/b')
+  t.strictSame(Object.entries(fields ?? {}).flat(), ['name', 'Ada', '__proto__', 'x', '\uf7ff', Uint8Array.of(254, 0)])
+  t.equal(await (await fetch(fieldsUrl('a/b'))).text(), oddJson)
+  t.equal((await fetch(fieldsUrl('absent'))).status, 404)
+  t.equal((await run('get', 'a/b')).stdout, oddJson)
+  t.equal(JSON.stringify((await json('get', 'a/b')).fields), oddJson)
+})
+
+test('any names and values survive the conversion to fields and back', async (t) => {
+  const item = fc.string({
+    unit: fc.constantFrom('a', '\0', '\xff', '\xc3', '\xa9', '\xef\x9f\xbf', '\xef\xbb\xbf'),
+    maxLength: 3,
+  })
+  const fields = fc.uniqueArray(fc.tuple(item, item), { minLength: 1, selector: ([name]) => name })
+  const survives = fc.property(fields, (pairs) => {
+    const items = pairs.flat().map((text) => `${String.fromCharCode(text.length)}\0\0\0${text}`)
+    const hash = Buffer.from(items.join(''), 'latin1')
+    return hash.equals(storedHashOf(Object.fromEntries(readHashFields(hash) ?? [])))
+  })
+  holds(t, 'the bytes are identical', survives)
+})
+
+test('update keeps a hash a hash, and refuses a result that is not one', async (t) => {
+  await redis.one(['HSET', 'updated', ...oddFields])
+  await sdk.update<object>('updated', (fields) => ({ ...fields, visits: 1 }))
+  for (const result of ['text', {}, ['a'], { a: {} }, { a: null }, { '\ud800': 'a' }, Uint8Array.of(1)])
+    await t.rejects(
+      sdk.update('updated', () => result),
+      { code: 'RINGHOLD_BAD_VALUE' },
+    )
+  t.strictSame(await redis.one('HGETALL updated'), [...oddFields, 'visits', '1'])
+})
+
+test('the console edits a hash as JSON, and refuses an edit that would damage it', async (t) => {
+  await redis.one(['HSET', 'edited', ...oddFields])
+  const { value, version, encoding } = await readEntry(sdk, 'edited')
+  const save = (edit: EntryEdit) => saveEntry(sdk, 'edited', { version, encoding, ...edit })
+  for (const edit of [...['{', '{}', '["a"]', '{"a":1}'].map((value) => ({ value })), { contentType: 'text/plain' }])
+    await t.rejects(save(edit), { code: 'RINGHOLD_BAD_REQUEST' })
+  await t.rejects(saveEntry(sdk, 'added', { value: 'x', contentType: hashType }), { code: 'RINGHOLD_BAD_REQUEST' })
+  t.equal(await save({ value: value.replace('Ada', 'Grace') }), 'saved')
+  t.strictSame(await redis.one('HGETALL edited'), oddFields.with(1, 'Grace'))
+})
+
+test('RENAME moves an entry with its TTL, tags and content type, in the order of the commands', async (t) => {
+  await sdk.set('r0', { a: 1 }, { ttlMs: 600_000, tags: ['t'] })
+  const chain = range(8).map((at) => `RENAME r${at} r${at + 1}`)
+  const replies = await redis.all(...chain, 'RENAME r0 r8', 'MULTI', 'RENAME r8 r8', 'PERSIST r8', 'KEYS r?', 'EXEC')
+  t.strictSame([replies[8], replies.at(-1)], ['-ERR no such key', ['+OK', 1, ['r8']]])
+  t.match(await sdk.exportEntry('r8'), { contentType: 'application/json', tags: ['t'] })
+})
+
+test('opposite RENAMEs at the same time never lose both keys', async (t) => {
+  for (const _ of range(20)) {
+    await redis.one('MSET x 1 y 2')
+    await Promise.all([redis.one('RENAME x y'), clients[1]?.one('RENAME y x')])
+    t.ok(Number(await redis.one('EXISTS x y')) > 0)
+  }
+})
+
+test('a RENAME that fails keeps the source', async (t) => {
+  await redis.one('SET kept 1')
+  let failing = 'set'
+  intercept(t, ({ type }) => {
+    if (type === failing) throw new RingholdError('RINGHOLD_BAD_REQUEST')
+  })
+  t.match(await redis.all('RENAME kept copy', 'EXISTS kept', 'EXISTS copy'), [/^-ERR/, 1, 0])
+  failing = 'delete'
+  t.match(await redis.all('RENAME kept copy', 'EXISTS kept copy'), [/Both keys may exist/, 2])
+})
+
+test('RENAME copies a key again that was changed meanwhile, but not for ever', async (t) => {
+  const key = range(64)
+    .map((at) => `busy${at}`)
+    .find((name) => first.ring.coordinator(first.ring.token(name)) === 'n1') as string
+  let changes = 0
+  intercept(t, ({ type }) => {
+    if (type === 'delete' && changes-- > 0)
+      void first.executor.execute({ type: 'increment', cache: 'default', key: Buffer.from(key), by: 1n }, 'plain')
+  })
+  changes = renameAttemptsMax - 1
+  t.strictSame(await redis.all(`SET ${key} 0`, `RENAME ${key} moved`, `MGET ${key} moved`), [
+    '+OK',
+    '+OK',
+    [null, '15'],
+  ])
+  changes = renameAttemptsMax
+  t.match(await redis.all(`SET ${key} 0`, `RENAME ${key} moved`, `GET ${key}`), ['+OK', /Both keys may exist/, '16'])
+})
