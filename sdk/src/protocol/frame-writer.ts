@@ -120,9 +120,8 @@ export class FrameWriter {
     this.length = at + headBytes
   }
 
-  /** Finishes the current frame by filling in its length. */
-  end(): void {
-    const at = this.#start
+  /** Finishes a frame by filling in its length. `at` is its offset, which is needed only if frames are nested in it. */
+  end(at: number = this.#start): void {
     const buffer = this.buffer
     const length = this.length - at - lengthBytes
     buffer[at] = length

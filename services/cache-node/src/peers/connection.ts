@@ -16,6 +16,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import { acceptBurst } from '../net/accept-burst.ts'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import { sliceMs } from '../net/time-slice.ts'
+import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
 import { freeRead } from '../runtime/tuning/free.ts'
 import { useSharedReadBuffer } from '../runtime/tuning/shared-read-buffer.ts'
 import type { SessionKeys } from './keyring.ts'
@@ -123,6 +124,7 @@ export class Connection {
   #receive(bytes: Uint8Array): void {
     if (this.#isOver) return
     this.reads++
+    countCopiedBytes(bytes.length)
     const { sessionKeys } = this.#options
     try {
       if (sessionKeys === undefined) this.#chunks.push(bytes)
@@ -164,6 +166,7 @@ export class Connection {
     if (writer.isLent) {
       const { bytes, buffer } = writer.handOver()
       this.#write(bytes, () => pool.give(buffer))
+      countCopiedBytes(bytes.length)
     } else {
       this.#write(writer.bytes)
       // The buffer can be reused only if the kernel accepted all of it. If the socket still references it, the writer

@@ -13,7 +13,7 @@ import { acceptBurst } from '../net/accept-burst.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
 import type { Overload } from '../net/load-shedding.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
-import { countBufferedInput } from '../runtime/tuning/buffer-garbage.ts'
+import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
 import { free } from '../runtime/tuning/free.ts'
 import { outputBytesMax, SocketTransport } from '../session/command-stream.ts'
 import { Access } from './access.ts'
@@ -265,6 +265,8 @@ export class Connection implements Caller, InputHolder, Watched {
   #evict(): void {
     const { backend, budget, timeouts } = this.#shared
     const now = backend.now()
+    // The client is not at fault if the buffer is waiting for a value from another node.
+    if (this.unsentBytes === 0 && this.#pipeline.first?.awaitedBytes) return
     const isSending = budget.isWaiting(this) || (budget.hasTurn(this) && this.#hasSentWithin(now, timeouts.lingerMs))
     if (!isSending || this.#transport.stuckMs(now) > timeouts.stalledMs) this.destroy()
   }
@@ -283,7 +285,7 @@ export class Connection implements Caller, InputHolder, Watched {
 
   #receive(chunk: Uint8Array): void {
     if (this.#isClosed || this.#client.isQuitting) return
-    countBufferedInput(chunk.length)
+    countCopiedBytes(chunk.length)
     this.#parser.feed(chunk)
     this.#receivedChunks++
     this.#needsInput = false
@@ -525,6 +527,7 @@ export class Connection implements Caller, InputHolder, Watched {
     this.#wanted?.grant()
     this.#wanted = undefined
     this.#parser.clear()
+    this.#pipeline.close()
     this.#output.close()
     this.#shared.budget.stopWaiting(this)
     this.#shared.budget.set(this, 0)

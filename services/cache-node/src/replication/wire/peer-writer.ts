@@ -66,8 +66,6 @@ const withoutIdempotencyKey = { client: 0, sequence: 0, leftMs: 0, reserved: 0 }
 const noEnvelope: PeerEnvelope = { from: '', incarnation: 0, clock: 0 }
 
 export class PeerWriter extends FrameWriter {
-  /** Encodes the client frames that are nested in peer frames. */
-  readonly #inner = new FrameWriter()
   /** The capability bits of the peer (see capabilities.ts). A field that needs a new bit must check them. */
   peerCapabilities = 0
   /** The request id and sender header (envelope) of the message being encoded. */
@@ -130,11 +128,8 @@ export class PeerWriter extends FrameWriter {
       case 'answers':
         return this.#bytes('answers', reply.frames)
       case 'outcome':
-        writeOutcome(this.#inner, 0, reply.outcome)
-        return this.#answer()
       case 'refused':
-        writeError(this.#inner, 0, reply.error)
-        return this.#answer()
+        return this.#answer(reply)
       case 'released':
         return this.#released(reply)
       case 'other-ring':
@@ -163,19 +158,15 @@ export class PeerWriter extends FrameWriter {
     const guard = (this.peerCapabilities & capabilities.operations) === 0 ? undefined : wanted
     const route = (failover ? frameFlags.failover : 0) | (hedge ? frameFlags.hedge : 0)
     const flags = route | (client > 0 ? frameFlags.idempotencyKey : 0) | (guard ? frameFlags.guard : 0)
-    writeForwarded(this.#inner, command, { id: 0, isDirect: false, sequence, sentMs, leftMs, hasValueLimit: true })
-    const fits = this.#begin('command', this.#inner.length + u53Bytes + guardBytes, { flags })
-    if (fits) {
-      if (client > 0) this.u53(client)
-      if (guard !== undefined) {
-        this.u53(guard.version)
-        this.u32(guard.leftMs)
-      }
-      this.raw(this.#inner.bytes)
-      this.#end()
+    const start = this.length
+    this.#begin('command', u53Bytes + guardBytes, { flags })
+    if (client > 0) this.u53(client)
+    if (guard !== undefined) {
+      this.u53(guard.version)
+      this.u32(guard.leftMs)
     }
-    this.#inner.clear()
-    return fits
+    writeForwarded(this, command, { id: 0, isDirect: false, sequence, sentMs, leftMs, hasValueLimit: true })
+    return this.#endAround(start)
   }
 
   #commands({ client, frames }: Extract<PeerRequest, { type: 'commands' }>): boolean {
@@ -186,9 +177,20 @@ export class PeerWriter extends FrameWriter {
   }
 
   /** Appends a peer frame that wraps the outcome or error in `#inner`. */
-  #answer(): boolean {
-    const fits = this.#bytes('answer', this.#inner.bytes)
-    this.#inner.clear()
+  #answer(reply: Extract<PeerReply, { type: 'outcome' | 'refused' }>): boolean {
+    const start = this.length
+    this.#begin('answer', 0)
+    if (reply.type === 'outcome') writeOutcome(this, 0, reply.outcome)
+    else writeError(this, 0, reply.error)
+    return this.#endAround(start)
+  }
+
+  /** Ends the message at `start`, which has client frames nested in it. Removes it and returns false if it is too large. */
+  #endAround(start: number): boolean {
+    const fits = this.length - start <= messageBytesMax
+    if (fits) this.end(start)
+    else if (start === 0) this.clear()
+    else this.length = start
     return fits
   }
 

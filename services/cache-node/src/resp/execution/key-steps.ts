@@ -28,11 +28,7 @@ export class Read extends Step implements Receiver {
   resolve(outcome: Outcome): void {
     const fresh = freshOf(outcome as Hit | Miss)
     if (fresh.type === 'miss') this.finish(null)
-    else if (this.host.mayHold(this, fresh.value.length)) this.finish(fresh.value)
-    else {
-      this.state = 'deferred'
-      this.host.changed(this)
-    }
+    else this.host.deliver(this, fresh.value)
   }
 }
 

@@ -1,18 +1,27 @@
 /**
- * Bounds the memory for the large replies of operations, such as `GETSET` on a large value, for all connections
- * together. An operation reserves its share before it runs, because its reply cannot be dropped afterwards.
+ * Bounds the memory for large replies outside the node's buffer pool, for all connections together. An operation, such
+ * as `GETSET` on a large value, reserves its share before it runs, because its reply cannot be dropped afterwards. A
+ * plain read drops its value while memory is scarce, and runs again when the pool has a buffer for it.
  */
 import type { BufferPools } from '../../net/buffer-pools.ts'
 
 /** The most bytes of large replies that may be on their way from coordinators. One reply is always allowed. */
 export const largeReplyBytesMax = 8_388_608
+/** Memory for replies is scarce while this many bytes wait for earlier replies, or are unsent outside the pool. */
+export const waitingReplyBytesMax = 8_388_608
 
 export class LargeReplies {
+  /** The total size of the complete replies that connections have not written yet. */
+  heldBytes = 0
   readonly #pools: BufferPools
   #reservedBytes = 0
 
   constructor(pools: BufferPools) {
     this.#pools = pools
+  }
+
+  get isScarce(): boolean {
+    return this.heldBytes + this.#pools.unpooledBytes > waitingReplyBytesMax
   }
 
   /** Reserves memory for a reply. Returns false while too many replies are on their way, or are waiting to be read. */

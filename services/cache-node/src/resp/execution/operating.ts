@@ -144,7 +144,7 @@ export class Operating extends GuardedStep {
     }
     this.#release()
     this.#neededBytes = result
-    this.host.mayHold(this, result)
+    this.host.expect(result)
     this.state = 'deferred'
     this.host.changed(this)
   }

@@ -68,10 +68,19 @@ export class Output implements HitSink {
     encode(this.#writer, reply, this.protocol)
   }
 
+  /** Borrows a buffer for a value of this size. If the pool has none, returns false and joins its wait queue. */
+  reserve(valueBytes: number): boolean {
+    const writer = this.#writer
+    const bytes = valueBytes + framingBytes
+    // Return an unused buffer that is too small, because the pool may need it to form the larger one.
+    if (writer.length === 0 && bytes > writer.buffer.length) writer.clear()
+    return writer.reserveOrWait(bytes)
+  }
+
   onFound(): void {
     const writer = this.#writer
     const bytes = this.length + framingBytes
-    this.isDeferred = this.length > smallValueBytes && !writer.reserveOrWait(bytes)
+    this.isDeferred = this.length > smallValueBytes && !this.reserve(this.length)
     if (this.isDeferred) this.target = nowhere
     else {
       writer.reserve(bytes)

@@ -7,6 +7,8 @@
  *
  * Keys are told apart by their ring token. Keys that share a token wait for each other, which is harmless.
  */
+import { answerBytesMax } from '../../replication/commands/batch-execution.ts'
+import { free } from '../../runtime/tuning/free.ts'
 import { bytesOf, noReply, type Reply } from '../wire/reply.ts'
 import { Operating } from './operating.ts'
 import { Barrier, DeferredReply, ListHeader, type Part, Step, type StepHost } from './steps.ts'
@@ -15,6 +17,8 @@ import { Barrier, DeferredReply, ListHeader, type Part, Step, type StepHost } fr
 export const stepsMax = 256
 /** The most memory for replies that are complete but cannot be written yet, because an earlier reply is pending. */
 export const heldReplyBytesMax = 2_097_152
+/** The lower limit that applies while the node is short of memory for replies (see large-replies.ts). */
+const scarceReplyBytes = 65_536
 /** Values up to this size are kept regardless of `heldReplyBytesMax`, because `stepsMax` already bounds their total. */
 const smallValueBytes = 4_096
 /**
@@ -52,6 +56,7 @@ export class Pipeline implements StepHost {
   #hasFinished = false
   /** Whether a method of the pipeline is running, so that changes of steps are noticed without `onChange`. */
   #isBusy = false
+  #isClosed = false
 
   constructor(options: PipelineOptions) {
     this.backend = options.backend
@@ -80,7 +85,7 @@ export class Pipeline implements StepHost {
   add(part: Part, position: number): void {
     if (part === noReply || (part instanceof Operating && this.#open?.merge(part))) return
     this.#isBusy = true
-    this.#close()
+    this.#scheduleOpen()
     if (part instanceof Step) this.#addStep(part, position)
     else if (this.#steps.length === 0) this.output.write(part)
     else this.#addReply(part, position)
@@ -95,11 +100,12 @@ export class Pipeline implements StepHost {
     const { length } = this.#steps
     if (length === 0) return false
     this.#isBusy = true
-    this.#close()
+    this.#scheduleOpen()
     for (;;) {
       if (this.#hasFinished && this.#waiting > 0) this.#startWaiting()
       const { first } = this
       if (first === undefined || first.state === 'running' || !this.output.hasCapacity()) break
+      if (first.state === 'deferred' && !this.#reserveFor(first)) break
       if (first.state === 'deferred' || (first instanceof ListHeader && this.#isSettled(first))) this.#start(first)
       if (first.state !== 'done') break
       this.#writeFirst()
@@ -112,17 +118,42 @@ export class Pipeline implements StepHost {
     return this.#steps[0] === step && !step.list?.hasFailed
   }
 
-  mayHold(step: Step, bytes: number): boolean {
-    if (bytes <= smallValueBytes) return true
-    this.#expect(bytes)
-    return this.#steps[0] === step || this.heldBytes + bytes <= heldReplyBytesMax
+  deliver(step: Step, value: Uint8Array): void {
+    const { output } = this
+    const { length } = value
+    if (length <= smallValueBytes || this.heldBytes + length <= this.#heldBytesLimit) {
+      step.finish(value)
+      return
+    }
+    this.expect(length)
+    if (this.#isClosed || step.list?.hasFailed) step.finish(null)
+    else if (this.isNext(step) && output.hasCapacity() && output.reserve(length)) {
+      output.write(value)
+      step.finish(noReply)
+    } else {
+      step.awaitedBytes = length
+      step.state = 'deferred'
+      this.changed(step)
+    }
+    // A value that is too large for a batch has a buffer to itself.
+    if (length > answerBytesMax) free(new Uint8Array(value.buffer))
+  }
+
+  expect(bytes: number): void {
+    this.expectedBytes = Math.max(bytes, Math.floor(this.expectedBytes * valueSizeDecay))
+  }
+
+  /** Stops counting the replies against the node's memory, because the connection has closed. */
+  close(): void {
+    this.#hold(-this.heldBytes)
+    this.#isClosed = true
   }
 
   changed(step: Step): void {
     const { state, reply, stage } = step
     if (state === 'done') {
-      if (reply !== noReply) this.heldBytes += bytesOf(reply)
-      if (reply instanceof Uint8Array) this.#expect(reply.length)
+      if (reply !== noReply) this.#hold(bytesOf(reply))
+      if (reply instanceof Uint8Array) this.expect(reply.length)
       if (step.isWrite) this.#writes--
       if (stage !== undefined) stage.unfinished--
       this.#hasFinished = true
@@ -135,7 +166,9 @@ export class Pipeline implements StepHost {
     const { length } = steps
     if (length === 0) return false
     const isBlocked = steps[length - 1] instanceof Barrier || (steps[0] as Step).state === 'deferred'
-    return isBlocked || length >= stepsMax || Math.max(this.heldBytes, length * this.expectedBytes) >= heldReplyBytesMax
+    return (
+      isBlocked || length >= stepsMax || Math.max(this.heldBytes, length * this.expectedBytes) >= this.#heldBytesLimit
+    )
   }
 
   #addReply(reply: Reply, position: number): void {
@@ -159,7 +192,7 @@ export class Pipeline implements StepHost {
   }
 
   /** Schedules the operation that was open for more commands. */
-  #close(): void {
+  #scheduleOpen(): void {
     const step = this.#open
     this.#open = undefined
     if (step !== undefined) this.#schedule(step)
@@ -222,12 +255,25 @@ export class Pipeline implements StepHost {
   #writeFirst(): void {
     const { reply, list } = this.#steps.shift() as Step
     if (reply === noReply) return
-    this.heldBytes -= bytesOf(reply)
+    this.#hold(-bytesOf(reply))
     if (!list?.hasFailed) this.output.write(reply)
   }
 
-  /** Updates the expected value size with the size of a value that was read. */
-  #expect(bytes: number): void {
-    this.expectedBytes = Math.max(bytes, Math.floor(this.expectedBytes * valueSizeDecay))
+  /** Borrows the output buffer that a deferred read has waited for. Returns false if it must keep waiting. */
+  #reserveFor(step: Step): boolean {
+    if (step.awaitedBytes === 0 || !this.isNext(step)) return true
+    // Sending the earlier replies later would hand the reserved buffer to the socket.
+    this.output.flush()
+    return this.output.hasCapacity() && this.output.reserve(step.awaitedBytes)
+  }
+
+  get #heldBytesLimit(): number {
+    return this.largeReplies.isScarce ? scarceReplyBytes : heldReplyBytesMax
+  }
+
+  #hold(bytes: number): void {
+    if (this.#isClosed) return
+    this.heldBytes += bytes
+    this.largeReplies.heldBytes += bytes
   }
 }

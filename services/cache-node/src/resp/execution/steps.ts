@@ -24,10 +24,12 @@ export interface StepHost {
   /** Returns whether all replies before the step's own have been written. */
   isNext(step: Step): boolean
   /**
-   * Returns whether there is enough memory for a step to keep a value of this size until its reply can be written. Also
-   * records the size, to predict that of later values.
+   * Finishes a read with its value, or defers the read if there is no memory for the value yet. The caller must not use
+   * the value afterwards.
    */
-  mayHold(step: Step, bytes: number): boolean
+  deliver(step: Step, value: Uint8Array): void
+  /** Records the size of a value, to predict that of later ones. */
+  expect(bytes: number): void
   /** The size that the connection's next values are expected to have. */
   readonly expectedBytes: number
   /** Called when a step is done or has been deferred. */
@@ -57,6 +59,8 @@ export abstract class Step {
   position = 0
   /** The earlier step on the same ring token that a waiting step was last found to wait for. */
   blocker: Step | undefined = undefined
+  /** The size of the value for which a deferred read needs an output buffer before it starts again. */
+  awaitedBytes = 0
 
   constructor(token: number, isWrite: boolean) {
     this.token = token

@@ -10,7 +10,7 @@ import { free } from './free.ts'
 
 /** A collection starts when the memory of all buffers has grown by this much. */
 const growthBytes = 12_582_912
-/** The memory is measured after this much input. */
+/** The memory is measured after this many counted bytes. */
 const bytesBetweenChecks = 1_048_576
 const thresholdBytes = 67_108_864
 
@@ -18,8 +18,8 @@ let uncheckedBytes = 0
 /** The least memory that buffers have taken since the last collection was started. */
 let lowestBytes = Number.POSITIVE_INFINITY
 
-/** Counts input that is copied into new buffers, and starts a collection if too many of them have accumulated. */
-export function countBufferedInput(bytes: number): void {
+/** Counts bytes that may have been copied into new buffers, and starts a collection if too many of them have accumulated. */
+export function countCopiedBytes(bytes: number): void {
   uncheckedBytes += bytes
   if (uncheckedBytes < bytesBetweenChecks) return
   uncheckedBytes = 0
