@@ -17,6 +17,7 @@ import type { Moment, ReplicationEngine, ViewChange } from '../replication/engin
 import type { ReplicationSettings } from '../replication/settings.ts'
 import type { NodeClock } from '../runtime/node-clock.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
+import { free } from '../runtime/tuning/free.ts'
 import type { Keyring } from './keyring.ts'
 import { type LinkResult, PeerLink } from './peer-link.ts'
 import { PeerServer } from './peer-server.ts'
@@ -220,6 +221,9 @@ export class Replicator {
         break
       case 'reply':
         this.server.answer(effect.requestId, effect)
+        break
+      case 'free':
+        free(effect.bytes)
         break
       case 'suspect-ring': {
         const peerUrl = view().get(effect.member)?.urls.peer

@@ -146,6 +146,8 @@ export type ReplicationEffect =
     }
   /** Send the reply to a request that was passed to `receive()`. */
   | { readonly type: 'reply'; readonly requestId: number; readonly envelope: PeerEnvelope; readonly reply: PeerReply }
+  /** Free a large buffer, which the effects before this one have used for the last time. */
+  | { readonly type: 'free'; readonly bytes: Uint8Array }
   /** Exchange membership views with this member, because its ring differs from the local one. */
   | { readonly type: 'suspect-ring'; readonly member: string }
   /** Probe this member, because it has left requests unanswered. Call `unresponsive()` if no probe gets a reply. */

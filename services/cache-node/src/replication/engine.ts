@@ -20,7 +20,7 @@ import { type LocalScanRequest, Scan, type ScanPage, type ScanRequest } from '..
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import type { ReplicatedStore } from '../store/store.ts'
 import type { Watches } from '../watches/watches.ts'
-import { BatchExecution } from './commands/batch-execution.ts'
+import { answerBytesMax, BatchExecution } from './commands/batch-execution.ts'
 import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './commands/command-result.ts'
 import { ForwardBatches } from './commands/forward-batches.ts'
 import { HintedHandoff } from './commands/hinted-handoff.ts'
@@ -570,7 +570,12 @@ export class ReplicationEngine {
     reply: (reply: PeerReply) => void,
   ): void {
     const done: CommandCallback = {
-      succeed: ({ outcome }) => reply({ type: 'outcome', outcome }),
+      succeed: ({ outcome }) => {
+        reply({ type: 'outcome', outcome })
+        // The value of a read was copied for this reply alone, whereas that of a write may be saved for retries.
+        if (command.type === 'get' && outcome.type === 'hit' && outcome.value.length > answerBytesMax)
+          this.#context.effects.push({ type: 'free', bytes: outcome.value })
+      },
       fail: (error) => reply({ type: 'refused', error }),
     }
     const { now, wallMs } = this.#context

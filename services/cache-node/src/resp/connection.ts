@@ -112,8 +112,8 @@ export class Connection implements Caller, InputHolder, Watched {
   readonly #slice: TimeSlice
   /** The steps and replies of the current request that have not been added to the pipeline yet. */
   #parts: Iterator<Part> | undefined
-  /** The buffers of the transient requests in flight, each with the position at which its request ends. */
-  readonly #transient: { readonly bytes: Uint8Array; readonly end: number }[] = []
+  /** The buffers of the transient requests in flight, each with the position at which its request or `MULTI` ends. */
+  readonly #transient: { readonly bytes: Uint8Array; end: number }[] = []
   /** The request that waits for the rate limit. */
   #throttled: Request | undefined
   /** The memory that `KEYS` or `SCAN` holds, and the larger amount that it is waiting for. */
@@ -374,10 +374,11 @@ export class Connection implements Caller, InputHolder, Watched {
       this.#throttled = work === undefined ? request : undefined
       if (work === undefined) return false
       this.#parsedBytes += request.memoryBytes
-      if (request.isTransient && transaction === undefined)
-        this.#transient.push({ bytes: request.bytes, end: this.#parsedBytes })
+      if (request.isTransient) this.#transient.push({ bytes: request.bytes, end: Number.POSITIVE_INFINITY })
       // The queued commands of a transaction are in flight from its `EXEC` on.
       if (transaction !== client.transaction) this.#parsedBytes += transaction?.memoryBytes ?? 0
+      if (this.#transient.length > 0 && client.transaction?.calls === undefined)
+        for (const each of this.#transient) each.end = Math.min(each.end, this.#parsedBytes)
       if (work instanceof Sequence) this.#parts = work.parts
       else pipeline.add(work, this.#position)
     } catch (error) {
@@ -527,6 +528,7 @@ export class Connection implements Caller, InputHolder, Watched {
     this.#wanted?.grant()
     this.#wanted = undefined
     this.#parser.clear()
+    if (this.#pipeline.first === undefined) for (const { bytes } of this.#transient.splice(0)) free(bytes)
     this.#pipeline.close()
     this.#output.close()
     this.#shared.budget.stopWaiting(this)

@@ -1,7 +1,7 @@
 /**
  * Decodes peer requests and replies from the chunks of a stream, and validates their sizes, numbers and names. Records
- * are views into the chunk and are valid only until `next()`; everything else is copied. The records of an 'apply'
- * request stay encoded, and are validated as the replica applies them.
+ * and borrowed commands point into the chunk and are valid only until `next()`; everything else is copied. The records
+ * of an 'apply' request stay encoded, and are validated as the replica applies them.
  *
  * A malformed frame throws a RingholdError with the configured code, after which the reader cannot be used.
  */
@@ -10,6 +10,7 @@ import {
   type ErrorCode,
   FrameReader,
   type FrameRoom,
+  frameTypes,
   type Limits,
   RingholdError,
   readAnswer,
@@ -40,7 +41,6 @@ export interface PeerReaderOptions {
 
 /** The request types whose keys are used after the frame has been read, so their bytes must be retained. */
 const requestsWithKeys: ReadonlySet<number> = new Set([
-  peerFrames.command,
   peerFrames.commands,
   peerFrames.fetch,
   peerFrames.evict,
@@ -48,6 +48,10 @@ const requestsWithKeys: ReadonlySet<number> = new Set([
 ])
 /** The reply types that are fully processed on arrival, so their bytes need not be retained. */
 const transientReplies: ReadonlySet<number> = new Set([peerFrames.applied, peerFrames.records])
+/** A forwarded set of at least this size stays in the receive buffer. */
+const borrowedBytesMin = 65_536
+/** The offset of the type in a frame's header. */
+const typeAt = 8
 
 export class PeerReader extends FrameReader {
   readonly #fields: FieldReader
@@ -180,7 +184,12 @@ export class PeerReader extends FrameReader {
   #command(clock: Version): PeerRequest {
     const client = this.#has(frameFlags.idempotencyKey) ? this.#fields.number() : 0
     const guard = this.#has(frameFlags.guard) && { guard: { version: this.#fields.number(), leftMs: this.u32() } }
+    // The engine copies a set's value into the replicas' logs, so a large one need not be copied here too.
+    const isBorrowed =
+      client !== 0 && this.end - this.at >= borrowedBytesMin && this.bytes[this.at + typeAt] === frameTypes.set
+    if (!isBorrowed) this.keep()
     const command = this.#forwarded.onlyCommand(this.rest(), client)
+    if (command instanceof CommandView) command.isBorrowed = isBorrowed
     if (command instanceof CommandView && command.sentMs > 0) command.reserved = clock - command.sentMs
     const failover = this.#has(frameFlags.failover) && { failover: true }
     return { type: 'command', command, ...failover, ...(this.#has(frameFlags.hedge) && { hedge: true }), ...guard }

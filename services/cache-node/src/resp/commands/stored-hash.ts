@@ -11,10 +11,10 @@ import {
   hashType,
   hashItemHeadBytes as headBytes,
 } from '@ringhold/sdk/protocol'
-import { CommandError } from '../wire/errors.ts'
+import { CommandError, wrongType } from '../wire/errors.ts'
 import type { Request } from '../wire/request.ts'
 import type { KeyState } from './key-state.ts'
-import { checkSize, wrongType } from './values.ts'
+import { checkSize } from './values.ts'
 
 /** The work of passing over a field, and of creating objects for it, in the units of `KeyState.work`. */
 const passWork = 20

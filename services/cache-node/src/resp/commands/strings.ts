@@ -94,7 +94,7 @@ export const stringCommands: readonly Command[] = [
       for (let index = 2; index < request.count; index += 2) checkSize(limit, request.lengthOf(index))
     },
     apply: set,
-    plain: ({ request }, key, keyAt) => store(key, request.view(keyAt + 1), undefined),
+    plain: ({ request }, key, keyAt) => store(key, request.borrow(keyAt + 1), undefined),
   },
   {
     name: 'getex',
@@ -146,7 +146,7 @@ function timedSet(name: string, unit: ExpiryUnit, unitName: string): Command {
       key.replace(call.request.view(3), positiveTtlMs(call, 2, unit, key.wallMs))
       return ok
     },
-    plain: (call, key) => store(key, call.request.view(3), positiveTtlMs(call, 2, unit, Date.now())),
+    plain: (call, key) => store(key, call.request.borrow(3), positiveTtlMs(call, 2, unit, Date.now())),
   }
 }
 
@@ -180,11 +180,11 @@ function set(key: KeyState, call: Arguments): Reply {
 /** Returns the step for a `SET` that does not depend on the key's entry, and undefined for any other. */
 function plainSet(call: Call, key: Key): Step | undefined {
   const { request } = call
-  if (request.count === 3) return store(key, request.view(2), undefined)
+  if (request.count === 3) return store(key, request.borrow(2), undefined)
   const words = wordsOf(request, 'set')
   if (words.condition !== undefined || words.returnsOld || words.ttl === 'keepttl') return undefined
   const ttlMs = ttlMsOf(call, words, Date.now())
-  return ttlMs !== undefined && ttlMs <= 0 ? undefined : store(key, request.view(2), ttlMs)
+  return ttlMs !== undefined && ttlMs <= 0 ? undefined : store(key, request.borrow(2), ttlMs)
 }
 
 function store(key: Key, value: Uint8Array, ttlMs: number | undefined): Step {

@@ -1,10 +1,8 @@
 /** How the values of Redis clients are stored. */
 import { isUtf8 as isLargeUtf8 } from 'node:buffer'
 import { hashType, isUtf8, RingholdError } from '@ringhold/sdk/protocol'
-import { CommandError } from '../wire/errors.ts'
+import { wrongType } from '../wire/errors.ts'
 import type { ProgramSettings } from '../wire/program.ts'
-
-export const wrongType = new CommandError('WRONGTYPE Operation against a key holding the wrong kind of value')
 
 /**
  * Values of at least this size are checked for UTF-8 by Node's native function. For smaller ones, JavaScript is faster.

@@ -1,5 +1,6 @@
 /** The steps that use Ringhold's own get, set and delete, and the base class of all steps that can write a key. */
-import { type CommandView, freshOf, type Hit, type Miss, type Outcome } from '@ringhold/sdk/protocol'
+import { type CommandView, freshOf, type Hit, hashType, type Miss, type Outcome } from '@ringhold/sdk/protocol'
+import { wrongType } from '../wire/errors.ts'
 import { noReply, ok } from '../wire/reply.ts'
 import { type Receiver, submit } from './attempts.ts'
 import type { Key } from './key.ts'
@@ -22,13 +23,20 @@ export class Read extends Step implements Receiver {
     const sink = this.host.isNext(this) ? output : undefined
     if (!submit(backend, this.#key.command('get'), this, sink, now)) return
     if (output.isDeferred) this.state = 'deferred'
+    else if (output.contentType === hashType) this.#refuseHash()
     else this.finish(noReply)
   }
 
   resolve(outcome: Outcome): void {
     const fresh = freshOf(outcome as Hit | Miss)
     if (fresh.type === 'miss') this.finish(null)
+    else if (fresh.contentType === hashType) this.#refuseHash()
     else this.host.deliver(this, fresh.value)
+  }
+
+  /** Replies to a read of a hash, which `MGET` counts as missing. */
+  #refuseHash(): void {
+    this.finish(this.list === undefined ? wrongType : null)
   }
 }
 

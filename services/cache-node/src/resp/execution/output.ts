@@ -1,5 +1,5 @@
 /** A connection's replies on their way to the socket. The store copies the value of a hit straight into this buffer. */
-import { FrameWriter } from '@ringhold/sdk/protocol'
+import { FrameWriter, hashType } from '@ringhold/sdk/protocol'
 import type { PoolUser } from '../../net/buffer-pool.ts'
 import { type BufferPools, ReplyBuffers } from '../../net/buffer-pools.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
@@ -80,8 +80,10 @@ export class Output implements HitSink {
   onFound(): void {
     const writer = this.#writer
     const bytes = this.length + framingBytes
-    this.isDeferred = this.length > smallValueBytes && !this.reserve(this.length)
-    if (this.isDeferred) this.target = nowhere
+    // A hash is not a reply to `GET`, so its step replies instead.
+    const isHash = this.contentType === hashType
+    this.isDeferred = !isHash && this.length > smallValueBytes && !this.reserve(this.length)
+    if (isHash || this.isDeferred) this.target = nowhere
     else {
       writer.reserve(bytes)
       this.at = writeBulkFrame(writer, this.length)

@@ -44,3 +44,5 @@ export function commandErrorOf(error: RingholdError): CommandError {
   if (executed === 'unknown') return new CommandError(`ERR ${text} The command may have taken effect.`)
   return new CommandError(`ERR ${text}${retryable ? ' Try again later.' : ''}`)
 }
+
+export const wrongType = new CommandError('WRONGTYPE Operation against a key holding the wrong kind of value')

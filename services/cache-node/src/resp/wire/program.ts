@@ -78,7 +78,7 @@ function writeArgument(writer: FrameWriter, request: Request, index: number): vo
   const to = request.to(index)
   writer.u32(to - from)
   // Copying a few bytes one by one is faster than allocating a view to copy from.
-  if (to - from > 32) writer.raw(request.view(index))
+  if (to - from > 32) writer.raw(request.borrow(index))
   else for (let at = from; at < to; at++) writer.u8(bytes[at] as number)
 }
 

@@ -18,7 +18,7 @@ export class Request {
   readonly memoryBytes: number
   /**
    * Whether `bytes` is freed as soon as the request has been answered, because it is too large to leave to the garbage
-   * collector. Nothing but the request may then point into it.
+   * collector.
    */
   isTransient = false
   readonly #base: number
@@ -49,8 +49,12 @@ export class Request {
 
   /** Returns an argument's bytes. They are copied only if the request is transient. */
   view(index: number): Uint8Array {
-    const bytes = this.bytes.subarray(this.from(index), this.to(index))
-    return this.isTransient ? bytes.slice() : bytes
+    return this.isTransient ? this.borrow(index).slice() : this.borrow(index)
+  }
+
+  /** Returns an argument's bytes without copying them. They must not be used after the request has been answered. */
+  borrow(index: number): Uint8Array {
+    return this.bytes.subarray(this.from(index), this.to(index))
   }
 
   /** Returns the start of an argument as a string with one character per byte. */
