@@ -76,6 +76,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/execution/large-replies#largeReplyBytesMax',
     ],
   },
+  'node/resp/execution/large-values': {
+    'forwarded values for clients that do not read wait for the pool, and other clients still get theirs': [
+      'resp/execution/large-replies#waitingReplyBytesMax',
+    ],
+  },
   'node/resp/execution/presence': {
     'a late write of a client that has gone loses to a later write, unless it only adds': [
       'replication/commands/writes#lateAfterMs',

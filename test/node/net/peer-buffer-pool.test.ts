@@ -5,9 +5,9 @@ const mebibyte = 2 ** 20
 
 test('a full pool allocates buffers separately instead of making callers wait', async (t) => {
   const pool = new PeerBufferPool(0)
-  const pieces = Array.from({ length: 10 }, () => pool.take(mebibyte))
-  t.equal(pool.bytes, 8 * mebibyte)
-  t.equal(pool.borrowedBytes, 10 * mebibyte)
+  const pieces = Array.from({ length: 11 }, () => pool.take(mebibyte))
+  t.equal(pool.bytes, 9 * mebibyte)
+  t.equal(pool.borrowedBytes, 11 * mebibyte)
   t.equal(new Set(pieces.map(({ buffer }) => buffer)).size, 3)
   for (const piece of pieces) pool.give(piece)
   t.equal(pool.borrowedBytes, 0)
@@ -18,7 +18,7 @@ test('a full pool allocates buffers separately instead of making callers wait', 
 
 test('the pool grows with the memory for entries, up to 64 MiB', async (t) => {
   const sizes = [64 * mebibyte, 1_024 * mebibyte, 100_000 * mebibyte].map((bytes) => new PeerBufferPool(bytes).bytes)
-  t.strictSame(sizes, [8 * mebibyte, 32 * mebibyte, 64 * mebibyte])
+  t.strictSame(sizes, [9 * mebibyte, 32 * mebibyte, 64 * mebibyte])
 })
 
 test('writer buffers double while they are small, and then grow in fixed steps', async (t) => {

@@ -192,7 +192,8 @@ test('the keys and values of a very large request stay intact when its buffer is
   const replies = await client.all(mset, 'DEL h3', 'MULTI', mset, 'STRLEN h3', 'EXEC')
   t.strictSame(replies, ['+OK', 1, '+OK', '+QUEUED', '+QUEUED', ['+OK', megabyte.length]])
   const [{ bytes, from, to, value }] = kept as [CommandView]
-  t.strictSame([Buffer.from(bytes.subarray(from, to)).toString(), value.length], ['h1', megabyte.length])
+  t.strictSame([Buffer.from(bytes.subarray(from, to)).toString(), value.length], ['h1', 0], 'only the key was copied')
+  t.ok((await client.all('GET h1', 'GET h2', 'GET h3')).every((stored) => stored === megabyte))
 })
 
 test('120,000 small writes fit into one transaction', async (t) => {

@@ -121,7 +121,7 @@ export class ReplyBuffers implements WriterMemory {
     const pools = this.#pools
     const borrowed = pools.replies.takeNow(Math.max(bytes, replyStepBytes), this.#user)
     if (borrowed !== undefined) return borrowed
-    const unpooled = new Uint8Array(2 ** Math.ceil(Math.log2(bytes)))
+    const unpooled = new Uint8Array(Math.min(2 ** Math.ceil(Math.log2(bytes)), bytes + replyStepBytes))
     pools.unpooledBytes += unpooled.length
     return unpooled
   }

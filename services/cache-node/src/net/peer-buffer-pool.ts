@@ -18,7 +18,8 @@ const pooledBytesMin = 32_768
 const stepBytes = 262_144
 /** The pool's size as a fraction of the memory for entries, within the limits below. */
 const share = 1 / 32
-const bytesMin = 8 * 2 ** 20
+/** The smallest pool fits a message with the largest value beside some small ones. */
+const bytesMin = 9 * 2 ** 20
 const bytesMax = 64 * 2 ** 20
 
 /** `BufferPool` requires a user with callbacks. These never run, because no caller waits for this pool. */

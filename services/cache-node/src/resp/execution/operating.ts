@@ -144,7 +144,7 @@ export class Operating extends GuardedStep {
     }
     this.#release()
     this.#neededBytes = result
-    this.host.expect(result)
+    this.host.expect(Math.min(result, largeReplyBytes))
     this.state = 'deferred'
     this.host.changed(this)
   }

@@ -32,8 +32,13 @@ const [tlsHandshake, lineFeed, carriageReturn, dollar, asterisk, minus, zero] = 
 const blockBytes = 65_536
 /** No command on a single key needs more arguments than this. */
 const singleKeyArguments = 8
-/** A buffer that would grow beyond this size gets the size of the largest request, so that it is not copied again. */
+/** A buffer that would grow beyond this size gets `mappedBytes`, so that it is not copied again. */
 const hugeBufferBytes = 4_194_304
+/**
+ * This size fits any request, and only the part that is used takes memory. glibc maps a block of 32 MiB separately and
+ * unmaps it when it is freed, whereas smaller blocks fragment its heap (see `M_MMAP_THRESHOLD` in mallopt(3)).
+ */
+const mappedBytes = 33_554_432
 /** A longer list of offsets is packed into a typed array, which is cheaper to grow and to garbage-collect. */
 const plainOffsets = 4_096
 const nothing = new Uint8Array(0)
@@ -129,7 +134,7 @@ export class RequestParser {
     if (this.#end + chunk.length > this.#bytes.length) {
       const unreadBytes = this.#end - this.#start
       const size = 2 * unreadBytes + chunk.length
-      this.#move(size > hugeBufferBytes ? Math.max(unreadBytes + chunk.length, requestBytesMax + 2 * blockBytes) : size)
+      this.#move(size > hugeBufferBytes ? Math.max(unreadBytes + chunk.length, mappedBytes) : size)
     }
     this.#bytes.set(chunk, this.#end)
     this.#end += chunk.length

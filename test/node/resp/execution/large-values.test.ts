@@ -1,0 +1,53 @@
+/** Tests large values that travel between nodes for Redis clients. */
+import tap, { test } from 'tap'
+import type { CacheNode } from '#node/index.js'
+import { BufferPools } from '#node/net/buffer-pools.js'
+import { waitingReplyBytesMax } from '#node/resp/execution/large-replies.js'
+import { heldReplyBytesMax } from '#node/resp/execution/pipeline.js'
+import { until } from '#support/until.js'
+import { addNode, agree, settle } from '../../../integration/in-process-fleet.ts'
+import { deafSocket, listenerOn, RedisClient } from '../redis-client.ts'
+
+const mebibyte = 2 ** 20
+const settings = { respPort: 0, caches: new Map([['default', { valueBytesMax: 8 * mebibyte }]]) }
+const nodes: CacheNode[] = []
+for (const name of ['n1', 'n2']) nodes.push(await addNode(tap, nodes, name, settings))
+await agree(nodes)
+await settle(nodes)
+const [near, far] = nodes as [CacheNode, CacheNode]
+const redis = new RedisClient(tap, near.respPort)
+const keysOf = (name: string): string[] =>
+  Array.from({ length: 64 }, (_, at) => `k${at}`).filter((key) => near.ring.coordinator(near.ring.token(key)) === name)
+const [local = ''] = keysOf('n1')
+const [remote = '', other = ''] = keysOf('n2')
+
+test('values stay intact when the buffers of their requests and messages are freed', async (t) => {
+  const [a = '', b = '', c = ''] = ['ab', 'cd', 'ef'].map((text) => text.repeat(1.5 * mebibyte))
+  const writes = await redis.all(['MSET', local, a, remote, b], 'MULTI', ['SET', other, c], 'PING', 'EXEC')
+  t.strictSame(writes, ['+OK', '+OK', '+QUEUED', '+QUEUED', ['+OK', '+PONG']])
+  for (const client of [redis, new RedisClient(t, far.respPort)]) {
+    const values = (await client.all(`MGET ${local} ${remote}`, `GET ${other}`)).flat()
+    t.strictSame(
+      values.map((value, at) => value === [a, b, c][at]),
+      [true, true, true],
+    )
+  }
+})
+
+test('forwarded values for clients that do not read wait for the pool, and other clients still get theirs', async (t) => {
+  const value = 'x'.repeat(mebibyte)
+  await redis.one(['SET', remote, value])
+  const pools = new BufferPools(0)
+  const { port } = await listenerOn(t, near, { pools })
+  for (let count = 0; count < 24; count++) (await deafSocket(t, port)).write(`GET ${remote}\r\n`.repeat(8))
+  let peakBytes = 0
+  const isPoolExhausted = (): boolean => {
+    peakBytes = Math.max(peakBytes, pools.unpooledBytes)
+    return pools.replies.waiting >= 6
+  }
+  await until(isPoolExhausted, 'several clients wait for a buffer', { everyMs: 1 })
+  const ticker = setInterval(() => pools.tick(), 125)
+  t.teardown(() => clearInterval(ticker))
+  t.ok((await new RedisClient(t, port).one(`GET ${remote}`)) === value)
+  t.ok(peakBytes <= 2 * waitingReplyBytesMax + heldReplyBytesMax, `${peakBytes} bytes were outside the pool`)
+})
