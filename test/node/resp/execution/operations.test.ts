@@ -70,7 +70,7 @@ test('the array of an MGET never contains an error', async (t) => {
   t.match(error, /^-ERR RINGHOLD_INTERNAL/)
   const mget = (before: number): Words => ['MGET', ...times(before, () => 'good'), 'bad']
   t.strictSame(await client.all('MGET bad good', mget(stepsMax - 2), 'GET good'), [error, error, '1'])
-  t.strictSame(await exec('MGET good bad', 'GET good'), [error, '1'])
+  t.strictSame((await client.all('MULTI', 'MGET good bad', 'GET good', 'EXEC')).at(-1), [error, '1'])
   t.strictSame(await client.one(mget(stepsMax)), [...times(stepsMax, () => '1'), null], 'the reply had begun')
   t.strictSame(await exec('MGET bad', 'MGET bad bad', 'TTL bad'), [error, error, error], 'in one operation')
 })
