@@ -48,9 +48,9 @@ test('a late write runs if its client is still waiting for it', async (t) => {
 })
 
 test('the late writes of a half-closed client do not lose to its own earlier ones', async (t) => {
-  const commands = ['SET own 1', 'INCR own', 'SET own 3', 'DEL own', 'DEL own', 'SET own 4', 'SET own 5']
+  const commands = ['SET own 1', 'INCR own', 'SET own 3', 'DEL own', 'DEL own', 'SET own 4', 'FLUSHDB', 'SET own 5']
   const replies = await delayed(t, { commands: [...commands, 'GET own'], count: 1, later: [], closes: true })
-  t.strictSame(replies, ['+OK', 2, '+OK', 1, 0, '+OK', '+OK', '5'])
+  t.strictSame(replies, ['+OK', 2, '+OK', 1, 0, '+OK', '+OK', '+OK', '5'])
 })
 
 test('input that is read just after a stall counts as received before it', async (t) => {

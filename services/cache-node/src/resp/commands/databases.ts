@@ -81,8 +81,9 @@ function flush(call: Call): Work {
   return new Barrier(async (step) => {
     const clear = (cache: string) => withRetries(backend, step, () => backend.scans.clear({ cache }, step.caller))
     // Wait for all clears even if one fails, so that none of them deletes what a later command writes.
-    for (const result of await Promise.allSettled(caches.map(clear)))
-      if (result.status === 'rejected') throw result.reason
+    const results = await Promise.allSettled(caches.map(clear))
+    step.host.presence.flushed(backend.version())
+    for (const result of results) if (result.status === 'rejected') throw result.reason
     return ok
   })
 }
