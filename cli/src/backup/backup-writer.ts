@@ -6,8 +6,19 @@
  * slow disk slows the nodes' replies (backpressure) instead of letting values pile up in memory.
  */
 import { createHash, randomBytes } from 'node:crypto'
-import { closeSync, fsyncSync, openSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { dirname } from 'node:path'
+import {
+  closeSync,
+  fsyncSync,
+  lstatSync,
+  openSync,
+  readlinkSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
+import { dirname, resolve } from 'node:path'
 import { constants, gzipSync } from 'node:zlib'
 import type { ExportedEntry } from '@ringhold/sdk'
 import { type BackupHeader, entryLine, fileFailure, headerLine, trailerLine } from './backup-format.ts'
@@ -36,7 +47,7 @@ export class BackupWriter {
       const present = statSync(path, { throwIfNoEntry: false })
       // The final rename would replace a device or a named pipe instead of writing to it.
       if (present?.isFile() === false) throw new Error('it exists and is not a regular file')
-      this.#destination = present ? realpathSync(path) : path
+      this.#destination = destinationOf(path)
       this.#temporary = `${this.#destination}.${randomBytes(4).toString('hex')}.tmp`
       this.#descriptor = openSync(this.#temporary, 'wx', 0o600)
     } catch (error) {
@@ -104,6 +115,21 @@ export class BackupWriter {
     const descriptor = this.#descriptor
     this.#descriptor = undefined
     if (descriptor !== undefined) closeSync(descriptor)
+  }
+}
+
+/**
+ * Returns the file that a write to `path` would change. It follows symbolic links even to a file that does not exist
+ * yet, because a rename would replace the link itself. Throws RINGHOLD_FILE_FAILED, also if the links form a loop.
+ */
+export function destinationOf(path: string): string {
+  try {
+    if (statSync(path, { throwIfNoEntry: false })) return realpathSync(path)
+    if (!lstatSync(path, { throwIfNoEntry: false })) return path
+    const target = readlinkSync(path)
+    return destinationOf(resolve(realpathSync(dirname(path)), target))
+  } catch (error) {
+    throw fileFailure('write', path, error)
   }
 }
 

@@ -7,14 +7,14 @@
  * FILE does not exist while the fleet runs. After a crash the next run therefore starts empty, instead of bringing back
  * entries that were changed or deleted since.
  */
-import { existsSync, realpathSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, renameSync, rmSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Context } from '../context.ts'
 import type { FleetAccess } from '../fleet/with-cache.ts'
 import { fileFailure } from './backup-format.ts'
 import type { BackupReader } from './backup-reader.ts'
-import { BackupWriter, syncFolderOf } from './backup-writer.ts'
+import { BackupWriter, destinationOf, syncFolderOf } from './backup-writer.ts'
 import { type Loaded, loadBackup, openBackup } from './load.ts'
 import { type Saved, saveBackup } from './save.ts'
 
@@ -38,7 +38,7 @@ export class DataFile {
   static async open(context: Context, file: string): Promise<DataFile> {
     if (file === '') throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: '--data needs a file name' })
     const isPresent = existsSync(file)
-    const path = isPresent ? realpathSync(file) : resolve(file)
+    const path = resolve(destinationOf(file))
     new BackupWriter(path).close()
     return new DataFile(context, path, isPresent ? await openBackup(context, path) : undefined)
   }

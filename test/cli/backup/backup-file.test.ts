@@ -1,6 +1,15 @@
 /** Tests the backup file by itself: what is written can be read, and any other file is refused. */
 import { createHash } from 'node:crypto'
-import { lstatSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import fc from 'fast-check'
@@ -8,6 +17,8 @@ import { test } from 'tap'
 import { type BackupEntry, lineBytesMax } from '#cli/backup/backup-format.js'
 import { BackupReader } from '#cli/backup/backup-reader.js'
 import { BackupWriter } from '#cli/backup/backup-writer.js'
+import { DataFile } from '#cli/backup/data-file.js'
+import type { Context } from '#cli/context.js'
 import { stateFolder } from '../ringhold.ts'
 
 const header = { createdAt: '2026-01-31T12:00:00.000Z', fleet: 'shop' }
@@ -143,4 +154,26 @@ test('a backup replaces a file only when it is complete, and only its owner can 
   mkdirSync(join(folder, 'folder'))
   t.throws(() => new BackupWriter(join(folder, 'folder')), { code: 'RINGHOLD_FILE_FAILED', message: /not a regular/ })
   t.throws(() => new BackupWriter(join(folder, 'a/b')), { code: 'RINGHOLD_FILE_FAILED', message: /no such file/ })
+})
+
+test('a symbolic link to a file that does not exist yet is followed, and never replaced', async (t) => {
+  const folder = realpathSync(stateFolder(t))
+  const link = (name: string, target: string) => {
+    symlinkSync(target, join(folder, name))
+    return join(folder, name)
+  }
+  mkdirSync(join(folder, 'volume'))
+  const path = link('first', link('second', 'volume/backup'))
+  const destination = join(folder, 'volume/backup')
+
+  writeFileSync(`${destination}.restored`, '')
+  const dataFile = await DataFile.open({} as Context, path)
+  t.equal(dataFile.leftOver, `${destination}.restored`, '`up --data` finds what a crashed run left behind')
+
+  write(path, samples)
+  t.ok(lstatSync(path).isSymbolicLink())
+  t.strictSame(await read(destination), samples)
+
+  for (const broken of [link('unmounted', 'absent/backup'), link('loop', 'loop')])
+    t.throws(() => new BackupWriter(broken), { code: 'RINGHOLD_FILE_FAILED' })
 })
