@@ -24,6 +24,14 @@ test('a closed stream changes neither the work nor the exit code', async (t) => 
       t.match(await ended, { code: 1, stderr: /^ringhold: RINGHOLD_FILE_FAILED: .*could not write to stdout.*\n$/ })
     }
   })
+
+  await t.test('a directory on stdin fails the command, and does not count as empty input', async (t) => {
+    const env = { ...process.env, RINGHOLD_STATE_DIR: fleet.folder }
+    for (const words of [['set', 'large', '-'], ['restore']]) {
+      const { ended } = watched(spawn('sh', ['-c', 'exec "$@" < .', '--', ...cli, ...words], { env }))
+      t.match(await ended, { code: 1, stderr: /^ringhold: RINGHOLD_FILE_FAILED: .*stdin: it is a directory/ })
+    }
+  })
 })
 
 test('a signal ends a command that waits for a node, and only top calls that success', async (t) => {

@@ -7,6 +7,7 @@ import { loadDump } from '../backup/load-dump.ts'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { Report } from '../output/report.ts'
+import { readableStdin } from '../stdin.ts'
 
 interface RestoreOptions {
   readonly cache?: readonly string[]
@@ -66,5 +67,5 @@ async function restoreDump(context: Context, { cache, overwrite }: RestoreOption
   }
   if (process.stdin.isTTY)
     context.terminal.stderr.write('Reading a dump from the terminal. To load a backup, run: ringhold restore <file>\n')
-  return loadDump(context, cache?.at(-1) ?? 'default', process.stdin)
+  return loadDump(context, cache?.at(-1) ?? 'default', readableStdin())
 }

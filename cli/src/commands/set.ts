@@ -13,6 +13,7 @@ import { DurationOption, examples, repeated } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
 import type { Report } from '../output/report.ts'
+import { readableStdin } from '../stdin.ts'
 
 interface SetOptions {
   readonly cache: string
@@ -77,7 +78,7 @@ export async function setValue(
 async function readStdin(): Promise<Uint8Array> {
   const chunks: Buffer[] = []
   let bytes = 0
-  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+  for await (const chunk of readableStdin() as AsyncIterable<Buffer>) {
     chunks.push(chunk)
     bytes += chunk.length
     if (bytes > stdinBytesMax) {
