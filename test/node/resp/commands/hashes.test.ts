@@ -15,6 +15,7 @@ import { type EntryEdit, readEntry, saveEntry } from '#cli/console/entries.js'
 import type { CacheNode } from '#node/index.js'
 import { hashMatchStepsMax, hashPatternBytesMax } from '#node/resp/commands/hashes.js'
 import { renameAttemptsMax } from '#node/resp/commands/rename.js'
+import { largeReplyBytesMax } from '#node/resp/execution/large-replies.js'
 import { fleetOf } from '../../../cli/backup/backup-fleet.ts'
 import { holds } from '../../../property.ts'
 import { RedisClient } from '../redis-client.ts'
@@ -43,6 +44,24 @@ function intercept(t: Test, before: (command: ByteCommand) => void): void {
     executor.begin = begin
   })
 }
+
+test('commands for the other type fail on the coordinator and on another node, and change nothing', async (t) => {
+  const wrongType = '-WRONGTYPE Operation against a key holding the wrong kind of value'
+  await redis.all('HSET h a 1', 'SET s 1', ['HSET', 'wide', 'a', 'x'.repeat(100_000)])
+  const refused = [
+    ...['GET h', 'GET wide', 'GETEX h', 'GETEX h EX 9', 'GETDEL h', 'GETSET h x', 'SET h x GET', 'STRLEN h'],
+    ...['GETRANGE h 0 1', 'APPEND h x', 'INCR h', 'INCRBYFLOAT h 1', 'HGET s a', 'HSET s a 1', 'HDEL s a'],
+  ]
+  for (const client of clients) {
+    for (const command of refused) t.equal(await client.one(command), wrongType, command)
+    t.strictSame(await client.all('MGET h s', 'HGETALL h', 'TYPE h', 'TTL h'), [[null, '1'], ['a', '1'], '+hash', -1])
+  }
+  await t.rejects(sdk.increment('h'), { code: 'RINGHOLD_NOT_A_NUMBER' })
+  t.strictSame(await redis.all('SCAN 0 MATCH ? TYPE hash', 'SCAN 0 TYPE string'), [
+    ['0', ['h']],
+    ['0', ['s']],
+  ])
+})
 
 test('concurrent changes of one hash are exact, and keep its TTL and tags', async (t) => {
   await sdk.set('hot', { n: 0 }, { contentType: hashType, ttlMs: 600_000, tags: ['a'] })
@@ -172,6 +191,20 @@ test('opposite RENAMEs at the same time never lose both keys', async (t) => {
     await Promise.all([redis.one('RENAME x y'), clients[1]?.one('RENAME y x')])
     t.ok(Number(await redis.one('EXISTS x y')) > 0)
   }
+})
+
+test('concurrent RENAMEs of large values hold only as many as the memory for large replies allows', async (t) => {
+  const value = new Uint8Array(2 ** 20)
+  const many = range(12).map(() => new RedisClient(t, first.respPort))
+  await Promise.all(many.map((_, at) => sdk.set(`large${at}`, value)))
+  let [copying, peak] = [0, 0]
+  intercept(t, ({ type }) => {
+    if (type === 'get') peak = Math.max(peak, ++copying)
+    else if (type === 'delete') copying--
+  })
+  const replies = await Promise.all(many.map((client, at) => client.one(`RENAME large${at} large`)))
+  t.strictSame(new Set(replies), new Set(['+OK']))
+  t.ok(peak <= largeReplyBytesMax / value.length, `${peak} values were held at once`)
 })
 
 test('a RENAME that fails keeps the source', async (t) => {

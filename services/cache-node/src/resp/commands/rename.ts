@@ -11,6 +11,7 @@ import { valueBytesMaxOf } from '../../config/caches.ts'
 import { isConflict, retryMsMax } from '../execution/attempts.ts'
 import { outcomeOf } from '../execution/awaited.ts'
 import type { Key } from '../execution/key.ts'
+import type { LargeReplies } from '../execution/large-replies.ts'
 import { Barrier, errorReplyOf } from '../execution/steps.ts'
 import { CommandError } from '../wire/errors.ts'
 import { ok, type Reply } from '../wire/reply.ts'
@@ -18,8 +19,8 @@ import type { Command } from './command.ts'
 
 /** How often `RENAME` copies a key that other clients keep changing. */
 export const renameAttemptsMax = 16
-/** The longest backoff while `RENAME` waits for memory. It starts at 1 ms and doubles. */
-const lastBackoffMs = 64
+/** The end of each node's queue for memory. Only the first `RENAME` in it polls, so that none is overtaken. */
+const lastInQueue = new WeakMap<LargeReplies, Promise<unknown>>()
 
 export const renameCommand: Command = {
   name: 'rename',
@@ -77,10 +78,15 @@ async function copy(step: Barrier, source: Key, destination: Key): Promise<Versi
 }
 
 /** Waits until the node's memory for large replies has this many bytes free, and reserves them. */
-async function reserve({ host, caller, acceptedAt }: Barrier, bytes: number): Promise<void> {
-  for (let backoffMs = 1; !host.largeReplies.reserve(bytes); backoffMs = Math.min(2 * backoffMs, lastBackoffMs)) {
-    if (caller.destroyed || host.backend.now() - acceptedAt > retryMsMax)
-      throw new RingholdError('RINGHOLD_OVERLOADED', { detail: 'the node has no free memory to copy the value' })
-    await pause(backoffMs * Math.random())
+function reserve({ host: { backend, largeReplies }, caller, acceptedAt }: Barrier, bytes: number): Promise<void> {
+  const poll = async (): Promise<void> => {
+    while (!largeReplies.reserve(bytes)) {
+      if (caller.destroyed || backend.now() - acceptedAt > retryMsMax)
+        throw new RingholdError('RINGHOLD_OVERLOADED', { detail: 'the node has no free memory to copy the value' })
+      await pause(1)
+    }
   }
+  const reserved = lastInQueue.get(largeReplies)?.then(poll, poll) ?? poll()
+  lastInQueue.set(largeReplies, reserved)
+  return reserved
 }
