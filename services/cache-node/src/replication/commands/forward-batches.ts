@@ -77,7 +77,7 @@ export class ForwardBatches {
   readonly #options: ForwardBatchesOptions
   readonly #context: ReplicationContext
   /** The unsent batches: those of reads by their coordinator, and those of writes by the list of their owners. */
-  readonly #open = new Map<Replica | readonly Replica[], Batch>()
+  #open = new Map<Replica | readonly Replica[], Batch>()
   readonly #writer = new FrameWriter(0)
   readonly #reader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
 
@@ -121,7 +121,8 @@ export class ForwardBatches {
   flush(): void {
     if (this.#open.size === 0) return
     for (const batch of this.#open.values()) this.#send(batch)
-    this.#open.clear()
+    // A cleared Map would keep all batches alive until a full garbage collection (see open-requests.ts).
+    this.#open = new Map()
   }
 
   /**

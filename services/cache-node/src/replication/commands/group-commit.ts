@@ -30,7 +30,7 @@ interface Run {
 export class GroupCommit {
   readonly #replicas: ReplicaLogs
   /** The runs, by the 16-bit hash of their key. */
-  readonly #runs = new Map<number, Run>()
+  #runs = new Map<number, Run>()
 
   constructor(replicas: ReplicaLogs) {
     this.#replicas = replicas
@@ -68,7 +68,9 @@ export class GroupCommit {
     if (--run.sent > 0) return
     const { held } = run
     if (held.length === 0) {
-      this.#runs.delete(slot)
+      // A long-lived Map would keep ended runs alive until a full garbage collection (see open-requests.ts).
+      if (this.#runs.size === 1) this.#runs = new Map()
+      else this.#runs.delete(slot)
       return
     }
     // A log that becomes full is sent at once, which ends the group.
