@@ -26,9 +26,10 @@ ENV NODE_ENV=production \
     RINGHOLD_HOST=0.0.0.0
 WORKDIR /app
 COPY LICENSE ./
-# The node is one bundled file. openapi.json and docs.html describe its HTTP API.
+# The node is one bundled file. openapi.json and docs.html describe its HTTP API, and lua.wasm runs scripts.
 COPY services/cache-node/package.json services/cache-node/
 COPY --from=build /app/services/cache-node/dist/main.js /app/services/cache-node/dist/LICENSES.txt \
+  /app/services/cache-node/dist/lua.wasm \
   /app/services/cache-node/dist/openapi.json /app/services/cache-node/dist/docs.html services/cache-node/dist/
 # The CLI is also one bundle. Its console needs the browser files and the SDK's ring module.
 COPY sdk/package.json sdk/

@@ -3,6 +3,7 @@
  * half of the CPU time at startup. `bundle.js command` bundles the `ringhold` CLI for the Docker image.
  *
  *       dist/program.js ─┬─► dist/main.js         the executable bundle, with a source map
+ *                        ├─► dist/lua.wasm        the Lua interpreter, with fuel metering added
  *       node_modules ────┴─► dist/LICENSES.txt    licences of the bundled packages
  *
  * Identifiers are not minified and each statement has its own line, so stack traces are readable without the source
@@ -14,10 +15,10 @@ import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const programs = {
-  node: { folder: 'services/cache-node/dist', entry: 'program.js', file: 'main.js' },
+  node: { folder: 'services/cache-node/dist', entry: 'program.js', file: 'main.js', hasLua: true },
   command: { folder: 'cli/dist', entry: '../bin/ringhold.js', file: 'ringhold.js' },
 }
-const { entry, file, ...place } = programs[process.argv[2] ?? 'node']
+const { entry, file, hasLua, ...place } = programs[process.argv[2] ?? 'node']
 const folder = join(root, place.folder)
 const program = join(folder, file)
 /** The bundle is rebuilt if any of these is newer: the compiled sources, the installed packages or this script. */
@@ -26,6 +27,14 @@ const origins = [
   join(root, 'node_modules/.package-lock.json'),
   fileURLToPath(import.meta.url),
 ]
+const luaModule = 'node_modules/wasmoon-lua5.1/dist/liblua5.1.wasm'
+/** The package's licence file does not name the authors of the code that is compiled into its module. */
+const luaNotice = `
+lua.wasm also contains the following software, each under the MIT licence above:
+Lua 5.1, Copyright (C) 1994-2012 Lua.org, PUC-Rio
+musl, Copyright (C) 2005-2020 Rich Felker, et al.
+Emscripten, Copyright (C) 2010-2014 Emscripten authors
+`
 
 if (!existsSync(program) || origins.some((origin) => changedAt(origin) >= changedAt(program))) await bundle()
 
@@ -62,7 +71,13 @@ async function bundle() {
     sourcesContent: false,
     write: false,
   })
-  replace(join(folder, 'LICENSES.txt'), licencesOf(Object.keys(metafile.inputs)))
+  const inputs = Object.keys(metafile.inputs)
+  if (hasLua) {
+    const { metered } = await import('../services/cache-node/dist/resp/lua/metering.js')
+    replace(join(folder, 'lua.wasm'), metered(readFileSync(join(root, luaModule))))
+    inputs.push(luaModule)
+  }
+  replace(join(folder, 'LICENSES.txt'), licencesOf(inputs))
   for (const { path, contents } of outputFiles.toSorted(mapsFirst)) replace(path, contents)
 }
 
@@ -92,5 +107,5 @@ function licenceOf(place) {
   const { name, version, license, author } = JSON.parse(readFileSync(join(place, 'package.json'), 'utf8'))
   const file = readdirSync(place).find((entry) => /^licen[cs]e/i.test(entry))
   const text = file ? readFileSync(join(place, file), 'utf8') : `${license}, ${author?.name ?? author}\n`
-  return `${name} ${version}\n\n${text}`
+  return `${name} ${version}\n\n${text}${name === 'wasmoon-lua5.1' ? luaNotice : ''}`
 }

@@ -1,0 +1,25 @@
+/** What the caller of a script gives to the runtime. */
+import type { Protocol, Reply } from '../wire/reply.ts'
+import type { Request } from '../wire/request.ts'
+
+/** A counter of work. Scripts that share one counter also share `scriptWorkMax`. */
+export interface Work {
+  used: number
+}
+
+export const logLevels = ['debug', 'verbose', 'notice', 'warning'] as const
+
+export interface Invocation {
+  readonly keys: readonly Uint8Array[]
+  readonly args: readonly Uint8Array[]
+  /** The protocol of the client that gets the reply. */
+  readonly protocol: Protocol
+  /** The runtime adds the script's work to this counter, even if the script fails. `call` may add to it too. */
+  readonly work: Work
+  /**
+   * Executes a command, which must not run another script. The script can catch a CommandError that this returns or
+   * throws, unless it is a ScriptAbort.
+   */
+  call(request: Request): Reply
+  log(level: (typeof logLevels)[number], message: string): void
+}

@@ -1,0 +1,57 @@
+/** The limits of a script, and the errors that report them. */
+import { CommandError } from '../wire/errors.ts'
+
+/** The work of a script, including its commands. One unit takes about half a nanosecond. */
+export const scriptWorkMax = 40_000_000
+export const scriptBytesMax = 64 * 1024
+/** Lua's heap, including garbage that has not been collected yet. */
+export const scriptMemoryBytesMax = 8 * 1024 * 1024
+/** The interpreter's C stack, which patterns, callbacks and the parser use for recursion. */
+export const scriptStackBytesMax = 128 * 1024
+/** A script's reply, and each command or JSON text that it builds. These are held outside Lua's heap. */
+export const scriptReplyBytesMax = 4 * 1024 * 1024
+export const scriptReplyDepthMax = 100
+export const scriptJsonDepthMax = 1000
+/** An error message, a status reply or a log line. */
+export const scriptMessageBytesMax = 4 * 1024
+/** The memory images of compiled scripts. */
+export const compiledScriptsBytesMax = 4 * 1024 * 1024
+
+/** An error that ends a script at once. Neither `pcall` nor `redis.pcall` catches it. */
+export class ScriptAbort extends CommandError {}
+
+function exceeded(limit: string, advice: string): ScriptAbort {
+  return new ScriptAbort(`ERR Script exceeded the ${limit}, and changed nothing. ${advice}`)
+}
+
+export function tooMuchWork(): ScriptAbort {
+  return exceeded(
+    `work limit (scriptWorkMax, ${scriptWorkMax} units)`,
+    'Look for an endless loop, or do less per call.',
+  )
+}
+
+export function tooMuchMemory(): ScriptAbort {
+  return exceeded(
+    `memory limit (scriptMemoryBytesMax, ${scriptMemoryBytesMax} bytes)`,
+    'Use smaller strings and tables.',
+  )
+}
+
+export function tooMuchRecursion(): ScriptAbort {
+  return exceeded(
+    `recursion limit (scriptStackBytesMax, ${scriptStackBytesMax} bytes)`,
+    'Use a shorter pattern or fewer nested calls.',
+  )
+}
+
+export function tooLarge(subject: 'reply' | 'command' | 'JSON text'): ScriptAbort {
+  return exceeded(`size limit of a ${subject} (scriptReplyBytesMax, ${scriptReplyBytesMax} bytes)`, 'Make it smaller.')
+}
+
+export function replyTooDeep(): ScriptAbort {
+  return exceeded(
+    `nesting limit of a reply (scriptReplyDepthMax, ${scriptReplyDepthMax} levels)`,
+    'Look for a table that contains itself.',
+  )
+}

@@ -1,0 +1,142 @@
+/** The `redis` library, through which a script executes commands. */
+import { CommandError } from '../wire/errors.ts'
+import type { Protocol, Reply } from '../wire/reply.ts'
+import { Request } from '../wire/request.ts'
+import { types } from './c-api.ts'
+import { costs } from './costs.ts'
+import { type Invocation, logLevels } from './invocation.ts'
+import { extend, type Library } from './library.ts'
+import { ScriptAbort, scriptMessageBytesMax, scriptReplyBytesMax, tooLarge } from './limits.ts'
+import { trimmedMessage } from './messages.ts'
+import { formatNumber } from './numbers.ts'
+import { pushReply, pushTagged } from './reply-to-lua.ts'
+import { sha1Of } from './script.ts'
+import type { Stack } from './stack.ts'
+
+export class RedisLibrary {
+  /** The protocol in which the script sees the replies of its commands. */
+  protocol: Protocol = 2
+  #invocation: Invocation | undefined
+
+  constructor(main: Stack) {
+    const functions: Library = {
+      call: (stack) => (this.#call(stack) ? 1 : stack.raise()),
+      pcall: (stack) => {
+        this.#call(stack)
+        return 1
+      },
+      error_reply: (stack) => taggedReply(stack, 'err'),
+      status_reply: (stack) => taggedReply(stack, 'ok'),
+      sha1hex,
+      log: (stack) => this.#log(stack),
+      setresp: (stack) => this.#setProtocol(stack),
+      // As in Redis 7, the effects of a script are always what is replicated.
+      replicate_commands: (stack) => stack.result(true),
+    }
+    const levels = Object.fromEntries(logLevels.map((level, index) => [`LOG_${level.toUpperCase()}`, index]))
+    extend(main, 'redis', functions, levels)
+  }
+
+  /** Prepares for a script, or releases the last script's invocation. */
+  reset(invocation?: Invocation): void {
+    this.#invocation = invocation
+    this.protocol = 2
+  }
+
+  /** Executes the command on the stack, pushes its reply, and returns whether it succeeded. */
+  #call(stack: Stack): boolean {
+    const invocation = this.#invocation as Invocation
+    const { work } = invocation
+    const before = work.used
+    stack.machine.spend(costs.command)
+    let reply: Reply
+    try {
+      reply = invocation.call(requestOf(stack))
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error
+      reply = error
+    }
+    if (reply instanceof ScriptAbort) throw reply
+    // The command's work moves to the machine, whose total is added to the counter when the script ends.
+    const charged = work.used - before
+    work.used = before
+    stack.machine.spend(charged + (reply instanceof CommandError ? 2 * costs.error : 0))
+    pushReply(stack, reply, this.protocol)
+    return !(reply instanceof CommandError)
+  }
+
+  #log(stack: Stack): number {
+    const { api, thread, top } = stack
+    if (top < 2) raise(stack, 'redis.log() requires two arguments or more.')
+    if (!api.lua_isnumber(thread, 1)) raise(stack, 'First argument must be a number (log level).')
+    const level = logLevels[Math.trunc(stack.number(1))] ?? raise(stack, 'Invalid debug level.')
+    stack.machine.spend(costs.logLine + costs.hostCall * top)
+    const words: string[] = []
+    for (let index = 2; index <= top; index++) if (stack.isText(index)) words.push(stack.text(index))
+    this.#invocation?.log(level, Buffer.from(words.join(' ').slice(0, scriptMessageBytesMax), 'latin1').toString())
+    return 0
+  }
+
+  #setProtocol(stack: Stack): number {
+    if (stack.top !== 1) raise(stack, 'redis.setresp() requires one argument.')
+    const protocol = Math.trunc(stack.api.lua_tonumber(stack.thread, 1))
+    if (protocol !== 2 && protocol !== 3) raise(stack, 'RESP version must be 2 or 3.')
+    this.protocol = protocol
+    return 0
+  }
+}
+
+/** Copies the arguments on the stack into a request. */
+function requestOf(stack: Stack): Request {
+  const count = stack.top
+  if (count === 0) throw new CommandError('ERR Please specify at least one argument for this redis lib call')
+  stack.machine.spend(costs.value * count)
+  const parts: (Uint8Array | string)[] = []
+  const offsets: number[] = []
+  let length = 0
+  for (let index = 1; index <= count; index++) {
+    const type = stack.type(index)
+    if (type !== types.string && type !== types.number) {
+      throw new CommandError('ERR Lua redis lib command arguments must be strings or integers')
+    }
+    // Lua's own conversion keeps only 14 digits, which is too few for a time in microseconds.
+    const part = type === types.string ? stack.view(index) : formatNumber(stack.machine, stack.number(index), 17)
+    parts.push(part)
+    offsets.push(length, length + part.length)
+    length += part.length
+    if (length > scriptReplyBytesMax) throw tooLarge('command')
+  }
+  const bytes = Buffer.allocUnsafe(length)
+  let at = 0
+  for (const part of parts) {
+    if (typeof part === 'string') bytes.write(part, at, 'latin1')
+    else bytes.set(part, at)
+    at += part.length
+  }
+  return new Request(new Uint8Array(bytes.buffer, bytes.byteOffset, length), 0, offsets)
+}
+
+function taggedReply(stack: Stack, tag: 'ok' | 'err'): number {
+  if (stack.top !== 1 || stack.type(1) !== types.string)
+    pushTagged(stack, 'err', 'ERR wrong number or type of arguments')
+  else pushTagged(stack, tag, tag === 'ok' ? stack.text(1) : withErrorClass(stack.text(1)))
+  return 1
+}
+
+/** Returns the text of an error. Its first word is the error class, unless it is the only word. */
+function withErrorClass(text: string): string {
+  const message = trimmedMessage(text.startsWith('-') ? text.slice(1) : text)
+  return message.includes(' ') ? message : `ERR ${message}`
+}
+
+function sha1hex(stack: Stack): number {
+  if (stack.top !== 1) raise(stack, 'wrong number of arguments')
+  const bytes = stack.isText(1) ? stack.view(1) : new Uint8Array()
+  stack.machine.spend(costs.digest + costs.scannedByte * bytes.length)
+  return stack.result(sha1Of(bytes))
+}
+
+function raise(stack: Stack, message: string): never {
+  pushTagged(stack, 'err', `ERR ${message}`)
+  return stack.raise()
+}

@@ -1,0 +1,114 @@
+/** Compiles and runs scripts. A compiled script is an image of the whole interpreter, just before it calls the script. */
+import { CommandError } from '../wire/errors.ts'
+import type { Reply } from '../wire/reply.ts'
+import { latin1Of } from '../wire/request.ts'
+import { openStandardLibraries, pushCompiled } from './base-library.ts'
+import { openBitLibrary } from './bit-library.ts'
+import { fullCollection } from './c-api.ts'
+import { costs } from './costs.ts'
+import { pushErrorHandler } from './error-handler.ts'
+import { ImageCache } from './image-cache.ts'
+import type { Invocation, Work } from './invocation.ts'
+import { JsonLibrary } from './json-library.ts'
+import { scriptWorkMax, tooMuchWork } from './limits.ts'
+import { type Image, Machine } from './machine.ts'
+import { lineOf } from './messages.ts'
+import { RandomLibrary } from './random.ts'
+import { protectGlobals } from './read-only.ts'
+import { RedisLibrary } from './redis-library.ts'
+import { ReplyReader } from './reply-from-lua.ts'
+import { pushArray } from './reply-to-lua.ts'
+import { codeOf, type Script } from './script.ts'
+import { Stack } from './stack.ts'
+
+/** The stack of every image starts with these two values. The script's function follows them. */
+const handlerIndex = 1
+const writableGlobalsIndex = 2
+/** The status of `lua_pcall` for an error that the handler has described. */
+const runtimeError = 2
+
+export class Sandbox {
+  readonly machine = new Machine()
+  readonly #stack = new Stack(this.machine, this.machine.api.luaL_newstate())
+  readonly #compiled = new ImageCache()
+  readonly #random: RandomLibrary
+  readonly #json: JsonLibrary
+  readonly #redis: RedisLibrary
+  /** The interpreter with its libraries, but without a script. */
+  readonly #blank: Image
+  #sha = ''
+
+  constructor() {
+    const stack = this.#stack
+    openStandardLibraries(stack)
+    openBitLibrary(stack)
+    this.#random = new RandomLibrary(stack)
+    this.#json = new JsonLibrary(stack)
+    this.#redis = new RedisLibrary(stack)
+    pushErrorHandler(stack, () => this.#sha)
+    protectGlobals(stack)
+    this.#blank = this.#save()
+  }
+
+  compile(script: Script, work: Work): Image {
+    return this.#compiled.get(script) ?? this.#metered(this.#blank, work, () => this.#compile(script))
+  }
+
+  run(script: Script, invocation: Invocation): Reply {
+    const image = this.compile(script, invocation.work)
+    this.#sha = script.sha
+    this.#random.reset()
+    this.#json.reset()
+    this.#redis.reset(invocation)
+    try {
+      return this.#metered(image, invocation.work, () => this.#call(invocation))
+    } finally {
+      this.#redis.reset()
+    }
+  }
+
+  #compile(script: Script): Image {
+    if (!pushCompiled(this.#stack, latin1Of(codeOf(script)), '@user_script')) {
+      throw new CommandError(`ERR Error compiling script (new function): ${lineOf(this.#stack.text(-1))}`)
+    }
+    const image = this.#save()
+    this.machine.spend(image.statics.length + image.heap.length)
+    this.#compiled.add(script, image)
+    return image
+  }
+
+  #call({ keys, args, protocol }: Invocation): Reply {
+    const stack = this.#stack
+    pushArray(stack, keys, 2)
+    stack.setField(writableGlobalsIndex, 'KEYS')
+    pushArray(stack, args, 2)
+    stack.setField(writableGlobalsIndex, 'ARGV')
+    const status = stack.api.lua_pcall(stack.thread, 0, 1, handlerIndex)
+    if (status === 0) return new ReplyReader(stack, protocol, this.#redis.protocol).pop()
+    this.machine.spend(costs.error)
+    const message = stack.text(-1)
+    throw new CommandError(status === runtimeError ? message : `ERR Error running script ${this.#sha}, ${message}`)
+  }
+
+  /** Collects garbage before it saves an image, so that a short script never has to. */
+  #save(): Image {
+    this.machine.api.lua_gc(this.#stack.thread, fullCollection, 0)
+    return this.machine.save()
+  }
+
+  /** Runs an action on a restored image, with the fuel that `work` has left. */
+  #metered<Result>(image: Image, work: Work, action: () => Result): Result {
+    const { machine } = this
+    const fuel = Math.floor(scriptWorkMax - work.used)
+    if (fuel <= 0) throw tooMuchWork()
+    machine.fuel = fuel
+    try {
+      machine.restore(image)
+      return action()
+    } catch (error) {
+      throw machine.explain(error)
+    } finally {
+      work.used += fuel - machine.fuel
+    }
+  }
+}
