@@ -4,6 +4,7 @@ import { CommandError, notAnInteger, syntaxError, wrongArity } from '../wire/err
 import { parseInteger } from '../wire/integer.ts'
 import { ok, type Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
+import { Slices } from '../wire/slices.ts'
 import type { Arguments, Command } from './command.ts'
 import { amountOf, digitsOf, floatOf, floatSumOf, integerSumOf } from './counters.ts'
 import { cursorOf } from './databases.ts'
@@ -81,20 +82,20 @@ export const hashCommands: readonly Command[] = [
     apply: (key, call) => get(key, call)?.length ?? 0,
   },
   { name: 'hlen', arity: 2, ...reading, summary: 'Counts the fields of a hash.', apply: (key) => read(key).size },
-  { name: 'hgetall', arity: 2, ...reading, summary: 'Reads all fields of a hash.', apply: (key) => read(key).all() },
+  { name: 'hgetall', arity: 2, ...reading, summary: 'Reads all fields of a hash.', apply: (key) => list(key, 'both') },
   {
     name: 'hkeys',
     arity: 2,
     ...reading,
     summary: 'Lists the names of the fields of a hash.',
-    apply: (key) => [...read(key).all().keys()],
+    apply: (key) => list(key, 'names'),
   },
   {
     name: 'hvals',
     arity: 2,
     ...reading,
     summary: 'Lists the values of a hash.',
-    apply: (key) => [...read(key).all().values()],
+    apply: (key) => list(key, 'values'),
   },
   { name: 'hscan', ...ofNames, ...reading, summary: 'Reads the fields of a hash that match a pattern.', apply: scan },
 ]
@@ -111,6 +112,16 @@ function checkPairs({ command, request: { count } }: Arguments): void {
 function read(key: KeyState): StoredHash {
   key.read()
   return new StoredHash(key)
+}
+
+function list(key: KeyState, parts: 'names' | 'values' | 'both'): Slices {
+  const hash = read(key)
+  const reply = new Slices(hash.bytes, parts === 'both')
+  hash.each((nameFrom, nameTo, valueFrom, valueTo) => {
+    if (parts !== 'values') reply.add(nameFrom, nameTo)
+    if (parts !== 'names') reply.add(valueFrom, valueTo)
+  })
+  return reply
 }
 
 function get(key: KeyState, { request }: Arguments): Uint8Array | null {
@@ -168,9 +179,12 @@ function scan(key: KeyState, call: Arguments): Reply {
   const hash = read(key)
   // Like Redis, report invalid options only if the key exists.
   const glob = hash.size === 0 ? undefined : globOf(key, request)
-  const page: Reply[] = []
-  for (const [name, value] of hash.all())
-    if (glob?.matches(Buffer.from(name, 'latin1'), hashMatchStepsMax) ?? true) page.push(name, value)
+  const page = new Slices(hash.bytes, false)
+  hash.each((nameFrom, nameTo, valueFrom, valueTo) => {
+    if (glob !== undefined && !glob.matches(hash.bytes.subarray(nameFrom, nameTo), hashMatchStepsMax)) return
+    page.add(nameFrom, nameTo)
+    page.add(valueFrom, valueTo)
+  })
   const steps = glob?.steps ?? 0
   key.work += stepWork * steps
   if (steps <= hashMatchStepsMax) return ['0', page]

@@ -11,16 +11,16 @@ import {
   hashType,
   hashItemHeadBytes as headBytes,
 } from '@ringhold/sdk/protocol'
+import { copy } from '../wire/copy.ts'
 import { CommandError, wrongType } from '../wire/errors.ts'
 import type { Request } from '../wire/request.ts'
 import type { KeyState } from './key-state.ts'
+import { NameSet } from './name-set.ts'
 import { checkSize } from './values.ts'
 
-/** The work of passing over a field, and of creating objects for it, in the units of `KeyState.work`. */
+/** The work of passing over a field, and of one that a command names or lists, in the units of `KeyState.work`. */
 const passWork = 20
-const objectWork = 600
-/** Up to this many names are compared with each field of the hash. More are looked up in a Map. */
-const comparedNames = 3
+const namedWork = 300
 const empty = new Uint8Array(0)
 
 /** A field that a command names. */
@@ -42,65 +42,75 @@ export interface Found {
 export class StoredHash {
   /** The number of fields, which is 0 if the key does not exist. */
   readonly size: number
+  readonly bytes: Uint8Array
   readonly #key: KeyState
-  readonly #bytes: Uint8Array
 
   /** Throws if the key holds a string or a corrupt hash. */
   constructor(key: KeyState) {
     const { entry } = key
     if (entry !== undefined && key.contentType !== hashType) throw wrongType
     this.#key = key
-    this.#bytes = entry?.value ?? empty
-    const size = entry === undefined ? 0 : countHashFields(this.#bytes)
+    this.bytes = entry?.value ?? empty
+    const size = entry === undefined ? 0 : countHashFields(this.bytes)
     key.work += passWork * (size ?? hashFieldsMax)
     if (size === undefined) throw corrupt()
     this.size = size
   }
 
-  /** Returns all values by their names, which have one character per byte. */
-  all(): Map<string, Uint8Array> {
-    const bytes = this.#bytes
-    const text = bufferOf(bytes)
-    const fields = new Map<string, Uint8Array>()
-    this.#key.work += objectWork * this.size + bytes.length
-    for (let at = 0; at < bytes.length; at = this.#endOf(at))
-      fields.set(text.toString('latin1', at + headBytes, hashItemEnd(bytes, at)), this.#valueAt(at))
-    if (fields.size < this.size) throw corrupt()
-    return fields
+  /** Calls `visit` with the ranges of each field's name and value in `bytes`. */
+  each(visit: (nameFrom: number, nameTo: number, valueFrom: number, valueTo: number) => void): void {
+    const { bytes } = this
+    const names = new NameSet(bytes, this.size)
+    for (let at = 0; at < bytes.length; ) {
+      const from = at + headBytes
+      const to = hashItemEnd(bytes, at)
+      at = hashItemEnd(bytes, to)
+      names.add(from, to)
+      visit(from, to, to + headBytes, at)
+    }
+    this.#key.work += names.work + namedWork * this.size
+    if (names.size < this.size) throw corrupt()
   }
 
   /** Looks up the names that are every `step`th argument of a request, from the one after the key. */
   find(request: Request, step: number): Found {
-    const bytes = this.#bytes
-    const isFew = request.count - 2 <= comparedNames * step
-    const names = isFew ? new ComparedNames(request, bytes) : new MappedNames(request, bytes)
+    const { bytes } = this
+    const names = new NameSet(request.bytes, (request.count - 2) / step)
+    const distinct: Field[] = []
     const named: Field[] = []
     const present: Field[] = []
-    for (let index = 2; index < request.count; index += step) named.push(names.add(index))
+    for (let index = 2; index < request.count; index += step) {
+      const number = names.add(request.from(index), request.to(index))
+      if (number === distinct.length) distinct.push({ index, at: -1 })
+      const field = distinct[number] as Field
+      field.index = index
+      named.push(field)
+    }
     let isRepeated = false
     for (let at = 0; at < bytes.length; ) {
       const nameEnd = hashItemEnd(bytes, at)
-      const field = names.get(at + headBytes, nameEnd)
-      if (field !== undefined) {
+      const number = names.numberOf(bytes, at + headBytes, nameEnd)
+      if (number >= 0) {
+        const field = distinct[number] as Field
         isRepeated ||= field.at >= 0
         field.at = at
         present.push(field)
       }
       at = hashItemEnd(bytes, nameEnd)
     }
-    this.#key.work += names.work + objectWork * named.length
+    this.#key.work += names.work + namedWork * named.length
     if (isRepeated) throw corrupt()
-    return { named, present, absent: names.fields.filter(({ at }) => at < 0) }
+    return { named, present, absent: distinct.filter(({ at }) => at < 0) }
   }
 
   /** Returns a field's value, or null if the hash does not have the field. */
   get({ at }: Field): Uint8Array | null {
-    return at < 0 ? null : this.#valueAt(at)
+    return at < 0 ? null : this.bytes.subarray(hashItemEnd(this.bytes, at) + headBytes, this.#endOf(at))
   }
 
   /** Writes the key with the fields set to `value`, or else each to the argument that follows its name. */
   set({ present, absent }: Found, request: Request, value?: Uint8Array): void {
-    const bytes = this.#bytes
+    const { bytes } = this
     const size = this.size + absent.length
     if (this.size === 0) checkUpgraded(this.#key)
     if (size > hashFieldsMax) throw tooManyFields(`the hash would have ${size}`)
@@ -131,7 +141,7 @@ export class StoredHash {
   /** Writes the key without the fields, or deletes it if no other field is left. */
   remove({ present }: Found): void {
     if (present.length === 0) return
-    const bytes = this.#bytes
+    const { bytes } = this
     const writer = new FrameWriter(present.reduce((length, { at }) => length - (this.#endOf(at) - at), bytes.length))
     let from = 0
     for (const { at } of present) {
@@ -149,112 +159,13 @@ export class StoredHash {
   }
 
   #endOf(at: number): number {
-    return hashItemEnd(this.#bytes, hashItemEnd(this.#bytes, at))
+    return hashItemEnd(this.bytes, hashItemEnd(this.bytes, at))
   }
-
-  #valueAt(at: number): Uint8Array {
-    return this.#bytes.subarray(hashItemEnd(this.#bytes, at) + headBytes, this.#endOf(at))
-  }
-}
-
-/** The names among a request's arguments, for looking up those of a hash. */
-interface Names {
-  /** The distinct fields, in the order in which they were first named. */
-  readonly fields: Field[]
-  readonly work: number
-  /** Returns the field that an argument names. */
-  add(index: number): Field
-  /** Returns the field whose name is a range of the hash, if the request names it. */
-  get(from: number, to: number): Field | undefined
-}
-
-class ComparedNames implements Names {
-  readonly fields: Field[] = []
-  work = 0
-  readonly #request: Request
-  readonly #hash: Uint8Array
-
-  constructor(request: Request, hash: Uint8Array) {
-    this.#request = request
-    this.#hash = hash
-  }
-
-  add(index: number): Field {
-    const request = this.#request
-    return addField(this.fields, this.#find(request.bytes, request.from(index), request.to(index)), index)
-  }
-
-  get(from: number, to: number): Field | undefined {
-    return this.#find(this.#hash, from, to)
-  }
-
-  #find(bytes: Uint8Array, from: number, to: number): Field | undefined {
-    const request = this.#request
-    for (const field of this.fields) {
-      if (request.lengthOf(field.index) !== to - from) continue
-      const shift = request.from(field.index) - from
-      // Names often share a prefix, so they are compared from the end.
-      let at = to - 1
-      while (at >= from && bytes[at] === request.bytes[at + shift]) at--
-      this.work += 2 * (to - at)
-      if (at < from) return field
-    }
-    return undefined
-  }
-}
-
-class MappedNames implements Names {
-  readonly fields: Field[] = []
-  work = 0
-  readonly #byName = new Map<string, Field>()
-  readonly #request: Request
-  readonly #arguments: Buffer
-  readonly #hash: Buffer
-
-  constructor(request: Request, hash: Uint8Array) {
-    this.#request = request
-    this.#arguments = bufferOf(request.bytes)
-    this.#hash = bufferOf(hash)
-  }
-
-  add(index: number): Field {
-    const name = this.#nameOf(this.#arguments, this.#request.from(index), this.#request.to(index))
-    const field = addField(this.fields, this.#byName.get(name), index)
-    this.#byName.set(name, field)
-    return field
-  }
-
-  get(from: number, to: number): Field | undefined {
-    return this.#byName.get(this.#nameOf(this.#hash, from, to))
-  }
-
-  #nameOf(bytes: Buffer, from: number, to: number): string {
-    this.work += objectWork / 3 + 2 * (to - from)
-    return bytes.toString('latin1', from, to)
-  }
-}
-
-/** Records that an argument names a field, which is new unless it is `known`. */
-function addField(fields: Field[], known: Field | undefined, index: number): Field {
-  const field = known ?? { index, at: -1 }
-  if (known === undefined) fields.push(field)
-  field.index = index
-  return field
 }
 
 function writeItem(writer: FrameWriter, bytes: Uint8Array, from: number, to: number): void {
   writer.u32(to - from)
   copy(writer, bytes, from, to)
-}
-
-function copy(writer: FrameWriter, bytes: Uint8Array, from: number, to: number): void {
-  // Copying a few bytes one by one is faster than allocating a view to copy from.
-  if (to - from > 32) writer.raw(bytes.subarray(from, to))
-  else for (let at = from; at < to; at++) writer.u8(bytes[at] as number)
-}
-
-function bufferOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
-  return Buffer.from(buffer, byteOffset, length)
 }
 
 /** Returns the error for exceeding `hashFieldsMax`. `subject` ends with the number of fields. */

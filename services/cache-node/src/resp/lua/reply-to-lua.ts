@@ -1,6 +1,7 @@
 /** Converts the reply of a command to a Lua value, by the rules of Redis. */
 import { CommandError } from '../wire/errors.ts'
 import { Encoded, type Protocol, Raw, Replies, type Reply, Verbatim } from '../wire/reply.ts'
+import { Slices } from '../wire/slices.ts'
 import { costs } from './costs.ts'
 import type { Stack } from './stack.ts'
 
@@ -16,7 +17,10 @@ export function pushReply(stack: Stack, reply: Reply, protocol: Protocol): void 
   else if (reply instanceof Raw || reply instanceof Replies || reply instanceof Encoded)
     throw new TypeError('A script cannot read an encoded reply')
   else if (reply instanceof Verbatim) stack.push(reply.text)
-  else if (Array.isArray(reply)) pushArray(stack, reply, protocol)
+  else if (reply instanceof Slices) {
+    stack.machine.spend(costs.value * reply.length + reply.contentBytes)
+    pushReply(stack, reply.isMap && protocol === 3 ? reply.toMap() : reply.toArray(), protocol)
+  } else if (Array.isArray(reply)) pushArray(stack, reply, protocol)
   else if (protocol === 3) pushCollection(stack, reply)
   else {
     stack.machine.spend(costs.value * reply.size)

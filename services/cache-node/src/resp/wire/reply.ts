@@ -1,6 +1,8 @@
 /** Replies as plain values, and their encoding in RESP2 and RESP3. */
 import type { FrameWriter } from '@ringhold/sdk/protocol'
+import { copy } from './copy.ts'
 import { CommandError } from './errors.ts'
+import { Slices } from './slices.ts'
 
 export type Protocol = 2 | 3
 
@@ -52,6 +54,7 @@ export type Reply =
   | null
   | Raw
   | Encoded
+  | Slices
   | Verbatim
   | CommandError
   | Replies
@@ -76,6 +79,8 @@ export const noReply = new Raw('')
 
 /** The most bytes that RESP adds around a value (type, length and line endings), or needs for a number. */
 export const framingBytes = 32
+/** The most bytes that RESP adds around a part of a stored value, whose length has at most seven digits. */
+const sliceFramingBytes = 12
 
 /** Returns an upper bound for the size of an encoded reply. */
 export function bytesOf(reply: Reply): number {
@@ -84,6 +89,7 @@ export function bytesOf(reply: Reply): number {
   if (reply instanceof Uint8Array || typeof reply === 'string') return framingBytes + reply.length
   if (reply instanceof CommandError) return framingBytes + reply.message.length
   if (reply instanceof Encoded) return framingBytes + reply.bytes.length
+  if (reply instanceof Slices) return framingBytes + reply.contentBytes + sliceFramingBytes * reply.length
   let bytes = framingBytes
   for (const element of reply instanceof Replies ? reply.list : reply) bytes += bytesOf(element)
   return bytes
@@ -100,6 +106,7 @@ export function encode(writer: FrameWriter, reply: Reply, protocol: Protocol): v
   else if (typeof reply === 'string') writer.latin1(`$${reply.length}\r\n${reply}\r\n`)
   else if (reply instanceof CommandError) writer.latin1(`-${printable(reply.message)}\r\n`)
   else if (reply instanceof Encoded) writer.raw(reply.bytes)
+  else if (reply instanceof Slices) encodeSlices(writer, reply, protocol)
   else if (reply instanceof Replies) for (const each of reply.list) encode(writer, each, protocol)
   else if (reply instanceof Verbatim) {
     if (protocol === 3) writer.latin1(`=${reply.text.length + 4}\r\ntxt:${reply.text}\r\n`)
@@ -107,6 +114,19 @@ export function encode(writer: FrameWriter, reply: Reply, protocol: Protocol): v
   } else {
     writer.latin1(headerOf(reply, protocol))
     for (const element of elementsOf(reply)) encode(writer, element, protocol)
+  }
+}
+
+function encodeSlices(writer: FrameWriter, { bytes, offsets, length, isMap }: Slices, protocol: Protocol): void {
+  writer.latin1(isMap && protocol === 3 ? `%${length / 2}\r\n` : `*${length}\r\n`)
+  for (let at = 0; at < offsets.length; at += 2) {
+    const from = offsets[at] as number
+    const to = offsets[at + 1] as number
+    writer.u8(0x24)
+    writer.latin1(String(to - from))
+    writer.u16(0x0a0d)
+    copy(writer, bytes, from, to)
+    writer.u16(0x0a0d)
   }
 }
 

@@ -1,0 +1,74 @@
+/** Sets of field names. A name stays a range of its buffer, because decoding many names would take too long. */
+import { randomInt } from 'node:crypto'
+import { KeyHash } from '../../store/key-hash.ts'
+
+/** A set of up to this many names is searched without hashing. */
+const comparedNames = 2
+/** The work of looking up a name in the hash table, and of each byte that is read, in the units of `KeyState.work`. */
+const lookupWork = 80
+const byteWork = 2
+/** The hash function has a secret, so that a client cannot choose names that collide. */
+const keyHash = new KeyHash([randomInt(2 ** 32), randomInt(2 ** 32)])
+
+/** The names in one buffer, numbered from 0 in the order in which they were added. */
+export class NameSet {
+  /** The work of all calls so far. */
+  work = 0
+  readonly #bytes: Uint8Array
+  /** The start and the end of each name. */
+  readonly #offsets: number[] = []
+  /** A hash table with linear probing. Each slot has a name's hash, and its number plus 1. */
+  readonly #table: Int32Array | undefined
+
+  constructor(bytes: Uint8Array, capacity: number) {
+    this.#bytes = bytes
+    this.#table = capacity <= comparedNames ? undefined : new Int32Array(4 << (32 - Math.clz32(capacity - 1)))
+  }
+
+  get size(): number {
+    return this.#offsets.length >>> 1
+  }
+
+  /** Adds a name unless the set has it, and returns its number. */
+  add(from: number, to: number): number {
+    const known = this.#find(this.#bytes, from, to, true)
+    return known >= 0 ? known : (this.#offsets.push(from, to) >>> 1) - 1
+  }
+
+  /** Returns the number of the name that equals a range of any buffer, or -1. */
+  numberOf(bytes: Uint8Array, from: number, to: number): number {
+    return this.#find(bytes, from, to, false)
+  }
+
+  #find(bytes: Uint8Array, from: number, to: number, isAdding: boolean): number {
+    const table = this.#table
+    if (table === undefined) {
+      for (let number = 0; number < this.size; number++) if (this.#equals(number, bytes, from, to)) return number
+      return -1
+    }
+    this.work += lookupWork + byteWork * (to - from)
+    const hash = keyHash.of(0, bytes, from, to - from)
+    const mask = table.length - 2
+    let slot = hash & mask
+    for (; table[slot + 1] !== 0; slot = (slot + 2) & mask) {
+      const number = (table[slot + 1] as number) - 1
+      if (table[slot] === hash && this.#equals(number, bytes, from, to)) return number
+    }
+    if (isAdding) {
+      table[slot] = hash
+      table[slot + 1] = this.size + 1
+    }
+    return -1
+  }
+
+  #equals(number: number, bytes: Uint8Array, from: number, to: number): boolean {
+    const own = this.#bytes
+    const shift = (this.#offsets[2 * number] as number) - from
+    if (this.#offsets[2 * number + 1] !== to + shift) return false
+    // Names often share a prefix, so they are compared from the end.
+    let at = to - 1
+    while (at >= from && bytes[at] === own[at + shift]) at--
+    this.work += byteWork * (to - at)
+    return at < from
+  }
+}
