@@ -21,6 +21,11 @@ const keyCount = 10_000
 const keys = Array.from({ length: keyCount }, (_, at) => `key:${`${at}`.padStart(12, '0')}`)
 const value = 'x'.repeat(100)
 const ioredisConcurrency = 64
+/** A fixed-window rate limiter. It returns the count and the rest of the window. */
+const limiter = `
+  local used = redis.call('INCR', KEYS[1])
+  if used == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
+  return {used, redis.call('PTTL', KEYS[1])}`
 
 const servers = {
   standalone: () => startRedis({ hasReplica: false }),
@@ -35,6 +40,7 @@ const rows = {
   'get-pipelined': benchmarkRow({ command: 'GET', clients: 50, pipeline: 16 }),
   'set-pipelined': benchmarkRow({ command: 'SET', clients: 50, pipeline: 16 }),
   incr: benchmarkRow({ command: 'INCR', clients: 1, pipeline: 100 }),
+  script: benchmarkRow({ command: 'EVALSHA', clients: 50, pipeline: 1 }),
   ioredis: {
     title: `ioredis with auto-pipelining on one connection, 80% reads, concurrency ${ioredisConcurrency}`,
     servers: ['standalone', 'node', 'fleet'],
@@ -120,21 +126,28 @@ function report(sides) {
 
 /** Returns a row that runs redis-benchmark. INCR uses a single key, which the connected node does not own. */
 function benchmarkRow({ command, clients, pipeline }) {
-  const isCounter = command === 'INCR'
   const flags = ['-c', `${clients}`, '-P', `${pipeline}`]
-  const load = async ({ name, port, counter }, previousRate = 5_000) => {
+  const load = async (target, previousRate = 5_000) => {
+    const { name, port } = target
     // redis-benchmark runs for a number of commands, so the previous round's rate decides how many fill this round.
     const count = clients * pipeline * Math.ceil((previousRate * roundMs) / 1_000 / clients / pipeline)
-    const test = isCounter ? ['INCR', counter] : ['-r', `${keyCount}`, '-d', `${value.length}`, '-t', command]
+    const test = await testOf(command, target)
     const words = ['-h', host, '-p', `${port}`, '--csv', '-n', `${count}`, ...flags, ...test]
     const { stdout, stderr } = await promisify(execFile)(benchmarkProgram, words)
     const rate = Number(/^"[^"]+","([\d.]+|inf)"/m.exec(stdout)?.[1].replace('inf', `${1_000 * count}`))
     if (!(rate > 0)) throw new Error(`${benchmarkProgram} reported no rate for ${name}: ${stdout}${stderr}`)
     return { count, rate }
   }
-  const subject = isCounter ? 'INCR of one key, on a node that does not own it' : command
-  const title = `${subject}, redis-benchmark ${flags.join(' ')}`
+  const subjects = { INCR: 'INCR of one key, on a node that does not own it', EVALSHA: 'a rate-limit script' }
+  const title = `${subjects[command] ?? command}, redis-benchmark ${flags.join(' ')}`
   return { title, servers: ['replicated', 'fleet'], needsBenchmark: true, load }
+}
+
+/** Returns the arguments that make redis-benchmark send a command. */
+async function testOf(command, { client, counter }) {
+  if (command === 'INCR') return ['INCR', counter]
+  if (command !== 'EVALSHA') return ['-r', `${keyCount}`, '-d', `${value.length}`, '-t', command]
+  return ['-r', `${keyCount}`, 'EVALSHA', await client.script('LOAD', limiter), '1', 'limit:__rand_int__', '60000']
 }
 
 async function ioredisLoad({ name, client }) {

@@ -89,6 +89,19 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/execution/presence#goneWritesMax',
     ],
   },
+  'node/resp/scripts/eval': {
+    'invalid and oversized calls are refused': ['resp/commands/scripts#scriptArgumentsMax'],
+    'a script with several keys runs on the one that it accesses': ['resp/scripts/script-host#keySearchWorkMax'],
+    'other clients are served between slow scripts, however those arrive': ['resp/scripts/fairness#slowWorkMax'],
+    'scripts cannot flood the log': ['resp/scripts/script-log#scriptLogLinesMax'],
+  },
+  'node/resp/scripts/sharing': {
+    'the cache evicts the least recently used script, and EVAL never evicts a loaded one': [
+      'resp/scripts/script-cache#cachedScriptsMax',
+      'resp/scripts/script-cache#cachedScriptBytesMax',
+    ],
+    'a silent node fails a flush, and delays other commands only briefly': ['resp/scripts/sharing#sharingMsMax'],
+  },
   'node/resp/limits': {
     'a client that keeps sending after a protocol error is disconnected': ['resp/connection#closingMs'],
     'PING and INFO show that a node cannot serve, unless it is fenced only briefly': [

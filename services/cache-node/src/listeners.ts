@@ -40,6 +40,7 @@ import type { Replicator } from './peers/replicator.ts'
 import type { Executor } from './replication/commands/executor.ts'
 import { RespListener, type RespListenerOptions } from './resp/listener.ts'
 import { operate } from './resp/operate.ts'
+import type { ScriptHost } from './resp/scripts/script-host.ts'
 import type { SharedTimer } from './runtime/shared-timer.ts'
 import type { Scans } from './scans/scans.ts'
 import { commandsRoute } from './session/commands-route.ts'
@@ -87,6 +88,7 @@ interface HealthParts extends ReadinessSource, Pick<PortParts, 'config' | 'autho
 interface CommandParts extends PortParts, StatsSource {
   readonly executor: Executor
   readonly scans: Scans
+  readonly scripts: ScriptHost
   readonly pools: BufferPools
 }
 
@@ -103,6 +105,7 @@ interface ClientPortParts extends CommandParts, HealthParts, FleetSource {
 
 /** The parts of a node that the peer port uses. */
 interface PeerPortParts extends PortParts, HealthParts {
+  readonly scripts: ScriptHost
   readonly gossipServer: PeerServer<PeerMessage, PeerMessage>
   readonly replicator: Pick<Replicator, 'server'>
 }
@@ -234,7 +237,8 @@ export function respListener(
       scans: node.scans,
       begin: (command, sink, receivedAt) => executor.begin(command, 'plain', sink, receivedAt),
       tokenOf: (key) => node.ring.tokenOfRange(key),
-      operate,
+      operate: (program, entry, time) => operate(program, entry, time, node.scripts),
+      scripts: node.scripts,
       version: () => executor.version,
       now: () => clock.now(),
       onFault: (error) => logger.error({ err: error }, 'a Redis command failed'),
@@ -257,14 +261,13 @@ export function respListener(
   })
 }
 
-/** Creates the listener for other nodes, which accepts gossip and replication streams. */
+/** Creates the listener for other nodes, which accepts the streams for gossip, replication and scripts. */
 export function peerListener(node: PeerPortParts, logger: FastifyBaseLogger): Listener {
   const self = node.config.name
-  const { gossipServer } = node
-  const { server } = node.replicator
+  const servers = [node.gossipServer, node.replicator.server, node.scripts.sharing.server]
   const connectionLimit = new ConnectionLimit({ port: 'peer', openFiles: node.openFiles, logger })
   // A peer that completes the handshake stays connected even if the process is short of file descriptors.
-  const offers = [gossipServer.offer, server.offer].map((offer) => ({
+  const offers = servers.map(({ offer }) => ({
     ...offer,
     accept: (request: IncomingMessage) => {
       const accepted = offer.accept(request)
@@ -281,8 +284,7 @@ export function peerListener(node: PeerPortParts, logger: FastifyBaseLogger): Li
   // Health checks are also served on the peer port, where they do not queue behind client connections.
   app.register(healthRoutes, healthOf(node))
   const destroy = () => {
-    gossipServer.destroy()
-    server.destroy()
+    for (const server of servers) server.destroy()
   }
   return { app, streams: { destroy } }
 }

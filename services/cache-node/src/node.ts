@@ -54,6 +54,9 @@ import type { ReplicationStatus } from './replication/status.ts'
 import { isHandedOver } from './replication/status.ts'
 import type { RespListener, RespStats } from './resp/listener.ts'
 import { operate } from './resp/operate.ts'
+import { ScriptHost } from './resp/scripts/script-host.ts'
+import { ScriptLog } from './resp/scripts/script-log.ts'
+import { ScriptSharing, sharingTickMs } from './resp/scripts/sharing.ts'
 import { Maintenance } from './runtime/maintenance.ts'
 import { NodeClock } from './runtime/node-clock.ts'
 import { SharedTimer } from './runtime/shared-timer.ts'
@@ -96,6 +99,7 @@ export class CacheNode {
   readonly executor: Executor
   readonly replicator: Replicator
   readonly scans: Scans
+  readonly scripts: ScriptHost
   readonly gossipServer: PeerServer<PeerMessage, PeerMessage>
   readonly clock = new NodeClock()
   readonly startedAt = this.clock.now()
@@ -160,6 +164,18 @@ export class CacheNode {
           'peer authentication failed: check that all nodes have the same RINGHOLD_SECRET',
         ),
     })
+    this.scripts = new ScriptHost({
+      self: config.name,
+      isEnabled: config.runsScripts !== false,
+      sharing: new ScriptSharing({
+        self: config.name,
+        fleet: config.fleet,
+        pool: this.#pool,
+        keyring: this.#keyring,
+        logger,
+      }),
+      log: new ScriptLog(logger, () => this.clock.now()),
+    })
     this.#engine = new ReplicationEngine({
       self: config.name,
       fleet,
@@ -170,7 +186,8 @@ export class CacheNode {
       random: Math.random,
       readiness: (now) => this.readiness(now),
       memory: this.#pool,
-      operate: (program, entry, { now, wallMs }) => operate(program, entry, { now, wallMs, peers: this.replicator }),
+      operate: (program, entry, { now, wallMs }) =>
+        operate(program, entry, { now, wallMs, peers: this.replicator }, this.scripts),
       settings: { dedupWritesMax: dedupWritesFor(config.memoryBytesMax), hedgeAfterMs: config.hedgeAfterMs },
     })
     this.#secretFile = watchSecretFile(config.secretFile, this.#keyring)
@@ -385,6 +402,7 @@ export class CacheNode {
     this.#stopPoolTicks = this.#timer.every(poolTickMs, () => this.pools.tick())
     this.#stopNameChecks = this.#names.watch(this.#timer)
     this.#stopObserving = this.#timer.every(observeEveryMs, () => this.#observe())
+    this.#stopWatching.push(this.#timer.every(sharingTickMs, () => this.scripts.sharing.tick()))
     this.#stopWatching.push(this.authorizer.watch(this.#timer))
     for (const files of [this.certificates?.files, this.authorizer.files, this.#secretFile])
       if (files !== undefined) this.#stopWatching.push(files.watch(this.#timer, logger))
@@ -412,7 +430,11 @@ export class CacheNode {
     await this.#gossiper?.leave()
     await this.#handOver()
     this.topologyFeed.close()
-    await Promise.all([closeWithin(this.#clients, drainMsMax), this.#resp?.close(drainMsMax)])
+    await Promise.all([
+      closeWithin(this.#clients, drainMsMax),
+      this.#resp?.close(drainMsMax),
+      this.scripts.sharing.handOver(),
+    ])
     await this.#gossiper?.depart()
     await this.#close([this.#peers], drainMsMax)
     this.#options.logger.info('stopped')
@@ -446,12 +468,14 @@ export class CacheNode {
     this.replicator.close()
     this.#gossiper?.close()
     this.gossipServer.destroy()
+    this.scripts.sharing.close()
     await Promise.all([...listeners.map((listener) => closeWithin(listener, drainMs)), this.#resp?.close(drainMs)])
   }
 
   #viewChanged(): void {
     const { view } = this
     this.#observer.viewChanged(view)
+    this.scripts.sharing.viewChanged(view)
     const hasRingChanged = this.rings.update(view)
     if (hasRingChanged) this.#options.onRingChange?.()
     const { ring } = this

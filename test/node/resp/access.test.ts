@@ -14,9 +14,13 @@ import { encoded, listenerOn, RedisClient } from './redis-client.ts'
 const scopes = ['none', 'read', 'write', 'admin'] as const
 /** One use of every command that needs authentication, by the scope that it needs. */
 const uses = {
-  none: 'PING,ECHO a,SELECT 0,TIME,INFO,CLIENT ID,COMMAND COUNT,CONFIG GET save,MULTI,DISCARD,EXEC',
-  read: 'GET k,MGET k,STRLEN k,EXISTS k,TOUCH k,TYPE k,TTL k,PTTL k,EXPIRETIME k,PEXPIRETIME k,SCAN 0,KEYS *,DBSIZE',
+  none: 'PING,ECHO a,SELECT 0,TIME,INFO,CLIENT ID,COMMAND COUNT,CONFIG GET save,MULTI,DISCARD,EXEC,SCRIPT HELP',
+  read:
+    'EVAL return 0,EVALSHA 0 0,EVAL_RO return 0,EVALSHA_RO 0 0,' +
+    'HGET h f,HMGET h f,HGETALL h,HEXISTS h f,HLEN h,HSTRLEN h f,HKEYS h,HVALS h,HSCAN h 0,GETRANGE k 0 1,' +
+    'GET k,MGET k,STRLEN k,EXISTS k,TOUCH k,TYPE k,TTL k,PTTL k,EXPIRETIME k,PEXPIRETIME k,SCAN 0,KEYS *,DBSIZE',
   write:
+    'HSET h f 1,HSETNX h g 1,HMSET h f 2,HDEL h f,HINCRBY h f 1,HINCRBYFLOAT h f 1,RENAME k r,' +
     'SET k 2,SETEX k 9 2,PSETEX k 9 2,SETNX n 2,GETSET k 2,GETEX k EX 9,GETDEL k,MSET k 2,APPEND k 2,INCR k,DECR k,' +
     'INCRBY k 2,DECRBY k 2,INCRBYFLOAT k 2,DEL k,UNLINK k,EXPIRE k 9,PEXPIRE k 9,EXPIREAT k 9,PEXPIREAT k 9,PERSIST k',
   admin: 'FLUSHDB,FLUSHALL',

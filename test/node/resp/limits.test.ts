@@ -26,6 +26,7 @@ const backend: Backend = {
   begin: (command, sink) => node.executor.begin(command, 'plain', sink),
   tokenOf: (key) => node.ring.tokenOfRange(key),
   operate,
+  scripts: node.scripts,
   version: () => node.executor.version,
   now: () => node.clock.now(),
   onFault: (error) => tap.error(error),

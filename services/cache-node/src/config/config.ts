@@ -49,6 +49,10 @@ export const variables = Type.Object({
       description: 'Port for Redis clients (RESP); 0 picks a free port (default: none, so the listener is off)',
     }),
   ),
+  RINGHOLD_SCRIPTS: Type.Enum(['0', '1'], {
+    default: '1',
+    description: 'Set to 0 to refuse the Lua scripts of Redis clients (`EVAL` and `SCRIPT`)',
+  }),
   RINGHOLD_URL: Type.Optional(
     Type.String({ description: 'URL that the node advertises to clients (default: http://HOST:PORT)' }),
   ),
@@ -211,6 +215,8 @@ export interface NodeConfig {
   readonly peerPort: number
   /** The port for Redis clients. If undefined, the node does not listen for them. */
   readonly respPort: number | undefined
+  /** Whether the node runs the Lua scripts of Redis clients. Default: true. */
+  readonly runsScripts?: boolean
   /** The URL advertised to clients. If undefined, it is derived from `host` and `port`. */
   readonly url: string | undefined
   /** The URL advertised to other nodes. If undefined, it is derived from `host` and `peerPort`. */
@@ -260,6 +266,7 @@ export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
     port: values.RINGHOLD_PORT,
     peerPort: values.RINGHOLD_PEER_PORT,
     respPort: values.RINGHOLD_RESP_PORT,
+    runsScripts: values.RINGHOLD_SCRIPTS === '1',
     url: baseUrl('RINGHOLD_URL', values.RINGHOLD_URL),
     peerUrl: baseUrl('RINGHOLD_PEER_URL', values.RINGHOLD_PEER_URL),
     seeds: seedsOf(values.RINGHOLD_SEEDS, tls?.isOptional === false ? 'https' : 'http'),

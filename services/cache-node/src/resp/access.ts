@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Authorizer } from '../auth/authorizer.ts'
-import { type AccessRequest, type Principal, unrestricted } from '../auth/principal.ts'
+import { type AccessRequest, allowed, type Principal, unrestricted } from '../auth/principal.ts'
 import { Pacer } from './pacer.ts'
 import { CommandError } from './wire/errors.ts'
 
@@ -61,6 +61,11 @@ export class Access {
     if (this.#principal !== undefined || this.#use(undefined)) return
     this.auditRefusal('RINGHOLD_UNAUTHORIZED')
     throw new CommandError('NOAUTH Authentication required.')
+  }
+
+  /** Returns whether the client has the permission for an operation. */
+  allows(access: AccessRequest): boolean {
+    return allowed(this.#principal as Principal, access)
   }
 
   /** Throws RINGHOLD_FORBIDDEN unless the client has the permission for an operation. */

@@ -1,5 +1,5 @@
 /**
- * Runs the Redis commands of an operation at the key's coordinator, as a pure function of the key's entry and the time.
+ * Runs the Redis commands of an operation at the key's coordinator, as a function of the key's entry and the time.
  * All commands see the same time, so a key cannot expire between two of them.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
@@ -7,48 +7,68 @@ import type { OperationEntry, OperationResult, OperationTime } from '../replicat
 import { KeyState } from './commands/key-state.ts'
 import { checkArity, commandOf } from './commands/table.ts'
 import { operationBytesMax } from './execution/operating.ts'
+import type { ScriptHost } from './scripts/script-host.ts'
 import { CommandError, commandErrorOf } from './wire/errors.ts'
 import { type FlatReply, flatten } from './wire/flat-reply.ts'
-import { encodeResult, encodeTooLarge, Program, resultBytes } from './wire/program.ts'
+import { encodeResult, encodeTooLarge, Program, resultBytes, Unexecuted } from './wire/program.ts'
 
 /** The most work of one operation, in the units of `KeyState.work`. It takes about 30 ms. */
 export const operationWorkMax = 33_554_432
 
 /**
  * Runs a program. If its commands exceed `operationBytesMax` of replies or `operationWorkMax`, only those before the
- * limit take effect and have a reply, but always at least one.
+ * limit take effect and have a reply, but always at least one. Without `scripts`, the program cannot call scripts.
  */
-export function operate(bytes: Uint8Array, stored: OperationEntry | undefined, time: OperationTime): OperationResult {
+export function operate(
+  bytes: Uint8Array,
+  stored: OperationEntry | undefined,
+  time: OperationTime,
+  scripts?: ScriptHost,
+): OperationResult {
   const program = new Program(bytes)
   const state = new KeyState(stored, program, time)
   const replies: FlatReply[] = []
   let { entry, isWritten, hits, misses } = state
   let replyBytes = 0
+  const admitsSlow = scripts?.admitsSlow(program) === true
   while (state.work < operationWorkMax) {
-    const reply = applyNext(program, state)
+    const reply = applyNext(program, state, scripts, admitsSlow)
     if (reply === undefined) break
+    if (reply instanceof Unexecuted) return unchanged(stored, reply.result)
     const total = replyBytes + resultBytes(reply)
     if (total > operationBytesMax && replies.length > 0) break
     replies.push(reply)
     replyBytes = total
     ;({ entry, isWritten, hits, misses } = state)
   }
-  if (replyBytes > program.replyBytesMax)
-    return { isWritten: false, entry: stored, reply: encodeTooLarge(replyBytes), hits: 0, misses: 0 }
+  if (replyBytes > program.replyBytesMax) return unchanged(stored, encodeTooLarge(replyBytes))
   return { isWritten, entry, reply: encodeResult(replies, replyBytes), hits, misses }
+}
+
+function unchanged(entry: OperationEntry | undefined, reply: Uint8Array): OperationResult {
+  return { isWritten: false, entry, reply, hits: 0, misses: 0 }
 }
 
 /**
  * Runs the program's next command, and returns its reply or its error. A command that throws changes nothing. Returns
  * undefined after the last command.
  */
-function applyNext(program: Program, state: KeyState): FlatReply | undefined {
+function applyNext(
+  program: Program,
+  state: KeyState,
+  scripts: ScriptHost | undefined,
+  admitsSlow: boolean,
+): FlatReply | Unexecuted | undefined {
   const { entry, isWritten } = state
   try {
     const request = program.next()
     if (request === undefined) return undefined
     const command = commandOf(request)
     checkArity(command, request)
+    if (command.script !== undefined && scripts !== undefined) {
+      const reply = scripts.run(request, state, program, admitsSlow)
+      return reply instanceof Unexecuted ? reply : flatten(reply, program.protocol, state)
+    }
     if (command.apply === undefined) throw new CommandError(`ERR '${command.name}' is not a command on one key`)
     return flatten(command.apply(state, { command, request }), program.protocol, state)
   } catch (error) {

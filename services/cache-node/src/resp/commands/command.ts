@@ -48,6 +48,8 @@ export interface Command {
   readonly plain?: (call: Call, key: Key, keyAt: number) => Step | undefined
   /** Validates the arguments of all keys before any key is changed. */
   readonly check?: (call: Call) => void
+  /** Set if the command calls a script, which its first argument gives as source or as a SHA-1. */
+  readonly script?: { readonly isSha: boolean; readonly isReadOnly: boolean }
   /** Whether the reply lists the replies for the keys. Otherwise their numbers are added up. */
   readonly isList?: boolean
   /** Whether the command adds to a value, so that it cannot undo a later write if it is delayed. */
@@ -101,6 +103,9 @@ export interface ClientState {
      */
     authenticate(token: string): boolean
     reset(): void
+    allows(access: AccessRequest): boolean
+    /** Throws RINGHOLD_FORBIDDEN unless the client has the permission for an operation. */
+    check(access: AccessRequest): void
     /** Writes the clearing of a cache to the audit log. */
     auditClear(cache: string): void
   }

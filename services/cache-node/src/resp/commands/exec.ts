@@ -10,11 +10,13 @@ import type { Key } from '../execution/key.ts'
 import { listElements } from '../execution/list-elements.ts'
 import { Operating } from '../execution/operating.ts'
 import { DeferredReply, errorReplyOf, type Part, Sequence, Stage, Step, Total, type Work } from '../execution/steps.ts'
+import { CommandError } from '../wire/errors.ts'
 import { arrayOf, noReply } from '../wire/reply.ts'
 import type { Call } from './command.ts'
 import { keyCommandOf, workOf } from './each-key.ts'
 import { Folds } from './folds.ts'
 import type { QueuedCalls } from './queued-calls.ts'
+import { fetchScripts, planScript } from './scripts.ts'
 
 /**
  * The most commands of a `MULTI` that take effect strictly in order. A longer one is a bulk load, which keeps only the
@@ -28,12 +30,14 @@ export const comparedKeysMax = 16
 export function* execParts(calls: QueuedCalls): Generator<Part> {
   const folds = new Folds(calls)
   yield* folds.find()
+  yield* fetchScripts(calls)
   yield arrayOf(calls.length)
   let before: Stage | undefined
   for (let index = 0; index < calls.length; ) {
     const stage = calls.length <= orderedCommandsMax ? new Stage(before) : undefined
-    const end = yield* endOfRun(calls, index)
-    const parts = end - index > 1 ? runParts(calls, folds, index, end) : callParts(calls, folds, index)
+    const key = index + 1 < calls.length ? onlyKeyOf(calls.callAt(index)) : undefined
+    const end = yield* endOfRun(calls, index, key)
+    const parts = end - index > 1 ? runParts(calls, folds, key as Key, index, end) : callParts(calls, folds, index)
     for (const part of parts) {
       if (stage !== undefined && part instanceof Step && part.token >= 0) {
         part.stage = stage
@@ -49,12 +53,11 @@ export function* execParts(calls: QueuedCalls): Generator<Part> {
  * Returns the index after the neighbouring commands on one key that start at `first`. Commands between them that use
  * no key, such as `PING`, do not end the run.
  */
-function* endOfRun(calls: QueuedCalls, first: number): Generator<Part, number> {
-  const key = first + 1 < calls.length ? onlyKeyOf(calls.callAt(first)) : undefined
+function* endOfRun(calls: QueuedCalls, first: number, key: Key | undefined): Generator<Part, number> {
   let end = first + 1
   for (let index = end; key !== undefined && index < calls.length; index++) {
     if (calls.commandAt(index).access !== undefined) {
-      if (!onlyKeyOf(calls.callAt(index))?.equals(key)) break
+      if (!onlyKeyOf(calls.callAt(index), key)?.equals(key)) break
       end = index + 1
     }
     yield noReply
@@ -62,8 +65,15 @@ function* endOfRun(calls: QueuedCalls, first: number): Generator<Part, number> {
   return end
 }
 
-/** Returns a call's key, or undefined if it has none or several different ones, or cannot join an operation. */
-function onlyKeyOf(call: Call): Key | undefined {
+/**
+ * Returns a call's key, or undefined if it has none or several different ones, or cannot join an operation. A script that
+ * is refused, or that has no keys, takes the key of the commands before it.
+ */
+function onlyKeyOf(call: Call, before?: Key): Key | undefined {
+  if (call.command.script !== undefined) {
+    const planned = planScript(call)
+    return planned instanceof CommandError ? before : (planned.key ?? before)
+  }
   const { keyStep, request } = call
   if (call.command.apply === undefined || keyStep === 0 || request.count > 1 + keyStep * comparedKeysMax)
     return undefined
@@ -84,8 +94,7 @@ function partsOf(work: Work): Iterable<Part> {
 }
 
 /** Returns the steps for the commands from `first` up to `end`, which all have the same key or none. */
-function* runParts(calls: QueuedCalls, folds: Folds, first: number, end: number): Generator<Part> {
-  const key = calls.callAt(first).key()
+function* runParts(calls: QueuedCalls, folds: Folds, key: Key, first: number, end: number): Generator<Part> {
   let step = new Operating(key)
   for (let index = first; index < end; index++) {
     const call = calls.callAt(index)
@@ -96,7 +105,7 @@ function* runParts(calls: QueuedCalls, folds: Folds, first: number, end: number)
     const folded = folds.replyAt(index)
     if (folded !== undefined) step.addReply(folded)
     else if (call.keyStep > 0) addCall(step, call, (keyAt) => folds.take(index, keyAt))
-    else {
+    else if (call.command.script === undefined || !addScript(step, call, key)) {
       const work = workOf(call)
       if (work instanceof Step || work instanceof Sequence) {
         yield step
@@ -107,6 +116,15 @@ function* runParts(calls: QueuedCalls, folds: Folds, first: number, end: number)
     yield noReply
   }
   yield step
+}
+
+/** Adds a call of a script to a step. Returns false if the script has chosen another of its keys this time. */
+function addScript(step: Operating, call: Call, key: Key): boolean {
+  const planned = planScript(call)
+  if (planned instanceof CommandError) step.addReply(planned)
+  else if (planned.key === undefined || planned.key.equals(key)) step.add(planned)
+  else return false
+  return true
 }
 
 function addCall(step: Operating, call: Call, foldOf: (keyAt: number) => ReturnType<Folds['take']>): void {

@@ -2,10 +2,12 @@
  * Folds an `EXPIRE` inside `MULTI` into the last write of its key, although other commands come between them. The write
  * then sets value and TTL together, so that a crash cannot leave the key without its TTL.
  */
+import { longKeyBytesMax } from '@ringhold/sdk/protocol'
 import type { KeyCommand } from '../execution/operating.ts'
 import { type Part, Total } from '../execution/steps.ts'
 import { CommandError } from '../wire/errors.ts'
 import { noReply } from '../wire/reply.ts'
+import { firstKeyAt } from '../wire/script-call.ts'
 import type { Call } from './command.ts'
 import { keyCommandOf } from './each-key.ts'
 import { Expire, expireUnits } from './expiry.ts'
@@ -35,7 +37,9 @@ export class Folds {
     const expires = new Map<string, number>()
     let searched = 0
     for (let index = calls.length - 1; index >= 0; index--) {
-      const { name, access, keys } = calls.commandAt(index)
+      const { name, access, keys, script } = calls.commandAt(index)
+      // A script may read or set the TTL of any of its keys.
+      if (script !== undefined && expires.size > 0) yield* forgetKeys(calls.callAt(index), expires)
       if (access === 'clear') expires.clear()
       const isIrrelevant = keys === undefined || (access === 'get' && !ttlReads.has(name))
       if (isIrrelevant || (expires.size === 0 && !expireUnits.has(name))) continue
@@ -67,6 +71,16 @@ export class Folds {
     const total = this.#replies.get(index)
     this.#replies.delete(index)
     return total
+  }
+}
+
+/** Removes the keys of a script's call from a map. */
+function* forgetKeys(call: Call, expires: Map<string, number>): Generator<Part> {
+  const { request } = call
+  const end = Math.min(request.count, firstKeyAt + Number(request.integer(2) ?? 0))
+  for (let keyAt = firstKeyAt; keyAt < end; keyAt++) {
+    if (request.lengthOf(keyAt) <= longKeyBytesMax) expires.delete(call.key(keyAt).id)
+    yield noReply
   }
 }
 

@@ -24,10 +24,7 @@ export const serverCommands: readonly Command[] = [
     name: 'time',
     arity: 1,
     summary: 'Returns the Unix time of this node, in seconds and microseconds.',
-    run: () => {
-      const now = Date.now()
-      return [String(Math.floor(now / 1_000)), String((now % 1_000) * 1_000)]
-    },
+    run: () => timeReplyOf(Date.now()),
   },
   withSubcommands({ name: 'config', summary: 'Reads settings.' }, [
     { name: 'get', arity: -3, summary: 'Returns the settings whose names match a pattern.', run: sliced(configGet) },
@@ -146,4 +143,9 @@ function* configGet({ request, client, cache }: Call): Sliced<Work> {
 
 function inMebibytes(bytes: number): string {
   return `${(bytes / 2 ** 20).toFixed(2)}M`
+}
+
+/** Returns the reply of `TIME` for a Unix time in milliseconds. */
+export function timeReplyOf(wallMs: number): string[] {
+  return [String(Math.floor(wallMs / 1_000)), String((wallMs % 1_000) * 1_000)]
 }

@@ -8,6 +8,7 @@ import { counterCommands } from './counters.ts'
 import { databaseCommands } from './databases.ts'
 import { hashCommands } from './hashes.ts'
 import { keyCommands } from './keys.ts'
+import { scriptCommands } from './scripts.ts'
 import { serverCommands } from './server.ts'
 import { stringCommands } from './strings.ts'
 import { withSubcommands } from './subcommands.ts'
@@ -42,6 +43,7 @@ const groups: Readonly<Record<string, readonly Command[]>> = {
   hash: hashCommands,
   generic: [...keyCommands, ...databaseCommands],
   transactions: transactionCommands,
+  scripting: scriptCommands,
   connection: connectionCommands,
   server: [...serverCommands, commandCommand],
 }
@@ -94,8 +96,8 @@ function namedIn(request: Request): readonly (Command | undefined)[] {
   return Array.from({ length: request.count - 2 }, (_, at) => byName.get(request.text(at + 2).toLowerCase()))
 }
 
-function infoOf({ name, arity, access, keys, isOpen, subcommands = [] }: Command): Reply {
-  const isRead = access === 'get' || access === 'keys' || access === 'count'
+function infoOf({ name, arity, access, keys, isOpen, script, subcommands = [] }: Command): Reply {
+  const isRead = script?.isReadOnly ?? (access === 'get' || access === 'keys' || access === 'count')
   const flags = access === undefined ? (isOpen ? ['no_auth'] : []) : [isRead ? 'readonly' : 'write']
   const lastKey = keys === 'first' ? 1 : Math.max(-1, arity - 1)
   const positions = keys === undefined ? [0, 0, 0] : [1, lastKey, keys === 'pairs' ? 2 : 1]

@@ -4,6 +4,7 @@ import type { CommandResult, DeferredResult } from '../../replication/commands/c
 import type { Operate } from '../../replication/commands/operation.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Scans } from '../../scans/scans.ts'
+import type { ScriptHost } from '../scripts/script-host.ts'
 
 /** The interface through which Redis commands use their node. */
 export interface Backend {
@@ -21,6 +22,7 @@ export interface Backend {
   readonly tokenOf: (key: { readonly bytes: Uint8Array; readonly from: number; readonly to: number }) => number
   /** Runs the program of an operation on an entry, as a coordinator does. */
   readonly operate: Operate
+  readonly scripts: ScriptHost
   /** Returns a version that is at least as high as that of every write that this node has seen. */
   readonly version: () => Version
   /** Returns the node's monotonic time in milliseconds. */

@@ -18,6 +18,7 @@ import {
 import type { OperationEntry } from '../../replication/commands/operation.ts'
 import { replyType } from '../../replication/dedup/saved-replies.ts'
 import { parseInteger } from '../wire/integer.ts'
+import { Program } from '../wire/program.ts'
 import { isConflict, type Receiver, retryMsMax, submit } from './attempts.ts'
 import type { Backend } from './backend.ts'
 import type { Key } from './key.ts'
@@ -99,6 +100,8 @@ export class CasFallback {
     before: OperationEntry,
     after: OperationEntry | undefined,
   ): after is OperationEntry {
+    // A script may add only while the count is below a limit, which two sample runs cannot show.
+    if (batch.some(({ program }) => new Program(program).scriptFlags !== 0)) return false
     const [from, to] = [parseInteger(before.value), after && parseInteger(after.value)]
     if (from === undefined || to === undefined || (before.expiresAt && !after?.expiresAt)) return false
     const next = this.#operate(batch, withCount(before, from + 1n)).entry

@@ -7,7 +7,15 @@
 import { type Hit, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import { CommandError } from '../wire/errors.ts'
-import { commandBytes, decodeResult, encodeProgram, type KeyArguments } from '../wire/program.ts'
+import {
+  commandBytes,
+  decodeResult,
+  encodeProgram,
+  type KeyArguments,
+  scriptFlags,
+  Unexecuted,
+  unexecutedIn,
+} from '../wire/program.ts'
 import { noReply, type Protocol, Replies, type Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 import { submit } from './attempts.ts'
@@ -52,7 +60,7 @@ interface Insertion {
 }
 
 export class Operating extends GuardedStep {
-  readonly #key: Key
+  readonly #key: Key | undefined
   readonly #commands: KeyCommand[] = []
   #insertions: Insertion[] | undefined
   #inserted = 0
@@ -64,10 +72,15 @@ export class Operating extends GuardedStep {
   /** The bytes that the coordinator has said the replies need, and the part of them that is reserved on this node. */
   #neededBytes = 0
   #reservedBytes = 0
+  #scriptFlags = 0
+  /** Ends the turn that the step has after it was postponed. */
+  #endTurn: (() => void) | undefined
 
-  constructor(key: Key) {
-    super(key.token, false)
+  /** Without a key, the step is for a script that only computes, and runs on this node. */
+  constructor(key: Key | undefined) {
+    super(key?.token ?? -1, false)
     this.#key = key
+    if (key === undefined) this.state = 'deferred'
   }
 
   hasCapacityFor({ memoryBytes }: Request): boolean {
@@ -78,6 +91,7 @@ export class Operating extends GuardedStep {
   add(command: KeyCommand): void {
     this.#commands.push(command)
     this.#bytes += commandBytes(command)
+    if (command.script !== undefined) this.#scriptFlags |= scriptFlags.hasScripts
     this.isWrite ||= command.effect !== 'reads'
     this.#overwrites ||= command.effect === 'overwrites'
   }
@@ -92,12 +106,27 @@ export class Operating extends GuardedStep {
   merge(next: Operating): boolean {
     const isSmall = this.#commands.length < mergedCommandsMax && this.#bytes + next.#bytes <= mergedBytesMax
     if (!isSmall || next.#commands.length > 1 || next.#insertions || next.stage !== this.stage) return false
-    if (!next.#key.equals(this.#key)) return false
+    if (this.#key === undefined || !next.#key?.equals(this.#key)) return false
     for (const command of next.#commands) this.add(command)
     return true
   }
 
   start(): void {
+    if (this.#scriptFlags & scriptFlags.hasTurn) this.#awaitTurn()
+    else this.#attempt()
+  }
+
+  #awaitTurn(): void {
+    const { backend } = this.host
+    backend.scripts.turns.wait((end) => {
+      if (this.caller.destroyed) return end()
+      this.#endTurn = end
+      this.acceptedAt = backend.now()
+      this.#attempt()
+    })
+  }
+
+  #attempt(): void {
     const { output, largeReplies } = this.host
     if (this.#replies.length > 0) output.write(new Replies(this.#replies.splice(0)))
     // The value may grow before the next attempt, as it does while other clients append to it.
@@ -115,13 +144,18 @@ export class Operating extends GuardedStep {
     const commands = this.#answered === 0 ? this.#commands : this.#commands.slice(this.#answered)
     const usualBytes = Math.min(largeReplyBytes, Math.max(smallReplyBytes, 2 * expectedBytes))
     const replyBytesMax = Math.max(neededBytes, usualBytes + replyBytesPerCommand * commands.length)
-    const { cache } = this.#key
+    const cache = this.#key?.cache ?? ''
     const valueBytesMax = valueBytesMaxOf(backend.caches, cache)
     // `HELLO` is a step of its own, so all commands of an operation have the same protocol.
     const { protocol } = commands[0] as KeyCommand
     const settings = { replyBytesMax, valueBytesMax, defaultTtlMs: backend.caches.get(cache)?.ttlMs, protocol, cache }
+    const program = encodeProgram(settings, commands, this.#scriptFlags)
+    if (this.#key === undefined) {
+      this.#runHere(program)
+      return
+    }
     const command = this.#key.command(this.isWrite ? 'set' : 'get')
-    command.operation = encodeProgram(settings, commands)
+    command.operation = program
     command.contentType = 'application/octet-stream'
     command.valueBytesMax = replyBytesMax
     if (this.#overwrites) command.guard = presence.guard
@@ -129,24 +163,38 @@ export class Operating extends GuardedStep {
     submit(backend, command, this)
   }
 
+  #runHere(program: Uint8Array): void {
+    try {
+      this.#receive(this.host.backend.operate(program, undefined, { now: 0, wallMs: Date.now() }).reply)
+    } catch (error) {
+      this.reject(error)
+    }
+  }
+
   override reject(error: unknown): void {
     const program = this.command?.operation
     const isOldNode = error instanceof RingholdError && error.code === 'RINGHOLD_UNSUPPORTED' && error.executed === 'no'
-    if (isOldNode && program !== undefined) this.host.fallback.run(this.#key, program, this)
+    if (isOldNode && program !== undefined) this.host.fallback.run(this.#key as Key, program, this)
     else this.#fail(errorReplyOf(error, this.host.backend))
   }
 
   protected completed(outcome: Outcome): void {
-    const result = decodeResult((outcome as Hit).value)
-    if (typeof result !== 'number') {
+    this.#receive((outcome as Hit).value)
+  }
+
+  #receive(bytes: Uint8Array): void {
+    const result = unexecutedIn(bytes) ?? decodeResult(bytes)
+    if (Array.isArray(result)) {
       this.#deliver(result)
       return
     }
     this.#release()
-    this.#neededBytes = result
-    this.host.expect(Math.min(result, largeReplyBytes))
-    this.state = 'deferred'
-    this.host.changed(this)
+    if (typeof result === 'number') {
+      this.#neededBytes = result
+      this.host.expect(Math.min(result, largeReplyBytes))
+    } else this.#scriptFlags |= result === Unexecuted.postponed ? scriptFlags.hasTurn : scriptFlags.hasSources
+    // The pipeline would not notice that a step is deferred again while it is starting that step.
+    queueMicrotask(() => this.#defer())
   }
 
   protected lost(): void {
@@ -183,13 +231,18 @@ export class Operating extends GuardedStep {
   #release(): void {
     if (this.#reservedBytes > 0) this.host.largeReplies.release(this.#reservedBytes)
     this.#reservedBytes = 0
+    this.#endTurn?.()
+    this.#endTurn = undefined
   }
 
   /** Lets the pipeline start the step again after a moment, in which the node serves other clients. */
   #deferLater(): void {
-    setTimeout(() => {
-      this.state = 'deferred'
-      this.host.changed(this)
-    }, 1)
+    this.#release()
+    setTimeout(() => this.#defer(), 1)
+  }
+
+  #defer(): void {
+    this.state = 'deferred'
+    this.host.changed(this)
   }
 }

@@ -3,17 +3,19 @@
  * travel between nodes. Numbers are little-endian.
  *
  *      program    reply bytes max u32 · value bytes max u32 · default TTL u53 (0: none) · protocol u8 ·
- *                 cache chars u8 · cache · command …
- *      command    count u32 · (bytes u32 · argument) …          the key is left empty
+ *                 script flags u8 · cache chars u8 · cache · command …
+ *      command    count u32 · (bytes u32 · argument) …          the key is left empty; for a script, see script-call.ts
  *      result     (tag u8 · payload) …                          one per command that was executed
  *
- * A result can instead be the one tag `tooLarge`, with the number of bytes that the replies need.
+ * A result can instead be the one tag `tooLarge`, with the number of bytes that the replies need, or the tag
+ * of another reason why nothing was executed.
  */
 import { FrameWriter } from '@ringhold/sdk/protocol'
 import { CommandError } from './errors.ts'
 import type { FlatReply } from './flat-reply.ts'
 import { Encoded, ok, type Protocol, Raw, type Reply } from './reply.ts'
 import { latin1Of, Request } from './request.ts'
+import { type ScriptCall, scriptCallBytes, writeScriptCall } from './script-call.ts'
 
 /** The settings of the node that has the client's connection, which the coordinator enforces. */
 export interface ProgramSettings {
@@ -31,36 +33,70 @@ export interface KeyArguments {
   readonly request: Request
   readonly from: number
   readonly to: number
+  /** Set if the command calls a script. */
+  readonly script?: ScriptCall
 }
 
-const settingsBytes = 18
-const tags = { null: 0, ok: 1, byte: 2, integer: 3, bytes: 4, raw: 5, error: 6, tooLarge: 7, encoded: 8 } as const
+/**
+ * The bits that say whether a program calls scripts, whether it includes their sources, and whether it has waited for
+ * its turn (see scripts/fairness.ts).
+ */
+export const scriptFlags = { hasScripts: 1, hasSources: 2, hasTurn: 4 } as const
+
+const settingsBytes = 19
+const tags = {
+  null: 0,
+  ok: 1,
+  byte: 2,
+  integer: 3,
+  bytes: 4,
+  raw: 5,
+  error: 6,
+  tooLarge: 7,
+  encoded: 8,
+  unknownScript: 9,
+  postponed: 10,
+} as const
 /** Programs up to this size are cut from one shared buffer. */
 const smallProgramBytes = 2_048
 const shared = new FrameWriter()
 
+/** A reason why an operation with scripts has changed nothing, and must be sent again. */
+export class Unexecuted {
+  static readonly unknownScript = new Unexecuted(tags.unknownScript)
+  static readonly postponed = new Unexecuted(tags.postponed)
+  readonly result: Uint8Array
+
+  constructor(tag: number) {
+    this.result = Uint8Array.of(tag)
+  }
+}
+
 /** Returns the bytes that a command takes in a program. */
-export function commandBytes({ request, from, to }: KeyArguments): number {
-  let bytes = 12 + request.lengthOf(0)
+export function commandBytes({ request, from, to, script }: KeyArguments, hasSource = true): number {
+  let bytes = 12 + request.lengthOf(0) + (script === undefined ? 0 : scriptCallBytes(script, hasSource))
   for (let index = from; index < to; index++) bytes += 4 + request.lengthOf(index)
   return bytes
 }
 
-export function encodeProgram(settings: ProgramSettings, commands: readonly KeyArguments[]): Uint8Array {
+export function encodeProgram(settings: ProgramSettings, commands: readonly KeyArguments[], flags = 0): Uint8Array {
+  const hasSources = (flags & scriptFlags.hasSources) !== 0
   const { cache } = settings
   let bytes = settingsBytes + cache.length
-  for (const command of commands) bytes += commandBytes(command)
+  for (const command of commands) bytes += commandBytes(command, hasSources)
   const writer = bytes <= smallProgramBytes ? shared : new FrameWriter(bytes)
   writer.u32(settings.replyBytesMax)
   writer.u32(settings.valueBytesMax)
   writer.u53(settings.defaultTtlMs ?? 0)
   writer.u8(settings.protocol)
+  writer.u8(flags)
   writer.u8(cache.length)
   writer.latin1(cache)
-  for (const { request, from, to } of commands) {
+  for (const { request, from, to, script } of commands) {
     writer.u32(2 + to - from)
     writeArgument(writer, request, 0)
-    writer.u32(0)
+    if (script === undefined) writer.u32(0)
+    else writeScriptCall(writer, script, hasSources)
     for (let index = from; index < to; index++) writeArgument(writer, request, index)
   }
   return writer === shared ? writer.take() : writer.bytes
@@ -101,6 +137,7 @@ export class Program implements ProgramSettings {
   readonly valueBytesMax: number
   readonly defaultTtlMs: number | undefined
   readonly protocol: Protocol
+  readonly scriptFlags: number
   readonly #bytes: Uint8Array
   #at: number
 
@@ -109,6 +146,7 @@ export class Program implements ProgramSettings {
     this.valueBytesMax = u32At(bytes, 4)
     this.defaultTtlMs = u32At(bytes, 8) + u32At(bytes, 12) * 2 ** 32 || undefined
     this.protocol = bytes[16] === 3 ? 3 : 2
+    this.scriptFlags = bytes[settingsBytes - 2] as number
     this.#bytes = bytes
     this.#at = settingsBytes + (bytes[settingsBytes - 1] as number)
   }
@@ -157,6 +195,12 @@ export function encodeResult(replies: readonly FlatReply[], bytes: number): Uint
 /** Encodes the result of an operation that has changed nothing, because its replies need this many bytes. */
 export function encodeTooLarge(bytes: number): Uint8Array {
   return Uint8Array.of(tags.tooLarge, bytes, bytes >>> 8, bytes >>> 16, bytes >>> 24)
+}
+
+/** Returns the reason why a result has no replies, if it concerns scripts. */
+export function unexecutedIn(bytes: Uint8Array): Unexecuted | undefined {
+  if (bytes[0] === tags.unknownScript) return Unexecuted.unknownScript
+  return bytes[0] === tags.postponed ? Unexecuted.postponed : undefined
 }
 
 /** Returns the replies in a result, or the number of bytes that they need if they were too large. */

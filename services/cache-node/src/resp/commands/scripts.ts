@@ -1,0 +1,200 @@
+/** `EVAL` and `SCRIPT` on the client's node, which finds the script and its key. The key's coordinator runs it. */
+import { longKeyBytesMax, RingholdError } from '@ringhold/sdk/protocol'
+import type { Key } from '../execution/key.ts'
+import { type KeyCommand, Operating, operationBytesMax } from '../execution/operating.ts'
+import { Barrier, errorReplyOf, type Part, Sequence, type Work } from '../execution/steps.ts'
+import { compileScript } from '../lua/runtime.ts'
+import { type Script, scriptOf } from '../lua/script.ts'
+import { cachedScriptsMax } from '../scripts/script-cache.ts'
+import type { ScriptSharing } from '../scripts/sharing.ts'
+import { CommandError } from '../wire/errors.ts'
+import { noReply, ok } from '../wire/reply.ts'
+import type { Request } from '../wire/request.ts'
+import { firstKeyAt, keysEndOf, shaChars } from '../wire/script-call.ts'
+import type { Call, Command } from './command.ts'
+import type { QueuedCalls } from './queued-calls.ts'
+import { withSubcommands } from './subcommands.ts'
+
+/** The most keys and arguments of one call of a script. */
+export const scriptArgumentsMax = 16_384
+
+const noScript = new CommandError('NOSCRIPT No matching script. Please use EVAL.')
+/** No cache can have this name, so an access token's permission for it is the one for all caches. */
+const allCaches = '*'
+
+/** A call needs only the permission to read. The commands inside the script are checked when they run. */
+const evaluating = { arity: -3, access: 'get', run: evaluate } as const
+
+export const scriptCommands: readonly Command[] = [
+  {
+    name: 'eval',
+    ...evaluating,
+    script: { isSha: false, isReadOnly: false },
+    summary: 'Runs a Lua script on one key.',
+  },
+  { name: 'evalsha', ...evaluating, script: { isSha: true, isReadOnly: false }, summary: 'Runs a cached script.' },
+  {
+    name: 'eval_ro',
+    ...evaluating,
+    script: { isSha: false, isReadOnly: true },
+    summary: 'Runs a Lua script that only reads.',
+  },
+  {
+    name: 'evalsha_ro',
+    ...evaluating,
+    script: { isSha: true, isReadOnly: true },
+    summary: 'Runs a cached script that only reads.',
+  },
+  withSubcommands({ name: 'script', summary: 'Manages the script cache of the fleet.' }, [
+    { name: 'load', arity: 3, access: 'get', summary: 'Caches a script, and returns its SHA-1.', run: load },
+    { name: 'exists', arity: -3, access: 'get', summary: 'Returns whether scripts are cached.', run: exists },
+    { name: 'flush', arity: -2, access: 'clear', summary: 'Removes all scripts from all nodes.', run: flush },
+  ]),
+]
+
+/** A call of a script that is ready to join an operation on its key. Without a key, it can join any operation. */
+export interface PlannedScript extends KeyCommand {
+  readonly key: Key | undefined
+}
+
+/** Finds the script and the key of a call on this node, or returns the error that refuses the call. */
+export function planScript(call: Call): PlannedScript | CommandError {
+  try {
+    return plan(call)
+  } catch (error) {
+    return errorReplyOf(error, call.client.backend)
+  }
+}
+
+/** Returns a step that fetches the scripts of a transaction that this node lacks, if there are any. */
+export function* fetchScripts(calls: QueuedCalls): Generator<Part> {
+  const missing = new Set<string>()
+  for (let index = 0; index < calls.length && missing.size < cachedScriptsMax; index++) {
+    if (!calls.commandAt(index).script?.isSha) continue
+    const { request, client } = calls.callAt(index)
+    const sha = shaAt(request, 1)
+    if (isMissing(client.backend.scripts.sharing, sha)) missing.add(sha)
+    yield noReply
+  }
+  if (missing.size > 0) yield fetching([...missing])
+}
+
+function evaluate(call: Call): Work {
+  const planned = planScript(call)
+  return planned === noScript && call.request.lengthOf(1) === shaChars
+    ? new Sequence(afterFetch(call))
+    : stepOf(planned)
+}
+
+function* afterFetch(call: Call): Generator<Part> {
+  yield fetching([shaAt(call.request, 1)])
+  yield stepOf(planScript(call))
+}
+
+function fetching(shas: readonly string[]): Barrier {
+  return new Barrier(({ host }) => host.backend.scripts.sharing.fetch(shas).then(() => noReply))
+}
+
+function stepOf(planned: PlannedScript | CommandError): Part {
+  if (planned instanceof CommandError) return planned
+  const step = new Operating(planned.key)
+  step.add(planned)
+  return step
+}
+
+function plan(call: Call): PlannedScript {
+  const { command, request, cache, client } = call
+  const { access, backend, protocol } = client
+  const sharing = sharingOf(call)
+  if (command.script?.isSha && request.lengthOf(1) !== shaChars) throw noScript
+  const keysEnd = keysEndOf(request)
+  checkSizes(request, keysEnd)
+  const script = command.script?.isSha ? sharing.cache.use(shaAt(request, 1)) : remembered(sharing, request)
+  if (script === undefined) throw noScript
+  if (command.script?.isReadOnly && script.hasShebang && !script.isReadOnly)
+    throw new CommandError('ERR Can not execute a script with write flag using *_ro command.')
+  const isReadOnly = command.script?.isReadOnly || script.isReadOnly
+  const writes = isReadOnly ? 'read-only' : access.allows({ type: 'set', cache }) ? 'allowed' : 'forbidden'
+  const keys = keysEnd - firstKeyAt
+  const keyAt = keys === 0 ? 0 : keys === 1 ? firstKeyAt : backend.scripts.findKey(script, request)
+  const key = keys === 0 ? undefined : call.key(keyAt)
+  const effect = writes === 'allowed' && keys > 0 ? 'overwrites' : 'reads'
+  return {
+    request,
+    from: 2,
+    to: request.count,
+    effect,
+    protocol,
+    total: undefined,
+    script: { script, keyAt, writes },
+    key,
+  }
+}
+
+function checkSizes(request: Request, keysEnd: number): void {
+  const count = request.count - firstKeyAt
+  const bytes = request.to(request.count - 1) - request.to(2)
+  if (count > scriptArgumentsMax || bytes > operationBytesMax)
+    throw new CommandError(
+      `ERR the script has ${count} keys and arguments of ${bytes} bytes, but the limits are ${scriptArgumentsMax} and ${operationBytesMax} bytes`,
+    )
+  for (let index = firstKeyAt; index < keysEnd; index++) {
+    if (request.lengthOf(index) <= longKeyBytesMax) continue
+    const detail = `the key has ${request.lengthOf(index)} bytes, but the limit is ${longKeyBytesMax}`
+    throw new RingholdError('RINGHOLD_BAD_KEY', { detail })
+  }
+}
+
+/** Returns the script of an `EVAL`, and caches it if it is new and compiles. */
+function remembered(sharing: ScriptSharing, request: Request): Script {
+  const script = scriptOf(request.view(1))
+  const known = sharing.cache.use(script.sha)
+  if (known !== undefined) return known
+  compileScript(script)
+  sharing.remember(script)
+  return script
+}
+
+function load(call: Call): Work {
+  const sharing = sharingOf(call)
+  const script = scriptOf(call.request.view(2))
+  compileScript(script)
+  return new Barrier(() => sharing.load(script).then(() => script.sha))
+}
+
+function exists(call: Call): Work {
+  const sharing = sharingOf(call)
+  const { request } = call
+  if (request.count - 2 > cachedScriptsMax)
+    throw new CommandError(`ERR at most ${cachedScriptsMax} scripts can be named`)
+  const shas = Array.from({ length: request.count - 2 }, (_, at) => shaAt(request, at + 2))
+  return new Barrier(async () => {
+    await sharing.fetch(shas.filter((sha) => isMissing(sharing, sha)))
+    return shas.map((sha) => Number(sharing.cache.peek(sha) !== undefined))
+  })
+}
+
+function flush(call: Call): Work {
+  const sharing = sharingOf(call)
+  const { request, client } = call
+  const hasMode = request.count === 3 && (request.is(2, 'sync') || request.is(2, 'async'))
+  if (request.count > 2 && !hasMode) throw new CommandError('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
+  client.access.check({ type: 'clear', cache: allCaches })
+  client.access.auditClear('(scripts)')
+  return new Barrier(() => sharing.flush().then(() => ok))
+}
+
+/** Returns the fleet's scripts. Throws if scripts are turned off. */
+function sharingOf({ client: { backend } }: Call): ScriptSharing {
+  backend.scripts.checkEnabled()
+  return backend.scripts.sharing
+}
+
+/** Returns an argument as a SHA-1. A longer argument keeps one more character, so that it matches no script. */
+function shaAt(request: Request, index: number): string {
+  return request.text(index, shaChars + 1).toLowerCase()
+}
+
+function isMissing({ cache }: ScriptSharing, sha: string): boolean {
+  return sha.length === shaChars && cache.peek(sha) === undefined
+}

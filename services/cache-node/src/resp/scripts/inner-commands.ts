@@ -1,0 +1,102 @@
+/** The commands that a script runs with `redis.call`. They are the ordinary commands on one key, and a few without keys. */
+import { RingholdError } from '@ringhold/sdk/protocol'
+import type { Command } from '../commands/command.ts'
+import type { KeyState } from '../commands/key-state.ts'
+import { timeReplyOf } from '../commands/server.ts'
+import { commandOf } from '../commands/table.ts'
+import { Total } from '../execution/steps.ts'
+import { ScriptAbort } from '../lua/limits.ts'
+import { CommandError, commandErrorOf, wrongArity } from '../wire/errors.ts'
+import { type Reply, status } from '../wire/reply.ts'
+import { Request } from '../wire/request.ts'
+import type { ScriptCall } from '../wire/script-call.ts'
+
+/** The work for each key of a command with several keys, in the units of `KeyState.work`. */
+const keyWork = 1_000
+
+const keyless: Readonly<Record<string, (request: Request, wallMs: number) => Reply>> = {
+  time: (_, wallMs) => timeReplyOf(wallMs),
+  echo: (request) => request.view(1),
+  ping: (request) => (request.count > 2 ? wrongArity('ping') : request.count === 2 ? request.view(1) : status('PONG')),
+}
+
+/** Returns the command that a script calls. Throws if there is none, or if scripts cannot use it. */
+export function innerCommandOf(request: Request): Command {
+  let command: Command
+  try {
+    command = commandOf(request)
+  } catch {
+    throw new CommandError(`ERR Unknown Redis command called from script: '${request.text(0)}'`)
+  }
+  const { name, arity, apply } = command
+  if (arity > 0 ? request.count !== arity : request.count < -arity)
+    throw new CommandError('ERR Wrong number of args calling Redis command from script')
+  if (apply === undefined && keyless[name] === undefined)
+    throw new CommandError(`ERR This Redis command is not allowed from script: '${name}'`)
+  return command
+}
+
+/** Returns the reply of a command that has no key, or undefined if it has one. */
+export function keylessReplyOf({ name, apply }: Command, request: Request, wallMs: number): Reply | undefined {
+  return apply === undefined ? keyless[name]?.(request, wallMs) : undefined
+}
+
+/** Returns whether two arguments have the same bytes. */
+export function isSameArgument(one: Request, oneAt: number, other: Request, otherAt: number): boolean {
+  const length = one.lengthOf(oneAt)
+  if (length !== other.lengthOf(otherAt)) return false
+  const [from, otherFrom] = [one.from(oneAt), other.from(otherAt)]
+  for (let at = 0; at < length; at++) if (one.bytes[from + at] !== other.bytes[otherFrom + at]) return false
+  return true
+}
+
+/** Runs a command for the script that `outer` has called. A command that throws changes nothing. */
+export function callInner(request: Request, state: KeyState, outer: Request, { keyAt, writes }: ScriptCall): Reply {
+  const command = innerCommandOf(request)
+  const reply = keylessReplyOf(command, request, state.wallMs)
+  if (reply !== undefined) return reply
+  const keyStep = command.keys === 'all' ? 1 : command.keys === 'pairs' ? 2 : request.count - 1
+  if ((request.count - 1) % keyStep !== 0) throw wrongArity(command.name)
+  for (let at = 1; at < request.count; at += keyStep)
+    if (keyAt === 0 || !isSameArgument(request, at, outer, keyAt)) throw otherKeyError(request.text(at), outer, keyAt)
+  if (command.access !== 'get' && writes !== 'allowed') throw writeError(writes, state.settings.cache)
+  const { entry, isWritten } = state
+  try {
+    return applyToEachKey(command, request, keyStep, state)
+  } catch (error) {
+    state.entry = entry
+    state.isWritten = isWritten
+    throw error instanceof RingholdError ? commandErrorOf(error) : error
+  }
+}
+
+/** Runs a command once for each time that it names the key. */
+function applyToEachKey(command: Command, request: Request, keyStep: number, state: KeyState): Reply {
+  const apply = command.apply as NonNullable<Command['apply']>
+  if (request.count === 1 + keyStep && !command.isList) return apply(state, { command, request })
+  const replies: Reply[] = []
+  for (let at = 1; at < request.count; at += keyStep) {
+    const offsets = [request.from(0), request.to(0), request.from(at), request.to(at)]
+    if (keyStep === 2) offsets.push(request.from(at + 1), request.to(at + 1))
+    state.work += keyWork
+    replies.push(apply(state, { command, request: new Request(request.bytes, 0, offsets) }))
+  }
+  if (command.isList) return replies
+  const total = new Total(false)
+  for (const reply of replies) total.add(reply)
+  return total.reply
+}
+
+function otherKeyError(accessed: string, outer: Request, keyAt: number): ScriptAbort {
+  const own = keyAt === 0 ? 'has no keys' : `runs on '${outer.text(keyAt)}'`
+  return new ScriptAbort(
+    'ERR a script may access only one key, which must be passed in KEYS, because keys are stored on different nodes. ' +
+      `This call ${own} and tried to access '${accessed}', so it has changed nothing.`,
+  )
+}
+
+function writeError(writes: ScriptCall['writes'], cache: string): CommandError {
+  if (writes === 'read-only') return new CommandError('ERR Write commands are not allowed from read-only scripts.')
+  const detail = `the caller of the script does not have write permission for the cache "${cache}"`
+  return commandErrorOf(new RingholdError('RINGHOLD_FORBIDDEN', { detail }))
+}

@@ -1,0 +1,148 @@
+/**
+ * Makes a script that one node has received known to the whole fleet.
+ *
+ *      a new script ─► is sent to every member
+ *      a new member ─► is sent every script, so scripts outlive a rolling restart
+ *      an unknown SHA-1 ─► is requested from every member, which covers the time until a script has arrived
+ *
+ * A fleet without scripts opens no connections for this.
+ */
+import type { View } from '@ringhold/sdk/membership'
+import { RingholdError } from '@ringhold/sdk/protocol'
+import type { FastifyBaseLogger } from 'fastify'
+import type { PeerBufferPool } from '../../net/peer-buffer-pool.ts'
+import type { Keyring } from '../../peers/keyring.ts'
+import { PeerServer } from '../../peers/peer-server.ts'
+import { headersTo, misaddressed } from '../../peers/replication-protocol.ts'
+import type { Script } from '../lua/script.ts'
+import { ScriptCache } from './script-cache.ts'
+import { absorb, type Delivery, ScriptPeer } from './script-peer.ts'
+import { type ScriptMessage, sharingProtocol } from './sharing-protocol.ts'
+
+/** How long a command waits for a silent node while it sends, requests or flushes scripts. */
+export const sharingMsMax = 1_000
+export const sharingTickMs = 1_000
+
+export interface ScriptSharingOptions {
+  readonly self: string
+  readonly fleet: string
+  readonly pool: PeerBufferPool
+  readonly keyring: Keyring
+  readonly logger: Pick<FastifyBaseLogger, 'debug'>
+}
+
+export class ScriptSharing {
+  readonly cache = new ScriptCache()
+  readonly server: PeerServer<ScriptMessage, ScriptMessage>
+  readonly #options: ScriptSharingOptions
+  /** The other live members, by the instance id of their process. */
+  readonly #peers = new Map<string, ScriptPeer>()
+  readonly #onProblem = (err: Error): void => this.#options.logger.debug({ err }, 'could not share scripts with a peer')
+
+  constructor(options: ScriptSharingOptions) {
+    const { self, fleet, pool, keyring } = options
+    const { cache } = this
+    this.#options = options
+    this.server = new PeerServer({
+      protocol: sharingProtocol,
+      pool,
+      keyring,
+      refusal: ({ headers }) => misaddressed(headers, { fleet, name: self }),
+      receive: (requestId, message) => {
+        absorb(cache, message)
+        const scripts = [...new Set(message.wanted)].flatMap((sha) => cache.peek(sha) ?? [])
+        this.server.answer(requestId, { clock: cache.clock, flushedAt: cache.flushedAt, wanted: [], scripts })
+      },
+      onProblem: this.#onProblem,
+    })
+  }
+
+  /** Caches the script of an `EVAL`, and sends it to the other nodes in the background. */
+  remember(script: Script): void {
+    this.cache.add({ script, stamp: this.cache.nextStamp(Date.now()), isLoaded: false })
+    for (const peer of this.#peers.values()) peer.offer(script.sha)
+  }
+
+  /** Caches the script of a `SCRIPT LOAD`, and resolves when a second node has it. */
+  async load(script: Script): Promise<void> {
+    const loaded = { script, stamp: this.cache.nextStamp(Date.now()), isLoaded: true }
+    this.cache.add(loaded)
+    await this.#broadcast(
+      (peer) => peer.exchange([loaded], []),
+      (delivery) => delivery === 'reply',
+    )
+  }
+
+  /** Copies scripts into the cache from any node that has them. */
+  async fetch(shas: readonly string[]): Promise<void> {
+    const areFound = (): boolean => shas.every((sha) => this.cache.peek(sha) !== undefined)
+    if (!areFound()) await this.#broadcast((peer) => peer.exchange([], shas), areFound)
+  }
+
+  /** Removes all scripts from all nodes. Rejects if a member has not confirmed that. */
+  async flush(): Promise<void> {
+    // The first round reads the other clocks, so that the flush covers scripts that this node has not received yet.
+    const unread = await this.#broadcast((peer) => peer.exchange([], []))
+    const stamp = this.cache.nextStamp(Date.now())
+    this.cache.merge({ clock: stamp, flushedAt: stamp })
+    const [silent] = [...unread, ...(await this.#broadcast((peer) => peer.exchange([], [])))]
+    if (silent === undefined) return
+    const detail = `${silent.name} did not confirm that it has removed its scripts`
+    throw new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: silent.name })
+  }
+
+  /** Resolves when the other nodes have received this node's scripts. */
+  async handOver(): Promise<void> {
+    await this.#broadcast((peer) => peer.catchUp())
+  }
+
+  viewChanged(view: View): void {
+    const { self, fleet, pool, keyring } = this.#options
+    const gone = new Map(this.#peers)
+    for (const { name, instance, status, urls } of view.values()) {
+      if (name === self || status === 'dead' || status === 'left' || gone.delete(instance)) continue
+      const link = { url: urls.peer, headers: headersTo({ fleet, name }), connectTimeoutMs: sharingMsMax }
+      const peer = new ScriptPeer(name, this.cache, { ...link, pool, keyring, onProblem: this.#onProblem })
+      this.#peers.set(instance, peer)
+      void peer.catchUp()
+    }
+    for (const [instance, peer] of gone) {
+      this.#peers.delete(instance)
+      peer.close()
+    }
+  }
+
+  /** Must be called every `sharingTickMs`. */
+  tick(): void {
+    for (const peer of this.#peers.values()) peer.tick()
+  }
+
+  close(): void {
+    this.viewChanged(new Map())
+    this.server.destroy()
+  }
+
+  /**
+   * Sends to all peers, and waits until all have answered, a result is enough, or the time is up. Returns the peers that
+   * may be running but have not replied.
+   */
+  #broadcast(
+    send: (peer: ScriptPeer) => Promise<Delivery>,
+    isEnough?: (delivery: Delivery) => boolean,
+  ): Promise<ScriptPeer[]> {
+    const silent = new Set(this.#peers.values())
+    return new Promise((resolve) => {
+      const finish = (): void => {
+        clearTimeout(timer)
+        resolve([...silent])
+      }
+      const timer = setTimeout(finish, sharingMsMax)
+      const sent = [...silent].map(async (peer) => {
+        const delivery = await send(peer)
+        if (delivery !== 'failed') silent.delete(peer)
+        if (isEnough?.(delivery)) finish()
+      })
+      void Promise.all(sent).then(finish)
+    })
+  }
+}

@@ -1,0 +1,80 @@
+import tap, { test } from 'tap'
+import type { CacheNode } from '#node/index.js'
+import { type Script, scriptOf } from '#node/resp/lua/script.js'
+import { cachedScriptBytesMax, cachedScriptsMax, ScriptCache } from '#node/resp/scripts/script-cache.js'
+import { until } from '#support/until.js'
+import { addNode, agree, settle } from '../../../integration/in-process-fleet.ts'
+import { RedisClient } from '../redis-client.ts'
+
+const first = await addNode(tap, [], 'n1', { respPort: 0 })
+const second = await addNode(tap, [first], 'n2', { respPort: 0 })
+await agree([first, second])
+await settle([first, second])
+const [one, two] = [new RedisClient(tap, first.respPort), new RedisClient(tap, second.respPort)]
+const returning = (number: number, bytes = 0): Script => scriptOf(Buffer.from(`return ${number}`.padEnd(bytes)))
+const has = ({ scripts }: CacheNode, { sha }: Script): boolean => scripts.sharing.cache.peek(sha) !== undefined
+
+/** Puts a script into one node's cache alone, as if it had not been sent yet. Returns its SHA-1. */
+function plant({ scripts }: CacheNode, number: number, wallMs = Date.now()): string {
+  const { cache } = scripts.sharing
+  cache.add({ script: returning(number), stamp: cache.nextStamp(wallMs), isLoaded: true })
+  return returning(number).sha
+}
+
+test('a script is sent to the other nodes, and is no entry', async (t) => {
+  t.equal(second.scripts.sharing.server.size, 0, 'a fleet without scripts has no connections for them')
+  const { sha } = returning(1)
+  t.strictSame(await one.all(['SCRIPT', 'LOAD', 'return 1'], ['EVAL', 'return 2', '0']), [sha, 2])
+  t.ok(has(second, returning(1)))
+  await until(() => has(second, returning(2)), 'the script of EVAL has arrived')
+  t.strictSame(await two.all('DBSIZE', 'FLUSHALL', `EVALSHA ${sha.toUpperCase()} 0`), [0, '+OK', 1])
+})
+
+test('a node that lacks a script gets it from another, as the receiving node or as the coordinator', async (t) => {
+  t.equal(await one.one(`EVALSHA ${plant(second, 3)} 0`), 3)
+  t.strictSame(await one.one(`SCRIPT EXISTS ${plant(second, 4)} ${returning(0).sha} ${returning(4).sha}0`), [1, 0, 0])
+  t.strictSame((await one.all('MULTI', 'INCR k', `EVALSHA ${plant(second, 5)} 1 k`, 'EXEC')).at(-1), [1, 5])
+  const calls = [...'abcdefghij'].map((key) => `EVALSHA ${plant(first, 6)} 1 ${key}`)
+  t.strictSame(await one.all(...calls), new Array(10).fill(6))
+})
+
+test('a flush removes the scripts of all nodes whatever their clocks, and later loads stay', async (t) => {
+  const sha = plant(second, 7, Date.now() + 3_600_000)
+  const flushed = second.scripts.sharing.cache.peek(sha)
+  t.equal(await one.one('SCRIPT FLUSH'), '+OK')
+  first.scripts.sharing.cache.add(flushed as NonNullable<typeof flushed>)
+  t.match(await two.all(`EVALSHA ${sha} 0`, `SCRIPT EXISTS ${returning(1).sha}`), [/^-NOSCRIPT/, [0]])
+  t.strictSame((await two.all('MULTI', ['SCRIPT', 'LOAD', 'return 7'], `EVALSHA ${sha} 0`, 'EXEC')).at(-1), [sha, 7])
+})
+
+test('a node that joins is sent all scripts', async (t) => {
+  const scripts = [10, 11, 12, 13].map((number) => returning(number, 40_000))
+  for (const script of scripts) await first.scripts.sharing.load(script)
+  const third = await addNode(t, [first], 'n3')
+  await until(() => scripts.every((script) => has(third, script)), 'the new node has the scripts')
+  t.notOk(has(third, returning(1)), 'but none that was flushed')
+})
+
+test('a silent node fails a flush, and delays other commands only briefly', async (t) => {
+  t.capture(second.scripts.sharing.server, 'answer')
+  const commands = ['SCRIPT FLUSH', `EVALSHA ${returning(0).sha} 0`, 'SCRIPT LOAD return']
+  const replies = await Promise.all(commands.map((command) => new RedisClient(t, first.respPort).one(command)))
+  t.match(replies, [/n2 did not confirm/, /^-NOSCRIPT/, /^[0-9a-f]{40}$/])
+})
+
+test('the cache evicts the least recently used script, and EVAL never evicts a loaded one', async (t) => {
+  for (const [fitting, bytes] of [
+    [cachedScriptsMax, 0],
+    [32, cachedScriptBytesMax / 32],
+  ] as const) {
+    const cache = new ScriptCache()
+    for (let number = 0; number <= fitting + 1; number++) {
+      cache.add({ script: returning(number, bytes), stamp: 1, isLoaded: number === 0 })
+      cache.use(returning(1, bytes).sha)
+    }
+    t.strictSame(
+      [0, 1, 2, 3].filter((number) => cache.peek(returning(number, bytes).sha)),
+      [0, 1, 3],
+    )
+  }
+})
