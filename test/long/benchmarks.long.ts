@@ -19,6 +19,7 @@ const benchmarks = {
   connections: ['bench/connections/main.js', '--connections', '100', '--rounds', '5'],
   memory: ['bench/memory/main.js', '--seconds', '1', '--memory', '64MiB', '--case', 'over 4 streams'],
   ring: ['bench/ring.js'],
+  scripts: ['bench/scripts.js'],
   store: ['--expose-gc', 'bench/dist/store/main.js', '--quick', '--only=flood'],
 }
 

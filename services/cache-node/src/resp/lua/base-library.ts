@@ -2,7 +2,7 @@
 import { type CFunction, globalsIndex, types } from './c-api.ts'
 import { define, extend } from './library.ts'
 import type { Stack } from './stack.ts'
-import { format, tonumber } from './wide-integers.ts'
+import { format, tonumber, withPositions } from './wide-integers.ts'
 
 /** Without `newproxy`, a script cannot create an object with a `__gc` metamethod. */
 const removed = ['dofile', 'loadfile', 'print', 'newproxy', 'getfenv', 'setfenv']
@@ -20,7 +20,13 @@ export function openStandardLibraries(stack: Stack): void {
     stack.setField(globalsIndex, name)
   }
   define(stack, globalsIndex, { load, loadstring, pcall, tonumber, unpack })
-  extend(stack, 'string', { format })
+  extend(stack, 'string', {
+    format,
+    byte: withPositions(2, 3),
+    sub: withPositions(2, 3),
+    find: withPositions(3),
+    match: withPositions(3),
+  })
 }
 
 /** Compiles source code, and pushes the function or an error message. Returns whether it succeeded. */

@@ -29,6 +29,7 @@ export interface CApi {
     grow(count: number): Pointer
   }
   readonly stackLow: { value: Pointer }
+  readonly depth: { value: number }
   spend(units: number): number
 
   __wasm_call_ctors(): void

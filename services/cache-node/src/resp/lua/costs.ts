@@ -10,18 +10,18 @@ export const costs = {
   /** A byte that is examined or hashed, and not only copied. */
   scannedByte: 8,
   /** An escape sequence in JSON. */
-  escape: 300,
+  escape: 400,
   /** A number that is formatted with a precision. */
   formattedNumber: 4000,
   /** A nested table in JSON, including the stack frames that an error would unwind. */
   nesting: 2000,
   /** A byte of a status or an error, in which control characters are replaced. */
-  messageByte: 80,
+  messageByte: 120,
   command: 10_000,
   digest: 8000,
   /** An exception or an error object. */
   error: 20_000,
-  /** A byte of the C stack that an exception unwinds. */
-  unwoundByte: 40,
+  /** A call that an exception unwinds. */
+  unwoundCall: 1200,
   logLine: 100_000,
 } as const

@@ -2,12 +2,14 @@
 import { CommandError } from '../wire/errors.ts'
 
 /** The work of a script, including its commands. One unit takes about half a nanosecond. */
-export const scriptWorkMax = 40_000_000
+export const scriptWorkMax = 30_000_000
 export const scriptBytesMax = 64 * 1024
 /** Lua's heap, including garbage that has not been collected yet. */
 export const scriptMemoryBytesMax = 8 * 1024 * 1024
 /** The interpreter's C stack, which patterns, callbacks and the parser use for recursion. */
 export const scriptStackBytesMax = 128 * 1024
+/** The calls on that stack. A call from one Lua function to another does not count. */
+export const scriptCallDepthMax = 2000
 /** A script's reply, and each command or JSON text that it builds. These are held outside Lua's heap. */
 export const scriptReplyBytesMax = 4 * 1024 * 1024
 export const scriptReplyDepthMax = 100
@@ -40,7 +42,7 @@ export function tooMuchMemory(): ScriptAbort {
 
 export function tooMuchRecursion(): ScriptAbort {
   return exceeded(
-    `recursion limit (scriptStackBytesMax, ${scriptStackBytesMax} bytes)`,
+    `recursion limit (scriptCallDepthMax, ${scriptCallDepthMax} calls, or scriptStackBytesMax, ${scriptStackBytesMax} bytes)`,
     'Use a shorter pattern or fewer nested calls.',
   )
 }

@@ -12,6 +12,7 @@ import type { CApi, CFunction, Pointer } from './c-api.ts'
 import { costs } from './costs.ts'
 import {
   ScriptAbort,
+  scriptCallDepthMax,
   scriptStackBytesMax,
   scriptWorkMax,
   tooMuchMemory,
@@ -117,6 +118,7 @@ export class Machine {
     memory.set(statics, 0)
     memory.set(heap, this.#heapStart)
     api.stackLow.value = this.#heapStart
+    api.depth.value = 0
     api.stackRestore(this.#heapStart)
     this.spend((statics.length + heap.length) >>> 2)
   }
@@ -127,6 +129,7 @@ export class Machine {
     if (!(error instanceof WebAssembly.RuntimeError)) return error
     if (this.fuel < 0) return tooMuchWork()
     if (this.api.stackLow.value < this.#heapStart - scriptStackBytesMax) return tooMuchRecursion()
+    if (this.api.depth.value > scriptCallDepthMax) return tooMuchRecursion()
     return crashed(error.message)
   }
 
@@ -164,12 +167,14 @@ export class Machine {
   #callProtected(code: Pointer, first: number, second: number): void {
     const { api } = this
     const stack = api.stackSave()
-    this.spend(costs.hostCall)
+    const depth = api.depth.value
+    this.spend(costs.value)
     try {
       this.functionAt(code)(first, second)
     } catch (error) {
       if (error !== longjmp) throw error
-      this.spend(costs.error + costs.unwoundByte * (stack - api.stackSave()))
+      this.spend(costs.error + costs.unwoundCall * (api.depth.value - depth))
+      api.depth.value = depth
       api.stackRestore(stack)
       api.setThrew(1, 0)
     }

@@ -3,7 +3,10 @@ import { scriptMessageBytesMax } from './limits.ts'
 
 /** Returns a text as one line. */
 export function lineOf(text: string): string {
-  return messageOf(text).replace(/[\r\n]/g, ' ')
+  // `replace` would return a chain of pieces, which takes many times the memory of the text.
+  return messageOf(text)
+    .split(/[\r\n]/)
+    .join(' ')
 }
 
 /** Returns a text without the line breaks at its end. */

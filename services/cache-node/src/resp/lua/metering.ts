@@ -3,15 +3,16 @@
  *
  * Every function call and loop iteration subtracts from a counter, and traps if the counter is negative. That one
  * mechanism covers Lua code, the parser, the garbage collector and C functions such as pattern matching, and `pcall`
- * cannot catch a trap. The module also gets a memory of fixed size, a bound for its C stack, and two exports:
+ * cannot catch a trap. The module also gets a memory of fixed size, bounds for its C stack, and three exports:
  *
  * - `spend(units)` subtracts from the counter, and returns the remainder.
  * - `stackLow` is the lowest address that the C stack has reached.
+ * - `depth` is the number of calls in progress. Many C functions recurse without moving the stack pointer.
  *
  * The input must have Emscripten's layout: it imports only functions, its first global is the stack pointer, and its
  * heap begins where its stack begins to grow downwards.
  */
-import { scriptMemoryBytesMax, scriptStackBytesMax } from './limits.ts'
+import { scriptCallDepthMax, scriptMemoryBytesMax, scriptStackBytesMax } from './limits.ts'
 import {
   i32,
   kinds,
@@ -30,6 +31,15 @@ import {
 interface Section {
   count: number
   items: Uint8Array
+}
+
+/** The instructions that are inserted into every function. */
+interface Checks {
+  charge(units: number): number[]
+  readonly onEntry: number[]
+  readonly beforeCall: number[]
+  readonly afterCall: number[]
+  readonly afterStackChange: number[]
 }
 
 const stackPointer = 0
@@ -51,28 +61,52 @@ export function metered(original: Uint8Array): Uint8Array {
 
   const fuel = append(sections.global, [i32, 1, op.i32Const, 0, op.end])
   const stackLow = append(sections.global, [i32, 1, op.i32Const, ...leb(stackBase), op.end])
-  const subtract = (operand: number[]): number[] =>
-    [[op.globalGet, fuel], operand, [op.i32Subtract, op.globalSet, fuel, op.globalGet, fuel]].flat()
-  const charge = (units: number): number[] => [...subtract([op.i32Const, ...leb(units)]), op.i32Const, 0, ...trapIfLess]
-  const checkStack = [
-    [op.globalGet, stackPointer, op.globalGet, stackLow, op.i32LessThan, op.if, noResult],
-    [op.globalGet, stackPointer, op.globalSet, stackLow],
-    [op.globalGet, stackPointer, op.i32Const, ...leb(stackBase - scriptStackBytesMax), ...trapIfLess],
-    [op.end],
-  ].flat()
+  const depth = append(sections.global, [i32, 1, op.i32Const, 0, op.end])
+  const checks = checksOf(fuel, depth, stackLow, stackBase - scriptStackBytesMax)
 
   const code = section(sections.code)
   const bodies = new WasmReader(code.items)
-  code.items = Buffer.concat(Array.from({ length: code.count }, () => meteredBody(bodies.sized(), charge, checkStack)))
+  code.items = Buffer.concat(Array.from({ length: code.count }, () => meteredBody(bodies.sized(), checks)))
 
   const spend = section(sections.import).count + append(sections.function, leb(append(sections.type, unaryType)))
-  const spendBody = [0, ...subtract([op.localGet, 0]), op.end]
+  const spendBody = [0, ...update(fuel, op.i32Subtract, [op.localGet, 0]), op.globalGet, fuel, op.end]
   append(sections.code, [spendBody.length, ...spendBody])
   append(sections.export, [...nameOf('spend'), kinds.function, ...leb(spend)])
   append(sections.export, [...nameOf('stackLow'), kinds.global, stackLow])
+  append(sections.export, [...nameOf('depth'), kinds.global, depth])
 
   const encoded = [...parts].map(([id, { count, items }]) => sectionOf(id, count, items))
   return Buffer.concat([Uint8Array.from(moduleHeader), ...encoded])
+}
+
+/** The first three arguments are indexes of globals. */
+function checksOf(fuel: number, depth: number, stackLow: number, stackEnd: number): Checks {
+  return {
+    charge: (units) => [
+      ...update(fuel, op.i32Subtract, constant(units)),
+      op.globalGet,
+      fuel,
+      ...constant(0),
+      ...trapIfLess,
+    ],
+    onEntry: [...constant(scriptCallDepthMax), op.globalGet, depth, ...trapIfLess],
+    beforeCall: update(depth, op.i32Add, constant(1)),
+    afterCall: update(depth, op.i32Subtract, constant(1)),
+    afterStackChange: [
+      [op.globalGet, stackPointer, op.globalGet, stackLow, op.i32LessThan, op.if, noResult],
+      [op.globalGet, stackPointer, op.globalSet, stackLow],
+      [op.globalGet, stackPointer, ...constant(stackEnd), ...trapIfLess],
+      [op.end],
+    ].flat(),
+  }
+}
+
+function constant(value: number): number[] {
+  return [op.i32Const, ...leb(value)]
+}
+
+function update(global: number, operator: number, operand: number[]): number[] {
+  return [op.globalGet, global, ...operand, operator, op.globalSet, global]
 }
 
 function sectionsOf(module: Uint8Array): Map<number, Section> {
@@ -86,17 +120,23 @@ function sectionsOf(module: Uint8Array): Map<number, Section> {
 }
 
 /** Returns a function body, preceded by its length, with the checks inserted. */
-function meteredBody(body: WasmReader, charge: (units: number) => number[], checkStack: number[]): Uint8Array {
+function meteredBody(body: WasmReader, checks: Checks): Uint8Array {
   // Each group of locals is a count and a type.
   body.skipNumbers(2 * body.number())
-  const insertions = new Map<number, number[]>()
+  const insertions = new Map([[body.at, checks.onEntry]])
+  const insert = (at: number, bytes: number[]): unknown => insertions.set(at, [...(insertions.get(at) ?? []), ...bytes])
   const blocks = [{ start: body.at, isCharged: true }]
   while (!body.isDone) {
+    const from = body.at
     const code = body.instruction()
+    if (code === op.call || code === op.callIndirect) {
+      insert(from, checks.beforeCall)
+      insert(body.at, checks.afterCall)
+    }
     if (code >= op.block && code <= op.if) blocks.push({ start: body.at, isCharged: code === op.loop })
-    if (code === op.globalSet && body.bytes[body.at - 1] === stackPointer) insertions.set(body.at, checkStack)
+    if (code === op.globalSet && body.bytes[body.at - 1] === stackPointer) insert(body.at, checks.afterStackChange)
     const ended = code === op.end ? blocks.pop() : undefined
-    if (ended?.isCharged) insertions.set(ended.start, charge(unitsOf(body.at - ended.start)))
+    if (ended?.isCharged) insert(ended.start, checks.charge(unitsOf(body.at - ended.start)))
   }
   const bytes = [...body.bytes].flatMap((byte, at) => [...(insertions.get(at) ?? []), byte])
   return Uint8Array.from([...leb(bytes.length), ...bytes])

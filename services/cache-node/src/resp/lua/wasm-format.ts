@@ -29,6 +29,7 @@ export const op = {
   f32Const: 0x43,
   f64Const: 0x44,
   i32LessThan: 0x48,
+  i32Add: 0x6a,
   i32Subtract: 0x6b,
   lastNumeric: 0xc4,
 } as const

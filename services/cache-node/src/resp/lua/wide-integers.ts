@@ -1,14 +1,29 @@
 /**
- * Replaces the parts of `string.format` and `tonumber` that use C's `long`. It has 64 bits in Redis but 32 in
+ * Replaces the parts of Lua's libraries that use C's `long`. It has 64 bits in Redis but 32 in
  * WebAssembly, where `string.format('%d', milliseconds)` would overflow.
  */
 import { type CFunction, types } from './c-api.ts'
 import { costs } from './costs.ts'
+import type { HostFunction } from './library.ts'
 import { int64Of } from './numbers.ts'
 import type { Stack } from './stack.ts'
 
 const radixes: Readonly<Record<string, number>> = { d: 10, i: 10, u: 10, o: 8, x: 16, X: 16 }
 const allBits = 2n ** 64n - 1n
+
+/** Returns a replacement for a string function, in which these arguments may be positions beyond 32 bits. */
+export function withPositions(...indexes: number[]): HostFunction {
+  return (stack, original) => {
+    for (const index of indexes) {
+      const position = stack.api.lua_tonumber(stack.thread, index)
+      if (position >= 2 ** 31 && position < 2 ** 63) {
+        stack.push(2 ** 30)
+        stack.replace(index)
+      }
+    }
+    return original(stack.thread)
+  }
+}
 
 /** Formats the integer arguments, and passes them on as strings to Lua's own function. */
 export function format(stack: Stack, original: CFunction): number {
