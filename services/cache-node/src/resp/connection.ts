@@ -126,6 +126,9 @@ export class Connection implements Caller, InputHolder, Watched {
   #parsedBytes = 0
   /** The value that `#parsedBytes` had before the oldest request whose steps have not all been started. */
   #position = 0
+  /** The position after the last `EXEC` that has begun, or 0 if the node has given up on the connection. */
+  #execEnd = 0
+  #finishTimer: NodeJS.Timeout | undefined
   /**
    * When the client was last seen to be authenticated, or when it connected. The timeout for authenticating counts from
    * this time.
@@ -182,17 +185,20 @@ export class Connection implements Caller, InputHolder, Watched {
       },
       abort: () => {
         access.close()
-        this.#close()
+        if (this.destroyed) this.#close()
+        else this.#finishTransaction()
       },
     })
   }
 
+  /** Whether the socket is closed, and no transaction is left half done. */
   get destroyed(): boolean {
-    return this.#socket.destroyed
+    if (!this.#socket.destroyed) return false
+    return this.#isClosed || (this.#pipeline.first?.position ?? this.#position) >= this.#execEnd
   }
 
   get hasGone(): boolean {
-    return this.#hasInputEnded || this.destroyed
+    return this.#hasInputEnded || this.#socket.destroyed
   }
 
   /** Bytes waiting in the socket's output buffer. */
@@ -238,7 +244,9 @@ export class Connection implements Caller, InputHolder, Watched {
   }
 
   destroy(): void {
-    this.#transport.destroy()
+    this.#execEnd = 0
+    if (this.#socket.destroyed) this.#workSoon()
+    else this.#transport.destroy()
   }
 
   /** Closes the connection if its client has stalled. Call it periodically. */
@@ -280,7 +288,17 @@ export class Connection implements Caller, InputHolder, Watched {
   /** Lets the commands in flight finish briefly, and then discards everything that the client has not received. */
   #revoke(): void {
     this.quit()
+    this.#execEnd = 0
     setTimeout(() => abortSocket(this.#socket), this.#shared.timeouts.revokedMs).unref()
+  }
+
+  /** Runs the rest of an `EXEC` whose socket has closed, for as long as any client may leave its replies unread. */
+  #finishTransaction(): void {
+    this.#presence.gone()
+    this.#parser.clear()
+    this.quit()
+    const { stuckMs } = this.#shared.timeouts
+    this.#finishTimer = setTimeout(() => this.destroy(), stuckMs).unref()
   }
 
   #receive(chunk: Uint8Array): void {
@@ -293,7 +311,11 @@ export class Connection implements Caller, InputHolder, Watched {
   }
 
   #work(): void {
-    if (this.#isWorking || this.#isClosed || this.destroyed) return
+    if (this.#isWorking || this.#isClosed) return
+    if (this.destroyed) {
+      this.#close()
+      return
+    }
     if (acceptBurst.isActive) {
       this.#setPaused(true)
       this.#workSoon()
@@ -310,6 +332,7 @@ export class Connection implements Caller, InputHolder, Watched {
       this.destroy()
     }
     this.#isWorking = false
+    if (this.destroyed) this.#close()
   }
 
   /**
@@ -327,7 +350,7 @@ export class Connection implements Caller, InputHolder, Watched {
     const { backend, overload } = this.#shared
     const { now } = backend
     pipeline.now = now()
-    this.#presence.observe(pipeline.now, !this.#isPaused && !this.#hasInputEnded)
+    this.#presence.observe(pipeline.now, !this.#isPaused && !this.hasGone)
     pipeline.advance()
     for (let parts = 1; (pipeline.hasCapacity() && this.#addPart()) || pipeline.advance(); parts++) {
       // An overloaded node shortens the time slice to one step, so that every connection still makes progress.
@@ -376,7 +399,10 @@ export class Connection implements Caller, InputHolder, Watched {
       this.#parsedBytes += request.memoryBytes
       if (request.isTransient) this.#transient.push({ bytes: request.bytes, end: Number.POSITIVE_INFINITY })
       // The queued commands of a transaction are in flight from its `EXEC` on.
-      if (transaction !== client.transaction) this.#parsedBytes += transaction?.memoryBytes ?? 0
+      if (transaction !== undefined && transaction !== client.transaction) {
+        this.#parsedBytes += transaction.memoryBytes
+        this.#execEnd = this.#parsedBytes
+      }
       if (this.#transient.length > 0 && client.transaction?.calls === undefined)
         for (const each of this.#transient) each.end = Math.min(each.end, this.#parsedBytes)
       if (work instanceof Sequence) this.#parts = work.parts
@@ -522,6 +548,7 @@ export class Connection implements Caller, InputHolder, Watched {
 
   #close(): void {
     this.#isClosed = true
+    clearTimeout(this.#finishTimer)
     this.#parts = undefined
     this.#client.transaction = undefined
     this.#throttled = undefined

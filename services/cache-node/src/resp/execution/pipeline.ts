@@ -153,7 +153,8 @@ export class Pipeline implements StepHost {
     const { state, reply, stage } = step
     if (state === 'done') {
       if (reply !== noReply) this.#hold(bytesOf(reply))
-      if (reply instanceof Uint8Array) this.expect(reply.length)
+      // Misses and writes lower the expectation too, or one large value would slow the connection down for good.
+      if (step.token >= 0) this.expect(reply instanceof Uint8Array ? reply.length : 0)
       if (step.isWrite) this.#writes--
       if (stage !== undefined) stage.unfinished--
       this.#hasFinished = true
