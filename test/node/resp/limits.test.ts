@@ -189,7 +189,7 @@ test('the keys and values of a very large request stay intact when its buffer is
     return backend.begin(command, ...rest)
   }
   const client = new RedisClient(t, (await listenerOn(t, node, { backend: { ...backend, begin } })).port)
-  const mset = ['MSET', ...['h1', 'h2', 'h3'].flatMap((key) => [key, megabyte])]
+  const mset = ['MSET', ...['h1', 'h2', 'h3', 'h4', 'h5'].flatMap((key) => [key, megabyte])]
   const replies = await client.all(mset, 'DEL h3', 'MULTI', mset, 'STRLEN h3', 'EXEC')
   t.strictSame(replies, ['+OK', 1, '+OK', '+QUEUED', '+QUEUED', ['+OK', megabyte.length]])
   const [{ bytes, from, to, value }] = kept as [CommandView]
