@@ -514,8 +514,16 @@ export class SimNode implements Server {
   #noteSyntheticTombstones(copies: readonly ReplicatedRecord[]): void {
     for (const { type, cache, key, version } of copies) {
       if (type !== 'tombstone' || cache !== cacheName) continue
-      const stored = this.store.version({ token: this.ring.tokenOfBytes(key), cache, key }, this.localNow)
-      if (stored === undefined) this.#world.oracle.sentSyntheticTombstone(nameOf(key), version)
+      const { store } = this
+      const location = { token: this.ring.tokenOfBytes(key), cache, key }
+      if (store.version(location, this.localNow) !== undefined) continue
+      // A Redis client's delete on the coordinator itself has no idempotency key, but it is newer than all of these.
+      const gone = [
+        store.floors.floor(location.token, cache),
+        store.expiredVersion(location),
+        store.evictionFloor(location),
+      ]
+      if (gone.some((upTo = 0) => version <= upTo)) this.#world.oracle.sentSyntheticTombstone(nameOf(key), version)
     }
   }
 
