@@ -54,6 +54,22 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/wire/parser#unauthenticatedBytesMax',
     ],
   },
+  'node/resp/lua/limits': {
+    'a script above the size limit is refused, and its compilation counts as work': ['resp/lua/limits#scriptBytesMax'],
+    'a runaway script ends with an error that names the limit, and the next script works': [
+      'resp/lua/limits#scriptWorkMax',
+      'resp/lua/limits#scriptMemoryBytesMax',
+      'resp/lua/limits#scriptCallDepthMax',
+      'resp/lua/limits#scriptStackBytesMax',
+      'resp/lua/limits#scriptReplyBytesMax',
+      'resp/lua/limits#scriptReplyDepthMax',
+    ],
+    'JSON that is nested too deeply raises an error': ['resp/lua/limits#scriptJsonDepthMax'],
+    'long errors, statuses and log lines are truncated': ['resp/lua/limits#scriptMessageBytesMax'],
+    'a script is compiled once, and again after many others have displaced it': [
+      'resp/lua/limits#compiledScriptsBytesMax',
+    ],
+  },
   'node/resp/access': {
     'a revoked access token gets no more of a long reply, with or without TLS': ['resp/connection#revokedMs'],
   },

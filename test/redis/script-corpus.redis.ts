@@ -1,0 +1,32 @@
+/** Compares the replies to a corpus of scripts on three nodes and on a real Redis. */
+import { test } from 'tap'
+import { Connection, type Reply } from '#support/resp-connection.js'
+import { corpus, corpusArguments, numberArguments } from './script-corpus.ts'
+import { replicated, startNodes, startRedis } from './servers.ts'
+
+/** Returns what later versions and Valkey have kept of a reply of Redis 7.0: the class of an error, and a number's value. */
+function essenceOf(source: string, reply: Reply): unknown {
+  if (typeof reply !== 'string') return reply
+  if (reply.startsWith('-')) return reply.split(' ')[0]
+  return numberArguments.includes(source) ? Number(reply.slice(1)) : reply
+}
+
+test('scripts convert numbers, replies and errors as in Redis', { timeout: 120_000 }, async (t) => {
+  const [server, nodes] = await Promise.all([startRedis(t), startNodes(t, 3)])
+  await replicated(nodes)
+  const redis = await Connection.open(server.port)
+  const connections = await Promise.all(nodes.map(({ port }) => Connection.open(port)))
+  for (const connection of [redis, ...connections]) t.teardown(() => connection.close())
+  const isExact = `${await redis.send('INFO', 'server')}`.includes('redis_version:7.0.')
+
+  for (const protocol of ['2', '3']) {
+    for (const connection of [redis, ...connections]) await connection.send('HELLO', protocol)
+    for (const [index, source] of [...corpus, ...numberArguments].entries()) {
+      const command = ['EVAL', source, '1', `key:${protocol}:${index}`, ...corpusArguments]
+      const node = connections[index % connections.length] as Connection
+      const replies = await Promise.all([node.send(...command), redis.send(...command)])
+      const [found, wanted] = replies.map((reply) => JSON.stringify(isExact ? reply : essenceOf(source, reply)))
+      t.equal(found, wanted, `RESP${protocol}: ${JSON.stringify(source)}`)
+    }
+  }
+})
