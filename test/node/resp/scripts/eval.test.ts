@@ -6,6 +6,7 @@ import tap, { test } from 'tap'
 import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/index.js'
 import { scriptArgumentsMax } from '#node/resp/commands/scripts.js'
+import { quickWork, SlowBudget } from '#node/resp/scripts/fairness.js'
 import { ScriptLog, scriptLogLinesMax } from '#node/resp/scripts/script-log.js'
 import { addNode, agree, settle } from '../../../integration/in-process-fleet.ts'
 import { RedisClient } from '../redis-client.ts'
@@ -52,6 +53,14 @@ test('a raised error undoes only its own script, and a returned error keeps the 
     'GET undone',
   )
   t.match(replies, [1, 2, /^-ERR .*no/, /^-ERR value is not an integer/, 3, /^-MINE no$/, /^abcx$/])
+})
+
+test('a script works on a hash, and a raised error undoes its changes to the fields', async (t) => {
+  const change = "redis.call('HINCRBY', KEYS[1], 'a', 1) redis.call('HSET', KEYS[1], 'b', 2)"
+  const calls = [`${change} error('no')`, `${change} return redis.call('HGETALL', KEYS[1])`].map((each) =>
+    evalOf(each, 'h'),
+  )
+  t.strictSame((await redis.all('HSET h a 1', ...calls)).at(-1), ['a', '2', 'b', '2'])
 })
 
 test('a script that reaches for a second key changes nothing, even if it catches errors', async (t) => {
@@ -145,6 +154,14 @@ test('other clients are served between slow scripts, however those arrive', asyn
     t.strictSame(await redis.all(...calls.slice(0, 12)), new Array(12).fill(name === 'keyless' ? 0 : 1))
     t.ok(most > 0 && most <= 5, `${name}: ${most} scripts in one iteration`)
   }
+})
+
+test('many quick scripts in one operation count as slow, and alone they do not', async (t) => {
+  const budget = new SlowBudget()
+  for (const _ of range(100)) budget.record('sha', quickWork, 0)
+  t.notOk(budget.isUsedUp)
+  for (const at of range(100)) budget.record('sha', quickWork, at * quickWork)
+  t.strictSame([budget.isUsedUp, budget.isSlow('sha', 0), budget.isSlow('sha', 50 * quickWork)], [true, false, true])
 })
 
 test('a script keeps its limit exactly if the coordinator is too old to run it', async (t) => {

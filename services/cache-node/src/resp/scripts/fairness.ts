@@ -8,6 +8,8 @@
 
 /** A script is quick if it needs at most this much work, which takes about 0.1 ms. */
 export const quickWork = 200_000
+/** Once an operation has done this much work, its further scripts count as slow, however short they are. */
+const quickOperationWork = 2_000_000
 /** The work of slow scripts after which a node starts no more of them in one event-loop iteration. It takes about 5 ms. */
 export const slowWorkMax = 10_000_000
 /** An operation that waits for a silent node gives up its turn after this time. */
@@ -22,15 +24,17 @@ export class SlowBudget {
     return this.#work >= slowWorkMax
   }
 
-  wasSlow(sha: string): boolean {
-    return this.#shas.has(sha)
+  /** Returns whether a script is expected to be slow. `workBefore` is the work of its operation so far. */
+  isSlow(sha: string, workBefore: number): boolean {
+    return workBefore > quickOperationWork || this.#shas.has(sha)
   }
 
-  record(sha: string, work: number): void {
-    if (work <= quickWork) return
+  record(sha: string, work: number, workBefore: number): void {
+    const slowWork = workBefore > quickOperationWork ? work : work - quickWork
+    if (slowWork <= 0) return
     if (this.#work === 0) setImmediate(() => this.#reset())
-    this.#work += work - quickWork
-    this.#shas.add(sha)
+    this.#work += slowWork
+    if (work > quickWork) this.#shas.add(sha)
   }
 
   #reset(): void {

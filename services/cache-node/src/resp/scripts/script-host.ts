@@ -55,7 +55,7 @@ export class ScriptHost {
     const script = hasSource ? scriptOf(sourceIn(request)) : this.sharing.cache.use(shaIn(request))
     if (script === undefined) return Unexecuted.unknownScript
     const budget = this.#budgetOf(program)
-    if (!admitsSlow && budget.wasSlow(script.sha)) return Unexecuted.postponed
+    if (!admitsSlow && budget.isSlow(script.sha, state.work)) return Unexecuted.postponed
     const call = readScriptCall(request, script)
     const withheld = admitsSlow ? 0 : scriptWorkMax - quickWork
     const work = { used: withheld }
@@ -82,7 +82,7 @@ export class ScriptHost {
       throw error
     } finally {
       state.work = workBefore + work.used - withheld
-      budget.record(script.sha, work.used - withheld)
+      budget.record(script.sha, work.used - withheld, workBefore)
     }
   }
 
