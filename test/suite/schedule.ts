@@ -41,6 +41,7 @@ export const schedule: Schedule = {
     'node/replication/rebalance/evictions',
     'node/replication/rebalance/strays',
     'node/replication/version-floors',
+    'node/resp/scripts/sharing',
     'node/runtime/tuning/small-heap',
     'node/store/byte-store.model',
     'node/store/deletion-records',
