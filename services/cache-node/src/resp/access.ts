@@ -73,7 +73,7 @@ export class Access {
     this.#authorizer.checkPermission(this.#principal as Principal, access)
   }
 
-  /** Counts a command with `count` keys against the rate limit, like `Pacer.admits`. */
+  /** Counts a command's `count` keys against the rate limit, and returns whether the command may run now. */
   admits(count: number): boolean {
     return this.#pacer.admits(this.#principal as Principal, count)
   }
@@ -88,7 +88,7 @@ export class Access {
     this.#authorizer.audit.refused(code, { address: this.#socket.remoteAddress })
   }
 
-  /** Stops watching for the revocation of the access token, and waiting for its rate limit. */
+  /** Cancels any wait for the rate limit, and stops watching for the access token to be revoked. */
   close(): void {
     this.#pacer.close()
     this.#stopWatching()

@@ -42,12 +42,12 @@ export const readAheadBytesMax = 16_777_216
 export const inFlightBytesMax = 4_194_304
 /** How much input a connection buffers while it waits for other nodes or for its next time slice. */
 const bufferedBytes = 65_536
-/** How many steps a connection starts before it checks again whether its time slice is used up. */
+/** How many commands, or keys of a multi-key command, a connection starts between checks of its time slice. */
 const partsBetweenChecks = 32
-/** The time slice is checked after each step of a request of this size, because one long key takes milliseconds. */
+/** From this request size on, the time slice is checked after every key, because a long key takes milliseconds. */
 const largeRequestBytes = 16_384
 
-/** How often `readToEnd` waits for more input. A client that is still sending by then has not gone. */
+/** The most reads with which `readToEnd` looks for a disconnect. A client that keeps sending counts as connected. */
 const readsToEndMax = 16
 
 /** The timeouts of a connection, in milliseconds. As in Redis, an idle connection stays open. */
@@ -60,11 +60,11 @@ export interface RespTimeouts {
   readonly stuckMs: number
   /** How long a silent client may hold input memory for which other clients are waiting. */
   readonly stalledMs: number
-  /** How long a client may be silent without closing its side, after the node has sent its last reply. */
+  /** How long a closing connection waits for a silent client to close its side, after the last reply. */
   readonly lingerMs: number
   /** How long a client may keep sending after the node has sent its last reply. */
   readonly closingMs: number
-  /** How long the commands in flight have to be answered after the access token was revoked. */
+  /** The grace period for answering the commands in flight after the access token is revoked. */
   readonly revokedMs: number
   /** The interval between timeout checks. A timeout can fire this much later. */
   readonly checkMs: number
@@ -112,19 +112,19 @@ export class Connection implements Caller, InputHolder, Watched {
   readonly #slice: TimeSlice
   /** The steps and replies of the current request that have not been added to the pipeline yet. */
   #parts: Iterator<Part> | undefined
-  /** The buffers of the transient requests in flight, each with the position at which its request or `MULTI` ends. */
+  /** The buffers of very large requests. Each is freed once the input up to position `end` has been answered. */
   readonly #transient: { readonly bytes: Uint8Array; end: number }[] = []
   /** The request that waits for the rate limit. */
   #throttled: Request | undefined
-  /** The memory that `KEYS` or `SCAN` holds, and the larger amount that it is waiting for. */
+  /** The bytes held for a `KEYS` or `SCAN` reply. `#wanted` is a pending request for a larger total. */
   #listingBytes = 0
   #wanted: { readonly bytes: number; readonly grant: () => void } | undefined
   /**
-   * The total memory of all requests parsed so far, and of the transactions that have ended. It only grows, and so
-   * serves as a position in the input.
+   * A running total of the memory of all parsed requests, in bytes. A transaction's commands are added again when it
+   * ends. The total only grows, so it serves as a position in the input.
    */
   #parsedBytes = 0
-  /** The value that `#parsedBytes` had before the oldest request whose steps have not all been started. */
+  /** The input position (see `#parsedBytes`) of the oldest request that is not yet completely in the pipeline. */
   #position = 0
   /** The position after the last `EXEC` that has begun, or 0 if the node has given up on the connection. */
   #execEnd = 0
@@ -136,10 +136,10 @@ export class Connection implements Caller, InputHolder, Watched {
   #authenticatedAt: number
   /** Whether execution last stopped because the next request had not arrived completely. */
   #needsInput = true
-  /** Whether the parser last stopped after a block of input, without a request to execute. */
+  /** Whether the parser's last call returned no command to execute, although it may have more input to parse. */
   #isMidRequest = false
   #hasInputEnded = false
-  /** The callbacks of `readToEnd` that are waiting. */
+  /** The callbacks to call once the socket's pending input has been read (see `readToEnd`). */
   #onReadToEnd: (() => void)[] | undefined
   #receivedChunks = 0
   #isLeaving = false
@@ -253,7 +253,7 @@ export class Connection implements Caller, InputHolder, Watched {
   checkTimeouts(now: number): void {
     const { timeouts, budget } = this.#shared
     const silentMs = this.#transport.silentMs(now)
-    // A client that waits for its turn to send is not expected to read in the meantime.
+    // A client that the node has paused for lack of input memory is blocked sending, so it is not expected to read.
     const isStuck = this.#transport.stuckMs(now) > timeouts.stuckMs && !budget.isWaiting(this)
     if (this.#client.access.isAuthenticated) this.#authenticatedAt = now
     const isHalfSent = this.#needsInput && this.#parser.unreadBytes > 0
@@ -336,8 +336,8 @@ export class Connection implements Caller, InputHolder, Watched {
   }
 
   /**
-   * Sends the replies. A few short ones are held back while commands are left and the client may have closed. Its
-   * machine would answer them with a reset, which would end the connection before the commands have run.
+   * Sends the buffered replies. Small output is held back while commands remain and the client may have closed its
+   * socket, because writing would provoke a TCP reset that ends the connection before those commands run.
    */
   #flush(): void {
     const mayHaveClosed = this.#isSliceExhausted || (this.#hasInputEnded && this.#pipeline.first !== undefined)
@@ -353,7 +353,7 @@ export class Connection implements Caller, InputHolder, Watched {
     this.#presence.observe(pipeline.now, !this.#isPaused && !this.hasGone)
     pipeline.advance()
     for (let parts = 1; (pipeline.hasCapacity() && this.#addPart()) || pipeline.advance(); parts++) {
-      // An overloaded node shortens the time slice to one step, so that every connection still makes progress.
+      // An overloaded node yields after each command or key, so that every connection still makes progress.
       const isOverloaded = overload.sheds()
       const isLarge = this.#isMidRequest || this.#parsedBytes - this.#position >= largeRequestBytes
       if (parts % partsBetweenChecks !== 0 && !isLarge && !isOverloaded) continue
@@ -398,7 +398,7 @@ export class Connection implements Caller, InputHolder, Watched {
       if (work === undefined) return false
       this.#parsedBytes += request.memoryBytes
       if (request.isTransient) this.#transient.push({ bytes: request.bytes, end: Number.POSITIVE_INFINITY })
-      // The queued commands of a transaction are in flight from its `EXEC` on.
+      // When a transaction ends, start counting the memory of its queued commands as in flight.
       if (transaction !== undefined && transaction !== client.transaction) {
         this.#parsedBytes += transaction.memoryBytes
         this.#execEnd = this.#parsedBytes
@@ -428,7 +428,7 @@ export class Connection implements Caller, InputHolder, Watched {
     return this.#parser.memoryBytes + (this.#throttled?.memoryBytes ?? 0) + queuedBytes + inFlightBytes
   }
 
-  /** Frees the buffers of the transient requests that have been answered. */
+  /** Frees the buffers of very large requests that have been answered, without waiting for garbage collection. */
   #freeAnswered(): void {
     const position = this.#pipeline.first?.position ?? this.#position
     for (let [oldest] = this.#transient; oldest !== undefined && oldest.end <= position; [oldest] = this.#transient) {
@@ -488,7 +488,8 @@ export class Connection implements Caller, InputHolder, Watched {
       if (wantsInput && (isIdle || isOutputFull)) return budget.acquire(this, bytes, need)
       budget.stopWaiting(this)
     }
-    // Commands in flight will free memory, so the connection needs no turn, and lets its turn end if others wait.
+    // Do not queue for more memory, because the commands in flight will free some. A connection that is allowed to
+    // exceed the budget stops reading if others are waiting for that permission.
     return wantsInput && (budget.hasTurn(this) ? !budget.holdsUpOthers(this) : budget.fits(this, bytes, need))
   }
 

@@ -33,10 +33,10 @@ export class InputBudget {
   readonly #bytesMax: number
   /** The bytes by which each connection exceeds its allowance. */
   readonly #excess = new Map<InputHolder, number>()
-  /** The arguments of the refused calls of `acquire`, in the order of their arrival. */
+  /** The connections that are waiting for memory, oldest first, with the amount that each has requested. */
   readonly #waiting = new Map<InputHolder, { readonly bytes: number; readonly need: Need }>()
   readonly #turns = new Map<InputHolder, Need>()
-  /** The excess of the connections that have no turn. */
+  /** The used part of the shared budget. Connections that are allowed to exceed it (`#turns`) do not count. */
   #sharedBytes = 0
 
   constructor(bytesMax: number) {
@@ -51,7 +51,7 @@ export class InputBudget {
     return this.#waiting.has(holder)
   }
 
-  /** Returns whether a connection holds memory or a turn that a waiting connection could use. */
+  /** Returns whether other connections are waiting for memory because of this one. */
   holdsUpOthers(holder: InputHolder): boolean {
     if (this.#waiting.size === 0 || !this.#excess.has(holder) || this.#waiting.has(holder)) return false
     return this.#turns.size === turnsMax || this.#turns.get(holder) === 'read-ahead'
@@ -70,7 +70,7 @@ export class InputBudget {
     if (excess < before) this.#wakeAll()
   }
 
-  /** Returns whether a connection may hold `bytes` in total without a turn. */
+  /** Returns whether `bytes` in total fit into a connection's own allowance plus the shared budget. */
   fits(holder: InputHolder, bytes: number, need: Need): boolean {
     if (bytes <= allowanceBytes) return true
     const ownBytes = this.#turns.has(holder) ? 0 : (this.#excess.get(holder) ?? 0)
@@ -79,8 +79,8 @@ export class InputBudget {
   }
 
   /**
-   * Returns whether a connection may hold `bytes` in total, and gives it a turn if it needs one and is next. Otherwise
-   * the connection waits, until it calls `stopWaiting` or a later call succeeds.
+   * Returns whether a connection may hold `bytes` in total. If they do not fit, it queues for a turn, which is the
+   * permission to exceed the budget. It stays queued until it calls `stopWaiting` or a later call succeeds.
    */
   acquire(holder: InputHolder, bytes: number, need: Need): boolean {
     if (this.#turns.has(holder)) {
@@ -108,7 +108,7 @@ export class InputBudget {
     if (this.#waiting.size > 0 && this.#waiting.delete(holder)) this.#nextForTurn()?.onBudget()
   }
 
-  /** Returns the connection that has waited longest among those for which a turn is free. */
+  /** Returns the longest-waiting connection that can now be allowed to exceed the budget, if any. */
   #nextForTurn(): InputHolder | undefined {
     if (this.#waiting.size === 0 || this.#turns.size === turnsMax) return undefined
     const isReadAheadTaken = [...this.#turns.values()].includes('read-ahead')

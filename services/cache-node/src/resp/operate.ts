@@ -1,6 +1,6 @@
 /**
- * Runs the Redis commands of an operation at the key's coordinator, as a function of the key's entry and the time.
- * All commands see the same time, so a key cannot expire between two of them.
+ * Runs a batch of Redis commands on one key (an operation) at the key's coordinator, given its entry and the time. All
+ * commands see the same time, so a key cannot expire between two of them.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { OperationEntry, OperationResult, OperationTime } from '../replication/commands/operation.ts'
@@ -12,12 +12,13 @@ import { CommandError, commandErrorOf } from './wire/errors.ts'
 import { type FlatReply, flatten } from './wire/flat-reply.ts'
 import { encodeResult, encodeTooLarge, Program, resultBytes, Unexecuted } from './wire/program.ts'
 
-/** The most work of one operation, in the units of `KeyState.work`. It takes about 30 ms. */
+/** The CPU budget for one batch of commands on a key, in estimated nanoseconds (about 30 ms). */
 export const operationWorkMax = 33_554_432
 
 /**
- * Runs a program. If its commands exceed `operationBytesMax` of replies or `operationWorkMax`, only those before the
- * limit take effect and have a reply, but always at least one. Without `scripts`, the program cannot call scripts.
+ * Runs an encoded batch of commands on a key's entry, and returns the new entry and the replies. It stops early when
+ * the replies exceed `operationBytesMax` or the CPU cost reaches `operationWorkMax`, but always runs at least one
+ * command. Without `scripts`, the commands cannot call scripts.
  */
 export function operate(
   bytes: Uint8Array,
@@ -50,7 +51,7 @@ function unchanged(entry: OperationEntry | undefined, reply: Uint8Array): Operat
 }
 
 /**
- * Runs the program's next command, and returns its reply or its error. A command that throws changes nothing. Returns
+ * Runs the next command of a batch, and returns its reply or its error. A command that throws changes nothing. Returns
  * undefined after the last command.
  */
 function applyNext(
@@ -74,7 +75,7 @@ function applyNext(
   } catch (error) {
     state.entry = entry
     state.isWritten = isWritten
-    // Creating an error captures a stack trace, which takes as long as many commands.
+    // Charge the error to the CPU budget, because capturing its stack trace takes as long as many commands.
     state.work += 10_000
     if (error instanceof CommandError) return error
     if (error instanceof RingholdError) return commandErrorOf(error)

@@ -5,9 +5,9 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Principal, RateLimits } from '../auth/principal.ts'
 
-/** A large command queues for this much of the rate limit at a time, so that other connections get their turns. */
+/** A command with many keys takes this many seconds' worth of quota at a time, so other connections do not starve. */
 const portionSeconds = 0.02
-/** A connection that has had to wait leaves the reserve of the rate limit to other clients for this long. */
+/** For this long after being throttled, a connection may not use the quota that is reserved for other clients. */
 const throttledMs = 1_000
 
 export class Pacer {

@@ -28,12 +28,12 @@ export interface Command {
   readonly isOpen?: boolean
   /** Whether the command runs at once inside `MULTI`, instead of being queued. */
   readonly isImmediate?: boolean
-  /** Whether the arguments after the key are data of any number, and not options that may be repeated. */
+  /** Whether the key is followed by any number of data arguments, as in `HSET`, and not by options, as in `SET`. */
   readonly isVariadic?: boolean
   readonly subcommands?: readonly Command[]
   /**
-   * Runs a command that has no `apply`, or returns its steps. Like the functions below, it throws a CommandError or a
-   * RingholdError to refuse the command.
+   * Runs the command on the client's node, and returns its reply or the steps to execute. A command has either this or
+   * `apply`. Like the functions below, it throws a CommandError or a RingholdError to refuse the command.
    */
   readonly run?: (call: Call) => Work
   /**
@@ -42,17 +42,17 @@ export interface Command {
    */
   readonly apply?: (key: KeyState, call: Arguments) => Reply
   /**
-   * Returns a step that uses Ringhold's own get, set or delete for the key at an index, or undefined if the arguments
-   * need `apply`. It is used when the command runs on its own, and saves the encoding of a program.
+   * The fast path for a command that is not batched with others. Returns a step that runs it as Ringhold's own get, set
+   * or delete on the key in argument `keyAt`, or undefined if its options need `apply`.
    */
   readonly plain?: (call: Call, key: Key, keyAt: number) => Step | undefined
   /** Validates the arguments of all keys before any key is changed. */
   readonly check?: (call: Call) => void
-  /** Set if the command calls a script, which its first argument gives as source or as a SHA-1. */
+  /** For `EVAL` and its variants: whether the script is given as a SHA-1, and whether it must only read. */
   readonly script?: { readonly isSha: boolean; readonly isReadOnly: boolean }
-  /** Whether the reply lists the replies for the keys. Otherwise their numbers are added up. */
+  /** Whether the per-key replies form an array, as for `MGET`. Otherwise they are added up, as for `DEL`. */
   readonly isList?: boolean
-  /** Whether the command adds to a value, so that it cannot undo a later write if it is delayed. */
+  /** Whether the command adds to a value, like `INCR` or `APPEND`, and so cannot overwrite a newer write if delayed. */
   readonly isCumulative?: boolean
 }
 
@@ -111,7 +111,7 @@ export interface ClientState {
   }
   readonly facts: () => ServerInfo
   readonly unreadiness: () => Unreadiness
-  /** Whether the client has sent a command that reads or changes a cache, which a health check does not. */
+  /** Whether the client has read or changed a cache. This tells applications from health checkers. */
   readonly hasUsedCache: boolean
   /** Sets the total memory that `KEYS` or `SCAN` holds. `grow` resolves when the port's budget allows that much. */
   readonly listingMemory: { grow(bytes: number): Promise<void>; shrink(bytes: number): void }

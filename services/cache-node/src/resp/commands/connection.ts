@@ -76,7 +76,8 @@ export const connectionCommands: readonly Command[] = [
 function ping({ request, client }: Call): Work {
   if (request.count > 2) throw wrongArity('ping')
   return withUnreadiness(client, (unreadiness) => {
-    // A leaving node wants no new clients, but still serves its own, whose pools check their connections with `PING`.
+    // While the node shuts down, fail `PING` for health checkers, but not for clients that already use it, whose
+    // connection pools also send `PING`.
     if (unreadiness === undefined || (unreadiness === 'leaving' && client.hasUsedCache))
       return request.count === 2 ? request.view(1) : pong
     return new CommandError(

@@ -9,7 +9,7 @@ import { checkString } from './values.ts'
 
 const counter = { access: 'increment', keys: 'first', isCumulative: true } as const
 const jsonType = 'application/json'
-/** The work of one `INCRBYFLOAT`, and of each digit of its result, in the units of `KeyState.work`. */
+/** The estimated CPU cost of one `INCRBYFLOAT`, and of each digit of its result, in nanoseconds. */
 const floatWork = 10_000
 const digitWork = 200
 
@@ -70,7 +70,7 @@ function addFloat(key: KeyState, { request }: Arguments): Uint8Array {
   return value
 }
 
-/** Returns a sum as a value to store, and adds the work to the key's. Throws Redis' error unless it is finite. */
+/** Returns the sum as decimal text, and adds the CPU cost to `key.work`. Throws Redis' error unless it is finite. */
 export function floatSumOf(key: KeyState, current: LongDouble | 'infinite', by: LongDouble | 'infinite'): Uint8Array {
   const sum = current === 'infinite' || by === 'infinite' ? undefined : sumOf(current, by)
   if (sum === undefined) throw new CommandError('ERR increment would produce NaN or Infinity')

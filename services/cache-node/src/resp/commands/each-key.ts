@@ -13,7 +13,7 @@ import {
 } from '../execution/steps.ts'
 import type { Call } from './command.ts'
 
-/** Returns the `EXPIRE` that has to take effect together with the write of a key, if there is one. */
+/** Returns a later `EXPIRE` of the same `MULTI` that must run atomically with this write of the key, if any. */
 export type FoldOf = (key: Key, keyAt: number) => KeyCommand | undefined
 
 /** Returns the steps or the reply of a command. If its arguments are invalid, it returns the error as the reply. */
@@ -31,7 +31,7 @@ export function workOf(call: Call, foldOf?: FoldOf): Work {
   }
 }
 
-/** Returns the part of a call that concerns the key at an index. */
+/** Narrows a command to the key in argument `keyAt` and that key's own arguments, such as one pair of an `MSET`. */
 export function keyCommandOf({ command, request, client }: Call, keyAt: number, total?: Total): KeyCommand {
   const { keys, access, isCumulative } = command
   const to = keys === 'first' ? request.count : keys === 'pairs' ? keyAt + 2 : keyAt + 1

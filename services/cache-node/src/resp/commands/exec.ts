@@ -23,7 +23,7 @@ import { fetchScripts, planScript } from './scripts.ts'
  * order of the commands on each key, and so does not wait for one round trip after another.
  */
 export const orderedCommandsMax = 32
-/** A command with more keys than this is not checked for naming the same key every time. */
+/** The most keys that are compared to detect that a command uses only one distinct key, as `DEL a a` does. */
 export const comparedKeysMax = 16
 
 /** Returns the steps and replies of `EXEC`. */
@@ -50,8 +50,8 @@ export function* execParts(calls: QueuedCalls): Generator<Part> {
 }
 
 /**
- * Returns the index after the neighbouring commands on one key that start at `first`. Commands between them that use
- * no key, such as `PING`, do not end the run.
+ * Returns the end index (exclusive) of the consecutive commands on `key` that start at `first`. Commands without a key,
+ * such as `PING`, do not interrupt them.
  */
 function* endOfRun(calls: QueuedCalls, first: number, key: Key | undefined): Generator<Part, number> {
   let end = first + 1
@@ -66,8 +66,8 @@ function* endOfRun(calls: QueuedCalls, first: number, key: Key | undefined): Gen
 }
 
 /**
- * Returns a call's key, or undefined if it has none or several different ones, or cannot join an operation. A script that
- * is refused, or that has no keys, takes the key of the commands before it.
+ * Returns the single key that a command uses, or undefined if it has none or several, or cannot be batched. For a
+ * refused or keyless script it returns `before`, the key of the preceding commands, so that their batch continues.
  */
 function onlyKeyOf(call: Call, before?: Key): Key | undefined {
   if (call.command.script !== undefined) {
@@ -93,7 +93,7 @@ function partsOf(work: Work): Iterable<Part> {
   return work instanceof Sequence ? work.parts : [work]
 }
 
-/** Returns the steps for the commands from `first` up to `end`, which all have the same key or none. */
+/** Groups the commands from `first` up to `end`, which use `key` or no key, into as few atomic batches as possible. */
 function* runParts(calls: QueuedCalls, folds: Folds, key: Key, first: number, end: number): Generator<Part> {
   let step = new Operating(key)
   for (let index = first; index < end; index++) {
@@ -118,7 +118,7 @@ function* runParts(calls: QueuedCalls, folds: Folds, key: Key, first: number, en
   yield step
 }
 
-/** Adds a call of a script to a step. Returns false if the script has chosen another of its keys this time. */
+/** Adds a script call, or its error, to the batch for `key`. Returns false if the script now needs a different key. */
 function addScript(step: Operating, call: Call, key: Key): boolean {
   const planned = planScript(call)
   if (planned instanceof CommandError) step.addReply(planned)

@@ -17,28 +17,31 @@ import type { QueuedCalls } from './queued-calls.ts'
 const ttlReads = new Set(['ttl', 'pttl', 'expiretime', 'pexpiretime'])
 /** The search yields after this many commands or keys, so that the connection can end its time slice. */
 const searchedPerYield = 16
-/** A write's position is its command's index times this number, plus the index of its key among the arguments. */
+/** The multiplier that packs a command's index and a key's argument index into one number, for use as a map key. */
 const argumentsPerCommand = 2 ** 21
 
 export class Folds {
   readonly #calls: QueuedCalls
-  /** The index of each folded `EXPIRE`, by the position of the write that it joins. */
+  /** Maps a write (its packed command and key indexes) to the index of the `EXPIRE` that runs together with it. */
   readonly #byWrite = new Map<number, number>()
-  /** The replies of the folded `EXPIRE` commands that have been started, by their index. */
+  /** The replies of the `EXPIRE` commands that were started early with a write, by their index in the transaction. */
   readonly #replies = new Map<number, Total>()
 
   constructor(calls: QueuedCalls) {
     this.#calls = calls
   }
 
-  /** Finds the folds. It reads the commands from last to first, so that it only has to remember the keys of `EXPIRE`. */
+  /**
+   * Pairs each `EXPIRE` with the last write of its key before it. It scans the transaction backwards, so that it only
+   * has to remember the keys that have an `EXPIRE`.
+   */
   *find(): Generator<Part> {
     const calls = this.#calls
     const expires = new Map<string, number>()
     let searched = 0
     for (let index = calls.length - 1; index >= 0; index--) {
       const { name, access, keys, script } = calls.commandAt(index)
-      // A script may read or set the TTL of any of its keys.
+      // Do not move an `EXPIRE` in front of a script, which may read or set the TTL of any of its keys.
       if (script !== undefined && expires.size > 0) yield* forgetKeys(calls.callAt(index), expires)
       if (access === 'clear') expires.clear()
       const isIrrelevant = keys === undefined || (access === 'get' && !ttlReads.has(name))
@@ -57,7 +60,7 @@ export class Folds {
     }
   }
 
-  /** Returns the `EXPIRE` that is folded into a write, which the caller must run, or undefined if there is none. */
+  /** Returns the later `EXPIRE` that the caller must run together with this write, or undefined if there is none. */
   take(index: number, keyAt: number): KeyCommand | undefined {
     const expireAt = this.#byWrite.get(index * argumentsPerCommand + keyAt)
     if (expireAt === undefined) return undefined
@@ -66,7 +69,9 @@ export class Folds {
     return keyCommandOf(this.#calls.callAt(expireAt), 1, total)
   }
 
-  /** Returns the reply of the command at an index if it has been taken, and undefined if it still has to run. */
+  /**
+   * Returns the reply of the command at `index` if it is an `EXPIRE` that was already started with an earlier write.
+   */
   replyAt(index: number): Total | undefined {
     const total = this.#replies.get(index)
     this.#replies.delete(index)
@@ -74,7 +79,7 @@ export class Folds {
   }
 }
 
-/** Removes the keys of a script's call from a map. */
+/** Removes all `KEYS` of a script call from `expires`, so that no `EXPIRE` on them is moved in front of the script. */
 function* forgetKeys(call: Call, expires: Map<string, number>): Generator<Part> {
   const { request } = call
   const end = Math.min(request.count, firstKeyAt + Number(request.integer(2) ?? 0))

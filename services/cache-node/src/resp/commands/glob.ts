@@ -15,7 +15,7 @@ const anyByte = new Uint8Array(256).fill(1)
 const bytesPerYield = 4_096
 
 export class Glob {
-  /** ASCII text with which the stored form of every matching key starts. */
+  /** The pattern's literal ASCII prefix. Every matching key starts with it, so it can narrow a scan. */
   readonly prefix: string = ''
   /** The number of comparisons that all calls of `matches` have made. */
   steps = 0
@@ -24,7 +24,7 @@ export class Glob {
 
   static *parse(pattern: Uint8Array): Sliced<Glob> {
     const elements: Element[] = []
-    // The rest of a longer pattern does not matter, because its start already needs more bytes than any listed key has.
+    // Stop parsing once the pattern needs more bytes than the longest stored key has, because no key can match it.
     for (let at = 0; at < pattern.length && elements.length <= 2 * defaultLimits.keyBytesMax + 2; at++) {
       const byte = pattern[at] as number
       if (byte === open) at = yield* addClass(elements, pattern, at + 1)
@@ -51,7 +51,7 @@ export class Glob {
     if (key.length === 0) return this.#matchesEmpty
     const elements = this.#elements
     let next = 0
-    /** The element after the last `*`, and the offset in the key at which that `*` currently ends. */
+    /** The backtracking point: the pattern index after the last `*`, and the key offset where its match ends. */
     let afterRun = -1
     let runEnd = 0
     for (let at = 0; at < key.length; ) {

@@ -13,10 +13,10 @@ import type { KeyState } from './key-state.ts'
 import { zero } from './long-double.ts'
 import { type Field, StoredHash, tooManyFields } from './stored-hash.ts'
 
-/** The longest pattern of `HSCAN`, and the most steps in which it is matched against the names of one hash. */
+/** The limits of `HSCAN … MATCH`: the pattern's length, and the byte comparisons for all field names together. */
 export const hashPatternBytesMax = 1_024
 export const hashMatchStepsMax = 4_194_304
-/** The work of one such step, and of parsing a byte of the pattern, in the units of `KeyState.work`. */
+/** The estimated CPU cost of one glob comparison, and of parsing one byte of a pattern, in nanoseconds. */
 const stepWork = 8
 const patternWork = 200
 
@@ -171,7 +171,7 @@ function addFloat(key: KeyState, { request }: Arguments): Reply {
   return sum
 }
 
-/** Returns all matching fields as one page, as Redis does for a small hash. Each page would read the whole entry. */
+/** Returns all matching fields at once, as Redis does for a small hash, because paging would reread the whole hash. */
 function scan(key: KeyState, call: Arguments): Reply {
   const { request } = call
   checkNames(call)

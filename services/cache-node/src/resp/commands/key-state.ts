@@ -1,16 +1,16 @@
-/** One key as the commands of an operation read and change it. Nothing reaches the store until they have all run. */
+/** A working copy of one key for a batch of commands. Nothing reaches the store until they have all run. */
 import type { OperationEntry, OperationTime } from '../../replication/commands/operation.ts'
 import { ttlMsLeft } from '../../replication/hit-sink.ts'
 import type { ProgramSettings } from '../wire/program.ts'
 import { checkSize, contentTypeOf } from './values.ts'
 
-/** An entry that a command has written. Its content type is computed only if it is the operation's final entry. */
+/** An entry that a command has written. Its content type is inferred lazily, as a later command may replace it. */
 class WrittenEntry implements OperationEntry {
   readonly value: Uint8Array
   readonly valueBytes: number
   readonly expiresAt: number | undefined
   readonly tags: Uint8Array | undefined
-  /** The content type, or undefined if it follows from the value. */
+  /** The explicit content type, or undefined to infer it from the value. */
   readonly givenType: string | undefined
 
   constructor(value: Uint8Array, expiresAt: number | undefined, tags?: Uint8Array, givenType?: string) {
@@ -32,14 +32,14 @@ export class KeyState {
   isWritten = false
   hits = 0
   misses = 0
-  /** The work of the commands so far. One unit is the copying of a byte, or about a nanosecond. */
+  /** The estimated CPU cost of the commands so far. One unit is about a nanosecond, or the copying of one byte. */
   work = 0
   readonly settings: ProgramSettings
   /** The Unix time of the operation, in milliseconds. */
   readonly wallMs: number
   readonly peers: OperationTime['peers']
   readonly #now: number
-  /** The result of the last `append`, and the buffer that has it at its start, with space for more. */
+  /** The value after the last `append`, and its backing buffer, whose spare capacity the next `append` can use. */
   #appended: { readonly value: Uint8Array; readonly buffer: Uint8Array } | undefined
 
   constructor(entry: OperationEntry | undefined, settings: ProgramSettings, { now, wallMs, peers }: OperationTime) {
@@ -55,7 +55,7 @@ export class KeyState {
     return ttlMsLeft(this.entry?.expiresAt, this.#now)
   }
 
-  /** The entry's content type, unless a command of this operation has left it to follow from the value. */
+  /** The entry's content type. It is undefined for a missing key, or a new value whose type is yet to be inferred. */
   get contentType(): string | undefined {
     return this.entry instanceof WrittenEntry ? this.entry.givenType : this.entry?.contentType
   }
@@ -68,8 +68,8 @@ export class KeyState {
   }
 
   /**
-   * Stores a new value without tags. Without a TTL, it gets the cache's default, and with 'kept', that of the entry that
-   * it replaces. A TTL that is not positive deletes the key.
+   * Stores a new value without tags. An undefined `ttlMs` means the cache's default TTL, and 'kept' keeps the current
+   * TTL. A TTL that is not positive deletes the key.
    */
   replace(value: Uint8Array, ttlMs: number | 'kept' | undefined): void {
     checkSize(this.settings, value.length)
@@ -110,7 +110,9 @@ export class KeyState {
     else this.#write(new WrittenEntry(entry.value, this.#expiryOf(ttlMs), entry.tags, this.contentType))
   }
 
-  /** Deletes the key. Even for a missing key this is a write, which ends the loads of `getOrSet` that are in progress. */
+  /**
+   * Deletes the key. This is a write even if the key is missing, so that it invalidates `getOrSet` loads in progress.
+   */
   delete(): void {
     this.#write(undefined)
   }

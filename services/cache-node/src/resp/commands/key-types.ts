@@ -11,10 +11,10 @@ export const keyTypes = ['string', 'hash'] as const
 export type KeyType = (typeof keyTypes)[number]
 
 const typeCommand = { request: new Request(new TextEncoder().encode('type'), 0, [0, 4]), from: 1, to: 1 }
-/** More than the reply of `TYPE` needs. */
+/** An upper bound for the size of a `TYPE` reply. */
 const replyBytes = 64
 
-/** Returns those of the Redis keys that have a type. It checks all of them concurrently. */
+/** Returns the keys that are of the given type. It checks all of them concurrently. */
 export async function keysOfType(
   step: Barrier,
   cache: string,
@@ -35,7 +35,7 @@ export async function keysOfType(
       const [reply] = decodeResult(((await outcomeOf(step, command)) as Hit).value) as Raw[]
       return reply?.text === status(type).text
     } catch (error) {
-      // A coordinator of version 0.2.0 runs no operations, and has only strings.
+      // A coordinator of version 0.2.0 cannot run `TYPE`, but it stores only strings.
       if (error instanceof RingholdError && error.code === 'RINGHOLD_UNSUPPORTED') return type === 'string'
       throw error
     }

@@ -27,7 +27,7 @@ const batchKeys = 128
 export interface PageOptions {
   readonly cursor: string
   readonly limit: number
-  /** Chooses among the stored keys of the page, given the cursor of the next page. Default: all keys. */
+  /** Filters the keys of a page. `next` is the cursor of the following page. Default: keep all keys. */
   readonly select?: (keys: readonly string[], next: string | undefined) => readonly string[]
   /** The type that the keys must have. Default: any. */
   readonly type?: KeyType | undefined
@@ -48,7 +48,10 @@ export class Listing {
     this.#glob = glob
   }
 
-  /** Returns the work of a command. `collect` adds pages, and returns the part of the reply that precedes the keys. */
+  /**
+   * Returns the steps that collect the keys and then send them. `collect` calls `addPage`, and returns the start of the
+   * reply, such as the cursor of `SCAN`.
+   */
   reply(collect: (step: Barrier) => Promise<Reply>): Sequence {
     return new Sequence(this.#parts(collect))
   }
@@ -71,7 +74,7 @@ export class Listing {
   *#parts(collect: (step: Barrier) => Promise<Reply>): Generator<Part> {
     const { listingMemory } = this.#call.client
     let head: Reply | undefined
-    // The connection takes the next part only after the barrier has been answered.
+    // This generator resumes only after the barrier has finished, so `head` is set by then unless `collect` failed.
     yield new Barrier(async (step) => {
       head = await collect(step)
       return noReply
@@ -118,7 +121,7 @@ export class Listing {
   }
 
   #addChunk(text: string): void {
-    // A string that was built by appending is a tree of its pieces, which takes several times the memory of a copy.
+    // Copy the string to flatten it. V8 keeps a concatenated string as a rope, which takes several times the memory.
     this.#chunks.push(new Raw(Buffer.from(text, 'latin1').toString('latin1')))
     this.#heldBytes += text.length
   }

@@ -11,7 +11,7 @@ export interface LongDouble {
 
 export const zero: LongDouble = { significand: 0n, exponent: 0 }
 
-/** The length from which Redis refuses the text of a number. */
+/** Redis refuses a number that has this many characters or more. */
 export const longDoubleChars = 5_120
 const significandBits = 64
 /** The exponent of the smallest positive number, and the power of two that is too large to represent. */

@@ -4,7 +4,7 @@ import { KeyHash } from '../../store/key-hash.ts'
 
 /** A set of up to this many names is searched without hashing. */
 const comparedNames = 2
-/** The work of looking up a name in the hash table, and of each byte that is read, in the units of `KeyState.work`. */
+/** The estimated CPU cost of one hash table lookup, and of each byte that is read, in nanoseconds. */
 const lookupWork = 80
 const byteWork = 2
 /** The hash function has a secret, so that a client cannot choose names that collide. */
@@ -12,7 +12,7 @@ const keyHash = new KeyHash([randomInt(2 ** 32), randomInt(2 ** 32)])
 
 /** The names in one buffer, numbered from 0 in the order in which they were added. */
 export class NameSet {
-  /** The work of all calls so far. */
+  /** The estimated CPU cost of all lookups and additions so far, in nanoseconds. */
   work = 0
   readonly #bytes: Uint8Array
   /** The start and the end of each name. */
@@ -35,7 +35,7 @@ export class NameSet {
     return known >= 0 ? known : (this.#offsets.push(from, to) >>> 1) - 1
   }
 
-  /** Returns the number of the name that equals a range of any buffer, or -1. */
+  /** Looks up the name in `bytes` from `from` up to `to`. Returns its index in the set, or -1. */
   numberOf(bytes: Uint8Array, from: number, to: number): number {
     return this.#find(bytes, from, to, false)
   }

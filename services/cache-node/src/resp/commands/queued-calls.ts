@@ -7,7 +7,7 @@ import { readRequest, writeRequest } from '../wire/program.ts'
 import { Request } from '../wire/request.ts'
 import { Call, type ClientState, type Command } from './command.ts'
 
-/** A request of this size is kept as it is, and the buffers for smaller ones grow to four times this size. */
+/** Requests below this size are packed into shared buffers, which grow to four times this size. */
 const largeBytes = 16_384
 const firstBufferBytes = 256
 /** The heap memory of a queued command, apart from its arguments. */
@@ -17,7 +17,7 @@ export class QueuedCalls {
   readonly #client: ClientState
   readonly #commands: Command[] = []
   readonly #caches: string[] = []
-  /** For each command, its request, or the buffer that has it at the offset in `#offsets`. */
+  /** For each command, either its request object or the shared buffer that it is packed into, at `#offsets[index]`. */
   readonly #requests: (Request | Uint8Array)[] = []
   readonly #offsets: number[] = []
   #writer = new FrameWriter(0)

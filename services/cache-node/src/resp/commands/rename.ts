@@ -17,9 +17,9 @@ import { CommandError } from '../wire/errors.ts'
 import { ok, type Reply } from '../wire/reply.ts'
 import type { Command } from './command.ts'
 
-/** How often `RENAME` copies a key that other clients keep changing. */
+/** The most attempts of `RENAME` while other clients keep changing the source key. */
 export const renameAttemptsMax = 16
-/** The end of each node's queue for memory. Only the first `RENAME` in it polls, so that none is overtaken. */
+/** The promise of the last `RENAME` that waits for memory, per node. Each new one chains onto it, for FIFO order. */
 const lastInQueue = new WeakMap<LargeReplies, Promise<unknown>>()
 
 export const renameCommand: Command = {
@@ -56,7 +56,7 @@ async function rename(step: Barrier, source: Key, destination: Key): Promise<Rep
 /** Copies an entry with its TTL and tags, and returns its version, or undefined if the source does not exist. */
 async function copy(step: Barrier, source: Key, destination: Key): Promise<Version | undefined> {
   const { backend, largeReplies, presence } = step.host
-  // The size of the value is unknown until it has been read.
+  // Reserve memory for the largest allowed value, because the actual size is unknown until it has been read.
   let reservedBytes = valueBytesMaxOf(backend.caches, source.cache)
   await reserve(step, reservedBytes)
   try {

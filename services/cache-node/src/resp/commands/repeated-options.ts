@@ -10,7 +10,7 @@ import { argumentsPerYield, type Sliced } from './sliced.ts'
 /** A command on one key that has more arguments than this repeats an option, or is invalid. */
 export const distinctArguments = 16
 
-/** Returns an equivalent request that has each option once. An option that takes a time keeps the last one. */
+/** Returns an equivalent request that has each option once. For a repeated expiry such as `EX`, the last value wins. */
 export function* withoutRepeatedOptions({ command, request }: Arguments): Sliced<Request> {
   const kept = Array.from({ length: Math.abs(command.arity) }, (_, index) => index)
   const positions = new Map<string, number>()

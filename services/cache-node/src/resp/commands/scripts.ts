@@ -19,10 +19,10 @@ import { withSubcommands } from './subcommands.ts'
 export const scriptArgumentsMax = 16_384
 
 const noScript = new CommandError('NOSCRIPT No matching script. Please use EVAL.')
-/** No cache can have this name, so an access token's permission for it is the one for all caches. */
+/** An invalid cache name, used to check that an access token has a permission for all caches. */
 const allCaches = '*'
 
-/** A call needs only the permission to read. The commands inside the script are checked when they run. */
+/** Calling a script needs only read permission. The commands inside the script are checked when they run. */
 const evaluating = { arity: -3, access: 'get', run: evaluate } as const
 
 export const scriptCommands: readonly Command[] = [
@@ -52,12 +52,14 @@ export const scriptCommands: readonly Command[] = [
   ]),
 ]
 
-/** A call of a script that is ready to join an operation on its key. Without a key, it can join any operation. */
+/** A script call whose script and key are resolved. If it has no key, it can be batched with commands on any key. */
 export interface PlannedScript extends KeyCommand {
   readonly key: Key | undefined
 }
 
-/** Finds the script and the key of a call on this node, or returns the error that refuses the call. */
+/**
+ * Looks up a call's script in the local cache, and determines the key that it runs on. Returns any error as a value.
+ */
 export function planScript(call: Call): PlannedScript | CommandError {
   try {
     return plan(call)
@@ -66,7 +68,7 @@ export function planScript(call: Call): PlannedScript | CommandError {
   }
 }
 
-/** Returns a step that fetches the scripts of a transaction that this node lacks, if there are any. */
+/** Yields a step that fetches from other nodes any scripts that a transaction calls and this node has not cached. */
 export function* fetchScripts(calls: QueuedCalls): Generator<Part> {
   const missing = new Set<string>()
   for (let index = 0; index < calls.length && missing.size < cachedScriptsMax; index++) {
@@ -190,7 +192,9 @@ function sharingOf({ client: { backend } }: Call): ScriptSharing {
   return backend.scripts.sharing
 }
 
-/** Returns an argument as a SHA-1. A longer argument keeps one more character, so that it matches no script. */
+/**
+ * Returns an argument as a lowercase SHA-1. It reads one extra character, so an overlong argument matches no script.
+ */
 function shaAt(request: Request, index: number): string {
   return request.text(index, shaChars + 1).toLowerCase()
 }

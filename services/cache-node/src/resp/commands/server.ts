@@ -60,7 +60,8 @@ const sections: Readonly<Record<string, (facts: ServerInfo, node: string, unread
     maxmemory_human: inMebibytes(bytesMax),
     maxmemory_policy: evictionPolicy,
   }),
-  // Clients such as ioredis hold back their commands while a server is loading. A leaving node still serves them.
+  // Report `loading` while the node is not ready, so that clients such as ioredis hold back their commands. A node that
+  // is shutting down still serves commands, so it does not report it.
   Persistence: (_facts, _node, unreadiness) => ({
     ...(unreadiness === undefined || unreadiness === 'leaving'
       ? { loading: 0 }

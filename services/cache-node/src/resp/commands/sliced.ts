@@ -1,4 +1,4 @@
-/** Lets a command spread work that grows with its arguments over several time slices of its connection. */
+/** Lets a command with very many arguments yield to the event loop, so that it does not block other clients. */
 import { errorReplyOf, type Part, Sequence, type Work } from '../execution/steps.ts'
 import { noReply } from '../wire/reply.ts'
 import type { Call } from './command.ts'
@@ -9,7 +9,7 @@ export type Sliced<Result> = Generator<undefined, Result>
 /** A loop over cheap arguments yields after this many of them. */
 export const argumentsPerYield = 256
 
-/** Returns the `run` function of a command. If the computation never yields, it behaves like a plain function. */
+/** Wraps a generator as a command's `run` function, so that the connection can pause the command at each `yield`. */
 export function sliced(compute: (call: Call) => Sliced<Work>): (call: Call) => Work {
   return (call) => {
     const computation = compute(call)

@@ -18,12 +18,12 @@ import type { KeyState } from './key-state.ts'
 import { NameSet } from './name-set.ts'
 import { checkSize } from './values.ts'
 
-/** The work of passing over a field, and of one that a command names or lists, in the units of `KeyState.work`. */
+/** The estimated CPU cost per field, in nanoseconds: for skipping it, and for looking it up or listing it. */
 const passWork = 20
 const namedWork = 300
 const empty = new Uint8Array(0)
 
-/** A field that a command names. */
+/** A hash field that appears in a command's arguments. */
 export interface Field {
   /** The index of the last argument that names the field. */
   index: number
@@ -32,9 +32,9 @@ export interface Field {
 }
 
 export interface Found {
-  /** The field of each name, in the order of the arguments. */
+  /** The requested fields in argument order, including duplicates. */
   readonly named: Field[]
-  /** The distinct fields that the hash has, in its own order, and those that it lacks. */
+  /** The requested fields that exist, in stored order and without duplicates. `absent` has the others. */
   readonly present: Field[]
   readonly absent: Field[]
 }
@@ -72,7 +72,7 @@ export class StoredHash {
     if (names.size < this.size) throw corrupt()
   }
 
-  /** Looks up the names that are every `step`th argument of a request, from the one after the key. */
+  /** Looks up the fields that a request names after its key. `step` is 1 for names, and 2 for name-value pairs. */
   find(request: Request, step: number): Found {
     const { bytes } = this
     const names = new NameSet(request.bytes, (request.count - 2) / step)
@@ -108,7 +108,7 @@ export class StoredHash {
     return at < 0 ? null : this.bytes.subarray(hashItemEnd(this.bytes, at) + headBytes, this.#endOf(at))
   }
 
-  /** Writes the key with the fields set to `value`, or else each to the argument that follows its name. */
+  /** Sets the fields and stores the new hash. Each gets `value` if given, and otherwise the argument after its name. */
   set({ present, absent }: Found, request: Request, value?: Uint8Array): void {
     const { bytes } = this
     const size = this.size + absent.length

@@ -16,7 +16,7 @@ import type { Backend, Caller } from './backend.ts'
  * write's idempotency key.
  */
 export const retryMsMax = 10_000
-/** How often a write whose reply was lost is sent again. */
+/** The most times that a write is resent after its reply was lost. */
 export const resendsMax = 4
 /** The delay before the first retry, and the value at which it stops doubling. */
 const firstBackoffMs = 10
@@ -36,8 +36,8 @@ export interface Receiver {
 }
 
 /**
- * Starts a command, and reports its result to `receiver`. The exception is a hit in the local store, which is written
- * to `sink` instead; only then does the function return true. `now` saves a read from reading the clock.
+ * Starts a command, and reports its result to `receiver`. A hit in the local store is written to `sink` instead, and
+ * only then does the function return true. Passing the current time as `now` avoids a clock call.
  */
 export function submit(
   backend: Backend,
@@ -81,7 +81,7 @@ export function isConflict({ type }: Outcome): boolean {
   return type === 'condition-failed' || type === 'miss' || type === 'absent'
 }
 
-/** The attempts of a command that did not complete synchronously. */
+/** Awaits the result of a command that did not succeed synchronously, and retries the command when that is safe. */
 class Attempts implements CommandCallback {
   readonly #backend: Backend
   readonly #command: CommandView

@@ -1,11 +1,14 @@
-/** Lets a barrier execute Ringhold's commands and await their outcomes. */
+/** A promise API for Ringhold's own commands, for Redis commands such as `RENAME` that are made of several. */
 import type { CommandView, Outcome } from '@ringhold/sdk/protocol'
 import { CommandError } from '../wire/errors.ts'
 import { submit } from './attempts.ts'
 import { GuardedStep } from './key-steps.ts'
 import type { Barrier } from './steps.ts'
 
-/** Executes a command with the usual retries. Rejects if the command has a guard, and a later write has won. */
+/**
+ * Executes a command with retries. A write with a `guard` rejects if its client has disconnected and the key has been
+ * written since.
+ */
 export function outcomeOf(barrier: Barrier, command: CommandView): Promise<Outcome> {
   const { host, caller, acceptedAt } = barrier
   return new Promise((resolve, reject) => {
@@ -14,7 +17,7 @@ export function outcomeOf(barrier: Barrier, command: CommandView): Promise<Outco
   })
 }
 
-/** A guarded write that settles a promise, and is not part of the pipeline. */
+/** A write that reports its outcome to a promise, instead of replying through the connection's pipeline. */
 class AwaitedWrite extends GuardedStep {
   protected readonly completed: (outcome: Outcome) => void
   override readonly reject: (error: unknown) => void

@@ -20,7 +20,7 @@ export interface Backend {
   ) => CommandResult | DeferredResult | undefined
   /** Returns the ring token of the key in `bytes`. */
   readonly tokenOf: (key: { readonly bytes: Uint8Array; readonly from: number; readonly to: number }) => number
-  /** Runs the program of an operation on an entry, as a coordinator does. */
+  /** Runs an encoded batch of Redis commands on a given entry locally, as the key's coordinator would. */
   readonly operate: Operate
   readonly scripts: ScriptHost
   /** Returns a version that is at least as high as that of every write that this node has seen. */

@@ -45,7 +45,10 @@ export class CasFallback {
     this.#backend = backend
   }
 
-  /** Runs an operation that no node has executed. It may be called from inside the replication engine. */
+  /**
+   * Queues a batch of commands to run by compare-and-set. No node may have executed them yet. They start
+   * asynchronously, so it is safe to call this from a callback of the replication engine.
+   */
   run(key: Key, program: Uint8Array, receiver: Receiver): void {
     const { id } = key
     const queue = this.#queues.get(id) ?? []
@@ -73,7 +76,10 @@ export class CasFallback {
     this.#queues.delete(key.id)
   }
 
-  /** Returns the replies of a batch, or undefined if the key was changed meanwhile. Times count from the read. */
+  /**
+   * Makes one compare-and-set attempt. Returns the replies, or undefined if another write changed the key first. The
+   * read counts as time 0, so `expiresAt` equals the remaining TTL.
+   */
   async #round(key: Key, batch: readonly Waiting[]): Promise<readonly Uint8Array[] | undefined> {
     const read = key.command('get')
     read.isWhole = true
@@ -87,20 +93,20 @@ export class CasFallback {
     write.condition = before === undefined ? { type: 'absent' } : { type: 'version', versions: [before.version] }
     if (entry !== undefined) {
       const { value, contentType, tags, expiresAt } = entry
-      // A TTL that was read is rounded up. Writing it back unchanged would keep a busy key from ever expiring.
+      // Subtract 1 ms from an unchanged TTL. Reads round it up, so a busy key would otherwise never expire.
       const ttlMs = expiresAt !== undefined && expiresAt === before?.expiresAt ? Math.max(1, expiresAt - 1) : expiresAt
       Object.assign(write, { value, contentType, tags, ttlMs, neverExpires: ttlMs === undefined })
     }
     return isConflict(await this.#execute(write, batch)) ? undefined : replies
   }
 
-  /** Returns whether a batch adds the same amount to a counter whatever its value, and leaves it a TTL if it has one. */
+  /** Returns whether a batch acts as a plain increment: it adds a fixed amount, and does not remove the TTL. */
   #isAddition(
     batch: readonly Waiting[],
     before: OperationEntry,
     after: OperationEntry | undefined,
   ): after is OperationEntry {
-    // A script may add only while the count is below a limit, which two sample runs cannot show.
+    // Exclude scripts: one may add only below some limit, which trying two start values would not reveal.
     if (batch.some(({ program }) => new Program(program).scriptFlags !== 0)) return false
     const [from, to] = [parseInteger(before.value), after && parseInteger(after.value)]
     if (from === undefined || to === undefined || (before.expiresAt && !after?.expiresAt)) return false
@@ -109,8 +115,8 @@ export class CasFallback {
   }
 
   /**
-   * Runs a batch as an increment. Old nodes keep incrementing a busy counter, so a write that requires an unchanged
-   * version might never succeed. Returns undefined if a batch that only changes the TTL finds the key gone.
+   * Applies a batch as one atomic increment, because compare-and-set might never succeed on a busy counter. Returns the
+   * replies, or undefined if the batch only changes the TTL and the key no longer exists.
    */
   async #add(
     key: Key,
@@ -123,7 +129,7 @@ export class CasFallback {
     increment.by = (parseInteger(after.value) as bigint) - (parseInteger(before.value) as bigint)
     increment.ttlMs = touch.ttlMs = after.expiresAt
     const changesTtl = after.expiresAt !== before.expiresAt
-    // An increment by zero would bring a key that was deleted meanwhile back as 0.
+    // Skip an increment by zero, because it would recreate a concurrently deleted key with the value 0.
     if (increment.by === 0n) {
       const isGone = changesTtl && isConflict(await this.#execute(touch, batch))
       return isGone ? undefined : this.#operate(batch, before).replies

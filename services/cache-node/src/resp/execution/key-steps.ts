@@ -34,13 +34,16 @@ export class Read extends Step implements Receiver {
     else this.host.deliver(this, fresh.value)
   }
 
-  /** Replies to a read of a hash, which `MGET` counts as missing. */
+  /** Replies to a read that found a hash: `GET` gets a WRONGTYPE error, and `MGET` gets null for that key. */
   #refuseHash(): void {
     this.finish(this.list === undefined ? wrongType : null)
   }
 }
 
-/** A step whose command must not undo later writes if it is delayed and its client has gone (see presence.ts). */
+/**
+ * The base class for writes. It drops a delayed write from a disconnected client if that would overwrite a newer value
+ * (see presence.ts).
+ */
 export abstract class GuardedStep extends Step implements Receiver {
   /** The command that was submitted last. */
   protected command: CommandView | undefined = undefined
@@ -51,7 +54,7 @@ export abstract class GuardedStep extends Step implements Receiver {
     if (outcome.type === 'condition-failed') {
       presence.decide(outcome.version as number, (guard) => {
         if (guard === 'lost') return this.lost()
-        // The write was not executed, so it needs no idempotency key, unless an earlier attempt may have been.
+        // Reset the idempotency key before resubmitting, unless an earlier attempt may have taken effect.
         if (command.reserved === 0) command.client = command.sequence = 0
         command.guard = guard
         submit(backend, command, this)
@@ -64,7 +67,7 @@ export abstract class GuardedStep extends Step implements Receiver {
 
   protected abstract completed(outcome: Outcome): void
 
-  /** Ends the step without executing it, because a later write of its key has won. */
+  /** Called when the write is dropped, because its client has disconnected and the key has been written since. */
   protected abstract lost(): void
 }
 
@@ -85,7 +88,7 @@ export class PlainWrite extends GuardedStep {
     this.finish(type === 'deleted' ? 1 : type === 'absent' ? 0 : ok)
   }
 
-  /** Replies as if the write had been executed just before the later one. */
+  /** Acknowledges a dropped write, as if it had run and then been overwritten by the newer one. */
   protected lost(): void {
     this.finish(this.command?.type === 'delete' ? 0 : ok)
   }

@@ -14,12 +14,12 @@ import { latin1Of } from '../wire/request.ts'
 
 const escapeBase = 0xf700
 const emptyKey = Buffer.from(String.fromCharCode(escapeBase))
-/** The UTF-8 of each byte's escaped form as a little-endian number, with its length in the highest byte. */
+/** A lookup table for escaping bytes. Each entry packs the UTF-8 output (little-endian) and, on top, its length. */
 const escapes = Uint32Array.from({ length: 256 }, (_, byte) => {
   const utf8 = Buffer.from(String.fromCharCode(byte < 0x80 ? byte : escapeBase + byte))
   return utf8.readUIntLE(0, utf8.length) | (utf8.length << 24)
 })
-/** A key is escaped in pieces of this size, so that a long one needs no memory of its own. */
+/** Keys are escaped in pieces of this size, so that one scratch buffer serves keys of any length. */
 const pieceBytes = 8_192
 const scratch = new Uint8Array(3 * pieceBytes + 1)
 const scratchView = new DataView(scratch.buffer)
@@ -82,7 +82,7 @@ function storedKeyOf(key: Uint8Array): Uint8Array {
   const start = isEscaped ? escapedPiece(key, 0) : key
   if (start.length <= defaultLimits.keyBytesMax) return isEscaped ? Buffer.from(start) : key
   if (!isEscaped) return Buffer.from(shortenedStartOf(key, defaultLimits) + hash('sha256', key))
-  // This is the form that `shortenedStartOf` gives, without the cost of decoding and encoding the escape characters.
+  // Truncate at a character boundary and append a hash. This matches `shortenedStartOf`, but avoids decoding UTF-8.
   let end = defaultLimits.keyBytesMax - digestChars
   while (((start[end] as number) & 0xc0) === 0x80) end--
   const stored = Buffer.allocUnsafe(end + digestChars)
@@ -113,7 +113,7 @@ function escapedPiece(key: Uint8Array, from: number): Uint8Array {
   return scratch.subarray(0, length)
 }
 
-/** Returns the key whose escaped form is the UTF-8 in `text`, or undefined if there is none. */
+/** Reverses the escaping of a stored key. Returns undefined if `text` is not an escaped key. */
 function unescaped(text: Uint8Array): Uint8Array | undefined {
   // All escape characters begin with the byte 0xef.
   if (!text.includes(0xef)) return undefined

@@ -7,7 +7,7 @@ import type { BufferPools } from '../../net/buffer-pools.ts'
 
 /** The most bytes of large replies that may be on their way from coordinators. One reply is always allowed. */
 export const largeReplyBytesMax = 8_388_608
-/** Memory for replies is scarce while this many bytes wait for earlier replies, or are unsent outside the pool. */
+/** Reply memory counts as scarce above this total of replies that are queued in pipelines or in unpooled buffers. */
 export const waitingReplyBytesMax = 8_388_608
 
 export class LargeReplies {

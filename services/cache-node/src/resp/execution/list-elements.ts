@@ -1,12 +1,12 @@
 /**
- * The reply of an `MGET` whose reads are part of one operation. It follows the rule of `ListHeader`: a failed read fails
- * the whole command, or counts as a miss if the list has already begun.
+ * Builds the reply of an `MGET` inside `MULTI` whose reads are batched with other commands on the same key. If the
+ * first read fails, the whole command fails. A later failure counts as a miss, because the array has already begun.
  */
 import { CommandError } from '../wire/errors.ts'
 import { arrayOf, Replies, type Reply } from '../wire/reply.ts'
 import { Total } from './steps.ts'
 
-/** Turns the reply of one read into its part of the command's reply. */
+/** Receives the result of one `MGET` read, and converts it with `partOf` to the output for that array element. */
 class Element extends Total {
   readonly #partOf: (reply: Reply) => Reply
 

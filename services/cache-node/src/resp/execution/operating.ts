@@ -1,8 +1,9 @@
 /**
- * The step that sends commands on one key to the key's coordinator as one operation (operate.ts runs it there).
+ * Sends a batch of commands on one key (an operation) to the key's coordinator, where operate.ts runs it.
  *
- * The operation says how many bytes of replies this node can take. If they need more, nothing is executed, and the step
- * runs again when it is next in line and the memory is there. So a write is never executed and its reply then dropped.
+ * The request states how many bytes of replies this node can accept. If the replies are larger, nothing takes effect,
+ * and the batch is sent again once earlier replies are written and memory is free. The reply of an executed write
+ * therefore never has to be dropped.
  */
 import { type Hit, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
@@ -24,15 +25,15 @@ import { GuardedStep } from './key-steps.ts'
 import { errorReplyOf, Total } from './steps.ts'
 
 /**
- * The most commands of one operation, and the most bytes of their arguments and of their replies. More commands on one
- * key are split into several operations. A single command may be larger.
+ * The limits for one atomic batch of commands on a key. The byte limit applies to arguments and replies separately. A
+ * larger batch is split, but a single command may exceed the byte limit.
  */
 export const operationCommandsMax = 16_384
 export const operationBytesMax = 8_388_608
-/** Neighbouring commands of a plain pipeline share an operation up to this number and size. */
+/** Consecutive pipelined commands on one key are sent as one batch, up to this number and size. */
 const mergedCommandsMax = 256
 const mergedBytesMax = 65_536
-/** The replies that an operation may always have: this many bytes, and a few more for each command. */
+/** The reply size that a batch of commands is always allowed: a fixed base, plus a few bytes per command. */
 const smallReplyBytes = 4_096
 const replyBytesPerCommand = 16
 /** Replies of more than this many bytes count against the node's limit for large replies. */
@@ -42,17 +43,17 @@ const overtaken = new CommandError(
   'ERR the command was not executed, because the client has closed the connection and the key was written since',
 )
 
-/** The part of a Redis command that concerns one key. */
+/** A Redis command narrowed to one of its keys, such as one key-value pair of an `MSET`. */
 export interface KeyCommand extends KeyArguments {
   /** Whether the command only reads, adds to the value, or replaces the value or its TTL. */
   readonly effect: 'reads' | 'adds' | 'overwrites'
   /** The protocol in which the client expects the reply. */
   readonly protocol: Protocol
-  /** Set if the reply is added to a total instead of being sent. */
+  /** Collects the per-key replies of a command such as `DEL a b`. If undefined, the reply is sent directly. */
   readonly total: Total | undefined
 }
 
-/** A reply that needs no command of its own, and is sent between those of the commands. */
+/** A locally produced reply, such as that of `PING` in `MULTI`, to insert between the coordinator's replies. */
 interface Insertion {
   /** The number of commands that precede it. */
   readonly after: number
@@ -66,17 +67,17 @@ export class Operating extends GuardedStep {
   #inserted = 0
   #bytes = 0
   #overwrites = false
-  /** The number of commands that have a reply, and the replies that have not been sent. */
+  /** The number of commands answered so far. `#replies` holds those replies that are still unsent. */
   #answered = 0
   #replies: Reply[] = []
-  /** The bytes that the coordinator has said the replies need, and the part of them that is reserved on this node. */
+  /** The reply size that the coordinator last reported as too large. `#reservedBytes` is the memory reserved for it. */
   #neededBytes = 0
   #reservedBytes = 0
   #scriptFlags = 0
-  /** Ends the turn that the step has after it was postponed. */
+  /** Lets the next postponed script run. It is set while this batch holds its turn in the queue of slow scripts. */
   #endTurn: (() => void) | undefined
 
-  /** Without a key, the step is for a script that only computes, and runs on this node. */
+  /** `key` is undefined for a script without keys, which runs on this node instead of a coordinator. */
   constructor(key: Key | undefined) {
     super(key?.token ?? -1, false)
     this.#key = key
@@ -96,13 +97,13 @@ export class Operating extends GuardedStep {
     this.#overwrites ||= command.effect === 'overwrites'
   }
 
-  /** Adds a reply, or a total, that is sent after the replies of the commands so far. */
+  /** Adds a locally produced reply, to be sent after the replies of the commands added so far. */
   addReply(reply: Reply | Total): void {
     this.#insertions ??= []
     this.#insertions.push({ after: this.#commands.length, reply })
   }
 
-  /** Takes over the commands of the next step, and returns true, if both are small and have the same key. */
+  /** Appends the command of `next` to this batch if both are small and have the same key. Returns whether it did. */
   merge(next: Operating): boolean {
     const isSmall = this.#commands.length < mergedCommandsMax && this.#bytes + next.#bytes <= mergedBytesMax
     if (!isSmall || next.#commands.length > 1 || next.#insertions || next.stage !== this.stage) return false
@@ -129,7 +130,7 @@ export class Operating extends GuardedStep {
   #attempt(): void {
     const { output, largeReplies } = this.host
     if (this.#replies.length > 0) output.write(new Replies(this.#replies.splice(0)))
-    // The value may grow before the next attempt, as it does while other clients append to it.
+    // Allow an eighth more than the reported reply size, because other clients may be appending to the value.
     const neededBytes = Math.ceil(this.#neededBytes * 1.125)
     if (this.#commands.length === 0) this.#deliver([])
     else if (neededBytes <= largeReplyBytes) this.#submit(neededBytes)
@@ -146,7 +147,7 @@ export class Operating extends GuardedStep {
     const replyBytesMax = Math.max(neededBytes, usualBytes + replyBytesPerCommand * commands.length)
     const cache = this.#key?.cache ?? ''
     const valueBytesMax = valueBytesMaxOf(backend.caches, cache)
-    // `HELLO` is a step of its own, so all commands of an operation have the same protocol.
+    // `HELLO` always ends a batch, so all of these commands use the same RESP version.
     const { protocol } = commands[0] as KeyCommand
     const settings = { replyBytesMax, valueBytesMax, defaultTtlMs: backend.caches.get(cache)?.ttlMs, protocol, cache }
     const program = encodeProgram(settings, commands, this.#scriptFlags)
@@ -193,7 +194,7 @@ export class Operating extends GuardedStep {
       this.#neededBytes = result
       this.host.expect(Math.min(result, largeReplyBytes))
     } else this.#scriptFlags |= result === Unexecuted.postponed ? scriptFlags.hasTurn : scriptFlags.hasSources
-    // The pipeline would not notice that a step is deferred again while it is starting that step.
+    // Request the retry asynchronously, because the pipeline would miss it while it is still inside `start()`.
     queueMicrotask(() => this.#defer())
   }
 
@@ -205,7 +206,7 @@ export class Operating extends GuardedStep {
     this.#deliver(new Array<Reply>(this.#commands.length - this.#answered).fill(error))
   }
 
-  /** Collects the replies of the next commands. Finishes the step unless the coordinator has left some for later. */
+  /** Records a batch of results. If the coordinator stopped before the last command, schedules the rest. */
   #deliver(results: readonly Reply[]): void {
     const replies = this.#replies
     this.#release()
@@ -220,7 +221,7 @@ export class Operating extends GuardedStep {
     else this.finish(replies.length > 1 ? new Replies(replies) : replies.length === 0 ? noReply : (replies[0] as Reply))
   }
 
-  /** Adds the replies that are due after those of the commands so far. */
+  /** Appends the locally produced replies (see `addReply`) that belong directly after the last answered command. */
   #insert(): void {
     for (let next = this.#insertions?.[this.#inserted]; next?.after === this.#answered; ) {
       this.#replies.push(next.reply instanceof Total ? next.reply.reply : next.reply)

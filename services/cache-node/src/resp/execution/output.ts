@@ -80,7 +80,7 @@ export class Output implements HitSink {
   onFound(): void {
     const writer = this.#writer
     const bytes = this.length + framingBytes
-    // A hash is not a reply to `GET`, so its step replies instead.
+    // Do not copy a hash to the output. The caller replies with WRONGTYPE, or with null for `MGET`.
     const isHash = this.contentType === hashType
     this.isDeferred = !isHash && this.length > smallValueBytes && !this.reserve(this.length)
     if (isHash || this.isDeferred) this.target = nowhere

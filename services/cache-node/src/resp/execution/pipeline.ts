@@ -13,11 +13,11 @@ import { bytesOf, noReply, type Reply } from '../wire/reply.ts'
 import { Operating } from './operating.ts'
 import { Barrier, DeferredReply, ListHeader, type Part, Step, type StepHost } from './steps.ts'
 
-/** A connection starts no further step while this many are unanswered. */
+/** The most unanswered steps of a connection. A step is typically one command, or one key of a multi-key command. */
 export const stepsMax = 256
 /** The most memory for replies that are complete but cannot be written yet, because an earlier reply is pending. */
 export const heldReplyBytesMax = 2_097_152
-/** The lower limit that applies while the node is short of memory for replies (see large-replies.ts). */
+/** Replaces `heldReplyBytesMax` while the node is short of memory for replies (see large-replies.ts). */
 const scarceReplyBytes = 65_536
 /** Values up to this size are kept regardless of `heldReplyBytesMax`, because `stepsMax` already bounds their total. */
 const smallValueBytes = 4_096
@@ -28,7 +28,9 @@ const valueSizeDecay = 7 / 8
 
 export interface PipelineOptions
   extends Pick<StepHost, 'backend' | 'fallback' | 'largeReplies' | 'presence' | 'caller' | 'output'> {
-  /** Called when a step has changed asynchronously. The connection must call `advance()` soon, but not at once. */
+  /**
+   * Called when a command finishes or is deferred asynchronously. It must schedule `advance()`, not call it directly.
+   */
   readonly onChange: () => void
 }
 
@@ -47,14 +49,14 @@ export class Pipeline implements StepHost {
   readonly #onChange: () => void
   /** The unanswered steps, oldest first. */
   readonly #steps: Step[] = []
-  /** The last step, if it is an operation that has not been started because the next command may still join it. */
+  /** The newest batch of commands on one key. It has not started yet, because the next command may still join it. */
   #open: Operating | undefined
-  /** The numbers of steps that wait for earlier ones, and of unfinished writes. */
+  /** The number of steps that are blocked by earlier ones. `#writes` counts the unfinished writes. */
   #waiting = 0
   #writes = 0
   /** Whether a step has finished since the waiting steps were last checked. */
   #hasFinished = false
-  /** Whether a method of the pipeline is running, so that changes of steps are noticed without `onChange`. */
+  /** Whether `add` or `advance` is running. `onChange` is not called during that time, because it is not needed. */
   #isBusy = false
   #isClosed = false
 
@@ -79,8 +81,8 @@ export class Pipeline implements StepHost {
   }
 
   /**
-   * Adds a step, or a reply that is known already. `position` becomes the step's position in the input. Call
-   * `advance()` after the last one.
+   * Queues a step to execute, or a reply that is already known. `position` is the request's byte position in the
+   * connection's input. Call `advance()` after a series of calls.
    */
   add(part: Part, position: number): void {
     if (part === noReply || (part instanceof Operating && this.#open?.merge(part))) return
@@ -135,7 +137,7 @@ export class Pipeline implements StepHost {
       step.state = 'deferred'
       this.changed(step)
     }
-    // A value that is too large for a batch has a buffer to itself.
+    // Free a large value now. That is safe because it was not part of a batch, so nothing else shares its buffer.
     if (length > answerBytesMax) free(new Uint8Array(value.buffer))
   }
 
@@ -192,14 +194,14 @@ export class Pipeline implements StepHost {
     this.#steps.push(step)
   }
 
-  /** Schedules the operation that was open for more commands. */
+  /** Closes the batch that was collecting consecutive commands on one key, and schedules it. */
   #scheduleOpen(): void {
     const step = this.#open
     this.#open = undefined
     if (step !== undefined) this.#schedule(step)
   }
 
-  /** Starts the last step if it may run, and writes its reply if that is complete and next. */
+  /** Starts the newest step unless it must wait. If it finishes at once and is first in the queue, writes its reply. */
   #schedule(step: Step): void {
     const at = this.#steps.length - 1
     const mayStart = step.token >= 0 ? this.#mayStart(step, at) : at === 0 && step.state === 'deferred'
@@ -209,7 +211,10 @@ export class Pipeline implements StepHost {
     if (step.state === 'done' && at === 0) this.#writeFirst()
   }
 
-  /** Returns whether the step at an index has no earlier stage, and no earlier step on its key, to wait for. */
+  /**
+   * Returns whether a step may start. It must wait for earlier commands of an ordered `MULTI`, and for earlier steps on
+   * its ring token unless both only read.
+   */
   #mayStart(step: Step, index: number): boolean {
     const { token, isWrite, stage, blocker } = step
     if (stage?.before?.unfinished || (blocker !== undefined && blocker.state !== 'done')) return false
@@ -232,11 +237,14 @@ export class Pipeline implements StepHost {
       this.#waiting--
       this.#start(step)
     }
-    // Steps that have finished during this pass could only unblock later ones, which the pass has reached as well.
+    // One pass is enough: a step that finished during the loop can only unblock later ones, which the loop visited.
     this.#hasFinished = false
   }
 
-  /** Returns whether all reads of a list that the pipeline can hold have ended. The list's header is the first step. */
+  /**
+   * Returns whether an `MGET` at the head of the queue can begin its reply. That requires all its reads to have ended,
+   * or all those that fit into the pipeline.
+   */
   #isSettled(header: ListHeader): boolean {
     const steps = this.#steps
     const end = Math.min(steps.length, 1 + header.count)
@@ -263,7 +271,7 @@ export class Pipeline implements StepHost {
   /** Borrows the output buffer that a deferred read has waited for. Returns false if it must keep waiting. */
   #reserveFor(step: Step): boolean {
     if (step.awaitedBytes === 0 || !this.isNext(step)) return true
-    // Sending the earlier replies later would hand the reserved buffer to the socket.
+    // Flush earlier replies before reserving, because a flush afterwards would give the reserved buffer away.
     this.output.flush()
     return this.output.hasCapacity() && this.output.reserve(step.awaitedBytes)
   }

@@ -19,11 +19,16 @@ export type Guard = NonNullable<CommandView['guard']>
 const stallMs = 150
 /** For this long after a stall, input counts as received before it, because it may have waited in the kernel. */
 const afterStallMs = 100
-/** The most versions that `GoneWrites` remembers, and the time for which it does so after the last one. */
+/**
+ * The most write versions of disconnected clients to remember. All are dropped after `goneWritesMs` without a new one.
+ */
 export const goneWritesMax = 786_432
 const goneWritesMs = 15_000
 
-/** The time at which the port's input counts as received, and the writes of all its gone clients. */
+/**
+ * Timestamps the input of all Redis connections, and backdates it after a process stall. It also holds the versions
+ * that disconnected clients have written.
+ */
 export class Arrivals {
   readonly goneWrites = new GoneWrites()
   readonly #backend: Pick<Backend, 'version'>
@@ -35,13 +40,16 @@ export class Arrivals {
     this.#backend = backend
   }
 
-  /** Call it every 100 ms, so that a longer gap shows a stall. */
+  /** Must be called every 100 ms, so that a longer gap reveals that the process has stalled. */
   tick(now: number): void {
     this.observe(now)
     this.goneWrites.tick(now)
   }
 
-  /** Returns the guard for input that is read now. Call it whenever a connection works. */
+  /**
+   * Returns the stamp for input that is read now: the node's current version, and the time after which a write counts
+   * as delayed. Just after a process stall, it returns the stamp from before. Call it whenever a connection is active.
+   */
   observe(now: number): Guard {
     const last = this.#current
     if (last !== undefined && now - (last.lateAt - lateAfterMs) > stallMs) {
@@ -61,14 +69,14 @@ export interface Watched {
   readToEnd(done: () => void): void
 }
 
-/** One connection's knowledge of whether its client is still there. */
+/** Tracks when a client was last seen connected, and decides whether its delayed writes may still run. */
 export class Presence {
-  /** The guard for the writes that start now. */
+  /** The stamp for new writes: the version when the client was last seen connected, and when they count as delayed. */
   guard: Guard
   readonly #arrivals: Arrivals
   readonly #connection: Watched
   readonly #now: () => number
-  /** The versions that this connection has written since the version of its guard. */
+  /** The versions of this connection's writes since the client was last seen connected. */
   #written: Version[] = []
 
   constructor(arrivals: Arrivals, connection: Watched, now: () => number) {
@@ -78,18 +86,18 @@ export class Presence {
     this.guard = arrivals.observe(now())
   }
 
-  /** Records that the port is working. `isReading` says that the node would have noticed if the client had gone. */
+  /** Records activity. If `isReading`, a disconnect would have been noticed, so the client counts as seen connected. */
   observe(now: number, isReading: boolean): void {
     const guard = this.#arrivals.observe(now)
     if (!isReading || guard.lateAt <= this.guard.lateAt || guard.version < this.guard.version) return
     this.guard = guard
     if (this.#written.length === 0) return
-    // A guard from before a stall does not cover the writes that have completed since.
+    // Keep the writes that are newer than `guard.version`, which is backdated after a process stall.
     const firstNewer = this.#written.findIndex((version) => version > guard.version)
     if (firstNewer !== 0) this.#written = firstNewer < 0 ? [] : this.#written.slice(firstNewer)
   }
 
-  /** Records that the client has flushed a cache up to `version`, so that its later writes do not lose to that flush. */
+  /** Records the client's own cache flush at `version`, so that its next writes are not dropped as older than it. */
   flushed(version: Version): void {
     this.guard = { version, lateAt: this.guard.lateAt }
   }
@@ -105,8 +113,8 @@ export class Presence {
   }
 
   /**
-   * Decides about a late write whose key has been written at `version`. Calls `done` asynchronously, with 'lost' or
-   * with the guard under which to submit the write again.
+   * Decides whether a delayed write may still run although its key has since been written at `version`. Calls `done`
+   * asynchronously, with 'lost' to drop the write, or else with the version check (if any) for resubmitting it.
    */
   decide(version: Version, done: (guard: Guard | 'lost' | undefined) => void): void {
     const connection = this.#connection
@@ -121,7 +129,10 @@ export class Presence {
   }
 }
 
-/** A set of versions, as a hash table with linear probing. A forgotten version counts as a member. */
+/**
+ * The versions that disconnected clients have written, in a hash table with linear probing. After the table is cleared,
+ * `has` returns true for all versions up to the highest one that it held.
+ */
 export class GoneWrites {
   #table = new Float64Array(0)
   #size = 0
@@ -146,7 +157,7 @@ export class GoneWrites {
     return version <= this.#forgottenUpTo || (this.#size > 0 && this.#table[this.#slotOf(version)] === version)
   }
 
-  /** Frees the table once no gone client has written for longer than a write is retried. */
+  /** Frees the table once its newest entry is older than the retry period of a write. */
   tick(now: number): void {
     if (this.#size > 0 && now - this.#addedAt > goneWritesMs) this.#forget()
   }

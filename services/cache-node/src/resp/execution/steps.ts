@@ -43,11 +43,11 @@ export abstract class Step {
   /** The ring token of the step's key, or -1 if the step has no key. */
   readonly token: number
   isWrite: boolean
-  /** Set if the reply is added to that of a command with several keys, instead of being sent. */
+  /** Collects the per-key replies of a command such as `DEL a b`. If set, this step sends no reply itself. */
   total: Total | undefined = undefined
-  /** Set if the reply is an element of a list. */
+  /** The header of the `MGET` array that this step's reply belongs to, if any. */
   list: ListHeader | undefined = undefined
-  /** Set if the step belongs to a `MULTI` that runs strictly in order. */
+  /** The step's group within a strictly ordered `MULTI`, if any. The groups run one after another. */
   stage: Stage | undefined = undefined
   /** The pipeline sets the remaining fields when it accepts the step. */
   host!: StepHost
@@ -57,9 +57,9 @@ export abstract class Step {
    * unanswered steps.
    */
   position = 0
-  /** The earlier step on the same ring token that a waiting step was last found to wait for. */
+  /** The earlier step on the same ring token that this one is waiting for. It is cached to avoid searching again. */
   blocker: Step | undefined = undefined
-  /** The size of the value for which a deferred read needs an output buffer before it starts again. */
+  /** The output buffer size that a read is waiting for, after it had to drop its value for lack of memory. */
   awaitedBytes = 0
 
   constructor(token: number, isWrite: boolean) {
@@ -125,7 +125,7 @@ export class DeferredReply extends Step {
   }
 }
 
-/** A step on a whole cache. It waits for all earlier steps, and holds back all later ones. */
+/** A step that runs alone, such as `FLUSHDB`. It waits for all earlier steps, and holds back all later ones. */
 export class Barrier extends Step {
   readonly #run: (step: Barrier) => Promise<Reply>
 
@@ -144,7 +144,7 @@ export class Barrier extends Step {
   }
 }
 
-/** The steps of one command, or of neighbouring commands on one key, in a `MULTI` that runs strictly in order. */
+/** One unit of a strictly ordered `MULTI`: a command, or consecutive commands on one key. Stages run in sequence. */
 export class Stage {
   /** The stage that must end before the steps of this one start. */
   readonly before: Stage | undefined
@@ -156,7 +156,9 @@ export class Stage {
   }
 }
 
-/** The reply of a command with several keys: the first error, else the sum of their numbers, or else their common reply. */
+/**
+ * Combines the per-key replies of a command into one: the first error, the sum (`DEL`), or the shared `OK` (`MSET`).
+ */
 export class Total {
   reply: Reply = 0
   readonly #isPartial: boolean
@@ -190,7 +192,7 @@ export class ListHeader extends Step {
     this.count = count
   }
 
-  /** Returns the element for the reply of a read. */
+  /** Converts the reply of one `MGET` read to an array element. An error becomes null, and the first is remembered. */
   elementOf(reply: Reply): Reply {
     if (!(reply instanceof CommandError)) return reply
     this.#error ??= reply

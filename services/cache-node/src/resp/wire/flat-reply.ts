@@ -20,10 +20,10 @@ import {
 
 /** The largest nested reply. It has space for the largest value, and fits into one message between nodes. */
 export const nestedReplyBytesMax = 12_582_912
-/** The work of encoding one element, in the units of `KeyState.work`. */
+/** The estimated CPU cost of encoding one element, in nanoseconds. */
 const elementWork = 100
 
-/** A reply that the result of an operation can carry. */
+/** A reply without nested elements, which a coordinator can send back to the client's node. */
 export type FlatReply = Uint8Array | number | bigint | null | Raw | Encoded | CommandError
 
 interface Meter {
@@ -32,7 +32,7 @@ interface Meter {
 
 const writer = new FrameWriter()
 
-/** Returns a reply in its flat form, and adds the work for that to `meter`. Throws if the reply is too large. */
+/** Encodes a nested reply as one block of RESP, and adds the CPU cost to `meter`. Throws if it is too large. */
 export function flatten(reply: Reply, protocol: Protocol, meter: Meter): FlatReply {
   if (reply === null || typeof reply === 'number' || typeof reply === 'bigint') return reply
   if (reply instanceof Uint8Array || reply instanceof Raw || reply instanceof CommandError) return reply

@@ -30,9 +30,9 @@ const lengthDigits = 10
 const largeBufferBytes = 131_072
 const [tlsHandshake, lineFeed, carriageReturn, dollar, asterisk, minus, zero] = [0x16, 10, 13, 0x24, 0x2a, 0x2d, 0x30]
 const blockBytes = 65_536
-/** No command on a single key needs more arguments than this. */
+/** A request with more arguments than this still to arrive counts as a batch for the input memory budget. */
 const singleKeyArguments = 8
-/** A buffer that would grow beyond this size gets `mappedBytes`, so that it is not copied again. */
+/** A buffer that would exceed this size grows straight to `mappedBytes`, so that it is not copied again. */
 const hugeBufferBytes = 4_194_304
 /**
  * This size fits any request, and only the part that is used takes memory. glibc maps a block of 32 MiB separately and
@@ -56,15 +56,15 @@ export class RequestParser {
   /** The number of arguments that the current request still lacks, or 0 before its header. */
   #missing = 0
   #offsets: number[] = []
-  /** The offsets that precede `#offsets` in a request with very many arguments. */
+  /** The earlier argument offsets of a request with very many arguments. `#offsets` holds the latest ones. */
   #packed: Int32Array | undefined
   /** The number that `#readLength` parsed last. */
   #length = 0
   /** Whether a returned request points into the buffer, which must then be left to the garbage collector. */
   #isReferenced = false
-  /** Whether everything in the buffer has been parsed, and is only the start of a request. */
+  /** Whether the buffer ends in a partial request, so that parsing cannot continue without more input. */
   #isIncomplete = false
-  /** The input that follows the buffer. All blocks but the last are full. */
+  /** Received input that has not been moved to the parse buffer yet, in blocks. All but the last are full. */
   readonly #backlog: Uint8Array[] = []
   #backlogBytes = 0
 
@@ -103,7 +103,7 @@ export class RequestParser {
     if (request === undefined) return this.#takeBlock()
     this.#start = this.#at
     const restBytes = this.#end - this.#start
-    // The rest moves to another buffer below, which leaves this one to the request alone.
+    // A huge buffer can be freed after the reply if only this request uses it. Any unread input is moved out below.
     if (this.#bytes.length > hugeBufferBytes && restBytes < this.#bytes.length / 4)
       request.isTransient = !this.#isReferenced
     this.#isReferenced = true
@@ -152,7 +152,7 @@ export class RequestParser {
     }
   }
 
-  /** Moves the first block of the backlog to the buffer. Returns the result for `next`. */
+  /** Moves one block of the backlog to the buffer. Returns an empty request ("parse again"), or undefined if none. */
   #takeBlock(): Request | undefined {
     if (this.#backlogBytes === 0) return undefined
     const block = this.#backlog.shift() as Uint8Array
@@ -207,7 +207,7 @@ export class RequestParser {
     return new Request(bytes, start, all)
   }
 
-  /** Empties `#offsets`, and returns all offsets of the current request. Their buffer has spare capacity to grow. */
+  /** Empties `#offsets` into a typed array with all argument offsets of the current request, and returns that array. */
   #packOffsets(): Int32Array {
     const before = this.#packed ?? new Int32Array(0)
     const length = before.length + this.#offsets.length

@@ -17,7 +17,7 @@ import { Encoded, ok, type Protocol, Raw, type Reply } from './reply.ts'
 import { latin1Of, Request } from './request.ts'
 import { type ScriptCall, scriptCallBytes, writeScriptCall } from './script-call.ts'
 
-/** The settings of the node that has the client's connection, which the coordinator enforces. */
+/** The settings that the client's node sends with a batch of commands, for the key's coordinator to apply. */
 export interface ProgramSettings {
   /** If the replies need more bytes than this, the operation changes nothing. */
   readonly replyBytesMax: number
@@ -28,18 +28,18 @@ export interface ProgramSettings {
   readonly cache: string
 }
 
-/** A command's arguments for one key: those of `request` from index `from` up to `to`, after the name and the key. */
+/** A command narrowed to one key. `from` and `to` are the index range of the arguments that follow that key. */
 export interface KeyArguments {
   readonly request: Request
   readonly from: number
   readonly to: number
-  /** Set if the command calls a script. */
+  /** The Lua script to run, for `EVAL` and its variants. */
   readonly script?: ScriptCall
 }
 
 /**
- * The bits that say whether a program calls scripts, whether it includes their sources, and whether it has waited for
- * its turn (see scripts/fairness.ts).
+ * The flags of an encoded batch of commands: it calls scripts, it includes their sources, and it has already waited in
+ * the queue for slow scripts (see scripts/fairness.ts).
  */
 export const scriptFlags = { hasScripts: 1, hasSources: 2, hasTurn: 4 } as const
 
@@ -57,11 +57,11 @@ const tags = {
   unknownScript: 9,
   postponed: 10,
 } as const
-/** Programs up to this size are cut from one shared buffer. */
+/** Batches of commands up to this size are encoded in one shared buffer, instead of allocating one each. */
 const smallProgramBytes = 2_048
 const shared = new FrameWriter()
 
-/** A reason why an operation with scripts has changed nothing, and must be sent again. */
+/** The reason why a coordinator did not execute a batch of commands with scripts. The batch must be sent again. */
 export class Unexecuted {
   static readonly unknownScript = new Unexecuted(tags.unknownScript)
   static readonly postponed = new Unexecuted(tags.postponed)
@@ -72,7 +72,7 @@ export class Unexecuted {
   }
 }
 
-/** Returns the bytes that a command takes in a program. */
+/** Returns the encoded size of a command, in bytes. */
 export function commandBytes({ request, from, to, script }: KeyArguments, hasSource = true): number {
   let bytes = 12 + request.lengthOf(0) + (script === undefined ? 0 : scriptCallBytes(script, hasSource))
   for (let index = from; index < to; index++) bytes += 4 + request.lengthOf(index)
@@ -102,7 +102,7 @@ export function encodeProgram(settings: ProgramSettings, commands: readonly KeyA
   return writer === shared ? writer.take() : writer.bytes
 }
 
-/** Appends a whole request in the format of a program's command. The caller must have reserved the bytes. */
+/** Appends a request as an argument count and length-prefixed arguments. The caller must have reserved the bytes. */
 export function writeRequest(writer: FrameWriter, request: Request): void {
   writer.u32(request.count)
   for (let index = 0; index < request.count; index++) writeArgument(writer, request, index)
@@ -131,7 +131,7 @@ export function readRequest(bytes: Uint8Array, start: number): Request {
   return new Request(bytes, start, offsets)
 }
 
-/** Decodes a program, one command at a time. */
+/** Decodes a batch of Redis commands on one key: first its settings, and then one command at a time. */
 export class Program implements ProgramSettings {
   readonly replyBytesMax: number
   readonly valueBytesMax: number
@@ -159,7 +159,7 @@ export class Program implements ProgramSettings {
   next(): Request | undefined {
     const start = this.#at
     if (!(start < this.#bytes.length)) return undefined
-    // A malformed command throws, and then ends the program.
+    // Move to the end first, so that iteration stops if a malformed command throws.
     this.#at = this.#bytes.length
     const request = readRequest(this.#bytes, start)
     if (request.count > 0) this.#at = request.to(request.count - 1)
@@ -167,7 +167,7 @@ export class Program implements ProgramSettings {
   }
 }
 
-/** Returns the bytes that a reply takes in a result. */
+/** Returns the size of a reply as `encodeResult` encodes it, in bytes. */
 export function resultBytes(reply: FlatReply): number {
   if (reply === null || reply === ok) return 1
   if (typeof reply === 'number' || typeof reply === 'bigint') return reply >= 0 && reply < 256 ? 2 : 9
@@ -192,12 +192,12 @@ export function encodeResult(replies: readonly FlatReply[], bytes: number): Uint
   return writer.buffer
 }
 
-/** Encodes the result of an operation that has changed nothing, because its replies need this many bytes. */
+/** Encodes the result "nothing was executed, because the replies are too large", with the size that they need. */
 export function encodeTooLarge(bytes: number): Uint8Array {
   return Uint8Array.of(tags.tooLarge, bytes, bytes >>> 8, bytes >>> 16, bytes >>> 24)
 }
 
-/** Returns the reason why a result has no replies, if it concerns scripts. */
+/** Returns whether the coordinator lacked a script or postponed it, or undefined for any other result. */
 export function unexecutedIn(bytes: Uint8Array): Unexecuted | undefined {
   if (bytes[0] === tags.unknownScript) return Unexecuted.unknownScript
   return bytes[0] === tags.postponed ? Unexecuted.postponed : undefined

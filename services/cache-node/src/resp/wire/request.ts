@@ -47,7 +47,9 @@ export class Request {
     return this.to(index) - this.from(index)
   }
 
-  /** Returns an argument's bytes. They are copied only if the request is transient. */
+  /**
+   * Returns an argument's bytes, which are safe to keep. They are copied only if the request's buffer will be freed.
+   */
   view(index: number): Uint8Array {
     return this.isTransient ? this.borrow(index).slice() : this.borrow(index)
   }

@@ -20,7 +20,7 @@ const headBytes = shaAt + shaChars
 
 export interface ScriptCall {
   readonly script: Script
-  /** The index of the operation's key among the arguments, or 0 if the script has no keys. */
+  /** The argument index of the key that the script runs on, or 0 if the script has no keys. */
   readonly keyAt: number
   /** Whether the script may write, was called as read-only, or has a caller without the permission to write. */
   readonly writes: (typeof writeRules)[number]
@@ -30,7 +30,7 @@ export function scriptCallBytes({ script }: ScriptCall, hasSource: boolean): num
   return headBytes + (hasSource ? script.source.length : 0)
 }
 
-/** Appends a call as one argument. */
+/** Encodes a script call as one length-prefixed argument, with or without the script's source. */
 export function writeScriptCall(writer: FrameWriter, call: ScriptCall, hasSource: boolean): void {
   writer.u32(scriptCallBytes(call, hasSource))
   writer.u8(writeRules.indexOf(call.writes))
@@ -48,7 +48,7 @@ export function sourceIn(request: Request): Uint8Array {
   return request.view(1).subarray(headBytes)
 }
 
-/** Decodes a call whose script has been found. */
+/** Decodes the key index and the write permission of a script call. The caller has already looked up `script`. */
 export function readScriptCall(request: Request, script: Script): ScriptCall {
   const { bytes } = request
   const from = request.from(1)

@@ -6,7 +6,7 @@ import { latin1Of } from './request.ts'
  */
 export class Slices {
   readonly bytes: Uint8Array
-  /** Whether the elements are the keys and values of a map in turn. */
+  /** Whether the elements are alternating keys and values of a map. */
   readonly isMap: boolean
   /** The start and the end of each element. */
   readonly offsets: number[] = []
