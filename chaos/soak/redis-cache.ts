@@ -1,6 +1,7 @@
 /**
  * Translates the calls that `CheckedCache` makes into Redis commands, so that one model checks both ports. Most calls
- * have several spellings, such as MGET, a pipeline of GETs, or GETs in a MULTI, and each call picks one at random.
+ * have several spellings, such as MGET, a pipeline of GETs, GETs in a MULTI or scripts, and each call picks one at
+ * random.
  */
 import { errorTable, isErrorCode } from '@ringhold/sdk/protocol'
 import { type Command, itemsOf, type Reply } from '#support/resp-connection.js'
@@ -8,22 +9,27 @@ import type { BasicCache, Entry } from './checked-cache.ts'
 import { type Findings, RetryableReply } from './findings.ts'
 import type { Random } from './random.ts'
 import type { Send } from './redis-client.ts'
+import { scriptCall } from './redis-scripts.ts'
 
 export interface RedisCacheOptions {
   readonly send: Send
   readonly random: Random
   readonly findings: Findings
+  /** The share of writes, reads and increments that use scripts, which must have been loaded. Default: 0. */
+  readonly scriptShare?: number
 }
 
 export class RedisCache implements BasicCache {
   readonly #send: Send
-  readonly #random: Random
-  readonly #findings: Findings
+  readonly #scriptShare: number
+  protected readonly random: Random
+  protected readonly findings: Findings
 
-  constructor({ send, random, findings }: RedisCacheOptions) {
+  constructor({ send, random, findings, scriptShare = 0 }: RedisCacheOptions) {
     this.#send = send
-    this.#random = random
-    this.#findings = findings
+    this.#scriptShare = scriptShare
+    this.random = random
+    this.findings = findings
   }
 
   async setMany(entries: readonly Entry[]): Promise<{ stored: true }[]> {
@@ -31,63 +37,71 @@ export class RedisCache implements BasicCache {
     const expiryOf = (key: string, ttlMs?: number): Command[] => (ttlMs ? [['PEXPIRE', key, `${ttlMs}`]] : [])
     const spellings = [
       () =>
-        this.#batch(writes.map(({ key, value, ttlMs }) => ['SET', key, value, ...(ttlMs ? ['PX', `${ttlMs}`] : [])])),
-      () => this.#multi(writes.flatMap(({ key, value, ttlMs }) => [['SET', key, value], ...expiryOf(key, ttlMs)])),
+        this.batch(writes.map(({ key, value, ttlMs }) => ['SET', key, value, ...(ttlMs ? ['PX', `${ttlMs}`] : [])])),
+      () => this.multi(writes.flatMap(({ key, value, ttlMs }) => [['SET', key, value], ...expiryOf(key, ttlMs)])),
       () => {
         const pairs = writes.flatMap(({ key, value, ttlMs }) => (ttlMs ? [] : [key, value]))
         const expiring = writes.flatMap(({ key, value, ttlMs }) => (ttlMs ? [['PSETEX', key, `${ttlMs}`, value]] : []))
-        return this.#batch(pairs.length > 0 ? [['MSET', ...pairs], ...expiring] : expiring)
+        return this.batch(pairs.length > 0 ? [['MSET', ...pairs], ...expiring] : expiring)
       },
     ]
-    const replies = await this.#random.pick(spellings)()
+    const replies = this.random.chance(this.#scriptShare)
+      ? await this.batch(
+          writes.map(({ key, value, ttlMs }) => scriptCall('set', key, value, ...(ttlMs ? [`${ttlMs}`] : []))),
+        )
+      : await this.random.pick(spellings)()
     const refusal = replies.find((reply) => reply !== '+OK' && reply !== ':1')
     if (refusal !== undefined) throw unexpected(refusal)
-    this.#findings.redisKeys += entries.length
+    this.findings.redisKeys += entries.length
     return entries.map(() => ({ stored: true }))
   }
 
-  async getMany(keys: readonly string[]): Promise<(Buffer | undefined)[]> {
-    const replies = this.#random.chance(1 / 3)
-      ? itemsOf((await this.#batch([['MGET', ...keys]]))[0])
-      : await this.#batch(keys.map((key) => ['GET', key]))
-    this.#findings.redisKeys += keys.length
+  async getMany(keys: readonly string[]): Promise<unknown[]> {
+    const isScripted = this.random.chance(this.#scriptShare)
+    const replies =
+      !isScripted && this.random.chance(1 / 3)
+        ? itemsOf((await this.batch([['MGET', ...keys]]))[0])
+        : await this.batch(keys.map((key) => (isScripted ? scriptCall('get', key) : ['GET', key])))
+    this.findings.redisKeys += keys.length
     return keys.map((_, index) => bytesOf(replies[index]))
   }
 
   async deleteMany(keys: readonly string[]): Promise<number> {
-    const name = this.#random.pick(['DEL', 'UNLINK'])
-    const replies = await this.#batch(this.#random.chance(0.5) ? [[name, ...keys]] : keys.map((key) => [name, key]))
-    this.#findings.redisKeys += keys.length
+    const name = this.random.pick(['DEL', 'UNLINK'])
+    const replies = await this.batch(this.random.chance(0.5) ? [[name, ...keys]] : keys.map((key) => [name, key]))
+    this.findings.redisKeys += keys.length
     return replies.reduce((sum: number, reply) => sum + integerOf(reply), 0)
   }
 
-  async take(key: string): Promise<Buffer | undefined> {
-    const [reply] = await this.#batch([['GETDEL', key]])
-    this.#findings.redisKeys++
+  async take(key: string): Promise<unknown> {
+    const [reply] = await this.batch([['GETDEL', key]])
+    this.findings.redisKeys++
     return bytesOf(reply)
   }
 
   /** The transaction must be atomic, or a clear between its two commands would start the counter from zero. */
   async increment(key: string, by: number, { initial }: { initial: number }) {
     const increment = by === 1 ? ['INCR', key] : ['INCRBY', key, `${by}`]
-    const [created, value] = await this.#multi([['SET', key, `${initial}`, 'NX'], increment])
-    this.#findings.redisKeys++
-    return { value: integerOf(value), created: created === '+OK' }
+    const [created, value] = this.random.chance(this.#scriptShare)
+      ? itemsOf((await this.batch([scriptCall('increment', key, `${initial}`, `${by}`)]))[0])
+      : await this.multi([['SET', key, `${initial}`, 'NX'], increment])
+    this.findings.redisKeys++
+    return { value: integerOf(value), created: created === '+OK' || created === ':1' }
   }
 
   async *keys({ prefix }: { prefix: string }): AsyncIterable<string> {
-    const [listed] = await this.#batch([['KEYS', `${prefix}*`]])
+    const [listed] = await this.batch([['KEYS', `${prefix}*`]])
     if (typeof listed !== 'object') throw unexpected(listed)
-    this.#findings.redisKeys++
+    this.findings.redisKeys++
     for (const key of listed.items) yield `${key}`.slice(1)
   }
 
   /** Sends the commands as a plain pipeline or in a MULTI, and returns their results. */
-  async #batch(commands: readonly Command[]): Promise<readonly Reply[]> {
-    return this.#random.chance(1 / 3) ? this.#multi(commands) : withoutErrors(await this.#send(commands))
+  protected async batch(commands: readonly Command[]): Promise<readonly Reply[]> {
+    return this.random.chance(1 / 3) ? this.multi(commands) : withoutErrors(await this.#send(commands))
   }
 
-  async #multi(commands: readonly Command[]): Promise<readonly Reply[]> {
+  protected async multi(commands: readonly Command[]): Promise<readonly Reply[]> {
     const reply = withoutErrors(await this.#send([['MULTI'], ...commands, ['EXEC']])).at(-1)
     if (itemsOf(reply).length !== commands.length) throw unexpected(reply)
     return itemsOf(reply)
@@ -107,17 +121,17 @@ export function withoutErrors(replies: readonly Reply[]): readonly Reply[] {
   return replies
 }
 
-function bytesOf(reply: Reply | undefined): Buffer | undefined {
+export function bytesOf(reply: Reply | undefined): Buffer | undefined {
   if (reply === 'null$') return undefined
   if (typeof reply !== 'string' || !reply.startsWith('$')) throw unexpected(reply)
   return Buffer.from(reply.slice(1), 'latin1')
 }
 
-function integerOf(reply: Reply | undefined): number {
+export function integerOf(reply: Reply | undefined): number {
   if (typeof reply !== 'string' || !reply.startsWith(':')) throw unexpected(reply)
   return Number(reply.slice(1))
 }
 
-function unexpected(reply: Reply | undefined): Error {
+export function unexpected(reply: Reply | undefined): Error {
   return new Error(`unexpected reply ${JSON.stringify(reply)?.slice(0, 200)}`)
 }

@@ -10,7 +10,8 @@
  * The caches share key and tag names, so an operation that reaches into another cache is noticed. The rates of
  * everything but deletes and tags are low, so that the clients and three nodes fit on two cores; `load` raises them.
  *
- * A third of the load goes through the Redis port, on the same keys as the rest.
+ * A third of the load goes through the Redis port, on the same keys as the rest. Some of it uses scripts. Only
+ * the hashes have keys of their own, in `sessions`.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Ringhold } from '@ringhold/sdk'
@@ -19,8 +20,10 @@ import type { Findings } from './findings.ts'
 import { nearCacheLagMs } from './model.ts'
 import type { Activity } from './pacer.ts'
 import { Random } from './random.ts'
-import { RedisCache } from './redis-cache.ts'
+import { RedisCache, withoutErrors } from './redis-cache.ts'
 import { RedisClient, type RedisNode, type Send } from './redis-client.ts'
+import { RedisHashes } from './redis-hashes.ts'
+import { scriptLoads } from './redis-scripts.ts'
 import { valueBytesMax } from './values.ts'
 
 export interface WorkloadOptions {
@@ -76,6 +79,7 @@ const hotPages = 500
 const fileCount = 12
 const scratchCount = 1_000
 const counterCount = 16
+const hashCount = 400
 /**
  * Deletes and tag invalidations are sent at this multiple of their required rates. The margin makes up for slower calls
  * while a node restarts.
@@ -86,6 +90,8 @@ const headroom = 1.08
  * Redis has no tags, near caches or `getOrSet`.
  */
 const redisShare = 0.37
+/** The share of the Redis calls that use scripts, in the caches with small values. */
+const scriptShare = 1 / 3
 /** A client that stops reading does so for up to this time, which is longer than a node waits for it. */
 const stallMsMax = 12_000
 /** A Redis client writes at least this many bytes, so that no value is valid UTF-8, which the SDK reads as a string. */
@@ -100,6 +106,8 @@ export class Workload {
   readonly #scratch: CheckedCache
   readonly #counters: CheckedCache
   readonly #sessions: CheckedCache
+  readonly #hashes: CheckedCache
+  readonly #hashCallers: readonly AnyCaller[]
   readonly #callers = new Map<CheckedCache, Callers>()
   readonly #pageCount: number
   readonly #sessionCount: number
@@ -111,14 +119,15 @@ export class Workload {
     this.#random = new Random(options.seed)
     this.#pageCount = Math.round((options.memoryBytes / MiB) * pagesPerMiB)
     this.#sessionCount = Math.round((options.memoryBytes / MiB) * sessionsPerMiB)
+    const random = this.#random
     const open = (name: string): CheckedCache => {
       const cache = new CheckedCache(name, findings, { isEvictable: name !== 'sessions' })
       const nearCache = { bytesMax: 8 * MiB }
-      const [random, { timeoutMs }] = [this.#random, options]
-      const redisClient = () => new RedisClient({ nextNode: clients.nextRedisNode, cache: name, timeoutMs })
+      const scripts = name === 'pages' || name === 'files' ? {} : { scriptShare }
+      const redisClient = () => this.#redisClient(name)
       const redisCaller = (name: string, send: Send): AnyCaller => ({
         name,
-        cache: new RedisCache({ send, random, findings }),
+        cache: new RedisCache({ send, random, findings, ...scripts }),
         lagMs: 0,
       })
       const disconnect: Send = (commands) => redisClient().sendAndDisconnect(commands, random.pick([1, random.next()]))
@@ -138,10 +147,21 @@ export class Workload {
     this.#scratch = open('scratch')
     this.#counters = open('counters')
     this.#sessions = open('sessions')
+    this.#hashes = new CheckedCache('sessions', findings, { isEvictable: false })
+    this.#hashCallers = times(3, (at) => ({
+      name: `Redis client ${at + 1} for hashes`,
+      cache: new RedisHashes({ send: this.#redisClient('sessions').send, random, findings }),
+      lagMs: 0,
+    }))
   }
 
-  /** Writes every session once, and then enough pages to fill the memory. */
+  /** Loads the scripts, and writes every hash and session once, and then enough pages to fill the memory. */
   async fill(): Promise<void> {
+    const loader = this.#redisClient('sessions')
+    withoutErrors(await loader.send(scriptLoads))
+    loader.close()
+    const hashes = times(hashCount, (index) => this.#hash(index))
+    for (const batch of batchesOf(hashes, 50)) await this.#hashes.set(this.#hashCaller(), batch)
     const sessions = times(this.#sessionCount, (index) => this.#session(index))
     const pages = times(Math.floor(this.#pageCount / 3), (index) => this.#page(index))
     for (const batch of batchesOf(sessions)) await this.#sessions.set(this.#caller(this.#sessions), batch)
@@ -150,6 +170,7 @@ export class Workload {
 
   /** Reads every key that was ever written. */
   async verify(): Promise<void> {
+    await this.#hashes.get(this.#hashCaller(), this.#hashes.keys())
     for (const cache of this.#callers.keys()) {
       for (const keys of batchesOf(cache.keys(), cache === this.#files ? 1 : undefined)) {
         await cache.get(this.#caller(cache), keys)
@@ -158,7 +179,7 @@ export class Workload {
   }
 
   activities(): Activity[] {
-    const scaled = [this.#writes(), this.#reads(), this.#counting(), this.#unruly(), this.#others()]
+    const scaled = [this.#writes(), this.#reads(), this.#counting(), this.#hashing(), this.#unruly(), this.#others()]
       .flat()
       .map((activity) => ({
         ...activity,
@@ -221,7 +242,7 @@ export class Workload {
     const name = 'writes'
     return [
       { name, perSecond: 360, batch: 60, run: set(this.#pages, () => this.#page(random.skewed(this.#pageCount))) },
-      { name, perSecond: 50, batch: 25, run: set(this.#sessions, () => this.#session(this.#changingSession())) },
+      { name, perSecond: 35, batch: 25, run: set(this.#sessions, () => this.#session(this.#changingSession())) },
       { name, perSecond: 50, batch: 50, run: set(this.#scratch, scratch) },
       { name: 'large writes', perSecond: 1 / 3, concurrency: 1, run: set(this.#files, () => this.#file()) },
     ]
@@ -237,7 +258,7 @@ export class Workload {
     const name = 'reads'
     return [
       { name, perSecond: 300, batch: 100, run: get(this.#pages, this.#pageCount) },
-      { name, perSecond: 300, batch: 100, run: get(this.#sessions, this.#sessionCount) },
+      { name, perSecond: 260, batch: 100, run: get(this.#sessions, this.#sessionCount) },
       { name, perSecond: 50, batch: 50, run: get(this.#scratch, scratchCount) },
       { name: 'large reads', perSecond: 1 / 3, concurrency: 1, run: get(this.#files, fileCount) },
       { name: 'near-cache reads', perSecond: 50, batch: 50, run: getNear(this.#pages) },
@@ -271,8 +292,23 @@ export class Workload {
     }
     return [
       { name: 'increments', perSecond: 24, batch: 6, run: increment(counters) },
-      { name: 'increments', perSecond: 24, batch: 6, run: increment(this.#sessions) },
+      { name: 'increments', perSecond: 18, batch: 6, run: increment(this.#sessions) },
       { name: 'counter removals', perSecond: 1 / 3, concurrency: 1, run: removeWhileCounting },
+    ]
+  }
+
+  /** Returns the activities on hashes. Half of the hashes never change, and must survive the whole run. */
+  #hashing(): Activity[] {
+    const [random, hashes] = [this.#random, this.#hashes]
+    const changing = (): Write => this.#hash(random.skewed(hashCount / 2))
+    const keys = (batch: number): string[] => times(batch, () => hashKeyOf(random.skewed(hashCount)))
+    const counter = (): string => `hash-${counterKeyOf(random.below(counterCount))}`
+    const name = 'hash calls'
+    return [
+      { name, perSecond: 15, batch: 5, run: (batch) => hashes.set(this.#hashCaller(), times(batch, changing)) },
+      { name, perSecond: 40, batch: 20, run: (batch) => hashes.get(this.#hashCaller(), keys(batch)) },
+      { name, perSecond: 6, batch: 3, run: () => hashes.increment(this.#hashCallers, counter()) },
+      { name, perSecond: 1, run: () => hashes.take(this.#hashCaller(), changing().key) },
     ]
   }
 
@@ -339,7 +375,7 @@ export class Workload {
       return scratch.clearPrefix(this.#caller(scratch), prefix, keys)
     }
     return [
-      { name: 'takes', perSecond: 4, batch: 2, run: take },
+      { name: 'takes', perSecond: 3, batch: 2, run: take },
       { name: 'getOrSet', perSecond: 4, batch: 2, concurrency: 8, run: getOrSet },
       { name: 'HTTP requests', perSecond: 4, run: http },
       { name: 'scans', perSecond: 1 / 8, concurrency: 1, run: scan },
@@ -365,6 +401,10 @@ export class Workload {
     const least = random.pick([1, 1, Math.floor(largestBytes * 0.85), largestBytes])
     const most = least === 1 ? Math.ceil(largestBytes / random.pick([1, 4])) : largestBytes
     return { key: keyOf(random.below(fileCount)), bytes: random.between(least, most) }
+  }
+
+  #hash(index: number): Write {
+    return { key: hashKeyOf(index), bytes: this.#random.between(40, 300) }
   }
 
   #session(index: number): Write {
@@ -394,6 +434,14 @@ export class Workload {
     return this.#random.chance(redisShare) ? this.#random.pick(this.#callersOf(cache).redis) : this.#caller(cache)
   }
 
+  #hashCaller(): AnyCaller {
+    return this.#random.pick(this.#hashCallers)
+  }
+
+  #redisClient(cache: string): RedisClient {
+    return new RedisClient({ nextNode: this.#clients.nextRedisNode, cache, timeoutMs: this.#options.timeoutMs })
+  }
+
   #callersOf(cache: CheckedCache): Callers {
     return this.#callers.get(cache) as Callers
   }
@@ -406,6 +454,10 @@ function forRedis({ key, bytes, ttlMs }: Write): Write {
 
 function counterKeyOf(index: number): string {
   return `counter:${index}`
+}
+
+function hashKeyOf(index: number): string {
+  return `hash:${index}`
 }
 
 function keyOf(index: number): string {
