@@ -8,7 +8,7 @@ import { makeCertificates } from '#cli/fleet/certificates.js'
 import { lineOf } from '#node/auth/token-list.js'
 import { patienceMs } from '#support/until.js'
 import { stateFolder } from '../cli/ringhold.ts'
-import { type RespNode, replicated, startNodes } from './servers.ts'
+import { type RespNode, replicated, startNodes, startRedis } from './servers.ts'
 
 const folder = stateFolder(t)
 const token = 'access-token-of-the-test'
@@ -71,7 +71,28 @@ test("redis-py and Django's RedisCache work", async (t) => {
   t.equal(await run('venv/bin/python', 'python.py', `redis://127.0.0.1:${third}/1`), pythonLibraries)
 })
 
-test('all libraries work over TLS, with an access token as the password', async (t) => {
+for (const [libraries, ...program] of [
+  ['rate-limit-redis, rate-limiter-flexible, @fastify/rate-limit, redlock', process.execPath, 'contention.js'],
+  ['limits, redis-py Lock, django-redis', 'venv/bin/python', 'contention.py'],
+] as const) {
+  test(`concurrent clients on three nodes get the same results as on Redis: ${libraries}`, async (t) => {
+    const { port } = await startRedis(t)
+    const resultsOn = async (...ports: (number | undefined)[]): Promise<object> =>
+      JSON.parse(await run(...program, ...ports.map((each) => `redis://127.0.0.1:${each}/3`)))
+    const [found, wanted] = await Promise.all([resultsOn(first, second, third), resultsOn(port, port, port)])
+    t.equal(Object.keys(wanted).join(', '), libraries)
+    t.strictSame(found, wanted)
+  })
+}
+
+test('no library has hidden a refused command, and their probes while connecting are not counted', async (t) => {
+  for (const { url } of nodes) {
+    const { refusedCommands } = (await (await fetch(`${url}/v1/stats`)).json()) as { refusedCommands: object }
+    t.strictSame(refusedCommands, {})
+  }
+})
+
+test('the clients and cache libraries work over TLS, with an access token as the password', async (t) => {
   const tls = { RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_KEY: key, RINGHOLD_TLS_CA: ca }
   const env = { ...tls, RINGHOLD_TOKENS: tokens, RINGHOLD_SECRET: 'secret-of-the-test-fleet' }
   const [{ port }] = (await startNodes(t, 1, env)) as [RespNode]
