@@ -4,8 +4,9 @@ import { test } from 'tap'
 import { lineOf } from '#node/auth/token-list.js'
 import { commands } from '#node/resp/commands/table.js'
 import { probeNames, unsupportedNames } from '#node/resp/commands/unsupported.js'
+import { scriptBytesMax } from '#node/resp/lua/limits.js'
 import { called } from '../../cli/ringhold.ts'
-import { addNode } from '../../integration/in-process-fleet.ts'
+import { addNode, agree } from '../../integration/in-process-fleet.ts'
 import { listenerOn, RedisClient } from './redis-client.ts'
 
 test('no supported command is listed as unsupported', async (t) => {
@@ -33,6 +34,29 @@ test('refused commands appear by name in the statistics, the metrics and the CLI
   t.match(await get('/metrics'), '\nringhold_resp_refused_commands_total{command="sadd"} 2\n')
   const { stdout } = await called(['stats', '--seeds', node.clientUrl], {})
   t.match(stdout, /REFUSED REDIS COMMAND +COUNT\nother +1,000\nsadd +2\n/)
+})
+
+test("a refused script counts at the client's node, wherever it ran", async (t) => {
+  const coordinator = await addNode(t, [], 'n1', { respPort: 0 })
+  const node = await addNode(t, [coordinator], 'n2', { respPort: 0 })
+  await agree([coordinator, node])
+  const keys = Array.from({ length: 100 }, (_, at) => `k${at}`)
+  const key = keys.find((each) => node.ring.coordinator(node.ring.token(each)) === 'n1') as string
+  const client = new RedisClient(t, node.respPort)
+  const script = (rest: string): string[] => ['EVAL', `redis.call('GET', KEYS[1]) ${rest}`, '1', key]
+
+  for (const reply of await client.all(script('error("mine")'), `EVALSHA ${'0'.repeat(40)} 0`)) t.match(reply, /^-/)
+  t.strictSame(node.resp?.refusedCommands, {}, "a script's own error and NOSCRIPT do not count")
+
+  await client.all('MULTI', script("redis.call('GET', 'second')"), 'EXEC')
+  await client.all(script("redis.call('ZADD', KEYS[1], 1, 'a')"), script("redis.call('KEYS', '*')"))
+  await client.all(script('while true do end'), script(' '.repeat(scriptBytesMax)))
+  t.strictSame(node.resp?.refusedCommands, { 'script:keys': 1, zadd: 1, 'script:command': 1, 'script:limit': 2 })
+  t.strictSame(coordinator.resp?.refusedCommands, {})
+
+  const without = await addNode(t, [], 'n3', { respPort: 0, runsScripts: false })
+  await new RedisClient(t, without.respPort).one(script(''))
+  t.strictSame(without.resp?.refusedCommands, { 'script:off': 1 })
 })
 
 test('the first refusal of each name is logged without its arguments, if the client is authenticated', async (t) => {
