@@ -13,9 +13,9 @@ declare module 'fastify' {
     readonly description?: string
     /** The request headers that the handler parses itself, by name. */
     readonly fields?: Readonly<Record<string, TSchema>>
-    /** The query parameters as the document should show them, if `querystring` validates them only as plain strings. */
+    /** The query parameters for the OpenAPI document, if `querystring` validates them only as plain strings. */
     readonly parsedQuery?: TObject
-    /** The request body as the document should show it, if `body` is absent or less strict than the handler. */
+    /** The request body for the OpenAPI document, if `body` is absent or less strict than the handler. */
     readonly takes?: { readonly required: boolean; readonly content: Content }
     /**
      * The route's replies, by HTTP status. A string instead of a `Reply` is the media type of a text body. JSON bodies

@@ -26,7 +26,7 @@ export class HitFrame implements HitSink {
   isWhole = false
   tags: Uint8Array | undefined = undefined
   ttlMs: number | undefined = undefined
-  /** The command that is being executed. If it finds a value, `onFound` writes the reply to it. */
+  /** The command that is being executed. `onFound` uses its ID and options to write the reply. */
   command = new CommandView()
   /** The session's subscription to invalidations, if it has one. */
   watch: Watch | undefined = undefined

@@ -10,7 +10,7 @@
 import type { CommandView, RingholdError } from '@ringhold/sdk/protocol'
 import { hash32Bytes } from '@ringhold/sdk/ring'
 
-/** Keys are tracked in this many groups, which bounds a session's memory. A refusal blocks its key's whole group. */
+/** Keys are hashed into this many groups to bound memory. A refused command blocks all keys of its group. */
 const groupCount = 1_024
 
 interface Refusal {
@@ -32,7 +32,10 @@ export class RefusedKeys {
     return (this.#writes.get(group) ?? (command.isWrite ? this.#reads.get(group) : undefined))?.error
   }
 
-  /** Counts an error frame. `command` is given if the node has refused it without starting to execute it. */
+  /**
+   * Records that an error frame was sent, and blocks the key if the client will retry. Pass `command` only if it was
+   * refused before it began to execute.
+   */
   sent(error: RingholdError, command: CommandView | undefined): void {
     const number = ++this.#errorsSent
     if (command === undefined || command.type === 'lease' || !error.retryable || error.executed !== 'no') return
@@ -43,7 +46,7 @@ export class RefusedKeys {
     refusals.set(group, { error, number })
   }
 
-  /** Unblocks the keys of the refusals that the client has seen. `errorsSeen` is a count modulo 2^32. */
+  /** Unblocks the keys whose errors the client has received. `errorsSeen` counts its error frames, modulo 2^32. */
   resume(errorsSeen: number): void {
     for (const refusals of [this.#reads, this.#writes]) {
       for (const [group, { number }] of refusals) {

@@ -55,7 +55,7 @@ let lastAnonymousId = 0
 export class Responder {
   /** The number of commands that have not been answered yet. */
   waiting = 0
-  /** The unanswered commands that count towards backpressure. Lease requests do not, because their wait costs nothing. */
+  /** The number of unanswered commands that count towards backpressure: all but lease requests, which only wait. */
   inFlight = 0
   #handler: SessionHandler
   readonly #reader: FrameReader
@@ -102,8 +102,8 @@ export class Responder {
   }
 
   /**
-   * Decodes the reader's current frame into `view` and executes the command. `receivedAt` is a time by which the frame
-   * had arrived. Throws if the frame is malformed.
+   * Decodes the reader's current frame into `view` and executes the command. `receivedAt` is the frame's approximate
+   * arrival time. Throws if the frame is malformed.
    */
   respond(view: CommandView, receivedAt: number): void {
     const command = view.read(this.#reader, this.#names)
@@ -222,7 +222,7 @@ export class Responder {
 
 type ReplyHandler = (reply: AwaitedReply, outcome: Outcome | undefined, error?: RingholdError) => void
 
-/** A command whose reply is written later. One object per command is cheaper than two closures. */
+/** Passes the result of an asynchronous command to its session. One object per command is cheaper than two closures. */
 class AwaitedReply implements CommandCallback {
   readonly id: number
   readonly type: CommandView['type']

@@ -57,10 +57,7 @@ export const outputBytes = 262_144
  * together use too much memory.
  */
 const outputBytesTight = 65_536
-/**
- * How often a session checks whether its time slice in the event loop is used up. It checks after this many commands or
- * this many bytes of input, whichever comes first.
- */
+/** A session checks whether to yield to the event loop after this many commands or bytes, whichever comes first. */
 const commandsBetweenChecks = 32
 const bytesBetweenChecks = 65_536
 /**

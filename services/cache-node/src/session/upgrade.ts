@@ -51,7 +51,7 @@ export interface CommandsOfferOptions {
   readonly handlerOf: (request: IncomingMessage) => SessionHandler
 }
 
-/** Returns the upgrade offer for the client command protocol at /v1/stream. */
+/** Returns the handler that upgrades a client's GET /v1/stream to the binary command protocol. */
 export function commandsOffer({ streams, refusal, handlerOf }: CommandsOfferOptions): UpgradeOffer {
   const accept: UpgradeOffer['accept'] = (request) => {
     const error = refusal(request)
@@ -97,7 +97,7 @@ export function upgradeTo(server: Server, offers: readonly UpgradeOffer[], self:
   })
 }
 
-/** Returns the offer that matches a request's Upgrade header. The header is ignored in HTTP/1.0 (RFC 9110 §7.8). */
+/** Returns the supported protocol that the Upgrade header names, if any. HTTP/1.0 cannot upgrade (RFC 9110 §7.8). */
 function offerFor(
   offers: readonly UpgradeOffer[],
   { headers, httpVersion }: IncomingMessage,

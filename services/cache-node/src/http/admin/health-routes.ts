@@ -26,7 +26,7 @@ export interface HealthOptions {
   readonly unreadiness: () => Unreadiness
   /** Returns messages about problems that need attention but do not stop the node from serving. Default: none. */
   readonly warnings?: () => readonly string[]
-  /** Returns the node's notices, each with the node's name. Default: none. */
+  /** Returns advice about settings that are probably mistakes, each with the node's name. Default: none. */
   readonly notices?: () => readonly (Notice & { readonly node: string })[]
 }
 

@@ -20,7 +20,7 @@ class JsonText {
   }
 }
 
-/** The fields of a command or an outcome that carry a value. */
+/** The JSON fields that carry a value in a batch's commands and results. */
 export interface BatchValue {
   /** A string, or the source text of any other JSON value. */
   readonly value?: unknown
@@ -63,7 +63,7 @@ export function storedOf({ value, base64, contentType }: BatchValue): StoredValu
   return { value: Buffer.from(text), contentType: contentType ?? 'text/plain; charset=utf-8' }
 }
 
-/** Converts a stored value to the fields of an outcome. Serialize the outcome with `outcomeTextOf`. */
+/** Converts a stored value to its JSON fields in a batch reply. They must be serialized with `outcomeTextOf`. */
 export function batchValueOf({ value, contentType }: StoredValue): BatchValue {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
   const isOther = /;\s*charset=(?!"?utf-8)/i.test(contentType)
@@ -71,7 +71,7 @@ export function batchValueOf({ value, contentType }: StoredValue): BatchValue {
     if (/^text\//i.test(contentType)) return { contentType, value: bytes.toString() }
     if (/^[^;]*[/+]json\s*(;|$)/i.test(contentType)) {
       const text = bytes.toString()
-      // Only valid JSON may be embedded. Any other text could break the reply, or add outcomes to it.
+      // Only valid JSON may be embedded verbatim. Any other text could corrupt the reply, or inject fake results.
       if (isJson(text)) return { contentType, value: new JsonText(text) }
     }
   }
@@ -85,7 +85,7 @@ export function outcomeTextOf({ status, ...fields }: BatchValue & { readonly sta
   return `${JSON.stringify({ status, ...others }).slice(0, -1)},"value":${value.text}}`
 }
 
-/** The JSON nesting depth of the `commands` array, and below that of each command. The body itself has depth 1. */
+/** The JSON nesting depths of the `commands` array and of each command in it. The body itself has depth 1. */
 const listDepth = 2
 const commandDepth = 3
 

@@ -53,7 +53,7 @@ export function acceptOnlyJson(app: FastifyInstance, { pool, bytesMax, onParsed 
     checkCoding(request)
     const body = await readBody({ request, pool, bytesMax })
     try {
-      // Generated clients send the Content-Type even if they omit an optional body.
+      // Treat an empty body as absent, because generated clients send a Content-Type even without a body.
       if (body.bytes.length === 0) return undefined
       const { value, text } = jsonIn(body.bytes)
       onParsed?.(value, text)

@@ -76,7 +76,7 @@ function decodedKey(segment: string): string {
   }
 }
 
-/** Executes the command of an HTTP request. With a sink, a local hit is written to it and undefined is returned. */
+/** Executes the command of an HTTP request. If `sink` is given, a local hit is copied into it instead of returned. */
 export type RestExecute = (
   request: IncomingMessage,
   command: ByteCommand,
@@ -168,7 +168,7 @@ export function minCopiesIn(headers: IncomingHttpHeaders, { ack = 'all' }: { rea
   return typeof field === 'string' && /^[1-9]\d?$/.test(field) && ack === 'all' ? Number(field) : undefined
 }
 
-/** Returns the number in the `ttl-ms` header, or undefined if it has none. The number may not be a valid TTL. */
+/** Returns the number in the `ttl-ms` header, or undefined if it has none. The range is not checked. */
 export function ttlMsIn(headers: IncomingHttpHeaders): number | undefined {
   const field = headers[headerNames.ttl]
   return typeof field === 'string' && /^\d{1,16}$/.test(field) ? Number(field) : undefined
@@ -194,7 +194,7 @@ export function tagsFieldOf(packed: Uint8Array): string {
     .join(',')
 }
 
-/** Returns the status of an outcome, or its error. A write with fewer than `minCopies` copies is an error. */
+/** Maps a command's outcome to an HTTP status or an error. A write with fewer than `minCopies` copies is an error. */
 export function resultOf(outcome: Outcome, minCopies = 0): number | RingholdError {
   const { copies } = outcome as Partial<Written>
   if (copies !== undefined && copies < minCopies) {

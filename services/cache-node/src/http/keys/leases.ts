@@ -12,10 +12,10 @@ import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/commands/executor.ts'
 import { conditionOf } from './preconditions.ts'
 
-/** The longest lease that a client may request. A request waits up to `timeoutMs` for another client's lease. */
+/** The longest lease that a client may request for loading a missing key. */
 export const leaseMsMax = 60_000
 const timeoutMs = 10_000
-/** How long the coordinator may delay its reply to a lease request while another client holds the lease. */
+/** The long-poll time of one lease request: how long the coordinator may wait for another client's lease to end. */
 const waitMs = 500
 /** The backoff between attempts when the coordinator answers without waiting. */
 const backoffMs = 50

@@ -48,10 +48,10 @@ import { entryHeaders, failedCondition, hit as hitReply, miss, nodeHeaders } fro
 import { ValueSink } from './value-sink.ts'
 
 export interface KeyReadsOptions extends ReplyingNode {
-  /** Executes a command. For a local hit, it writes the value to the sink and returns undefined. */
+  /** Executes a command. A local hit is copied straight into the reply buffer (`sink`), and undefined is returned. */
   readonly execute: RestExecute
   readonly order: KeyOrder
-  /** Reports whether new connections are waiting long to be accepted. Default: assume that they are not. */
+  /** Reports whether the TCP accept backlog is long. Default: assume that it is not. */
   readonly backlog?: AcceptBacklog
   /** The pool that large values are sent from. */
   readonly pool: BufferPool
@@ -85,7 +85,9 @@ interface Read {
   readonly response: ServerResponse
   readonly preconditionCheckOf: PreconditionCheck
   readonly sink: ValueSink
-  /** The requested lease duration, or undefined for a plain read. See leases.ts. */
+  /**
+   * How long the client wants the exclusive right to load the key after a miss (see leases.ts), if it requested that.
+   */
   readonly leaseMs: number | undefined
 }
 

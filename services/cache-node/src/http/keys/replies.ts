@@ -43,7 +43,7 @@ export const writeErrors: Readonly<Record<number, Reply>> = {
   },
 }
 
-/** Returns the reply to a successful write. */
+/** Returns the OpenAPI description of the reply to a successful write. */
 export function written(description: string): Reply {
   return { description, headers: [...entryHeaders, headerNames.copies] }
 }

@@ -124,7 +124,7 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
     const { headers } = request
     const condition = leaseConditionOf(headers)
     const executed = await writes.run(request, () => {
-      // A DELETE with a lease header only releases the lease and leaves the key unchanged.
+      // A DELETE with a lease header only gives up the client's right to load the key. It does not delete the key.
       if (condition !== undefined) return { type: 'release-lease', lease: condition.versions[0], condition }
       return { type: 'delete', condition: conditionOf(headers) }
     })

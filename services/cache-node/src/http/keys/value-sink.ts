@@ -45,9 +45,7 @@ export class ValueSink implements HitSink, PoolUser {
   tags: Uint8Array | undefined = undefined
   foundTags: Uint8Array | undefined = undefined
   ttlMs: number | undefined = undefined
-  /**
-   * The miss to report instead of the entry, if the entry is one that only `getOrSet` may serve, such as a stale value.
-   */
+  /** The miss to report if the entry is stale or is a cached "not found". Only `getOrSet` may serve such entries. */
   miss: Miss | undefined = undefined
   readonly #options: ValueSinkOptions
   #isPooled = false

@@ -159,7 +159,7 @@ export class KeyWrites {
     }
   }
 
-  /** Sends the outcome of a write. The response body is the value for a hit, and `body` otherwise. */
+  /** Sends the outcome of a write. The body is the entry's value for take and get-and-touch, and `body` otherwise. */
   answer(reply: FastifyReply, { outcome, by }: CommandResult, body?: unknown): FastifyReply {
     const { etag, copies, ttlMs } = metadataOf(outcome)
     reply.headers(replyHeaders(this.#options, by, outcome.type === 'hit' ? 'hit' : undefined))

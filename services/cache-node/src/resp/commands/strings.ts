@@ -177,7 +177,10 @@ function set(key: KeyState, call: Arguments): Reply {
   return reply
 }
 
-/** Returns the step for a `SET` that does not depend on the key's entry, and undefined for any other. */
+/**
+ * The fast path of `SET`: returns an unconditional write, or undefined for `NX`, `XX`, `GET`, `KEEPTTL` or a past
+ * expiry.
+ */
 function plainSet(call: Call, key: Key): Step | undefined {
   const { request } = call
   if (request.count === 3) return store(key, request.borrow(2), undefined)

@@ -14,7 +14,7 @@ import { stringCommands } from './strings.ts'
 import { withSubcommands } from './subcommands.ts'
 import { transactionCommands } from './transactions.ts'
 
-/** How many characters of an unknown command's arguments its error quotes. */
+/** The most characters of arguments that the "unknown command" error quotes. */
 const quotedChars = 128
 
 const commandCommand: Command = withSubcommands(
@@ -89,7 +89,7 @@ function unknownCommand(request: Request): Error {
   return new CommandError(`ERR unknown command '${request.text(0)}', with args beginning with: ${quoted}`)
 }
 
-/** Returns the commands that the arguments of a `COMMAND` subcommand name, or all commands if there are none. */
+/** Looks up the commands listed after `COMMAND INFO` or `COMMAND DOCS`. Returns all commands if none is listed. */
 function namedIn(request: Request): readonly (Command | undefined)[] {
   if (request.count === 2) return commands
   if (request.count - 2 > byName.size) throw new CommandError(`ERR at most ${byName.size} commands can be named`)
