@@ -4,7 +4,7 @@ import { define, extend } from './library.ts'
 import type { Stack } from './stack.ts'
 import { format, tonumber, withPositions } from './wide-integers.ts'
 
-/** Without `newproxy`, a script cannot create an object with a `__gc` metamethod. */
+/** The globals that scripts must not use. `newproxy` is among them because it would allow `__gc` finalizers. */
 const removed = ['dofile', 'loadfile', 'print', 'newproxy', 'getfenv', 'setfenv']
 
 export function openStandardLibraries(stack: Stack): void {
@@ -31,7 +31,7 @@ export function openStandardLibraries(stack: Stack): void {
 
 /** Compiles source code, and pushes the function or an error message. Returns whether it succeeded. */
 export function pushCompiled(stack: Stack, code: string, name: string): boolean {
-  // Lua recognizes bytecode, which it cannot run safely, by its first byte. After a space, it is a syntax error.
+  // Prepend a space to reject precompiled bytecode, which is unsafe to run. Lua recognizes it by its first byte.
   const codeAt = stack.pushCString(` ${code}`)
   const status = stack.api.luaL_loadbuffer(stack.thread, codeAt, code.length + 1, stack.pushCString(name))
   stack.replace(-3)
@@ -44,7 +44,10 @@ function loadstring(stack: Stack): number {
   return pushCompiled(stack, code, stack.isAbsent(2) ? code : stack.text(2)) ? 1 : loadFailure(stack)
 }
 
-/** Collects all pieces first, because Lua's parser is not safe against a reader function that collects garbage. */
+/**
+ * Replaces Lua's `load`. It reads the whole source before compiling, because Lua's parser is not safe against a reader
+ * function that triggers garbage collection.
+ */
 function load(stack: Stack): number {
   const name = stack.isAbsent(2) ? '=(load)' : stack.text(2)
   stack.api.luaL_checktype(stack.thread, 1, types.function)
@@ -61,14 +64,14 @@ function load(stack: Stack): number {
   }
 }
 
-/** Makes nil and the message on top of the stack the results of a function. */
+/** Returns `nil, message` to the Lua caller, using the error message on top of the stack. */
 function loadFailure(stack: Stack): number {
   stack.pushNil()
   stack.pushCopy(-2)
   return 2
 }
 
-/** As in Redis 7, `pcall` returns the text of an error table, such as the one that `redis.call` raises. */
+/** Wraps Lua's `pcall` so that, as in Redis 7, an error such as `{err = '…'}` is returned as its message string. */
 function pcall(stack: Stack, original: CFunction): number {
   const results = original(stack.thread)
   if (stack.boolean(1) || stack.type(2) !== types.table) return results
@@ -78,7 +81,7 @@ function pcall(stack: Stack, original: CFunction): number {
   return results
 }
 
-/** Refuses a range whose length overflows a C `int`, which Lua 5.1 does not detect reliably. */
+/** Wraps Lua's `unpack` to refuse huge ranges, whose length can overflow a C `int` undetected in Lua 5.1. */
 function unpack(stack: Stack, original: CFunction): number {
   const { api, thread } = stack
   api.luaL_checktype(thread, 1, types.table)

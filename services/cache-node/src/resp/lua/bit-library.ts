@@ -22,7 +22,9 @@ export function openBitLibrary(stack: Stack): void {
 
 const double = new DataView(new ArrayBuffer(8))
 
-/** Returns an argument's lowest 32 bits. The addition rounds it, and moves those bits to the end of the mantissa. */
+/**
+ * Converts an argument to a 32-bit integer. Adding 2^52 + 2^51 rounds it into the low bits of the double's mantissa.
+ */
 function bitsOf(stack: Stack, index: number): number {
   stack.machine.spend(costs.hostCall >>> 2)
   double.setFloat64(0, stack.number(index) + (2 ** 52 + 2 ** 51))

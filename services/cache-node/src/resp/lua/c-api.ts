@@ -1,4 +1,4 @@
-/** The exports of the interpreter's WebAssembly module: the C API of Lua 5.1, and what Emscripten and the meter add. */
+/** The exports of the interpreter's WebAssembly module: Lua 5.1's C API, Emscripten's helpers and the CPU metering. */
 
 /** An address in the module's memory, or an index into its function table. */
 export type Pointer = number

@@ -1,27 +1,27 @@
 /**
- * The units of work that a script pays for steps that run in JavaScript, where the meter of the WebAssembly module
- * cannot count them. Copying a byte costs one unit. `npm run bench:scripts` shows how well these figures match time.
+ * The CPU costs that are charged to a script's budget for work done in JavaScript, which the WebAssembly metering
+ * cannot count. Copying a byte costs one unit. `npm run bench:scripts` compares these costs with measured time.
  */
 export const costs = {
-  /** A call from WebAssembly into JavaScript. */
+  /** The cost of one call from WebAssembly into JavaScript. */
   hostCall: 300,
-  /** A value that is converted between Lua and JavaScript. */
+  /** The cost of converting one value between Lua and JavaScript. */
   value: 500,
-  /** A byte that is examined or hashed, and not only copied. */
+  /** The cost per byte of parsing or hashing, as opposed to only copying. */
   scannedByte: 8,
-  /** An escape sequence in JSON. */
+  /** The cost of encoding or decoding one JSON escape sequence. */
   escape: 400,
-  /** A number that is formatted with a precision. */
+  /** The cost of formatting one number as `printf` does. */
   formattedNumber: 4000,
-  /** A nested table in JSON, including the stack frames that an error would unwind. */
+  /** The cost of entering one JSON array or object, including unwinding its stack frames after an error. */
   nesting: 2000,
-  /** A byte of a status or an error, in which control characters are replaced. */
+  /** The cost per byte of replacing the control characters in a status or error reply. */
   messageByte: 120,
   command: 10_000,
   digest: 8000,
-  /** An exception or an error object. */
+  /** The cost of throwing an exception or creating an error object. */
   error: 20_000,
-  /** A call that an exception unwinds. */
+  /** The cost of each stack frame that an exception unwinds. */
   unwoundCall: 1200,
   logLine: 100_000,
 } as const

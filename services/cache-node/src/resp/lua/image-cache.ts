@@ -1,4 +1,4 @@
-/** The images of compiled scripts. The oldest is dropped first, and compiled again when it is needed. */
+/** Caches compiled scripts as snapshots (images) of the interpreter's memory. The oldest is evicted first. */
 import { compiledScriptsBytesMax } from './limits.ts'
 import type { Image } from './machine.ts'
 import type { Script } from './script.ts'

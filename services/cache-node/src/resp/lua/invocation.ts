@@ -1,8 +1,8 @@
-/** What the caller of a script gives to the runtime. */
+/** The inputs and callbacks with which the Lua runtime runs one script. */
 import type { Protocol, Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 
-/** A counter of work. Scripts that share one counter also share `scriptWorkMax`. */
+/** The CPU budget that has been used. Scripts that share one counter also share the limit, `scriptWorkMax`. */
 export interface Work {
   used: number
 }
@@ -14,7 +14,7 @@ export interface Invocation {
   readonly args: readonly Uint8Array[]
   /** The protocol of the client that gets the reply. */
   readonly protocol: Protocol
-  /** The runtime adds the script's work to this counter, even if the script fails. `call` may add to it too. */
+  /** The runtime adds the script's CPU cost to this counter, even if the script fails. `call` may add to it too. */
   readonly work: Work
   /**
    * Executes a command, which must not run another script. The script can catch a CommandError that this returns or

@@ -1,12 +1,12 @@
 /**
- * Decodes JSON for `cjson.decode`. `JSON.parse` would not do: it cannot be metered or keep bytes that are not UTF-8, and
- * it accepts other texts and reports other errors than Redis.
+ * Decodes JSON for `cjson.decode`. `JSON.parse` is not used because its CPU cost cannot be metered, it cannot keep
+ * bytes that are not UTF-8, and its syntax and error messages differ from those of Redis.
  */
 import { costs } from './costs.ts'
 import type { JsonSettings } from './json-settings.ts'
 import type { Stack } from './stack.ts'
 
-/** Tokens have the names by which error messages refer to them. */
+/** Maps punctuation to the token names that appear in cjson's error messages. */
 const punctuation: Readonly<Record<string, string>> = {
   '{': 'T_OBJ_BEGIN',
   '}': 'T_OBJ_END',
@@ -39,7 +39,7 @@ export class JsonDecoder {
   readonly #settings: JsonSettings
   readonly #text: string
   #at = 0
-  /** The name of the current token, or what is wrong with it. */
+  /** The name of the current token, such as `T_COMMA`, or an error text such as "invalid number". */
   #token = ''
   #tokenAt = 0
   /** The value of the current token, if it is a string, a number or a boolean. */
@@ -161,7 +161,7 @@ export class JsonDecoder {
     return problem
   }
 
-  /** Reads what a sticky pattern matches at the current position, which may be nothing. */
+  /** Consumes and returns the text that a sticky regex matches at the current position, or '' if it does not match. */
   #take(pattern: RegExp): string {
     const from = this.#at
     pattern.lastIndex = from

@@ -1,19 +1,19 @@
 /** The settings of `cjson`, which last until the end of the script. */
 import { scriptJsonDepthMax } from './limits.ts'
 
-/** A setting that is `true`, `false`, or for invalid numbers also `'null'`. */
+/** An on/off setting. Only `encodesInvalidNumbers` can be 'null', which encodes NaN and infinity as JSON null. */
 export type Switch = boolean | 'null'
 
 export class JsonSettings {
   encodeDepth = scriptJsonDepthMax
   decodeDepth = scriptJsonDepthMax
   precision = 14
-  /** An array is too sparse if it is longer than `sparseLength`, and `sparseRatio` times as long as it has elements. */
+  /** An array is too sparse if its highest index exceeds both `sparseLength` and `sparseRatio` × its element count. */
   sparseRatio = 2
   sparseLength = 10
   encodesSparseAsObject: Switch = false
   encodesInvalidNumbers: Switch = false
   decodesInvalidNumbers: Switch = true
-  /** Scripts can set and read this, but it has no visible effect in Redis either. */
+  /** The value of `cjson.encode_keep_buffer`. It exists only for compatibility, and has no effect. */
   keepsBuffer: Switch = true
 }

@@ -4,13 +4,13 @@ import { costs } from './costs.ts'
 import { Stack } from './stack.ts'
 
 /**
- * A function that returns how many results it has pushed. If it replaces one of Lua's functions, it can continue with
- * `original`, which runs in the same call frame and therefore reports errors with the usual name and position.
+ * A Lua function implemented in JavaScript. It returns how many results it has pushed. If it replaces a built-in, it
+ * can delegate to `original`, which runs in the same call frame and so reports errors with the usual name and line.
  */
 export type HostFunction = (stack: Stack, original: CFunction) => number
 export type Library = Readonly<Record<string, HostFunction>>
 
-/** Adds functions to the table at an index. */
+/** Registers JavaScript functions in the Lua table at stack index `table`, replacing any with the same names. */
 export function define(stack: Stack, table: number, library: Library): void {
   const { api, machine, thread, top } = stack
   const functions = Object.entries(library).map(([name, host]): CFunction => {
@@ -24,7 +24,7 @@ export function define(stack: Stack, table: number, library: Library): void {
   })
   let pointer = machine.addFunctions(functions)
   for (const name of Object.keys(library)) {
-    // The original `pairs` has an upvalue, which it will look for in its replacement.
+    // Copy the built-in's upvalue, if any (`pairs` has one), because it will run in the replacement's call frame.
     const hasUpvalue = stack.pushField(table, name) === types.function && api.lua_getupvalue(thread, -1, 1) !== 0
     api.lua_pushcclosure(thread, pointer++, hasUpvalue ? 1 : 0)
     stack.setField(table, name)

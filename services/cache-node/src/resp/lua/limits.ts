@@ -1,22 +1,22 @@
 /** The limits of a script, and the errors that report them. */
 import { CommandError } from '../wire/errors.ts'
 
-/** The work of a script, including its commands. One unit takes about half a nanosecond. */
+/** The CPU budget of one script, including its Redis commands. One unit is about half a nanosecond. */
 export const scriptWorkMax = 30_000_000
 export const scriptBytesMax = 64 * 1024
-/** Lua's heap, including garbage that has not been collected yet. */
+/** The size limit of Lua's heap, including garbage that has not been collected yet. */
 export const scriptMemoryBytesMax = 8 * 1024 * 1024
-/** The interpreter's C stack, which patterns, callbacks and the parser use for recursion. */
+/** The size limit of the interpreter's C stack, on which pattern matching, callbacks and the parser recurse. */
 export const scriptStackBytesMax = 128 * 1024
-/** The calls on that stack. A call from one Lua function to another does not count. */
+/** The most nested C calls in the interpreter. A call from one Lua function to another does not count. */
 export const scriptCallDepthMax = 2000
-/** A script's reply, and each command or JSON text that it builds. These are held outside Lua's heap. */
+/** The size limit of a script's reply, and of each command or JSON text that it builds outside Lua's heap. */
 export const scriptReplyBytesMax = 4 * 1024 * 1024
 export const scriptReplyDepthMax = 100
 export const scriptJsonDepthMax = 1000
-/** An error message, a status reply or a log line. */
+/** The length at which a script's error message, status reply or log line is truncated. */
 export const scriptMessageBytesMax = 4 * 1024
-/** The memory images of compiled scripts. */
+/** The memory limit of the cache of compiled scripts. */
 export const compiledScriptsBytesMax = 4 * 1024 * 1024
 
 /** An error that ends a script at once. Neither `pcall` nor `redis.pcall` catches it. */

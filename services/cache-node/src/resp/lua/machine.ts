@@ -21,7 +21,7 @@ import {
 } from './limits.ts'
 import { adapterModule } from './wasm-format.ts'
 
-/** TypeScript declares this global only together with the browser's. */
+/** Declared here because TypeScript has the `WebAssembly` types only in its browser libraries. */
 declare const WebAssembly: {
   Module: new (bytes: Uint8Array) => object
   Instance: new (module: object, imports: object) => { readonly exports: unknown }
@@ -35,7 +35,7 @@ export interface Image {
 
 /** The exception with which Emscripten implements C's `longjmp`, and therefore Lua's errors. */
 const longjmp = Symbol('longjmp')
-/** A function that calls no other may use memory below the stack pointer without moving it. */
+/** The stack's red zone: the bytes below the stack pointer that a leaf function may use without moving the pointer. */
 const redZoneBytes = 1024
 
 export class Machine {
@@ -60,12 +60,12 @@ export class Machine {
     api.emscripten_stack_init()
     this.#staticsEnd = api.emscripten_stack_get_end()
     this.#heapStart = api.stackSave()
-    // The variable is not exported, but it is the only one that starts with this value.
+    // Find the C library's unexported end-of-heap variable: it is the only word that now equals the heap's start.
     this.#heapEndAt = 4 * this.#words.indexOf(this.#heapStart)
     api.__wasm_call_ctors()
   }
 
-  /** The units of work that are left. */
+  /** The script's remaining CPU budget, in the units of `scriptWorkMax`. */
   get fuel(): number {
     return this.api.spend(0)
   }
@@ -74,7 +74,7 @@ export class Machine {
     this.api.spend(this.fuel - units)
   }
 
-  /** Pays for work that is done in JavaScript, and ends the script if it has no fuel left. */
+  /** Charges work done in JavaScript to the script's CPU budget, and aborts the script if that is exceeded. */
   spend(units: number): void {
     if (this.api.spend(Math.min(units, scriptWorkMax + 1)) < 0) throw tooMuchWork()
   }
@@ -93,7 +93,7 @@ export class Machine {
     return this.#functions[pointer]
   }
 
-  /** Makes functions callable from C. They get consecutive pointers, of which this returns the first. */
+  /** Makes functions callable from C. They get consecutive function pointers, and the first one is returned. */
   addFunctions(host: readonly CFunction[]): Pointer {
     const { exports } = new WebAssembly.Instance(new WebAssembly.Module(adapterModule(host.length)), { host })
     const table = this.api.__indirect_function_table
@@ -109,7 +109,7 @@ export class Machine {
     }
   }
 
-  /** Restores an image. It also erases the previous script's data, so that no bug in Lua's C code can reveal it. */
+  /** Restores a memory snapshot, and zeroes the previous script's data so that no bug in Lua's C code can reveal it. */
   restore({ statics, heap }: Image): void {
     const { api, memory } = this
     const words = this.#words
@@ -146,7 +146,7 @@ export class Machine {
       emscripten_resize_heap: (): never => {
         throw tooMuchMemory()
       },
-      // The C library reads the environment when it starts, and finds it empty.
+      // Report no environment variables to the C library, which reads them at startup.
       environ_sizes_get: (): number => 0,
       environ_get: (): number => 0,
     }

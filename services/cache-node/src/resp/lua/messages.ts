@@ -1,9 +1,9 @@
 /** Shapes the texts of errors and status replies as Redis does. */
 import { scriptMessageBytesMax } from './limits.ts'
 
-/** Returns a text as one line. */
+/** Truncates a message to the size limit, and replaces its line breaks with spaces. */
 export function lineOf(text: string): string {
-  // `replace` would return a chain of pieces, which takes many times the memory of the text.
+  // Use `split` and `join`, because `replace` returns a V8 rope, which takes many times the memory of a flat string.
   return messageOf(text)
     .split(/[\r\n]/)
     .join(' ')

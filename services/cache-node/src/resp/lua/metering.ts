@@ -54,7 +54,7 @@ export function metered(original: Uint8Array): Uint8Array {
     return section(id).count++
   }
 
-  // The first global's value follows its type, its mutability and the opcode of a constant.
+  // Read the initial stack pointer from the first global, skipping its type, mutability and `i32.const` bytes.
   const stackBase = new WasmReader(section(sections.global).items.subarray(3)).number()
   const pages = leb(Math.floor((stackBase + scriptMemoryBytesMax) / pageBytes))
   section(sections.memory).items = Uint8Array.of(1, ...pages, ...pages)
@@ -79,7 +79,9 @@ export function metered(original: Uint8Array): Uint8Array {
   return Buffer.concat([Uint8Array.from(moduleHeader), ...encoded])
 }
 
-/** The first three arguments are indexes of globals. */
+/**
+ * Builds the instructions that enforce the CPU and stack limits. All arguments but `stackEnd` are indexes of globals.
+ */
 function checksOf(fuel: number, depth: number, stackLow: number, stackEnd: number): Checks {
   return {
     charge: (units) => [
@@ -119,9 +121,9 @@ function sectionsOf(module: Uint8Array): Map<number, Section> {
   return parts
 }
 
-/** Returns a function body, preceded by its length, with the checks inserted. */
+/** Inserts the CPU and stack limit checks into a WebAssembly function body, and returns it with its length prefix. */
 function meteredBody(body: WasmReader, checks: Checks): Uint8Array {
-  // Each group of locals is a count and a type.
+  // Skip the declarations of local variables, each of which is two numbers: a count and a type.
   body.skipNumbers(2 * body.number())
   const insertions = new Map([[body.at, checks.onEntry]])
   const insert = (at: number, bytes: number[]): unknown => insertions.set(at, [...(insertions.get(at) ?? []), ...bytes])
@@ -142,7 +144,7 @@ function meteredBody(body: WasmReader, checks: Checks): Uint8Array {
   return Uint8Array.from([...leb(bytes.length), ...bytes])
 }
 
-/** Returns the price of one pass through code of this size. Long code has branches, so only a part of it runs. */
+/** Estimates the CPU cost of one pass through a function or loop. It is capped, as branches skip much of long code. */
 function unitsOf(codeBytes: number): number {
   return Math.min(3 + (codeBytes >>> 4), 16)
 }

@@ -25,9 +25,9 @@ export function formatNumber(machine: Machine, value: number, digits: number): s
   return exponent < 0 ? `0.${'0'.repeat(-exponent - 1)}${figures}` : withPoint(figures, exponent + 1)
 }
 
-/** Returns a number in exponential notation. JavaScript rounds a tie upwards, but C rounds it to the even digit. */
+/** Like `toExponential` with `digits` significant digits, but rounds ties to even, as C does. */
 function roundedToEven(machine: Machine, value: number, digits: number): string {
-  // Exact digits need arithmetic on integers as long as the exponent is large.
+  // Charge more for very large or small numbers, because formatting them needs longer big-integer arithmetic.
   machine.spend(costs.formattedNumber * (1 + Math.abs(Math.log10(value || 1)) / 50))
   const longer = value.toExponential(digits)
   if (/[02468]\.?5e/.test(longer)) {

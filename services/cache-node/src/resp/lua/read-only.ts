@@ -9,10 +9,10 @@ import type { Stack } from './stack.ts'
 const libraries = ['bit', 'cjson', 'coroutine', 'math', 'redis', 'string', 'table']
 const refusal = 'Attempt to modify a readonly table'
 
-/** The registry slot of the table behind each proxy, by the proxy's address. */
+/** Maps the address of each read-only proxy table to the Lua registry slot that holds the real table. */
 type Targets = Map<Pointer, number>
 
-/** Replaces the globals with a proxy, and pushes the table behind it. */
+/** Replaces Lua's globals table with a read-only proxy, and pushes the real, writable table on the stack. */
 export function protectGlobals(stack: Stack): void {
   const { api, thread } = stack
   const targets: Targets = new Map()
@@ -24,7 +24,7 @@ export function protectGlobals(stack: Stack): void {
   stack.pushCopy(handlers)
   api.lua_setmetatable(thread, globals)
 
-  /** Replaces the table on top of the stack with its proxy. */
+  /** Replaces the table on top of the stack with an empty proxy table that forwards reads to it and rejects writes. */
   const wrap = (): void => {
     const target = stack.top
     const proxy = stack.pushTable()
@@ -64,7 +64,7 @@ function missingGlobal(stack: Stack): never {
   return stack.fail(`Script attempted to access nonexistent global variable '${stack.text(2)}'`)
 }
 
-/** Makes the functions that ignore metamethods aware of proxies. */
+/** Wraps `rawset`, `next` and others that bypass metamethods, so that read-only tables allow reads but not writes. */
 function guardRawAccess(main: Stack, targets: Targets): void {
   const targetOf = ({ api, thread }: Stack): number | undefined => targets.get(api.lua_topointer(thread, 1))
   const write: HostFunction = (stack, original) => {

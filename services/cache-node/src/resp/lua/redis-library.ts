@@ -30,14 +30,14 @@ export class RedisLibrary {
       sha1hex,
       log: (stack) => this.#log(stack),
       setresp: (stack) => this.#setProtocol(stack),
-      // As in Redis 7, the effects of a script are always what is replicated.
+      // A no-op, as in Redis 7: a script's writes are always replicated, never the script itself.
       replicate_commands: (stack) => stack.result(true),
     }
     const levels = Object.fromEntries(logLevels.map((level, index) => [`LOG_${level.toUpperCase()}`, index]))
     extend(main, 'redis', functions, levels)
   }
 
-  /** Prepares for a script, or releases the last script's invocation. */
+  /** Resets the library for the next script. Without an argument, it drops the reference to the previous call. */
   reset(invocation?: Invocation): void {
     this.#invocation = invocation
     this.protocol = 2
@@ -57,7 +57,8 @@ export class RedisLibrary {
       reply = error
     }
     if (reply instanceof ScriptAbort) throw reply
-    // The command's work moves to the machine, whose total is added to the counter when the script ends.
+    // Move the command's CPU cost from `work` to the interpreter's budget, so that the limit applies at once. The
+    // interpreter's total is added to `work` when the script ends.
     const charged = work.used - before
     work.used = before
     stack.machine.spend(charged + (reply instanceof CommandError ? 2 * costs.error : 0))
@@ -99,7 +100,7 @@ function requestOf(stack: Stack): Request {
     if (type !== types.string && type !== types.number) {
       throw new CommandError('ERR Lua redis lib command arguments must be strings or integers')
     }
-    // Lua's own conversion keeps only 14 digits, which is too few for a time in microseconds.
+    // Format numbers with 17 digits. Lua's own conversion keeps only 14, too few for a timestamp in microseconds.
     const part = type === types.string ? stack.view(index) : formatNumber(stack.machine, stack.number(index), 17)
     parts.push(part)
     offsets.push(length, length + part.length)
@@ -123,7 +124,7 @@ function taggedReply(stack: Stack, tag: 'ok' | 'err'): number {
   return 1
 }
 
-/** Returns the text of an error. Its first word is the error class, unless it is the only word. */
+/** Prefixes a one-word error message with `ERR`. In a longer message, the first word counts as the error class. */
 function withErrorClass(text: string): string {
   const message = trimmedMessage(text.startsWith('-') ? text.slice(1) : text)
   return message.includes(' ') ? message : `ERR ${message}`

@@ -78,7 +78,9 @@ export class ReplyReader {
     return elements
   }
 
-  /** Returns the reply for a table such as `{ok = 'OK'}`, or undefined if it has no such field. */
+  /**
+   * Converts a table with a special field such as `ok`, `err` or `map` to that reply type. Otherwise returns undefined.
+   */
   #tagged(table: number, depth: number): Reply | undefined {
     const stack = this.#stack
     const { machine } = stack
@@ -96,7 +98,7 @@ export class ReplyReader {
     return undefined
   }
 
-  /** Returns whether a table has a field of some type, and pushes the field if so. */
+  /** Returns whether a table's field `name` has the given Lua type, and if so leaves its value on the stack. */
   #has(table: number, name: string, type: number): boolean {
     if (this.#stack.pushField(table, name) === type) return true
     this.#stack.pop()
@@ -114,7 +116,7 @@ export class ReplyReader {
     return text
   }
 
-  /** Returns a value that has its own type in RESP3, and is a bulk string in RESP2. */
+  /** Encodes a double or a big number: with its type marker in RESP3, and as a bulk string in RESP2. */
   #typed(marker: string, text: string): Reply {
     return this.#clientProtocol === 2 ? text : new Raw(`${marker}${text}\r\n`)
   }
@@ -137,7 +139,7 @@ export class ReplyReader {
       else stack.pop()
     }
     if (this.#clientProtocol === 2) return elements
-    // A Map or a Set would merge Lua keys that convert to equal replies.
+    // Write the RESP3 header directly, because a JavaScript Map or Set would merge keys that convert to equal replies.
     return new Replies([
       new Raw(kind === 'map' ? `%${elements.length / 2}\r\n` : `~${elements.length}\r\n`),
       ...elements,

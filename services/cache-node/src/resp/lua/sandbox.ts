@@ -1,4 +1,4 @@
-/** Compiles and runs scripts. A compiled script is an image of the whole interpreter, just before it calls the script. */
+/** Compiles and runs scripts. A compiled script is a snapshot (image) of the interpreter's memory, ready to call it. */
 import { CommandError } from '../wire/errors.ts'
 import type { Reply } from '../wire/reply.ts'
 import { latin1Of } from '../wire/request.ts'
@@ -21,10 +21,12 @@ import { pushArray } from './reply-to-lua.ts'
 import { codeOf, type Script } from './script.ts'
 import { Stack } from './stack.ts'
 
-/** The stack of every image starts with these two values. The script's function follows them. */
+/**
+ * The fixed Lua stack slots of the error handler and the real globals table. The script's function comes after them.
+ */
 const handlerIndex = 1
 const writableGlobalsIndex = 2
-/** The status of `lua_pcall` for an error that the handler has described. */
+/** `LUA_ERRRUN`: the status of `lua_pcall` for a runtime error, whose message the error handler has formatted. */
 const runtimeError = 2
 
 export class Sandbox {
@@ -34,7 +36,7 @@ export class Sandbox {
   readonly #random: RandomLibrary
   readonly #json: JsonLibrary
   readonly #redis: RedisLibrary
-  /** The interpreter with its libraries, but without a script. */
+  /** A memory snapshot of the interpreter with its libraries loaded, but without a script. */
   readonly #blank: Image
   #sha = ''
 
@@ -90,13 +92,13 @@ export class Sandbox {
     throw new CommandError(status === runtimeError ? message : `ERR Error running script ${this.#sha}, ${message}`)
   }
 
-  /** Collects garbage before it saves an image, so that a short script never has to. */
+  /** Takes a memory snapshot. It collects garbage first, so that a short script never triggers a collection. */
   #save(): Image {
     this.machine.api.lua_gc(this.#stack.thread, fullCollection, 0)
     return this.machine.save()
   }
 
-  /** Runs an action on a restored image, with the fuel that `work` has left. */
+  /** Restores a memory snapshot, runs `action` within the remaining CPU budget, and adds its cost to `work`. */
   #metered<Result>(image: Image, work: Work, action: () => Result): Result {
     const { machine } = this
     const fuel = Math.floor(scriptWorkMax - work.used)

@@ -32,7 +32,7 @@ export function sha1Of(bytes: Uint8Array): string {
   return createHash('sha1').update(bytes).digest('hex')
 }
 
-/** Returns a script's Lua code. The line break of a shebang stays, so that errors have the right line numbers. */
+/** Returns a script's source without its shebang. The line break stays, so that errors have the right line numbers. */
 export function codeOf({ source, hasShebang }: Script): Uint8Array {
   return hasShebang ? source.subarray(source.indexOf(newline)) : source
 }

@@ -7,7 +7,7 @@ import { costs } from './costs.ts'
 import { tooMuchRecursion } from './limits.ts'
 import type { Machine } from './machine.ts'
 
-/** Emscripten leaves the first KiB of memory unused, so short strings and lengths pass through it. */
+/** Scratch addresses for exchanging lengths and short strings with C. Emscripten leaves the first KiB unused. */
 const lengthAt = 256
 const scratchAt = 512
 const scratchBytes = 512
@@ -37,7 +37,7 @@ export class Stack {
     this.top = -count - 1
   }
 
-  /** Makes space for the values that one more level of a nested table needs. */
+  /** Ensures that the Lua stack has enough free slots to process one more level of a nested table. */
   reserve(): void {
     if (!this.api.lua_checkstack(this.thread, 8)) throw tooMuchRecursion()
   }
@@ -64,7 +64,7 @@ export class Stack {
     return this.api.lua_toboolean(this.thread, index) !== 0
   }
 
-  /** Returns a number. Like the methods for strings, it raises Lua's usual error for an argument of another type. */
+  /** Returns the number at a stack index, or raises Lua's "bad argument" error if the value is not numeric. */
   number(index: number): number {
     return this.api.luaL_checknumber(this.thread, index)
   }
@@ -115,7 +115,7 @@ export class Stack {
     return this.top
   }
 
-  /** Pushes a field of a table, and returns its type. Here and below, `table` must not be relative to the top. */
+  /** Pushes a table's field, and returns its type. `table` is a stack index, which must not be relative to the top. */
   pushField(table: number, key: string | number): number {
     if (typeof key === 'number') this.api.lua_rawgeti(this.thread, table, key)
     else {
@@ -140,7 +140,7 @@ export class Stack {
     return this.api.lua_next(this.thread, table) !== 0
   }
 
-  /** Pops a value into another slot. */
+  /** Pops the top value, and stores it at stack position `index`. */
   replace(index: number): void {
     this.api.lua_replace(this.thread, index)
   }
@@ -162,7 +162,7 @@ export class Stack {
     return this.api.luaL_argerror(this.thread, index, this.pushCString(message))
   }
 
-  /** Returns the address of a string, and leaves its length at `lengthAt`. */
+  /** Returns the address of the string at a stack index, and writes its length to the scratch address `lengthAt`. */
   #locate(index: number): Pointer {
     const from = this.api.luaL_checklstring(this.thread, index, lengthAt)
     this.machine.spend(costs.value + (this.machine.wordAt(lengthAt) >>> 0))

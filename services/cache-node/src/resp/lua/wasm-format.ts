@@ -6,7 +6,7 @@ export const kinds = { function: 0, global: 3 } as const
 export const pageBytes = 65_536
 export const i32 = 0x7f
 export const noResult = 0x40
-/** The type of a function from one 32-bit integer to another. */
+/** The encoded function signature `(i32) -> i32`. */
 export const unaryType = [0x60, 1, i32, 1, i32]
 
 export const op = {
@@ -49,7 +49,10 @@ export function sectionOf(id: number, count: number, items: Uint8Array): Uint8Ar
   return Buffer.concat([Uint8Array.of(id, ...leb(counted.length + items.length), ...counted), items])
 }
 
-/** Returns a module that exports its imports `host.0`, `host.1` and so on, which makes them valid in a function table. */
+/**
+ * Builds a module that re-exports `count` imported JavaScript functions. This turns them into WebAssembly functions,
+ * the only kind that a function table accepts.
+ */
 export function adapterModule(count: number): Uint8Array {
   const indexes = Array.from({ length: count }, (_, index) => index)
   const imports = indexes.flatMap((index) => [...nameOf('host'), ...nameOf(`${index}`), kinds.function, 0])
@@ -94,7 +97,7 @@ export class WasmReader {
   instruction(): number {
     const code = this.bytes[this.at++] as number
     if (code > op.f64Const) {
-      // Later extensions have instructions, such as `memory.copy`, whose work is not constant.
+      // Reject newer opcodes, because some, such as `memory.copy`, take variable time and would escape CPU metering.
       if (code > op.lastNumeric) throw new Error(`Unsupported WebAssembly opcode ${code}`)
     } else if (code >= op.f32Const) this.at += code === op.f32Const ? 4 : 8
     else if (code >= op.memorySize || (code >= op.localGet && code <= op.globalSet)) this.number()

@@ -11,7 +11,7 @@ import type { Stack } from './stack.ts'
 const radixes: Readonly<Record<string, number>> = { d: 10, i: 10, u: 10, o: 8, x: 16, X: 16 }
 const allBits = 2n ** 64n - 1n
 
-/** Returns a replacement for a string function, in which these arguments may be positions beyond 32 bits. */
+/** Wraps a Lua string function to clamp the position arguments at `indexes`, which could overflow 32 bits. */
 export function withPositions(...indexes: number[]): HostFunction {
   return (stack, original) => {
     for (const index of indexes) {
@@ -25,7 +25,7 @@ export function withPositions(...indexes: number[]): HostFunction {
   }
 }
 
-/** Formats the integer arguments, and passes them on as strings to Lua's own function. */
+/** `string.format` with 64-bit integers. It formats `%d`, `%x` and the like itself, and leaves the rest to Lua. */
 export function format(stack: Stack, original: CFunction): number {
   const template = stack.text(1)
   const directives = /%([-+ #0]{0,5})(\d{0,2})(?:\.(\d{0,2}))?(.)/gs
@@ -79,7 +79,7 @@ function uint64Of(value: number): bigint {
 export function tonumber(stack: Stack, original: CFunction): number {
   const base = stack.isAbsent(2) ? 10 : stack.number(2) | 0
   if (base === 10 && stack.type(1) === types.string) {
-    // The C library parses with emulated 128-bit floats, which would dominate the time of a typical script.
+    // Parse plain decimals in JavaScript. The C library emulates 128-bit floats, which would dominate a script's time.
     const text = stack.text(1)
     if (/^-?\d{1,19}(\.\d{1,19})?$/.test(text)) return stack.result(Number(text))
   }

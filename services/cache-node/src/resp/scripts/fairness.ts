@@ -1,22 +1,22 @@
 /**
- * Lets a node serve its other clients between slow scripts, by whatever path the scripts reach it.
+ * Keeps slow scripts from starving a node's other clients.
  *
- * A coordinator has a budget for slow scripts in each event-loop iteration. Once that is used up, it still runs quick
- * scripts, but postpones the operations of slow ones, which then change nothing. The client's node queues those
- * operations and sends them again one at a time. They have a second budget, so new arrivals cannot starve them.
+ * A coordinator has a CPU budget for slow scripts in each event-loop iteration. Once that is used up, it still runs
+ * quick scripts, but postpones requests with slow ones, which then change nothing. The client's node queues those
+ * requests and resends them one at a time. They have a second budget, so new arrivals cannot starve them.
  */
 
-/** A script is quick if it needs at most this much work, which takes about 0.1 ms. */
+/** The CPU cost up to which a script counts as quick, and runs even on a busy node (about 0.1 ms). */
 export const quickWork = 200_000
-/** Once an operation has done this much work, its further scripts count as slow, however short they are. */
+/** Once a batch of commands on one key exceeds this CPU cost, all its remaining scripts count as slow. */
 const quickOperationWork = 2_000_000
-/** The work of slow scripts after which a node starts no more of them in one event-loop iteration. It takes about 5 ms. */
+/** The CPU budget for slow scripts per event-loop iteration (about 5 ms). Further ones are postponed. */
 export const slowWorkMax = 10_000_000
-/** An operation that waits for a silent node gives up its turn after this time. */
+/** The longest time that a resent script holds up the queue of postponed scripts, if its coordinator does not reply. */
 const turnMs = 100
 
 export class SlowBudget {
-  /** The scripts that have been slow in this iteration. */
+  /** The SHA-1 digests of the scripts that have run slowly in this event-loop iteration. */
   readonly #shas = new Set<string>()
   #work = 0
 
@@ -24,7 +24,7 @@ export class SlowBudget {
     return this.#work >= slowWorkMax
   }
 
-  /** Returns whether a script is expected to be slow. `workBefore` is the work of its operation so far. */
+  /** Returns whether a script is expected to be slow. `workBefore` is the CPU cost of earlier commands in its batch. */
   isSlow(sha: string, workBefore: number): boolean {
     return workBefore > quickOperationWork || this.#shas.has(sha)
   }
@@ -43,11 +43,13 @@ export class SlowBudget {
   }
 }
 
-/** The queue of postponed operations. Each connection has at most one in it, so the connections take turns. */
+/** Retries postponed slow scripts one at a time. Each connection has at most one entry, so connections take turns. */
 export class Turns {
   readonly #waiting: ((end: () => void) => void)[] = []
 
-  /** Calls `start` when the earlier turns have ended, and never at once. */
+  /**
+   * Calls `start` asynchronously once all earlier entries have finished. It must call `end` to let the next one run.
+   */
   wait(start: (end: () => void) => void): void {
     if (this.#waiting.push(start) === 1) setImmediate(() => this.#startFirst())
   }

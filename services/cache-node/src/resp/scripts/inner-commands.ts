@@ -11,7 +11,7 @@ import { type Reply, status } from '../wire/reply.ts'
 import { Request } from '../wire/request.ts'
 import type { ScriptCall } from '../wire/script-call.ts'
 
-/** The work for each key of a command with several keys, in the units of `KeyState.work`. */
+/** The estimated CPU cost per key of a multi-key command, in nanoseconds. */
 const keyWork = 1_000
 
 const keyless: Readonly<Record<string, (request: Request, wallMs: number) => Reply>> = {
@@ -36,7 +36,7 @@ export function innerCommandOf(request: Request): Command {
   return command
 }
 
-/** Returns the reply of a command that has no key, or undefined if it has one. */
+/** Runs a keyless command (`TIME`, `ECHO` or `PING`) and returns its reply. Returns undefined for any other command. */
 export function keylessReplyOf({ name, apply }: Command, request: Request, wallMs: number): Reply | undefined {
   return apply === undefined ? keyless[name]?.(request, wallMs) : undefined
 }
@@ -50,7 +50,7 @@ export function isSameArgument(one: Request, oneAt: number, other: Request, othe
   return true
 }
 
-/** Runs a command for the script that `outer` has called. A command that throws changes nothing. */
+/** Runs one `redis.call` of a script. `outer` is the `EVAL` request. A command that throws changes nothing. */
 export function callInner(request: Request, state: KeyState, outer: Request, { keyAt, writes }: ScriptCall): Reply {
   const command = innerCommandOf(request)
   const reply = keylessReplyOf(command, request, state.wallMs)
@@ -70,7 +70,7 @@ export function callInner(request: Request, state: KeyState, outer: Request, { k
   }
 }
 
-/** Runs a command once for each time that it names the key. */
+/** Runs a command once per key argument, as in `DEL k k`, and combines the replies. All of them are the same key. */
 function applyToEachKey(command: Command, request: Request, keyStep: number, state: KeyState): Reply {
   const apply = command.apply as NonNullable<Command['apply']>
   if (request.count === 1 + keyStep && !command.isList) return apply(state, { command, request })

@@ -8,8 +8,8 @@
 import type { Script } from '../lua/script.ts'
 
 /**
- * The most scripts of `SCRIPT LOAD`, and their total size. Scripts of `EVAL` have the same space again, so that a client
- * that generates scripts cannot evict the loaded ones.
+ * The limits on the number and total size of cached scripts. They apply to `SCRIPT LOAD` and `EVAL` separately, so that
+ * a client that generates `EVAL` scripts cannot evict the loaded ones.
  */
 export const cachedScriptsMax = 500
 export const cachedScriptBytesMax = 1_048_576
@@ -21,7 +21,7 @@ export interface CachedScript {
   readonly isLoaded: boolean
 }
 
-/** The highest stamp that a node has seen, and that of the last flush. */
+/** A node's logical clock for the script cache, and the logical time of the last `SCRIPT FLUSH`. */
 export interface Stamps {
   readonly clock: number
   readonly flushedAt: number
@@ -37,7 +37,7 @@ export class ScriptCache implements Stamps {
     return this.#scripts.keys()
   }
 
-  /** Returns a script in order to run it, which protects it from eviction. */
+  /** Returns a cached script, and marks it as recently used for LRU eviction. */
   use(sha: string): Script | undefined {
     const cached = this.#scripts.get(sha)
     if (cached !== undefined) cached.lastUse = ++this.#uses
@@ -48,13 +48,13 @@ export class ScriptCache implements Stamps {
     return this.#scripts.get(sha)
   }
 
-  /** Returns a stamp that is higher than all that the node has seen. */
+  /** Advances the logical clock, and returns a timestamp that is higher than any that this node has seen. */
   nextStamp(wallMs: number): number {
     this.clock = Math.max(this.clock + 1, wallMs)
     return this.clock
   }
 
-  /** Stores a copy of a script, unless a later flush covers it. */
+  /** Stores a copy of a script, unless its timestamp shows that it predates the last `SCRIPT FLUSH`. */
   add({ script, stamp, isLoaded }: CachedScript): void {
     if (stamp <= this.flushedAt) return
     const known = this.#scripts.get(script.sha)
@@ -68,7 +68,7 @@ export class ScriptCache implements Stamps {
     if (added.isLoaded !== known?.isLoaded) this.#evict(added.isLoaded)
   }
 
-  /** Advances the clock, and applies the flush if it is new. */
+  /** Merges a node's logical clock. If it reports a newer `SCRIPT FLUSH`, removes the scripts that predate it. */
   merge({ clock, flushedAt }: Stamps): void {
     this.clock = Math.max(this.clock, clock)
     if (flushedAt <= this.flushedAt) return
@@ -76,7 +76,7 @@ export class ScriptCache implements Stamps {
     for (const [sha, { stamp }] of this.#scripts) if (stamp <= flushedAt) this.#scripts.delete(sha)
   }
 
-  /** Removes the least recently used scripts of one kind until the rest fit. */
+  /** Evicts the least recently used scripts of `SCRIPT LOAD` (if `isLoaded`) or of `EVAL`, until the rest fit. */
   #evict(isLoaded: boolean): void {
     const ofKind = [...this.#scripts.values()].filter((cached) => cached.isLoaded === isLoaded)
     let bytes = 0

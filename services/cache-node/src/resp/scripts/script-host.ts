@@ -1,4 +1,4 @@
-/** Runs the scripts of operations on this node, and holds what the script commands of all connections share. */
+/** Runs Lua scripts on this node, and holds the script cache and the CPU budgets that all connections share. */
 import type { KeyState } from '../commands/key-state.ts'
 import { ScriptAbort, scriptWorkMax } from '../lua/limits.ts'
 import { compileScript, runScript } from '../lua/runtime.ts'
@@ -13,7 +13,7 @@ import { callInner, innerCommandOf, isSameArgument, keylessReplyOf } from './inn
 import type { ScriptLog } from './script-log.ts'
 import type { ScriptSharing } from './sharing.ts'
 
-/** The work that a script with several keys may do before it accesses one. Beyond it, the script runs on the first. */
+/** The CPU budget for the dry run that finds which of its `KEYS` a script uses. If exceeded, `KEYS[1]` is assumed. */
 export const keySearchWorkMax = 1_000_000
 
 const keyFound = new ScriptAbort('ERR the script has reached its key')
@@ -43,12 +43,12 @@ export class ScriptHost {
       throw new CommandError(`ERR scripts are turned off on ${self}; set RINGHOLD_SCRIPTS=1 to allow them`)
   }
 
-  /** Returns whether an operation that starts now may run slow scripts. */
+  /** Returns whether this event-loop iteration has CPU budget left for the slow scripts of a batch of commands. */
   admitsSlow(program: Program): boolean {
     return !this.#budgetOf(program).isUsedUp
   }
 
-  /** Runs a script of a program. If it throws, the caller must undo the changes to the key. */
+  /** Runs one script call from a batch of commands. If it throws, the caller must undo the changes to the key. */
   run(request: Request, state: KeyState, program: Program, admitsSlow: boolean): Reply | Unexecuted {
     this.checkEnabled()
     const hasSource = (program.scriptFlags & scriptFlags.hasSources) !== 0
@@ -87,8 +87,8 @@ export class ScriptHost {
   }
 
   /**
-   * Returns the index of the key that a call with several keys accesses first. It runs the script up to that access,
-   * which needs no data. If the script accesses none of its keys, the result is the first.
+   * Finds which of several `KEYS` a script uses, by running it up to its first command on a key. Returns that key's
+   * argument index, or that of `KEYS[1]` if the script accesses none of them.
    */
   findKey(script: Script, request: Request): number {
     const keysEnd = keysEndOf(request)
@@ -109,7 +109,7 @@ export class ScriptHost {
         log: () => {},
       })
     } catch (error) {
-      // The coordinator reports the script's own errors, when it runs the script.
+      // Ignore script errors in this dry run. The coordinator reports them when it runs the script for real.
       if (!(error instanceof CommandError)) throw error
     }
     return keyAt < keysEnd ? keyAt : firstKeyAt

@@ -1,15 +1,15 @@
-/** Keeps one other node's script cache up to date. What fails to arrive is sent again at the next tick. */
+/** Replicates this node's script cache to one peer. Scripts that fail to arrive are resent every second. */
 import { type LinkResult, PeerLink, type PeerLinkOptions } from '../../peers/peer-link.ts'
 import { type CachedScript, cachedScriptBytesMax, type ScriptCache } from './script-cache.ts'
 import { type ScriptMessage, sharingProtocol } from './sharing-protocol.ts'
 
-/** A message that catches a peer up ends with the script that reaches this size. */
+/** Scripts are sent to a peer in pages of about this size. The last script of a page may exceed it. */
 const pageBytes = 65_536
 
 export type Delivery = LinkResult<ScriptMessage>['type']
 type LinkSettings = Omit<PeerLinkOptions<ScriptMessage, ScriptMessage>, 'protocol' | 'onCompleted'>
 
-/** Applies the flush and the scripts of a peer's message. */
+/** Merges a peer's message into the local cache: first any newer `SCRIPT FLUSH`, and then its scripts. */
 export function absorb(cache: ScriptCache, message: ScriptMessage): void {
   cache.merge(message)
   for (const script of message.scripts) cache.add(script)
@@ -20,7 +20,7 @@ export class ScriptPeer {
   readonly #cache: ScriptCache
   readonly #link: PeerLink<ScriptMessage, ScriptMessage>
   readonly #requests = new Map<number, (result: LinkResult<ScriptMessage>) => void>()
-  /** The scripts that the peer may lack, and the last flush that it is known to have. */
+  /** The SHA-1 digests of the scripts that the peer may lack. `#flushedAt` is the last flush that it has confirmed. */
   readonly #unsent: Set<string>
   #flushedAt = 0
   #lastId = 0
@@ -38,7 +38,7 @@ export class ScriptPeer {
     })
   }
 
-  /** Sends one message, and applies the reply. */
+  /** Sends `scripts` to the peer, requests those with the `wanted` digests, and merges the reply into the cache. */
   async exchange(scripts: readonly CachedScript[], wanted: readonly string[]): Promise<Delivery> {
     const { clock, flushedAt } = this.#cache
     const id = ++this.#lastId
@@ -66,7 +66,7 @@ export class ScriptPeer {
     return this.#catchingUp
   }
 
-  /** Must be called once per second. */
+  /** Resends the scripts and flushes that the peer has not confirmed. Must be called once per second. */
   tick(): void {
     this.#link.tick()
     for (const sha of this.#unsent) if (this.#cache.peek(sha) === undefined) this.#unsent.delete(sha)

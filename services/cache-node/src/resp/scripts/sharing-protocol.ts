@@ -20,7 +20,7 @@ import { shaChars } from '../wire/script-call.ts'
 import { type CachedScript, cachedScriptBytesMax, type Stamps } from './script-cache.ts'
 
 export interface ScriptMessage extends Stamps {
-  /** The scripts that the reply should contain. */
+  /** The SHA-1 digests of the scripts that the sender requests. */
   readonly wanted: readonly string[]
   readonly scripts: readonly CachedScript[]
 }
@@ -33,7 +33,7 @@ export const sharingProtocol: Protocol<ScriptMessage, ScriptMessage> = {
   isSequential: false,
   isUrgent: false,
   declined: 'refused',
-  // The largest reply has all scripts of both kinds.
+  // A frame must fit a full cache of `SCRIPT LOAD` scripts, a full cache of `EVAL` scripts, and their headers.
   newReader: (fault) => new ScriptReader({ frameBytesMax: 3 * cachedScriptBytesMax, fault }),
   newWriter: () => new ScriptWriter(0),
   refuse: writeError,

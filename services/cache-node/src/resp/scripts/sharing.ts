@@ -19,7 +19,7 @@ import { ScriptCache } from './script-cache.ts'
 import { absorb, type Delivery, ScriptPeer } from './script-peer.ts'
 import { type ScriptMessage, sharingProtocol } from './sharing-protocol.ts'
 
-/** How long a command waits for a silent node while it sends, requests or flushes scripts. */
+/** How long a command waits for other nodes to reply when it sends, requests or flushes scripts. */
 export const sharingMsMax = 1_000
 export const sharingTickMs = 1_000
 
@@ -81,7 +81,7 @@ export class ScriptSharing {
 
   /** Removes all scripts from all nodes. Rejects if a member has not confirmed that. */
   async flush(): Promise<void> {
-    // The first round reads the other clocks, so that the flush covers scripts that this node has not received yet.
+    // First sync with the peers' logical clocks, so that the flush also removes scripts that this node has not seen.
     const unread = await this.#broadcast((peer) => peer.exchange([], []))
     const stamp = this.cache.nextStamp(Date.now())
     this.cache.merge({ clock: stamp, flushedAt: stamp })
@@ -112,7 +112,7 @@ export class ScriptSharing {
     }
   }
 
-  /** Must be called every `sharingTickMs`. */
+  /** Retries failed deliveries to all peers. Must be called every `sharingTickMs`. */
   tick(): void {
     for (const peer of this.#peers.values()) peer.tick()
   }
@@ -123,8 +123,8 @@ export class ScriptSharing {
   }
 
   /**
-   * Sends to all peers, and waits until all have answered, a result is enough, or the time is up. Returns the peers that
-   * may be running but have not replied.
+   * Calls `send` for every peer, and waits until all have answered, `isEnough` accepts a result, or the timeout passes.
+   * Returns the peers that may be running but have not replied.
    */
   #broadcast(
     send: (peer: ScriptPeer) => Promise<Delivery>,
