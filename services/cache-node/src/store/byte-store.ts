@@ -54,12 +54,12 @@ const fragmentedShare = 1.05
 /** The bytes that one call of `compact` moves. This takes about 2 ms with small entries, and less with large ones. */
 const compactSliceBytes = 1_500_000
 /**
- * Work limits for finding expired entries in the timing wheel. A call of `sweep` gets `stepsPerFree` search steps for
- * each entry that it may free. Every call gets at least `stepsMin` steps.
+ * Limits how many entries `sweep` examines while it looks for expired ones: `stepsPerFree` for each entry that it may
+ * free, but at least `stepsMin` in total.
  */
 const stepsPerFree = 4
 const stepsMin = 1_024
-/** The number of expired entries that `stats` frees first, so that they do not appear in the statistics. */
+/** The maximum number of expired entries that `stats()` frees before it counts the entries. */
 const expiriesPerStats = 1_000
 
 export interface ByteStoreOptions {
@@ -309,8 +309,8 @@ export class ByteStore implements ReplicatedStore {
     slice.frees -= this.#engine.trimTombstones(0, slice.frees)
     this.#engine.invalidations.expire(this.#engine.now)
     this.floors.expire(this.#engine.now)
-    // `oldest()` frees the empty segments at the old end of the tombstone log. Eviction does that for the other logs,
-    // but never visits this one.
+    // Free the empty memory segments at the old end of the tombstone log, which is a side effect of `oldest()`.
+    // Eviction does this for the other logs, but never visits the tombstones.
     logs[tombstones]?.oldest()
     names.prune()
     return budget - slice.frees

@@ -32,7 +32,9 @@ export class CacheNames {
   readonly #byId: (CacheState | undefined)[] = [undefined]
   readonly #free: number[] = []
   readonly #reservedByCache: ReadonlyMap<string, number>
-  /** The result of the last lookup. Consecutive commands are usually for the same cache. */
+  /**
+   * The cache that `find` returned last. It saves a lookup, because consecutive commands usually use the same cache.
+   */
   #last: CacheState | undefined
 
   /** `reservedByCache` maps each cache name to its reserved bytes. */

@@ -9,7 +9,10 @@ import type { Entry } from './store.ts'
 
 const knownMax = 1_024
 
-/** The content type id which means that the type is stored before the value, with its length in the first byte. */
+/**
+ * The special id for a content type that is not in the lookup table. The type's text is then stored before the entry's
+ * value, with its length in the first byte.
+ */
 export const inlineType = 0x3fff
 
 /**
@@ -38,7 +41,7 @@ export class ContentTypes {
    * value that may be served stale after its TTL.
    */
   areMarked = false
-  /** The result of the last lookup. Consecutive writes usually have the same content type. */
+  /** The most recently used content type and its id. Consecutive writes usually have the same content type. */
   #last = { type: '', number: inlineType }
 
   numberOf(type: string): number {

@@ -17,8 +17,8 @@ const slice = { bytes: 250_000, steps: 64, frees: 1_500, releaseSteps: 128 }
  */
 const sweptEntriesPerSlice = 3_000
 /**
- * The bytes of entries that one cleanup slice moves between logs when memory is short. The limit is low because
- * compaction must first free the space, which moves about twelve times as many bytes.
+ * The bytes of entries that one `cleanUp` call moves between eviction queues when memory is short. The limit is low
+ * because compaction must first free the space, which copies about twelve times as many bytes.
  */
 const shortBytes = 40_000
 /** The fixed cost of finding and moving one entry, expressed as the bytes that could be copied in the same time. */
@@ -36,7 +36,7 @@ export function cleanUp(engine: StoreEngine): boolean {
     return true
   }
   const bytes = entryTable.hasSpaceFor(slice.bytes) ? slice.bytes : shortBytes
-  // Compaction moves entries, so it must run before their addresses are collected.
+  // Make space for the moves now. This may run compaction, which would invalidate the entry addresses collected below.
   entryTable.ensureSegments(bytes)
   for (let step = 0, left = bytes; step < slice.steps && left > 0; step++) {
     const addresses = roles.next(entryTable.index)

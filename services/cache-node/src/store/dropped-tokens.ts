@@ -14,7 +14,7 @@ import { tokenCount } from '@ringhold/sdk/ring'
 import { type HashIndex, tableCount, tokenOfTag, tokensPerTable } from './hash-index.ts'
 import type { EntryFields } from './memory/entry.ts'
 
-/** The number of index buckets that one step scans. They hold at most 512 entries. */
+/** The number of hash index buckets that one call of `next` scans. They hold at most 512 entries. */
 const bucketsPerStep = 64
 const generationsMax = 255
 
@@ -46,7 +46,7 @@ export class DroppedTokens {
     return true
   }
 
-  /** Records that one dropped entry of a token has been freed. */
+  /** Records that the memory of one entry of a dropped ring token has been freed. */
   released(token: number): void {
     const left = (this.#counts[token] as number) - 1
     this.#counts[token] = left
@@ -60,7 +60,10 @@ export class DroppedTokens {
     this.count = 0
   }
 
-  /** Returns the addresses of the next dropped entries to free. Successive calls cycle through the whole index. */
+  /**
+   * Scans the next few index buckets, and returns the addresses of the entries whose ring token was dropped. Successive
+   * calls cycle through the whole index.
+   */
   next(index: HashIndex, fields: EntryFields): readonly number[] {
     const found: number[] = []
     for (let skipped = 0; skipped < tableCount && !this.#hasAny(this.#table); skipped++) this.#nextTable()

@@ -30,7 +30,9 @@ const evictionHistoryShare = 1 / 50
  */
 const evictionFloorsShare = 1 / 128
 
-/** The data that some entries store before their value: tags, and a content type that has no id. */
+/**
+ * The metadata that some entries store before their value: tags, and the text of a content type that is not interned.
+ */
 interface ValuePrefix {
   readonly tags: Uint8Array | undefined
   readonly contentType: string
@@ -113,7 +115,10 @@ export class StoreEngine {
     return 0
   }
 
-  /** Removes an entry or tombstone on the store's own initiative, and records the reason. */
+  /**
+   * Removes an entry or tombstone that was evicted, has expired or was invalidated. Remembers why an entry was removed,
+   * so that a later miss can report the reason.
+   */
   drop(address: number, reason: 'evicted' | 'retired' | 'expired' | 'deleted'): void {
     const { fields, counters } = this.entryTable
     const hash = this.entryTable.hashAt(address)
@@ -142,8 +147,8 @@ export class StoreEngine {
   }
 
   /**
-   * Runs one step of the index scan for stale values, which are kept past their TTL for `getOrSet`, and evicts the
-   * values that the step finds.
+   * Scans the next few index buckets, and evicts the stale values in them. Stale values are kept past their TTL for
+   * stale-while-revalidate (`getOrSet`).
    */
   evictStale(): void {
     const addresses = this.staleSweep.next(this.entryTable.index, this.now, (address) => this.isEvictableStale(address))
@@ -231,7 +236,10 @@ export class StoreEngine {
     return { hash, checksum: checksumOf(cache, key) }
   }
 
-  /** Returns the packed tags of an entry that has some. They are valid until the store changes. */
+  /**
+   * Returns the encoded tags of a tagged entry. The result may be a view of the store's memory, so it is valid only
+   * until the store changes.
+   */
   #tagsAt(address: number): Uint8Array {
     const { fields, segments } = this.entryTable
     const skip = fields.headerLength(address) + fields.keyLength(address) + tagsHeadBytes

@@ -34,7 +34,10 @@ import type { AbsenceReason } from './store.ts'
 
 /** The number of segments that a write leaves free for compaction and index growth. */
 const spareSegments = 4
-/** When fewer than `paceSegments` segments are free, each write also compacts `paceFactor` times its own size. */
+/**
+ * Spreads compaction over many writes. When fewer than `paceSegments` memory segments are free, a write of n bytes
+ * first compacts n × `paceFactor` bytes.
+ */
 const paceSegments = 8
 const paceFactor = 12
 const paceBytesMin = 16_384
@@ -273,7 +276,9 @@ export class EntryTable {
     return dropped
   }
 
-  /** Moves an entry, including its value, to the head of another log or of its own log. */
+  /**
+   * Moves an entry to the newest end of the log (eviction queue) with the id `number`, which may be its current log.
+   */
   moveToLog(address: number, number: number): void {
     const log = this.logs[number] as Log
     const cache = this.names.of(this.fields.cache(address))

@@ -61,7 +61,7 @@ export class ExpiredVersions {
     this.#seconds[slot] = Math.floor(now / secondMs)
   }
 
-  /** Returns the highest version recorded for a key, or undefined if there is none or it has been displaced. */
+  /** Returns the highest version recorded for a key, or undefined if there is none or a newer record took its slot. */
   versionOf(fingerprint: KeyFingerprint): Version | undefined {
     const slot = this.#find(fingerprint)
     return slot < 0 ? undefined : this.#versions[slot]

@@ -28,8 +28,8 @@ const hashBits = 32 - tableShift
 const slots = 8
 const bucketShift = 4
 /**
- * The page size by memory limit: 1, 8 or 64 buckets. Smaller stores use smaller pages, so that 1,024 tables of one page
- * each remain a small part of their memory.
+ * Selects the size of an index page (2 ** `shift` buckets) from the store's memory limit. Each of the 1,024 hash tables
+ * needs at least one page, so small stores use small pages.
  */
 const pageShifts = [
   { belowBytes: 128 * 2 ** 20, shift: 0 },
@@ -57,7 +57,10 @@ export interface BucketRange {
   readonly count: number
 }
 
-/** Returns a key's index tag, a signed 32-bit number made from its ring token and its keyed hash. */
+/**
+ * Returns a key's index tag: the signed 32-bit fingerprint that the index stores instead of the key. It combines the
+ * low bits of the ring token with the key's hash.
+ */
 export function tagOf(token: number, hash: number): number {
   return ((token & (tokensPerTable - 1)) << hashBits) | (hash >>> tableShift)
 }
@@ -67,12 +70,14 @@ export function tableOf(token: number): number {
   return token >>> tableShift
 }
 
-/** Returns the ring token of the entry with this index tag in this table. */
+/**
+ * Recovers an entry's ring token from the number of its hash table (high bits) and its fingerprint `tag` (low bits).
+ */
 export function tokenOfTag(table: number, tag: number): number {
   return (table << tableShift) | (tag >>> hashBits)
 }
 
-/** Returns the hash bits of an index tag, which define the order of a table's entries for paging. */
+/** Extracts the key's hash from its index fingerprint `tag`. Paged scans return entries in the order of this hash. */
 export function hashOfTag(tag: number): number {
   return tag & (2 ** hashBits - 1)
 }
@@ -88,7 +93,10 @@ export class HashIndex {
   readonly #pageShift: number
   readonly #pageBytes: number
   readonly #pages: number[][] = Array.from({ length: tableCount }, () => [])
-  /** The page count and the first page of each table. Most lookups need only these, and skip the table's page list. */
+  /**
+   * Two numbers for each hash table: its page count and the address of its first page. With this compact copy, most
+   * lookups do not have to read `#pages`.
+   */
   readonly #heads = new Uint32Array(2 * tableCount)
   readonly #counts = new Uint32Array(tableCount)
   readonly #allocator: IndexPages
@@ -150,8 +158,8 @@ export class HashIndex {
   }
 
   /**
-   * Returns the address of an entry with this index tag, or 0 if there is none. The key is not compared, so in rare
-   * cases the entry belongs to another key.
+   * Returns the address of an entry whose key has the fingerprint `tag`, or 0 if there is none. The key itself is not
+   * compared, so in rare cases the entry belongs to another key.
    */
   guess(token: number, tag: number): number {
     const table = token >>> tableShift
@@ -201,7 +209,7 @@ export class HashIndex {
     if (pages.length > 1 && count < (pages.length << (this.#pageShift + 3)) * loadMin) this.#shrink(table)
   }
 
-  /** Calls `visit` with the tag and address of every entry in a table. The callback must not remove entries. */
+  /** Calls `visit` with the key fingerprint and address of every entry in a table. It must not remove entries. */
   each(table: number, visit: (tag: number, address: number) => void): void {
     for (const page of this.#pages[table] as number[]) {
       const words = this.#segments.wordsOf(page)

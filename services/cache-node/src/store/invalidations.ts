@@ -36,8 +36,8 @@ export interface StoreInvalidationsOptions {
 }
 
 /**
- * One full scan of the index that frees invalidated entries. It covers the tag invalidations logged before `position`,
- * and the cache clears applied before `startedAt`.
+ * One full scan of the index that frees invalidated entries. `position` is where the log of tag invalidations ended
+ * when the scan started. The scan is only certain to cover invalidations from before its start.
  */
 interface SweepRound {
   readonly position: number
@@ -65,8 +65,8 @@ export class StoreInvalidations {
   }
 
   /**
-   * The log position just after the last missed tag invalidation, or 0 if the log holds none. An invalidation counts as
-   * missed if some fleet member may not have received it.
+   * The log position just after the newest tag invalidation that some node may not have received, or 0 if there is
+   * none.
    */
   get missedEnd(): number {
     return this.#log.missedEnd > this.#log.start ? this.#log.missedEnd : 0
@@ -80,8 +80,9 @@ export class StoreInvalidations {
     if (state !== undefined && version <= state.clearedUpTo) return false
     if (state !== undefined && tag !== undefined) return this.#addTag(state, { ...invalidation, tag }, now)
     if (state === undefined) {
-      // The store has reached its limit on caches, so this cache has no entries here. Record the invalidation only in
-      // the version floors, the minimum versions below which absent entries count as deleted.
+      // The store has reached its limit on caches, so it has no entries of this cache and no place for the
+      // invalidation. Remember only the invalidation's version, which keeps older copies on other nodes from coming
+      // back.
       floors.noteMissedInvalidation(version)
       floors.dropInvalidation(cache, version, { isMissed: isMissed || tag === undefined, keptUntil })
       return true
@@ -92,7 +93,7 @@ export class StoreInvalidations {
     return true
   }
 
-  /** Returns whether any of the packed tags was invalidated at or after the given version. */
+  /** Returns whether an entry with these tags and this version was deleted by an invalidation of one of its tags. */
   coversTags({ id, tagRecords, invalidatedUpTo }: CacheState, tags: Uint8Array, version: Version): boolean {
     return (
       tagRecords > 0 &&
@@ -141,7 +142,7 @@ export class StoreInvalidations {
     return true
   }
 
-  /** Drops the tag invalidations whose grace period is over. */
+  /** Forgets the tag invalidations whose retention time is over and whose entries have all been freed. */
   expire(now: number): void {
     const log = this.#log
     const end = Math.min(this.#completed.position, log.start + expiriesPerCall)
@@ -177,8 +178,8 @@ export class StoreInvalidations {
     const before = log.get(state.id, tag)
     const isHigher = before === undefined || version > before.version
     if (!isHigher && (before.isMissed || !isMissed)) return false
-    // Count the new tag invalidation before making space for it. Otherwise, dropping the cache's only other tag
-    // invalidation would reset `invalidatedUpTo`.
+    // Increment `tagRecords` before `#freeLogSlot` drops the oldest invalidation. Otherwise the count could reach 0,
+    // which would reset the cache's `invalidatedUpTo`.
     state.tagRecords++
     state.invalidatedUpTo = Math.max(state.invalidatedUpTo, version)
     this.#freeLogSlot(now)
@@ -188,8 +189,8 @@ export class StoreInvalidations {
       version: Math.max(version, before?.version ?? 0),
       keptUntil: Math.max(keptUntil, before?.keptUntil ?? keptUntil),
       isFirstPhase,
-      // A tag is invalidated in two phases. If some member missed the tag's previous invalidation, keep `isMissed` set
-      // during the first phase, because that member still needs the record.
+      // If a node missed this tag's previous invalidation, it still needs to catch up. So the flag stays set during the
+      // first of the two phases of the new invalidation.
       isMissed: isMissed || (isFirstPhase && before?.isMissed === true),
     }
     if (log.append(record)) state.tagRecords--

@@ -15,7 +15,7 @@ import type { StoreEngine } from './engine.ts'
 import { type HashIndex, hashCount, hashOfTag, tableCount, tableOf, tokenOfTag, tokensPerTable } from './hash-index.ts'
 import type { PageRequest, TokenKeysRequest } from './store.ts'
 
-/** Defines a page's items: how to build one from an entry's address, and how many bytes it counts for. */
+/** Tells `pageOf` how to turn the entry at an address into a result item, and how much it adds to the page's size. */
 export interface PageItems<Item> {
   readonly itemAt: (address: number) => Item
   readonly bytesAt: (address: number) => number
@@ -98,7 +98,8 @@ function stepFrom(index: HashIndex, { tokens, cursor, changesMax }: PageSelectio
 }
 
 /**
- * The number of pages' worth of keys that a key listing may buffer. A full buffer is sorted and trimmed to one page.
+ * A key listing collects up to this many times the requested number of keys, and then sorts them and discards the
+ * excess. This bounds its memory.
  */
 const keptPages = 4
 

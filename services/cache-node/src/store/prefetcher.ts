@@ -24,8 +24,8 @@ import type { KeyRange } from './store.ts'
 /** The maximum number of keys in a prefetch batch, chosen so that the loaded memory fits into the CPU's L1 cache. */
 export const keysAheadMax = 32
 /**
- * The number of bits for the batch number in a ticket. Each prefetched key gets a ticket, which combines the batch
- * number and the key's position, and with which its lookup result can be found later.
+ * Each prefetched key gets an integer handle (ticket) for finding its lookup result later. The handle has `batchBits`
+ * bits for the batch number, and `keyBits` bits for the key's position in the batch.
  */
 const batchBits = 25
 const keyBits = Math.log2(keysAheadMax)

@@ -11,7 +11,7 @@
 import { tokenCount } from '@ringhold/sdk/ring'
 import { type HashIndex, tableCount, tableOf, tokenOfTag } from './hash-index.ts'
 
-/** The number of index buckets that one step scans. They hold at most 512 entries. */
+/** The number of hash index buckets that one call of `next` scans. They hold at most 512 entries. */
 const bucketsPerStep = 64
 
 export class Roles {

@@ -5,7 +5,7 @@
  */
 import { type HashIndex, tableCount } from './hash-index.ts'
 
-/** The number of index buckets that one step scans. They hold at most 512 entries. */
+/** The number of hash index buckets that one call of `next` scans. They hold at most 512 entries. */
 const bucketsPerStep = 64
 /**
  * The pause between two index scans for stale values is this multiple of the last scan's duration, clamped to the

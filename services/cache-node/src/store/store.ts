@@ -155,7 +155,7 @@ export interface StoreInvalidation {
   /** The hash of the tag (see `tagHash`), or undefined to invalidate the whole cache. */
   readonly tag?: number | undefined
   readonly version: Version
-  /** For a tag invalidation, the end of its grace period on the monotonic clock. Default: it is kept forever. */
+  /** Until when the store should remember a tag invalidation, on the monotonic clock. Default: forever. */
   readonly keptUntil?: number
   /**
    * Whether this is the first phase of a two-phase tag invalidation. The second phase invalidates the same tag again,
@@ -257,7 +257,9 @@ export interface Store {
 
 /** A store whose entries are replicated on other nodes. */
 export interface ReplicatedStore extends Store {
-  /** The version floors, which keep deleted entries from returning after their tombstones were dropped early. */
+  /**
+   * The minimum versions that keep deleted entries from returning after their tombstones were dropped to save memory.
+   */
   readonly floors: VersionFloors
   /** Returns the version of a key's entry or tombstone. This does not count as an access for eviction. */
   version(location: KeyLocation, now: number): Version | undefined
@@ -267,9 +269,9 @@ export interface ReplicatedStore extends Store {
    */
   expiredVersion(location: KeyLocation): Version | undefined
   /**
-   * Returns the lowest version of an evicted key that replication may bring back, if the store still remembers it.
-   * After an eviction under memory pressure, only a higher version than the evicted one may return. After a call of
-   * `evict`, the evicted version itself may return.
+   * Returns the lowest version of an evicted key that replication may store here again, if the store still remembers
+   * the key. That is the evicted version + 1 if this node ran short of memory, and the evicted version itself if the
+   * eviction was requested through `evict`.
    */
   evictionFloor(location: KeyLocation): Version | undefined
   /** Returns a key's entry or tombstone for replication. This does not count as an access for eviction. */
@@ -334,8 +336,8 @@ export interface ReplicatedStore extends Store {
    */
   isInvalidated(cache: string, entry: Pick<Entry, 'version' | 'tags'>): boolean
   /**
-   * The position just after the last missed record in the store's log of tag invalidations, or 0 if there is none. An
-   * invalidation counts as missed if some fleet member may not have received it.
+   * The log position just after the newest tag invalidation that some node may not have received, or 0 if there is
+   * none.
    */
   readonly missedInvalidationsEnd: number
   /**

@@ -18,7 +18,7 @@ export interface TagRecord {
   /** The hash of the tag, as returned by `tagHash`. */
   readonly tag: number
   readonly version: Version
-  /** The end of the invalidation's grace period, on the monotonic clock. */
+  /** Until when the store should remember the invalidation, on the monotonic clock. */
   readonly keptUntil: number
   /**
    * Whether this is the first phase of a two-phase tag invalidation. The second phase invalidates the same tag again,
@@ -38,10 +38,7 @@ export class TagLog {
   /** The log position of the oldest record, and the position that the next record will get. */
   start = 0
   end = 0
-  /**
-   * The log position just after the last missed tag invalidation. An invalidation counts as missed if some fleet member
-   * may not have received it.
-   */
+  /** The log position just after the newest tag invalidation that some node may not have received. */
   missedEnd = 0
   readonly #multiplier: number
   readonly #heads: Uint32Array
@@ -110,7 +107,7 @@ export class TagLog {
     return replaced >= 0
   }
 
-  /** Removes the oldest position from the log, and returns its record unless a later record had replaced it. */
+  /** Removes and returns the oldest record. Returns undefined if a newer invalidation of its tag had superseded it. */
   shift(): TagRecord | undefined {
     const record = this.at(this.start)
     if (record !== undefined) this.#unlink(this.start % this.capacity)
@@ -158,7 +155,7 @@ export class TagLog {
   }
 }
 
-/** Each packed tag begins with its length. */
+/** The size of the length prefix before each tag in an encoded list of tags. */
 const lengthBytes = 2
 
 /**
@@ -169,7 +166,7 @@ export function tagHash(tag: Uint8Array): number {
   return hash32Bytes(tag, tagHashSeed) >>> 0
 }
 
-/** Returns the hashes of packed tags. */
+/** Returns the hash of each tag in an encoded list of tags. */
 export function tagHashes(packed: Uint8Array): number[] {
   return tagsIn(packed).map(tagHash)
 }

@@ -19,13 +19,13 @@ import { tokenCount } from '@ringhold/sdk/ring'
 import { tagRecordBytes } from './tag-log.ts'
 
 /**
- * The maximum number of caches for which the highest dropped tag invalidation is tracked separately. Further caches
- * share one version, which then applies to all caches.
+ * When the store forgets tag invalidations to save memory, it keeps their highest version for each of up to this many
+ * caches. Further caches share one version, which then applies to all caches.
  */
 export const cacheFloorsMax = 1_024
 
 export class VersionFloors {
-  /** The time at which all version floors expire, on the monotonic clock. */
+  /** When the last of the tombstones and invalidations that were dropped early would have expired (monotonic clock). */
   #expiresAt = Number.NEGATIVE_INFINITY
   #droppedUntil = Number.NEGATIVE_INFINITY
   /**
@@ -38,8 +38,9 @@ export class VersionFloors {
   readonly #lastDelete = new Float64Array(tokenCount)
   readonly #ceilings = new Float64Array(tokenCount)
   /**
-   * For each ring token, the version up to which forgotten tag invalidations do not make the token's entries count as
-   * deleted. It is set when this node takes over a token without its data (see `startEmpty`).
+   * For each ring token, the version up to which tag invalidations are ignored when deciding whether an entry that this
+   * node lacks was deleted. A node that took over a token without its data lacks entries that still exist elsewhere
+   * (see `startEmpty`).
    */
   readonly #exemptUpTo = new Float64Array(tokenCount)
   /**
@@ -92,8 +93,8 @@ export class VersionFloors {
   }
 
   /**
-   * Returns the version below which a token's tombstones and invalidations may have been dropped early. Unlike `floor`,
-   * the result is not limited to the versions for which the local copy is complete.
+   * Returns the version below which this store may have forgotten a ring token's deletes and invalidations, or 0.
+   * Unlike `floor`, the result can cover versions at which this node may also have missed writes.
    */
   dropped(token: number, cache?: string): Version {
     if (!this.isActive) return 0
@@ -137,9 +138,7 @@ export class VersionFloors {
     this.#lastMissedInvalidation = Math.max(this.#lastMissedInvalidation, version + 1)
   }
 
-  /**
-   * Records that no fleet member is absent, so every member has had the chance to receive all tag invalidations so far.
-   */
+  /** Records that all nodes are reachable, so each has had the chance to receive every tag invalidation so far. */
   noteAllPresent(): void {
     this.#lastMergedInvalidation = this.#lastMissedInvalidation
   }
@@ -165,7 +164,10 @@ export class VersionFloors {
     this.#droppedUntil = Math.max(this.#droppedUntil, record.keptUntil)
   }
 
-  /** Treats a token's tombstones below `version` as dropped, because a peer reports that it has dropped them. */
+  /**
+   * Records that a ring token's tombstones up to `version` may have been dropped early, by this node or by a peer.
+   * `keptUntil` is when they would have expired.
+   */
   adopt(token: number, version: Version, keptUntil: number): void {
     if (version <= (this.#dropped[token] as number)) return
     this.#dropped[token] = version
@@ -192,8 +194,8 @@ export class VersionFloors {
   }
 
   /**
-   * Saves the current result of `dropped(token)`, the version below which the token's deletion records may have been
-   * forgotten. Call it before `setCeiling` lowers the ceiling, which would otherwise lower that result too.
+   * Pins the version below which a ring token's deletes may have been forgotten, so that it cannot decrease. Call it
+   * before passing a lower version to `setCeiling`, because `dropped()` depends on that version.
    */
   keepDropped(token: number): void {
     this.#dropped[token] = this.dropped(token)

@@ -29,22 +29,22 @@ const keyBytesMax = 1_023
  * may free, and `steps` is the number of entries that it may examine.
  */
 const expiryPerWrite = { frees: 16, steps: 64 }
-/** The number of scan steps, of 512 entries each, that a write may spend on finding invalidated or stale entries. */
+/** Before a write evicts, it scans up to this many batches of 512 entries for invalidated or stale ones to free. */
 const scanStepsPerWrite = 8
 const entriesPerScanStep = 512
 /**
- * Limits the cleanup that a write may do before it evicts. `frees` is the number of entries of dropped ring tokens that
- * the write may free. `steps` is the number of index scan steps that the write may take to find those entries.
+ * Before a write evicts, it frees leftover entries of ring tokens that the store has dropped. It stops once it has
+ * freed `frees` entries or scanned `steps` batches of index buckets.
  */
 const releasesPerWrite = { frees: 16, steps: 4 }
 /**
- * The maximum number of old tombstones that one delete may drop to make space for the new tombstone. The number is high
- * enough for minimum-size tombstones to make space for a maximum-size one.
+ * The maximum number of old tombstones that one delete may drop to make space for its own. This many of the smallest
+ * tombstones free enough space for the largest one.
  */
 const tombstonesDroppedPerDelete = 32
 /**
- * The fraction of the memory limit at which the eviction tuner starts to sample keys. Its sample is then ready when
- * memory is full.
+ * When memory use reaches this fraction of the limit, the store starts to simulate eviction settings on a sample of its
+ * keys. The sample is then ready by the time memory is full.
  */
 const tunerStartShare = 0.25
 const noBytes = new Uint8Array(0)
@@ -115,8 +115,8 @@ export class StoreWriter {
     draft.expiresAt = keptUntil
     const written = this.#put(key, draft)
     if (written === 'caches' || written === 'full') {
-      // The tombstone cannot be stored, so treat it as dropped. That raises the ring token's version floor, below which
-      // absent keys count as deleted, so the key cannot return.
+      // There is no space for the tombstone. Delete the entry anyway, and record the delete's version for the whole
+      // ring token, so that replication does not bring back an older copy of the key.
       this.#remove(location)
       floors.dropRecord(location.token, version, keptUntil)
       return 'created'
@@ -153,8 +153,8 @@ export class StoreWriter {
     if (address === 0 || this.#head.log === tombstones || this.#head.version !== version) return false
     entryTable.release(address, hash)
     evictionHistory.note(hash, 'evicted', counters.entries)
-    // Another node decided on this eviction, and this node only mirrors it. Allow the same version to be replicated
-    // here again, in case the other node gets the entry back.
+    // Remember the evicted version, so that replication cannot bring back an older one. The same version is still
+    // accepted, because the coordinator that requested this eviction may get the entry back and replicate it again.
     evictionFloors.note(this.#engine.fingerprintOf(cache, key, hash), version, location.token, this.#engine.now)
     counters.evictions++
     return true
@@ -230,7 +230,7 @@ export class StoreWriter {
     return present !== 0 && this.#head.version >= version
   }
 
-  /** Gives a new version the eviction queue and the access count of the entry that it replaces. */
+  /** Lets an overwritten key keep its eviction queue and its access count. */
   #inherit(draft: EntryDraft): void {
     const { log, frequency } = this.#head
     draft.log = log === replicas ? main : log
@@ -335,7 +335,7 @@ export class StoreWriter {
     return entryTable.bytes < bytes
   }
 
-  /** Reports a write to the eviction tuner. A size of 0 stands for a delete. */
+  /** Replays a write in the simulations that choose the eviction settings. A size of 0 stands for a delete. */
   #reportToTuner(hash: number, size: number): void {
     const { tuner, ownBytesMax } = this.#engine
     if (size === 0) tuner.remove(hash)

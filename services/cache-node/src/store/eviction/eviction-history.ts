@@ -99,7 +99,10 @@ export class EvictionHistory {
   }
 }
 
-/** Returns the low 20 bits of a key's hash. The high bits select the set, so one 32-bit hash serves both purposes. */
+/**
+ * Returns the fingerprint under which a key is remembered: the low 20 bits of its hash. The high bits select the
+ * bucket, so one 32-bit hash serves both purposes.
+ */
 function fingerprintOf(hash: number): number {
   return hash & 0xfffff
 }

@@ -26,13 +26,13 @@ import { type EvictionSettings, passesMax, readsToSurvive } from './settings.ts'
  */
 const passedBytesMax = 16 * 1024 * 1024
 /**
- * The maximum number of entries protected by a memory reservation that one eviction moves to the main queue. They
- * cannot be evicted, and would otherwise fill the probation queue, where new entries start.
+ * Entries in a cache's reserved memory cannot be evicted, so they would fill the probation queue, where new entries
+ * start. Each eviction therefore moves up to this many of them to the main queue.
  */
 const reservedMax = 16
 /**
- * The maximum number of entries that one eviction may move to the log for replica entries, after this node has stopped
- * being their coordinator.
+ * Eviction can come across entries for which this node has changed from coordinator to replica. One eviction moves at
+ * most this many of them to the separate queue for replica entries.
  */
 const replicasMax = 1_024
 

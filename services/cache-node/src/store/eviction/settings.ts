@@ -51,7 +51,7 @@ export function maySkipProbation(bytes: number, meanBytes: number): boolean {
 
 /**
  * After an eviction, the store counts as full until its memory use falls below this fraction of the limit. While it is
- * not full, new entries fill the main queue first.
+ * not full, new entries may skip S3-FIFO's probation queue.
  */
 export const fullUntilShare = 0.75
 

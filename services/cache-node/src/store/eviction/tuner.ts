@@ -26,8 +26,8 @@ const sampledEntriesMax = 1_024
  */
 const watchedShare = 0.5
 /**
- * The number of sampled reads after which the tuner compares the eviction settings again. It is a fraction of the
- * number of sampled entries, with a fixed minimum.
+ * The tuner compares the hit counts of the candidate eviction settings once per window of sampled reads. A window has
+ * `windowShare` reads for each sampled key, but at least `windowMin` reads.
  */
 const windowShare = 0.25
 const windowMin = 200
@@ -60,12 +60,17 @@ export class Tuner {
     return (hash & this.#mask) === 0
   }
 
-  /** Starts sampling. The store calls it once it is full enough that it may soon have to evict. */
+  /**
+   * Starts to sample keys for the eviction simulations. Called when the store is full enough that it may soon evict.
+   */
   startSampling(): void {
     this.#mask = this.#rate - 1
   }
 
-  /** Records a read that hit in the store. `bytesMax` is the store's capacity for coordinated entries. */
+  /**
+   * Replays a cache hit in the simulation of each eviction setting. `bytes` is the entry's size, and `bytesMax` is the
+   * memory available to the entries that this node coordinates.
+   */
   hit(hash: number, bytes: number, bytesMax: number): void {
     const sampleBytesMax = bytesMax / this.#rate
     if ((this.#simulations[0] as SimulatedCache).bytes < sampleBytesMax * watchedShare) return
@@ -73,7 +78,10 @@ export class Tuner {
     this.#count()
   }
 
-  /** Records a read that missed in the store. The entry's size becomes known only when it is written. */
+  /**
+   * Replays a cache miss in the simulation of each eviction setting. The key is not added, because its entry's size is
+   * unknown until it is written.
+   */
   miss(hash: number): void {
     for (const simulated of this.#simulations) simulated.read(hash)
     this.#count()

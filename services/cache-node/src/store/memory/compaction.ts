@@ -92,8 +92,8 @@ export class Compaction {
   }
 
   /**
-   * Returns the run of adjacent segments that frees a segment by moving the fewest bytes. It slides a window over each
-   * log.
+   * Chooses the adjacent segments to compact next: those that free a whole segment with the least copying. It finds
+   * them with a sliding window over each log.
    */
   #cheapestRun(): CompactionRun | undefined {
     const { next, live, start, spill, bytes: capacity } = this.#segments

@@ -42,7 +42,10 @@ const generationShift = 24
 const contentTypeMask = 0xffff
 const plainHeaderWords = 5
 const two32 = 2 ** 32
-/** The word offsets of an entry's next two CPU cache lines, which are prefetched while its header is being loaded. */
+/**
+ * The offsets, in 32-bit words, of an entry's second and third CPU cache line. A lookup reads them early, so that they
+ * load in parallel with the header.
+ */
 const wordsAhead = [16, 32] as const
 /** The number of CPU cache lines that an entry of typical size spans. */
 export const entryLines = 3
@@ -153,7 +156,7 @@ export class EntryFields {
     this.#setWord(address, 0, this.#word(address, 0) | freedFlag)
   }
 
-  /** Returns whether the entry is current, meaning that its ring token has not been dropped since it was written. */
+  /** Returns false if the entry only waits to be freed, because the store has dropped all data of its ring token. */
   isCurrent(address: number): boolean {
     return this.#isCurrent(this.#word(address, 1))
   }
@@ -247,7 +250,8 @@ export class EntryFields {
 
   #isCurrent(second: number): boolean {
     const { count, generations } = this.#droppedTokens
-    // Skip the comparison of generations in the common case that no dropped token has entries left to free.
+    // Dropping a ring token increments its generation number, so an entry with another generation was dropped. Usually
+    // no such entries exist (`count` is 0), and the comparison is skipped.
     return count === 0 || second >>> generationShift === generations[(second >>> tokenShift) & tokenMask]
   }
 

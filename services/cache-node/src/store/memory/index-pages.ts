@@ -39,7 +39,10 @@ export class IndexPages {
     this.#onMove = onMove
   }
 
-  /** Returns the address of a new, uninitialized page. `owner` is a 32-bit number that is passed back to `onMove`. */
+  /**
+   * Allocates an uninitialized index page, and returns its address. `owner` is a 32-bit id of the caller's choice,
+   * which identifies the page to `onMove` if the page is relocated.
+   */
   take(owner: number): number {
     if (this.count % this.#pagesPerSegment === 0) {
       const segment = this.#segments.allocate()
@@ -52,7 +55,7 @@ export class IndexPages {
     return page
   }
 
-  /** Frees a page. This may move one other page. */
+  /** Frees an index page, and moves the last page into the gap so that the pages stay contiguous. */
   free(page: number): void {
     const segments = this.#segments
     const last = this.#lastPage()

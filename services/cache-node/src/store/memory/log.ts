@@ -19,7 +19,7 @@ import { LogCursor } from './log-cursor.ts'
 import type { SegmentCopier } from './segment-copier.ts'
 import type { Segments } from './segments.ts'
 
-/** The segments of a store, with the accessors for the headers and the bytes of the entries in them. */
+/** The store's memory: its fixed-size blocks (segments), and the helpers that access the entries in them. */
 export interface Memory {
   readonly segments: Segments
   readonly fields: EntryFields

@@ -23,7 +23,8 @@
  */
 
 /**
- * The maximum number of unused bytes at the end of a full segment. They occur because header and key are never split.
+ * The maximum number of bytes wasted at the end of a memory segment. An entry starts in the next segment if its header
+ * and key do not fit into the current one.
  */
 export const restBytes = 1_060
 /** The smallest segment size that tests may choose. */
@@ -33,7 +34,7 @@ export const segmentBytesMin = 4_096
 const slackShare = 0.04
 /** The number of extra segments that allow for the partly filled ones at the ends of the logs and of the index. */
 const slackSegments = 15
-/** Segments above the limit that moves, compaction and index growth may take for a moment. */
+/** The number of extra segments beyond the limit, for temporary use while entries are moved or the index grows. */
 const reserveSegments = 16
 const arenaShiftMax = 28
 const smallSegmentBytes = 2 ** 18
@@ -68,7 +69,7 @@ export class Segments {
    */
   readonly groups: Uint32Array
 
-  /** The number of times that a segment has been freed. */
+  /** The total number of calls of `free`. If it has changed, an address saved earlier may point to reused memory. */
   freeCount = 0
   readonly #segmentShift: number
   readonly #arenaShift: number
@@ -146,7 +147,7 @@ export class Segments {
     this.#free.push(segment)
   }
 
-  /** Returns the bytes of the arena that contains an address. `byteIn` returns the address's offset in that array. */
+  /** Returns the large byte array (arena) that contains an address. `byteIn` returns the address's offset in it. */
   bytesOf(address: number): Uint8Array {
     return this.#byteArenas[address >>> this.#addressToArena] as Uint8Array
   }
@@ -174,7 +175,10 @@ export class Segments {
     return (address & this.#arenaMask) << (this.unitShift - 2)
   }
 
-  /** Converts a byte count, which must be a multiple of the unit size, to address units. */
+  /**
+   * Converts a byte count to an address offset. Addresses count units of 4 or more bytes, and `bytes` must be a
+   * multiple of that unit.
+   */
   unitsOf(bytes: number): number {
     return bytes >>> this.unitShift
   }
@@ -216,7 +220,7 @@ export class Segments {
     return ((segment << this.#addressToSegment) | (offset >>> this.unitShift)) >>> 0
   }
 
-  /** Rounds a byte count up to a whole number of address units. */
+  /** Rounds a byte count up to the alignment of entries, which is 4 bytes except in very large stores. */
   aligned(bytes: number): number {
     const unit = 1 << this.unitShift
     return (bytes + unit - 1) & -unit

@@ -16,7 +16,7 @@ const bucketCount = 4_096
 const secondMs = 1_000
 const spreadLeadSeconds = 60
 
-/** The number of entries that one expiry call may free, and the number that it may visit. The call decrements both. */
+/** The remaining work budget of an `expire` call: `frees` entries to free, and `steps` entries to examine. */
 export interface ExpiryBudget {
   frees: number
   steps: number
@@ -52,7 +52,7 @@ export class TimingWheel {
     else this.#setFirst(address, next)
   }
 
-  /** Updates the list neighbours of an entry that has been copied, with its links, to a new address. */
+  /** Repairs a bucket's linked list after one of its entries has moved from the address `from` to the address `to`. */
   relocate(from: number, to: number): void {
     const fields = this.#fields
     const next = fields.next(to)
@@ -66,7 +66,8 @@ export class TimingWheel {
   expire(now: number, budget: ExpiryBudget, free: (address: number) => void): void {
     this.#spread(now, budget)
     const current = secondOf(now)
-    // After a long pause, every bucket of the per-second timing wheel is overdue, so one full revolution is enough.
+    // After a long pause, all per-second buckets are overdue. Skip ahead, so that the loop goes around the wheel only
+    // once.
     if (current - this.#second > bucketCount) this.#second = current - bucketCount
     for (;;) {
       if (!this.#empty(this.#second % bucketCount, now, budget, free) || this.#second >= current) return
