@@ -54,7 +54,7 @@ export class MembershipCore {
   heartbeat = 1
   /** The name of the node that sent the message being processed, or an empty string if there is no such message. */
   sender = ''
-  /** The real time of the input being processed, in milliseconds. */
+  /** The time of the message or tick being handled, in milliseconds. Unlike `awake`, it includes process pauses. */
   now = 0
   /** The current time in milliseconds. This clock does not advance while the process is paused (see `AwakeClock`). */
   awake = 0
@@ -76,12 +76,12 @@ export class MembershipCore {
     return this.memberList.self
   }
 
-  /** The number of members that have neither died nor left, including this node. This is N in all formulas. */
+  /** The number of members that have neither died nor left, including this node. */
   get liveCount(): number {
     return this.memberList.live.size
   }
 
-  /** The current timeout for a peer's reply: the probe timeout scaled by the local health multiplier. */
+  /** The current timeout for a peer's reply. It grows while this node itself is slow (Lifeguard's local health). */
   get deadlineMs(): number {
     return this.settings.probeTimeoutMs * this.health.multiplier
   }

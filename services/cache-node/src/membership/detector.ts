@@ -26,7 +26,7 @@ const heartbeatsPerTick = 32
 const gossipReactorsMean = 10
 
 export interface DetectorEvents {
-  /** Applies a status change that this detector decided on to the member list. */
+  /** Updates the member list after the failure detector has marked a member as suspect, dead or left. */
   readonly applyVerdict: (verdict: Member) => void
   /** Contacts a member immediately, so that it learns that it is suspected or declared dead. */
   readonly notify: (name: string) => void
@@ -63,7 +63,7 @@ export class Detector {
     this.#startProbeRound(name)
   }
 
-  /** Cancels the member's probe round after a sign of life from the probed incarnation or a later one. */
+  /** Stops probing a member that has shown a sign of life, unless that sign comes from an older incarnation. */
   alive(name: string, incarnation: number): void {
     const round = this.#probeRounds.get(name)
     if (round && incarnation >= round.incarnation) this.#probeRounds.delete(name)
@@ -99,7 +99,8 @@ export class Detector {
   }
 
   /**
-   * Notifies a member that it was falsely declared dead. It then gives up the tokens that other nodes have taken over.
+   * Tells a running member that it was declared dead, so that it gives up the ring tokens that others have taken over.
+   * In a large fleet, only a random subset of the nodes sends this notice.
    */
   falselyDeclaredDead(name: string): void {
     if (this.#shouldReactToGossip()) this.#events.notify(name)
@@ -135,7 +136,8 @@ export class Detector {
       const member = memberList.get(name)
       if (!member) suspicions.delete(name)
       else if ((heartbeats.progressedAt(name) ?? 0) > suspicion.since) {
-        // The suspect's heartbeat is still advancing, so it is running but has not yet learned that it is suspected.
+        // The suspect's heartbeat is still advancing, so it is running but unaware of the suspicion. Tell it, and
+        // restart the timeout.
         suspicion.since = awake
         this.#notifyThrottled(name)
       } else this.#declareDead(member, 'it did not refute the suspicion in time')
@@ -238,7 +240,8 @@ export class Detector {
 
   #indirectProbeFailure(outcome: ExchangeOutcome, name: string): ProbeFailure | undefined {
     if (outcome.type !== 'reply' || outcome.message.type !== 'probed') {
-      // The node that was asked for an indirect probe did not reply either, so the fault may be local.
+      // The node that was asked to relay the probe did not reply either. The fault may be local, so lengthen this
+      // node's timeouts.
       this.#core.health.degrade()
       return undefined
     }

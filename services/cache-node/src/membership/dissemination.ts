@@ -9,7 +9,7 @@ import { type ExchangeOutcome, type ProbeFailure, probeFailureOf } from './excha
 import type { MessageBuilder } from './message-builder.ts'
 import { sample } from './peer-order.ts'
 
-/** With at most this many peers, an urgent broadcast goes to all of them directly. */
+/** If a node has at most this many peers, it sends status changes to all of them instead of a random few. */
 const fewPeers = 8
 
 export interface DisseminatorEvents {

@@ -26,8 +26,8 @@ export type MembershipEffect =
   /** This node has joined the fleet, and its status is now alive. */
   | { readonly type: 'joined' }
   /**
-   * Neither this node nor the nodes that it asked got a reply from the member, to probes that were sent at the time
-   * `since`. The member's status is unchanged.
+   * A member answered neither the direct nor the indirect probes that were sent at the time `since`. This does not
+   * change the member's status.
    */
   | { readonly type: 'unresponsive'; readonly member: string; readonly since: number }
   /** The process resumed after a pause of the given length. Other nodes may have taken over its ring tokens. */
@@ -38,7 +38,8 @@ export type MembershipEffect =
    */
   | { readonly type: 'missed'; readonly ms: number }
   /**
-   * Other nodes declared this node dead and may have taken over its ring tokens. Emitted before the refutation is sent.
+   * Other nodes declared this node dead and may have taken over its ring tokens. Emitted before this node announces
+   * that it is alive.
    */
   | { readonly type: 'declared-dead'; readonly why: string; readonly outageMs: number }
   /**

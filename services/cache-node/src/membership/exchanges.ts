@@ -21,12 +21,12 @@ export interface OutgoingRequest {
   readonly to: string
   readonly message: PeerMessage
   readonly deadlineMs: number
-  /** Called once with the outcome of the request. After 'late', it is called a second time if a reply still arrives. */
+  /** Called with the outcome of the request. After a timeout ('late'), it is called again if a reply still arrives. */
   readonly done: (outcome: ExchangeOutcome) => void
 }
 
 export interface SentRequest extends OutgoingRequest {
-  /** When the request was sent, in real time. */
+  /** When the request was sent, on the clock that keeps running during pauses of this process. */
   readonly sentAt: number
   /** When the request times out, on the clock that excludes pauses of this process. */
   readonly dueAt: number
@@ -54,9 +54,7 @@ export class Exchanges {
     return this.#sent.size
   }
 
-  /**
-   * Emits an 'exchange' effect for the request. Returns false, and does nothing, if too many requests are in flight.
-   */
+  /** Queues a request for the I/O layer to send. Returns false, and does nothing, if too many are in flight. */
   send(request: OutgoingRequest, now: number, awake: number): boolean {
     if (this.#sent.size >= this.#max) return false
     const deadlineMs = Math.round(request.deadlineMs)

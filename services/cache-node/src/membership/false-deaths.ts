@@ -27,9 +27,9 @@ export class FalseDeathNotices {
   }
 
   /**
-   * Saves the death record `before`, so that the member can be told that it was falsely declared dead. This happens
-   * only if the new record `after` is from the same process, because a restarted process has no stale entries. Returns
-   * whether the record was saved.
+   * Handles the change of a member's record from `before` to `after`. If the same process was dead in `before`, it
+   * saves that record, so that the member can be told that it was declared dead. A restarted process has no stale
+   * entries and needs no notice. Returns whether the record was saved.
    */
   note(before: Member | undefined, after: Member): boolean {
     if (before?.status !== 'dead' || before.instance !== after.instance) return false
@@ -39,7 +39,7 @@ export class FalseDeathNotices {
     return true
   }
 
-  /** Returns the death record to include in messages to the given member, if there is one. */
+  /** Returns the record that tells a running member that it was declared dead, or undefined if none is to be sent. */
   noticeFor(name: string): MemberUpdate | undefined {
     return this.#records.get(name)?.update
   }

@@ -35,7 +35,7 @@ export type MergeResult =
 export class MemberList {
   readonly #options: MemberListOptions
   readonly #members = new Map<string, Member>()
-  /** When each dead or left member entered that state, in this node's real time. */
+  /** The time at which each former member died or left, on this node's clock. */
   readonly #goneAt = new Map<string, number>()
   readonly #live = new Set<string>()
   #self: Member

@@ -52,8 +52,8 @@ export { messageBytesMax, type PeerMessage } from './messages/message.ts'
 export { parsePeerMessage } from './messages/parse-message.ts'
 
 /**
- * The longest gap between two ticks, in tick intervals, that counts as time in which the process was running. The rest
- * of a longer gap counts as a pause of the process. This allows a tick to be up to one interval late.
+ * If two ticks are more than this many tick intervals apart, the excess counts as a pause of the process and does not
+ * count toward timeouts.
  */
 const awakeTickIntervals = 2
 
@@ -97,8 +97,8 @@ export class Membership {
   #stopped = false
   #viewChanged = false
   /**
-   * Whether the node serves commands, as of the last input. 'fleet' means that it has live peers, and serves commands
-   * unless it has just been paused (see `Fence`).
+   * Whether the node serves commands, as of the last message or tick. 'fenced' means no. 'fleet' means that the node
+   * has live peers, and serves commands unless the process has just resumed from a pause.
    */
   #servingState: 'yes' | 'joining' | 'fenced' | 'fleet' = 'joining'
 
@@ -225,8 +225,8 @@ export class Membership {
   }
 
   /**
-   * Handles a request from a peer. Each request produces exactly one 'reply' effect with its id, either now or from a
-   * later input.
+   * Handles a request from a peer. Exactly one 'reply' effect with `requestId` follows, returned either by this call or
+   * by a later one.
    */
   receive(requestId: number, message: PeerMessage, now: number): MembershipEffect[] {
     if (this.#stopped) return [refusal(requestId, 'RINGHOLD_NOT_READY', 'This node is stopping')]
@@ -304,8 +304,8 @@ export class Membership {
   }
 
   /**
-   * Reports that a peer computed a different ring. Starts a push/pull with that peer immediately, unless one was just
-   * started.
+   * Reports that a peer computed a different ring. Exchanges full member lists with that peer immediately, unless such
+   * an exchange has just started.
    */
   suspectRing(peerUrl: string, now: number): MembershipEffect[] {
     return this.#handle(now, () => this.#pushPull.hint(peerUrl))
@@ -332,7 +332,8 @@ export class Membership {
   }
 
   /**
-   * Wraps every input: records the time, runs the handler, sends urgent broadcasts and returns the collected effects.
+   * Runs `input`, the handler of one event such as a message or tick, and returns the actions for the caller to
+   * perform. It updates the time before the handler, and sends urgent broadcasts after it.
    */
   #handle(now: number, input: () => void): MembershipEffect[] {
     if (this.#stopped) return []

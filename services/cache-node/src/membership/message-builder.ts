@@ -19,7 +19,7 @@ import {
 } from './messages/message.ts'
 import { retransmitLimit } from './settings.ts'
 
-/** The bytes of each gossip message that are reserved for heartbeats, however many broadcasts are queued. */
+/** The bytes of each gossip message that are reserved for heartbeats, so that member updates cannot crowd them out. */
 const heartbeatBytesMin = 2_048
 
 export interface Page {

@@ -9,8 +9,8 @@ import type { Gossip, Heartbeat, MemberUpdate, Probe, Probed } from './messages/
 
 export interface MessageEvents {
   /**
-   * Called for a received record that has this node's name. `goneMs` is how long ago the sender marked this node as
-   * dead or left.
+   * Called when gossip contains a member record with this node's own name. `goneMs` is how long ago the sender marked
+   * this node as dead or left.
    */
   readonly ownName: (received: Member, goneMs: number) => void
   readonly viewChanged: () => void
@@ -23,7 +23,7 @@ export interface MessageEvents {
 interface Source {
   /** True if the record came from a peer, and false if this node's failure detector produced it. Default: true. */
   readonly received?: boolean
-  /** Whether the record arrived as part of a push/pull. Default: false. */
+  /** Whether the record arrived in an exchange of full member lists (push/pull). Default: false. */
   readonly full?: boolean
   /** Collects the names of members whose received record is older than the local one. */
   readonly outdated?: Set<string>

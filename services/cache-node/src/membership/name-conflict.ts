@@ -9,7 +9,10 @@ import type { ExchangeOutcome } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import { sample } from './peer-order.ts'
 
-/** How many rounds of probes must go unanswered before this node takes over a conflicting name. */
+/**
+ * How many times this node probes another process that is listed under its name. If no probe gets a reply, this node
+ * keeps the name.
+ */
 const attemptsMax = 2
 
 export interface NameConflictEvents {

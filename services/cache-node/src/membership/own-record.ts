@@ -64,8 +64,8 @@ export class OwnRecord {
   }
 
   /**
-   * Emits the 'drop-entries' effect if this node was paused or partitioned from the fleet for too long. Called whenever
-   * the node learns more about that outage.
+   * Tells the node to drop its cache entries if it was paused or partitioned for so long that it may have missed
+   * deletes. Called whenever the node learns more about that outage.
    */
   dropIfOutdated(): void {
     const { partition, effects, self } = this.#core
@@ -123,8 +123,8 @@ export function reactionTo(self: Member, received: Member): OwnRecordReaction {
   }
   const past = isGone(received.status) || received.urls.peer === self.urls.peer
   if (past) return refuteIfBeaten(self, received)
-  // Only the process that would lose the name checks the conflict. A joining process loses to a process that has
-  // already joined. Otherwise the lower incarnation loses, and the lower instance id loses a tie.
+  // Two processes use the same node name. Only the one that would have to give it up probes the other. A joining
+  // process yields to one that has joined. Otherwise the lower incarnation yields, or in a tie the lower instance id.
   const weJoin = self.status === 'joining'
   const theyJoin = received.status === 'joining'
   return (weJoin === theyJoin ? lower(self, received) : weJoin) ? { type: 'name-conflict' } : ignore

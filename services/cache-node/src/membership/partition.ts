@@ -21,7 +21,7 @@
 import type { MemberList } from './member-list.ts'
 import type { MembershipSettings } from './settings.ts'
 
-/** For this long after this node's pause or partition has ended, incoming gossip is still attributed to that outage. */
+/** How long after a pause or partition this node keeps using incoming gossip to work out how long it was cut off. */
 const healingWindowMs = 60_000
 /** Members that were marked dead within this time of each other count as the same side of a partition. */
 const sameSideWindowMs = 30_000
@@ -90,8 +90,8 @@ export class PartitionTracker {
   }
 
   /**
-   * Resolves a possible suspend after a peer has replied. Returns how long the machine was suspended, or 0 if peers saw
-   * no outage.
+   * Decides from the peers' reports whether a jump of the wall clock was a real suspend of this machine. Returns the
+   * length of the suspend, or 0 if the peers never saw this node as down.
    */
   resolveSuspend(): number {
     const possibleSuspend = this.#possibleSuspend
@@ -125,7 +125,9 @@ export class PartitionTracker {
     this.#declaredDeadAt = this.#core.now
   }
 
-  /** The current estimate of this node's outage, or undefined if it was not declared dead recently. */
+  /**
+   * An estimate of how long this node was cut off from the fleet, or undefined if it was not declared dead recently.
+   */
   get outage(): Outage | undefined {
     const { now, settings } = this.#core
     if (this.#declaredDeadAt === undefined || now - this.#declaredDeadAt > healingWindowMs) return undefined
@@ -163,9 +165,8 @@ export class PartitionTracker {
   }
 
   /**
-   * Returns when this node first lost contact with the other side of a partition. That is the earliest time at which it
-   * marked one of that side's members dead. A member counts if it has since come back, or if it sent the current
-   * message.
+   * Returns when this node lost contact with the other side of a partition: the earliest time at which it marked a
+   * member dead that has turned out to be alive. That includes the sender of the current message.
    */
   #othersGoneAt(): number | undefined {
     let earliest = this.#markedDeadAt.get(this.#core.sender)

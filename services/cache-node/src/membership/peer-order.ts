@@ -11,7 +11,7 @@ export class PeerOrder {
     this.#random = random
   }
 
-  /** Inserts a new member at a random position in the current pass. */
+  /** Inserts a new member at a random position among the peers that have yet to be contacted in this round. */
   add(name: string): void {
     const at = Math.floor(this.#random() * (this.#round.length + 1))
     const displaced = this.#round[at]

@@ -44,7 +44,10 @@ export class PushPull {
     this.#dueAt = awake + random() * pushPullIntervalMs(settings, liveCount)
   }
 
-  /** Records that the local member list changed, so that digest mismatches are tolerated while the change spreads. */
+  /**
+   * Records when the local member list changed. While gossip spreads the change, differences from other nodes' lists
+   * are expected and start no full exchange.
+   */
   changed(): void {
     this.#changedAt = this.#core.awake
   }

@@ -79,7 +79,8 @@ export class QuickProbes {
     const { name, since } = probe
     if (this.#running.get(name) !== probe) return
     if (found === 'silent' && !isDirect) probe.witnessesNeeded--
-    // A refused connection also ends the check: the member has crashed, and the failure detector handles that at once.
+    // Stop probing if the member replied, or if the connection was refused. A refusal means a crash rather than a
+    // stall, and the main failure detector handles crashes at once.
     const isRefuted = found === 'reply' || found === 'refused' || (isDirect && found !== 'silent')
     if (!isRefuted && --probe.pending > 0) return
     this.#running.delete(name)
@@ -88,8 +89,8 @@ export class QuickProbes {
 }
 
 /**
- * Returns the result of a direct probe. Only a timeout counts as silence. A broken connection does not, because it can
- * occur before the member has stalled for long enough to notice the stall itself.
+ * Classifies the result of a direct probe. A timeout is 'silent', but a broken connection is only 'unknown'. It can
+ * break before the member has stalled for long enough to detect its own stall, so a failover would be unsafe.
  */
 function directResultOf(outcome: ExchangeOutcome): ProbeOutcome {
   if (outcome.type === 'reply') return 'reply'

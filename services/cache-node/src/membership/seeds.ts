@@ -144,8 +144,8 @@ export class Seeds {
     address.triedAt = this.#core.awake
     address.answeredBy = result.type === 'done' ? result.peer : undefined
     this.#tryLater(address)
-    // One address may be load-balanced across several nodes, including this one, so a different node may reply next
-    // time.
+    // If another node replied, record that and reset the backoff. A reply from this node itself does not count, but the
+    // address is retried, because it may be a load balancer in front of several nodes.
     if (result.type === 'done' && result.peer.instance !== this.#core.self.instance) {
       address.pauseMs = this.#core.settings.seedRetryMs
       this.#hasMet = true

@@ -72,14 +72,14 @@ export interface MembershipSettings {
    */
   readonly staleAfterMs: number
   /**
-   * The maximum local health score. While this node is slow, its timeouts are multiplied by up to 1 + healthMax. 0
-   * disables this.
+   * The maximum local health score (Lifeguard). While this node is slow, its timeouts are multiplied by up to 1 +
+   * healthMax. With 0, timeouts are never extended.
    */
   readonly healthMax: number
   /**
-   * After this many milliseconds of real time without a tick, the node serves no commands until a peer has replied to
-   * it. Must be less than the shortest time in which peers can declare an unresponsive node dead, which is 2 ×
-   * probeTimeoutMs + suspicionMinMs.
+   * If the process is paused for longer than this, the node serves no commands until a peer has replied to it. Must be
+   * less than the shortest time in which peers can declare an unresponsive node dead, which is 2 × probeTimeoutMs +
+   * suspicionMinMs.
    */
   readonly fenceAfterMs: number
   /**
@@ -119,13 +119,11 @@ export interface MembershipSettings {
    */
   readonly aloneAfterMs: number
   /**
-   * How often the node does a push/pull with a random peer even if their digests match. Above 32 nodes, the interval is
-   * multiplied by 1 + ceil(log2(N / 32)).
+   * How often the node exchanges full member lists with a random peer, even if no difference is known. Above 32 nodes,
+   * the interval is multiplied by 1 + ceil(log2(N / 32)).
    */
   readonly syncIntervalMs: number
-  /**
-   * The minimum time between two probes of the same member that are triggered by hints, such as a broken connection.
-   */
+  /** Signs of failure, such as a broken connection, trigger at most one probe of a member within this time. */
   readonly hintGapMs: number
   /**
    * The maximum size of the member list, including dead members. At the limit, the oldest dead members are evicted
@@ -198,7 +196,7 @@ export function spreadMs(settings: MembershipSettings, members: number): number 
   return settings.gossipIntervalMs * Math.max(2, Math.ceil(Math.log2(members + 1)))
 }
 
-/** Returns the interval between periodic push/pulls. It grows with the fleet size to limit the bandwidth per node. */
+/** Returns the interval between exchanges of the full member list. It grows with the fleet to limit the bandwidth. */
 export function pushPullIntervalMs(settings: MembershipSettings, members: number): number {
   return settings.syncIntervalMs * (1 + Math.max(0, Math.ceil(Math.log2(members / 32))))
 }

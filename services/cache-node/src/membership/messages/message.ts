@@ -54,9 +54,9 @@ export interface Gossip extends GossipEnvelope {
   readonly rumours: readonly MemberUpdate[]
   readonly heartbeats: readonly Heartbeat[]
   /**
-   * The paging cursor, present only in a push/pull. In a request, `after` is the member name after which the response
-   * should start. In a response, it is the name after which the next page starts. If `after` is absent, there are no
-   * more pages.
+   * The paging cursor, present only when two nodes exchange their full member lists. In a request, `after` is the
+   * member name after which the response should start. In a response, it is the name after which the next page starts.
+   * If `after` is absent, there are no more pages.
    */
   readonly page?: { readonly after?: string }
 }
