@@ -34,11 +34,13 @@ export interface ConnectionOptions {
   /** The session keys with which both sides authenticate their writes. Default: writes are not authenticated. */
   readonly sessionKeys?: SessionKeys | undefined
   /**
-   * Which end of the connection this is. The requesting side keeps reading under backpressure, because two nodes could
-   * otherwise deadlock.
+   * Whether this end sends requests ('client') or answers them ('server'). Only a server stops reading when its output
+   * backs up. If both ends did, they could deadlock.
    */
   readonly side: 'client' | 'server'
-  /** Whether messages are handled even while the node empties its accept backlog. Default: false. */
+  /**
+   * Whether messages are handled even while the node postpones other work to accept new connections. Default: false.
+   */
   readonly isUrgent?: boolean
   /** Handles the message at the reader's current position. */
   readonly onMessage: () => void
@@ -95,7 +97,7 @@ export class Connection {
     return this.#socket.destroyed
   }
 
-  /** Whether the connection has stopped handling its input, because of backpressure or to let others run. */
+  /** Whether received messages may be waiting, because handling is paused for backpressure or for other connections. */
   get hasBacklog(): boolean {
     return !this.#mayHandle
   }
@@ -227,8 +229,8 @@ export class Connection {
     }
     this.#isWorking = false
     this.#flushDue()
-    // A paused socket does not report that its connection has closed. While `hold()` has suspended message handling,
-    // the socket is therefore paused only if there is unhandled input.
+    // Pause the socket while messages cannot be handled. During `hold()`, do so only if input is already waiting,
+    // because a paused socket would not report that the peer has disconnected.
     const isLeft = this.#chunks.length > 0 || this.#options.reader.unread > 0
     if (!this.#mayHandle && (isLeft || !this.#isHeld)) this.#socket.pause()
     else if (this.#socket.isPaused()) this.#socket.resume()

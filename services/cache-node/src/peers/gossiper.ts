@@ -110,7 +110,7 @@ export class Gossiper {
     this.#perform(this.#options.membership.probeSilent(member, this.#now()))
   }
 
-  /** Requests a push/pull with a peer whose ring differs from this node's. */
+  /** Starts an exchange of full member lists with a peer whose ring differs from this node's. */
   suspectRing(peerUrl: string): void {
     this.#perform(this.#options.membership.suspectRing(peerUrl, this.#now()))
   }
@@ -158,8 +158,8 @@ export class Gossiper {
   }
 
   /**
-   * Returns the current time for the next input to `Membership`. If the clock detected a possible suspend, that is
-   * reported first.
+   * Returns the current time. If a clock jump suggests that the machine was suspended, it first reports that to the
+   * membership protocol.
    */
   #now(): number {
     const { clock, membership } = this.#options

@@ -24,8 +24,9 @@ import { type MacKeys, MacSigner, MacVerifier } from './mac.ts'
 const hash = 'sha256'
 const keyBytes = 32
 /**
- * The suffix of every handshake nonce. Current nodes ignore it, but a peer that is too old needs it to compute the same
- * MACs. Gossip with such a peer must work, so that the mistake is logged instead of silently forming two fleets.
+ * A fixed suffix of every handshake nonce, which makes nodes of old, unsupported versions compute the same MACs as this
+ * node. Gossip with them then works, so the version mismatch is logged instead of silently splitting the fleet. Current
+ * nodes ignore the suffix.
  */
 const shortMacMarker = Buffer.from('+short/1')
 const nonceHeader = 'ringhold-nonce'

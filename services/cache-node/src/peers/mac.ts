@@ -20,7 +20,7 @@ import { free } from '../runtime/tuning/free.ts'
  * The maximum number of bytes that one MAC covers. This also limits how much unverified data is buffered for a peer.
  */
 export const segmentBytesMax = 65_536
-/** The largest segment that is authenticated with SHA-512/256. Larger ones use GMAC. */
+/** The largest payload, in bytes, whose MAC is computed with SHA-512/256. Larger payloads use GMAC. */
 export const shortBytesMax = 2_048
 
 const lengthBytes = 4
@@ -37,7 +37,7 @@ const largeRead = 16_384
 export interface MacKeys {
   /** The GMAC key, for segments longer than `shortBytesMax`. */
   readonly long: KeyObject
-  /** The hash key, for all other segments. */
+  /** The SHA-512/256 key, for payloads of up to `shortBytesMax` bytes. */
   readonly short: Uint8Array
 }
 
@@ -59,7 +59,7 @@ class MacSequence {
    * Buffer.
    */
   next(bytes: Uint8Array): string {
-    // This throws after 2^48 segments, so a nonce is never reused.
+    // The nonce is a 48-bit counter. `writeUIntBE` throws when it overflows, so a nonce is never reused.
     this.#nonce.writeUIntBE(this.#writes++, nonceBytes - sequenceBytes, sequenceBytes)
     const { short, long } = this.#keys
     if (bytes.length <= shortBytesMax) return this.#hash(short, bytes)

@@ -60,8 +60,8 @@ const silentTicksMax = 5
 const replyTicksMax = 60
 const idleTicksMax = 60
 /**
- * The minimum age in seconds of a connection before it is reopened to use a newer secret. The peer may not have that
- * secret yet, so this limits the rate of attempts.
+ * During a rotation of the shared secret, a connection is reopened with the new secret once it is this many seconds
+ * old. The peer may not have that secret yet, so this limits the rate of attempts.
  */
 const renewalTicks = 3
 const inFlightMax = 131_072
@@ -80,10 +80,12 @@ export class PeerLink<Request, Reply> {
   readonly #abort = new AbortController()
   /** The wire ids of the requests that are buffered but not yet sent. */
   #unsent: number[] = []
-  /** Requests that need a capability. They wait here until a handshake shows whether the peer supports it. */
+  /** Requests that older versions do not support. They wait here until the handshake shows what the peer supports. */
   #held: { readonly id: number; readonly request: Request }[] = []
   #capabilities = 0
-  /** Whether `#capabilities` comes from a handshake with the peer's current process. */
+  /**
+   * Whether `#capabilities` is up to date. False before the first handshake, and from a peer's restart to the next one.
+   */
   #areCapabilitiesKnown = false
   #numbers = 0
   #connection: Connection | undefined
@@ -110,7 +112,7 @@ export class PeerLink<Request, Reply> {
     this.#options = options
     const { newWriter, extensions } = options.protocol
     this.#writer = newWriter()
-    // Until the first handshake, requests are encoded for the oldest peer that the link accepts.
+    // Until the first handshake, encode requests for the oldest supported Ringhold version.
     this.#capabilities = extensions?.required ?? 0
     this.#writer.peerCapabilities = this.#capabilities
   }
@@ -134,7 +136,10 @@ export class PeerLink<Request, Reply> {
     return this.#areCapabilitiesKnown && (this.#capabilities & capability) === 0
   }
 
-  /** Records that the peer has restarted, possibly with another version. */
+  /**
+   * Marks the capabilities of a restarted peer as unknown, because it may now run another version. They stay known if a
+   * connection is open.
+   */
   peerRestarted(): void {
     this.#areCapabilitiesKnown &&= this.#connection !== undefined
   }
@@ -251,7 +256,7 @@ export class PeerLink<Request, Reply> {
     const upgraded = await this.#upgrade()
     this.#isConnecting = false
     if (upgraded.type === 'upgraded') {
-      // A peer with fewer capabilities could not decode the requests that are already encoded, so they fail.
+      // Fail the buffered requests if they were encoded with protocol features that this peer turns out to lack.
       if ((this.#capabilities & ~upgraded.knows) !== 0) this.#giveUpWritten('failed')
       this.#capabilities = upgraded.knows
       this.#areCapabilitiesKnown = true

@@ -60,12 +60,14 @@ export interface Protocol<Request, Reply> {
   readonly path: string
   /** True if replies carry no request id, so that a connection can have only one request in flight. */
   readonly isSequential: boolean
-  /** True if messages are handled during an accept burst (net/accept-burst.ts), as the failure detector's must be. */
+  /**
+   * True if messages are handled even while the node postpones other work to accept new connections. Failure detection
+   * needs this.
+   */
   readonly isUrgent: boolean
   /**
-   * The result of a request if the server at the peer's address declines the HTTP upgrade. Some protocols name the
-   * intended node in the upgrade request. These protocols use 'refused', which means that the intended node is not at
-   * that address.
+   * The result to report for a request if the peer declines the HTTP upgrade. Protocols whose upgrade request names the
+   * target node use 'refused', which means that the node is not at that address.
    */
   readonly declined: 'refused' | 'failed'
   readonly extensions?: ProtocolExtensions<Request, Reply>

@@ -41,7 +41,10 @@ export interface ReplicationProtocolOptions {
   readonly onPeerTooOld: (error: RingholdError, address: string | undefined) => void
 }
 
-/** The capabilities of version 0.2.0, which every peer must have: all bits up to and including `hedges`. */
+/**
+ * The bit mask of the protocol features that every peer must support: those of version 0.2.0, whose highest bit is
+ * `capabilities.hedges`.
+ */
 export const requiredCapabilities = 2 * capabilities.hedges - 1
 const tooOldReportGapMs = 60_000
 
@@ -88,7 +91,7 @@ export function replicationProtocol({
   }
 }
 
-/** Returns the capabilities that a peer needs for a request, beyond those that every peer has. */
+/** Returns the bits of the optional protocol features that a peer must support to understand a request, or 0. */
 function neededCapabilities(request: PeerRequest): number {
   const isOperation = request.type === 'command' && operationOf(request.command) !== undefined
   return isOperation || request.type === 'commands' ? capabilities.operations : 0

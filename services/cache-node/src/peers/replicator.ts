@@ -64,14 +64,14 @@ export class Replicator {
   readonly #options: ReplicatorOptions
   readonly #protocol: ReplicationProtocol
   readonly #links = new Map<string, ReplicationLink>()
-  /** The queue of effects that have not been performed yet. */
+  /** The pending I/O actions that the replication engine has asked for, such as sending a request or a reply. */
   readonly #effects: ReplicationEffect[] = []
   #view: View = new Map()
   #isPerforming = false
   #isScheduled = false
   #batchTimer: NodeJS.Timeout | undefined
   #nextTick: NodeJS.Timeout | undefined
-  /** True while the replication engine is idle. Only the slow shared timer ticks an idle engine. */
+  /** True while the replication engine has no work. It is then ticked only every `idleTickIntervalMs`. */
   #isIdle = false
   #stopTicks = () => {}
   #stopLinkTicks = () => {}
@@ -109,9 +109,7 @@ export class Replicator {
     })
   }
 
-  /**
-   * Schedules the effects of executed commands to be performed in one batch at the end of this event-loop iteration.
-   */
+  /** Sends the replication engine's pending messages in one batch at the end of this event-loop iteration. */
   performSoon(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -122,8 +120,8 @@ export class Replicator {
   }
 
   /**
-   * Schedules the effects of asynchronously replicated writes after a short delay. Writes from many event-loop
-   * iterations are then sent together, and wake the replica only once.
+   * Sends the replication engine's pending messages after a short delay. Asynchronously replicated writes from many
+   * event-loop iterations then travel together, and wake the replica only once.
    */
   performLater(): void {
     this.#batchTimer ??= setTimeout(() => {
@@ -143,8 +141,9 @@ export class Replicator {
   }
 
   /**
-   * Returns the name of a running member that is known to lack a capability. A node connects to every member when it
-   * claims its ring tokens, so it knows their capabilities before it coordinates a key.
+   * Returns the name of a running member whose version is known to lack a protocol feature, or undefined. A node
+   * connects to every member when it takes over its ring tokens, so it knows their features before it coordinates a
+   * key.
    */
   memberWithout(capability: number): string | undefined {
     for (const [name, link] of this.#links)
@@ -156,7 +155,7 @@ export class Replicator {
     this.#perform(this.#options.engine.woke(this.#moment()))
   }
 
-  /** Passes on a client's report that a member does not respond. */
+  /** Tells the replication engine that a client gets no response from a member. */
   reportSilent(member: string): void {
     this.#perform(this.#options.engine.reportSilent(member, this.#moment()))
   }
@@ -199,7 +198,7 @@ export class Replicator {
     this.#tickLater()
   }
 
-  /** Performs effects in FIFO order, including effects that are produced while others are being performed. */
+  /** Performs the replication engine's I/O actions in FIFO order, including any that are added along the way. */
   #perform(effects: readonly ReplicationEffect[]): void {
     for (const effect of effects) this.#effects.push(effect)
     if (this.#isPerforming) return
@@ -234,7 +233,8 @@ export class Replicator {
         onSilent(effect.member)
         break
       case 'drain':
-        // The event loop polls all sockets once between these two callbacks.
+        // Let the peer requests that are already waiting in sockets be read first. The event loop polls all sockets
+        // once between two nested `setImmediate` callbacks.
         setImmediate(() => setImmediate(() => this.#drained()))
         break
       case 'invalidated':
