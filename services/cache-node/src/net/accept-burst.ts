@@ -75,8 +75,8 @@ export class AcceptBurst {
   }
 
   #begin(now: number, iterationMs: number): void {
-    // Accepting connections needs priority over other work only if event-loop iterations are slow, because each
-    // iteration accepts one connection.
+    // Do not postpone other work if the event loop is fast enough at one accepted connection per iteration, or if
+    // postponing has repeatedly failed to empty the accept backlog.
     if (iterationMs < sliceMs || this.#bursts === burstsMax) return
     this.#bursts++
     this.isActive = true

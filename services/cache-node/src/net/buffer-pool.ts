@@ -11,15 +11,19 @@
 
 /** A borrower of buffers, such as a session or an HTTP request. */
 export interface PoolUser {
-  /** Called when a waiting user should retry. It must do so promptly, because other users wait behind it. */
+  /**
+   * Called when a buffer has become free. The borrower must call `take` again promptly, because others wait behind it.
+   */
   readonly onAvailable: () => void
-  /** Called when the user has held a buffer without progress while others wait. It must return the buffer. */
+  /** Called when the borrower has held a buffer without progress while others wait. It must return the buffer. */
   readonly evicted: () => void
 }
 
 export interface BufferPoolOptions {
   readonly bytes: number
-  /** The bytes that users in the wait queue may not take, so that a new user can get a buffer at once. Default: 0. */
+  /**
+   * The bytes that are kept free for new borrowers, instead of being offered to those in the wait queue. Default: 0.
+   */
   readonly spareBytes?: number
   /**
    * How many calls of `tick()` a borrower may go without progress before it loses its buffer to a waiting user. The
@@ -44,7 +48,7 @@ interface PoolWaiter {
   bytes: number
 }
 
-/** A borrower always gets at least this many ticks to show progress. */
+/** A stalled borrower keeps its buffer for at least this many calls of `tick()`, however many others are waiting. */
 const idleTicksMin = 2
 
 /** Buffers are aligned to this many bytes. */
@@ -123,7 +127,7 @@ export class BufferPool {
     this.#notifyNewest()
   }
 
-  /** Records that the borrower of a buffer has made progress, which postpones its eviction. */
+  /** Resets a borrowed buffer's idle time, so that its borrower is not treated as stalled. */
   progress(bytes: Uint8Array): void {
     const loan = this.owns(bytes) ? this.#loans.get(bytes.byteOffset) : undefined
     if (loan !== undefined) loan.idleTicks = 0

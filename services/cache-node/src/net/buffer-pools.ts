@@ -11,7 +11,8 @@ import { free } from '../runtime/tuning/free.ts'
 import { BufferPool, type PoolUser } from './buffer-pool.ts'
 
 /**
- * The smallest buffer that a connection borrows for replies: the 256 KiB that it collects before a write, plus 32 KiB.
+ * The smallest buffer that a connection borrows for replies. A connection batches 256 KiB of replies per socket write,
+ * and the other 32 KiB are headroom.
  */
 const replyStepBytes = 294_912
 
@@ -23,12 +24,12 @@ const replyStepBytes = 294_912
 const share = 1 / 8
 const commandBytesMin = highestLimits.valueBytesMax + frameOverheadBytesMax
 const replyBytesMin = commandBytesMin + replyStepBytes
-/** The lowest value of `BufferPools.unpooledBytesMax`, which applies to nodes with little memory. */
+/** Even a node with little memory may allocate this many bytes for replies outside the pool. */
 const unpooledBytesMin = 1_048_576
 const bytesMax = 33_554_432
 /**
- * The fraction of a pool that queued connections may not use, so that a new connection can get a buffer at once. It is
- * a fraction of the capacity above the pool's minimum size.
+ * The part of a pool that is kept free for new borrowers instead of being offered to those in the wait queue, as a
+ * fraction of the capacity above the pool's minimum size.
  */
 const spareShare = 1 / 4
 /**
@@ -87,7 +88,7 @@ export class CommandBuffers implements FrameRoom {
     this.#pool.give(bytes)
   }
 
-  /** Records that more bytes of the incomplete command have arrived, which postpones eviction. */
+  /** Records that more bytes of an incomplete command have arrived, so that the connection is not closed as stalled. */
   progress(): void {
     if (this.borrowed !== undefined) this.#pool.progress(this.borrowed)
   }
@@ -99,8 +100,8 @@ export class CommandBuffers implements FrameRoom {
 
 export interface ReplyUser extends PoolUser {
   /**
-   * Returns whether the user must not wait for a buffer, because the borrowers may be waiting for this user. It then
-   * gets memory outside the pool. Default: the user waits.
+   * Returns true if waiting for a buffer could deadlock, because the connections that hold the buffers may be waiting
+   * for this one. If the pool is full, memory is then allocated outside it. Default: the connection waits.
    */
   readonly mustNotWait?: () => boolean
 }

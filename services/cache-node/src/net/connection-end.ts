@@ -69,8 +69,8 @@ export async function detectHangUp(socket: Socket): Promise<void> {
 
 /** Destroys a response and its connection. */
 export function abortResponse(response: ServerResponse): void {
-  // Destroy the response as well as the socket. If a test has injected the request, destroying the socket does not end
-  // the response.
+  // Destroy both, because for a simulated request (Fastify's `inject`), destroying the socket does not end the
+  // response.
   response.destroy()
   response.req.socket.destroy()
 }

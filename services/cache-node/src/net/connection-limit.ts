@@ -23,7 +23,7 @@ export interface ConnectionLimitOptions {
   readonly port: 'client' | 'peer' | 'Redis'
   readonly openFiles: OpenFiles
   readonly logger: Pick<FastifyBaseLogger, 'warn'>
-  /** Only tests override the limit. */
+  /** The most connections that the port keeps open. Only tests override the default. */
   readonly connectionsMax?: number
 }
 
@@ -106,7 +106,8 @@ export class ConnectionLimit {
   }
 
   #add(socket: Socket): void {
-    // A socket arrives here a second time if its request for a protocol upgrade was declined (see upgrade.ts).
+    // Skip known sockets. A socket causes a second 'connection' event if its HTTP upgrade was declined (see
+    // upgrade.ts).
     if (socket.destroyed || this.#admitted.has(socket) || this.#surplus.has(socket)) return
     socket.once('close', () => this.#forget(socket))
     const reason = this.#exceededLimit(socket)

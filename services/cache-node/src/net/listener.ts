@@ -149,7 +149,7 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
     requestTimeout: timeouts.requestMs,
     keepAliveTimeout: timeouts.silenceMs,
     connectionsCheckingInterval: timeouts.checkMs,
-    // Node.js would reject a missing Host header itself, without a problem details body. `checkHead` does it instead.
+    // Leave the check for a missing Host header to `checkHead`, because Node's own rejection has no JSON error body.
     requireHostHeader: false,
   }
   const listener: RequestListener = (request, response) => {
@@ -210,7 +210,7 @@ function drainOversizedBodies(app: FastifyInstance): void {
 function closeConnectionsOnShutdown(app: FastifyInstance): void {
   const connections = new Set<Socket>()
   app.server.on(servingEvent(app.server), (socket: Socket) => {
-    // A socket arrives here a second time if its request for a protocol upgrade was declined (see upgrade.ts).
+    // Skip known sockets. The event fires again for a socket whose HTTP upgrade was declined (see upgrade.ts).
     if (connections.has(socket)) return
     connections.add(socket)
     socket.once('close', () => connections.delete(socket))

@@ -16,7 +16,10 @@ import type { LoopCounter } from './time-slice.ts'
 export const overloadTickMs = 100
 /** A call of `Overload.tick()` counts as late if its timer fires more than this many milliseconds after it was due. */
 export const lateMsMax = 500
-/** The node is overloaded after this many consecutive late ticks, each with at least `requestsMin` new requests. */
+/**
+ * The node counts as overloaded when its timer fires late `lateTicksMin` times in a row, with at least `requestsMin`
+ * new requests each time.
+ */
 const lateTicksMin = 2
 export const requestsMin = 100
 /** An overloaded node accepts requests only for this long in each event-loop iteration. */

@@ -115,7 +115,7 @@ function descriptorOf(socket: Socket | Server): number {
   return (socket as { _handle?: { fd?: number } | null })._handle?.fd ?? -1
 }
 
-/** The limit from Node's diagnostic report, which is too slow to create more than once. */
+/** Caches the limit of open files from `process.report`, because that report is too slow to create more than once. */
 let reported: { readonly limit: number | undefined } | undefined
 
 /** Returns the process's soft limit of open files, or undefined if there is none or it cannot be read. */

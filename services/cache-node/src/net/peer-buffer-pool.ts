@@ -18,15 +18,15 @@ const pooledBytesMin = 32_768
 const stepBytes = 262_144
 /** The pool's size as a fraction of the memory for entries, within the limits below. */
 const share = 1 / 32
-/** The smallest pool fits a message with the largest value beside some small ones. */
+/** The pool's minimum size, which fits one message with a maximum-size value plus some small messages. */
 const bytesMin = 9 * 2 ** 20
 const bytesMax = 64 * 2 ** 20
 
-/** `BufferPool` requires a user with callbacks. These never run, because no caller waits for this pool. */
+/** The callbacks that `BufferPool` requires of a borrower. They never run, because no caller waits for this pool. */
 const user: PoolUser = { onAvailable: () => {}, evicted: () => {} }
 
 export class PeerBufferPool implements FrameRoom, RecordMemory {
-  /** The pool as frame writers use it. Sizes are rounded up, so that a growing writer rarely needs a new buffer. */
+  /** The allocator for outgoing frames. It rounds sizes up, so that a growing write buffer is rarely replaced. */
   readonly writers: WriterMemory = {
     take: (bytes) => this.take(stepped(bytes)),
     takeOrWait: (bytes) => this.take(stepped(bytes)),

@@ -20,7 +20,9 @@ const probeStartBytesMax = Math.max(...probeStarts.map(({ length }) => length))
 /** The plaintext connections that have sent a health probe. Each may send only one. */
 const probed = new WeakSet<Socket>()
 
-/** Returns whether a request arrived without TLS on a port that requires it, so that its reply must reveal no details. */
+/**
+ * Returns whether a request is a health probe sent without TLS to a TLS-only port. Its reply must reveal no details.
+ */
 export function isPlaintextProbe({ socket }: IncomingMessage): boolean {
   return probed.has(socket)
 }

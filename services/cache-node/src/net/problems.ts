@@ -138,7 +138,8 @@ export function answerUnknownRoutes(app: FastifyInstance, self: string, beside: 
     for (const each of [method].flat()) known.add(each)
     methodsOf.set(url, known)
   })
-  // Fastify would answer a QUERY without a body with 400, although no route supports that method.
+  // Declare the HTTP method QUERY as bodiless, so that it gets 404 or 405 like any unsupported method. Otherwise
+  // Fastify would answer 400 if the body is missing.
   if (METHODS.includes('QUERY')) app.addHttpMethod('QUERY', { hasBody: false, overrideExisting: true })
   app.setNotFoundHandler((request, reply) => {
     const path = request.url.split('?', 1)[0] as string

@@ -21,8 +21,8 @@ export function checkCoding({ headers }: IncomingMessage): void {
 function ambiguityOf({ headers, rawHeaders, httpVersion, httpVersionMajor }: IncomingMessage): string | undefined {
   if (httpVersionMajor < 1) return 'the request line has no HTTP version; use HTTP/1.1'
   const { expect, 'transfer-encoding': coding } = headers
-  // For `gzip, chunked`, Node.js would decode the chunks and leave the value compressed. It already rejects encodings
-  // that do not end in `chunked`.
+  // Reject a Transfer-Encoding such as `gzip, chunked`, because Node.js would decode the chunks but leave the value
+  // compressed. Node.js itself rejects encodings that do not end in `chunked`.
   if (coding !== undefined && /,\s*chunked$/i.test(coding))
     return `Transfer-Encoding ${quoted(coding)} is not supported; only "chunked" is`
   if (expect !== undefined && expect.toLowerCase() !== '100-continue')

@@ -38,7 +38,7 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
   const tlsOptions = { ...certificates.options, requestCert: isMutual, rejectUnauthorized: isMutual }
   const server = createServer({ ...settings, ...tlsOptions, handshakeTimeout: handshakeMs }, listener)
   certificates.onChange(() => server.setSecureContext(certificates.options))
-  // By default, a failed handshake would get an HTTP error reply, which the client could not read.
+  // Close the socket if the TLS handshake fails. By default, the client would get an HTTP error that it cannot read.
   server.removeAllListeners('tlsClientError').on('tlsClientError', (_error, socket: TLSSocket) => socket.destroy())
   const plaintext = new PlaintextConnections({ self, lifetimeMs: handshakeMs }, listener)
   const handshakeListeners = server.listeners('connection') as ((socket: Socket) => void)[]

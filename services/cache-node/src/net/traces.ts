@@ -7,7 +7,10 @@ import { parseTraceparent } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { SessionHandler } from '../session/handler.ts'
 
-/** Only this many path segments are logged, enough for the route and cache. Keys may be secret, such as session IDs. */
+/**
+ * A logged URL path is cut to this many segments. That shows the route and the cache but not the key, which may be a
+ * secret such as a session ID.
+ */
 const partsShown = 4
 
 /** Returns a request's `traceparent` as a log field, or an empty object if the header is missing or invalid. */

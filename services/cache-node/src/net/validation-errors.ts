@@ -3,7 +3,7 @@
  * allowed. For example: `query parameter "ack" must be "all", "one" or "none", but is "two"`.
  */
 
-/** The JSON Schema keywords that can be put into words. */
+/** The JSON Schema keywords from which error messages describe the allowed values. */
 interface Schema {
   readonly type?: string
   /** Describes the allowed values in words. A schema with a `pattern` needs it, because patterns are never shown. */
@@ -26,7 +26,7 @@ interface ValidationError {
   readonly parentSchema?: Schema
 }
 
-/** What a field is called in each part of a request, by Fastify's name for the part. */
+/** Maps Fastify's name for each part of a request to the term that error messages use for its fields. */
 const fieldNouns = { body: 'body field', querystring: 'query parameter', params: 'path parameter', headers: 'header' }
 
 /** Error messages show at most this many characters of a string that a client sent. */
@@ -34,7 +34,8 @@ const quotedLength = 64
 
 /** Returns the error detail for a part of a request that failed validation. */
 export function validationDetail(errors: readonly ValidationError[], part: keyof typeof fieldNouns = 'body'): string {
-  // Validation stops at the first invalid field. For a union, Ajv lists each alternative and then the union itself.
+  // Use the last error. All errors concern the first invalid field, and for a union, Ajv lists the error of the whole
+  // union after those of its alternatives.
   const { instancePath, params, data, parentSchema: schema = {} } = errors.at(-1) as ValidationError
   const { additionalProperty: unknown, missingProperty: missing } = params
   const noun = fieldNouns[part]
