@@ -21,8 +21,8 @@ export interface ClockSources {
 /** The minimum interval between reads of the wall clock, because one read costs as much as a key lookup. */
 const compareEveryMs = 1
 /**
- * Smaller clock jumps are ignored: time synchronization makes small corrections, and peers do not declare a node dead
- * after so short a pause.
+ * The smallest clock jump that may indicate a machine pause. Smaller jumps are ignored, because time synchronization
+ * causes them too, and peers do not declare a node dead after so short a pause.
  */
 const gapMsMin = 1_000
 
@@ -39,7 +39,10 @@ export class NodeClock {
   #wallLeadMs: number
   #uptimeLeadMs: number
   #addedMs = 0
-  /** The length of a suspected pause that only the wall clock shows. It is not included in `now()`. */
+  /**
+   * How far the wall clock has jumped ahead of the other clocks, either because the machine was paused or because the
+   * clock was set. It is not included in `now()`.
+   */
   suspectedPauseMs = 0
 
   constructor(sources: ClockSources = systemClocks) {
@@ -53,20 +56,23 @@ export class NodeClock {
     return this.at(this.#sources.monotonicMs())
   }
 
-  /** Converts a fresh reading of the monotonic clock to this clock's time. */
+  /** Returns the node's time for a fresh reading of the monotonic clock, by adding the time spent suspended. */
   at(monotonicMs: number): number {
     if (monotonicMs - this.#comparedAt >= compareEveryMs) this.#detectPause(monotonicMs)
     return monotonicMs + this.#addedMs
   }
 
-  /** Returns the length of the suspected pause and resets it to 0. The caller must verify the pause with the peers. */
+  /**
+   * Returns how long the machine may have been paused, judging by the wall clock, and resets that amount to 0. The
+   * caller must confirm the pause with peers, because the wall clock may merely have been set.
+   */
   takeSuspectedPause(): number {
     const ms = this.suspectedPauseMs
     this.suspectedPauseMs = 0
     return ms
   }
 
-  /** Advances the clock by the length of a confirmed pause. */
+  /** Advances the clock by `ms`, after peers have confirmed that this machine was paused. */
   skip(ms: number): void {
     this.#addedMs += ms
   }

@@ -8,14 +8,14 @@
 import { getHeapStatistics } from 'node:v8'
 import { free } from './free.ts'
 
-/** A collection starts when the memory of all buffers has grown by this much. */
+/** A garbage collection starts when the memory of all buffers has grown by this many bytes. */
 const growthBytes = 12_582_912
-/** The memory is measured after this many counted bytes. */
+/** Buffer memory is measured each time that callers have reported this many bytes to `countCopiedBytes`. */
 const bytesBetweenChecks = 1_048_576
 const thresholdBytes = 67_108_864
 
 let uncheckedBytes = 0
-/** The least memory that buffers have taken since the last collection was started. */
+/** The lowest buffer memory measured since the last garbage collection was started. Growth is counted from here. */
 let lowestBytes = Number.POSITIVE_INFINITY
 
 /** Counts bytes that may have been copied into new buffers, and starts a collection if too many of them have accumulated. */

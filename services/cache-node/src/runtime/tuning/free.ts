@@ -47,8 +47,8 @@ export function freeRead(chunk: Uint8Array, items: number): void {
 }
 
 /**
- * Returns whether a request came from a real socket. The body of an injected request belongs to the caller and must not
- * be freed.
+ * Returns whether a request came from a real socket. The body of a simulated request (Fastify's `inject`) belongs to
+ * the caller and must not be freed.
  */
 export function isFromWire({ socket }: IncomingMessage): boolean {
   return socket instanceof Socket

@@ -9,14 +9,17 @@
 import { setFlagsFromString } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
 
-/** The length of the pause. On a slow machine, the ring tokens change owners in about this time. */
+/**
+ * How long V8's optimizing compiler stays off after a ring change. A slow machine needs about this long to hand over
+ * its ring tokens.
+ */
 export const optimizerPauseMs = 2_000
 
 let resumeTimer: NodeJS.Timeout | undefined
 
-/** Turns the optimizing compiler off for `optimizerPauseMs`. Does nothing during a pause. */
+/** Turns V8's optimizing compiler off for `optimizerPauseMs`. Does nothing if it is already off. */
 export function pauseOptimizer(): void {
-  // The flag applies to the whole process, so nodes in worker threads leave it alone (see small-heap.ts).
+  // V8 flags apply to the whole process, so a node in a worker thread must not change them (see small-heap.ts).
   if (!isMainThread || resumeTimer !== undefined) return
   setFlagsFromString('--no-opt')
   resumeTimer = setTimeout(() => {
