@@ -37,7 +37,7 @@ export class Audit {
     if (count > 0) this.#logger.warn({ code, count, ...facts }, 'client request refused')
   }
 
-  /** Records a command that affects many keys. */
+  /** Logs a cache clear or a tag invalidation. `by` identifies the client that requested it. */
   done(type: string, cache: string, by: string): void {
     const count = this.#count(`${type} ${cache} ${by}`)
     if (count > 0) this.#logger.info({ command: type, cache, by, count }, `${type} requested for a cache`)

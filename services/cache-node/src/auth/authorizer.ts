@@ -88,7 +88,10 @@ export class Authorizer {
     })
   }
 
-  /** Reports an access token file that locks out every client. The node still uses such a file, to fail closed. */
+  /**
+   * A notice for operators if the access token file locks out every client, and otherwise an empty list. The node still
+   * uses such a file, to fail closed.
+   */
   get notices(): readonly Notice[] {
     return this.#list?.grantsNothing ? [noAccessNotice] : []
   }
@@ -192,8 +195,8 @@ export class Authorizer {
 }
 
 /**
- * Returns whether a request is one that an overloaded node may reject. Streams are exempt, because a node reads from
- * them only as fast as it can execute their commands.
+ * Returns whether an overloaded node may reject this HTTP request. Binary protocol connections are exempt, because
+ * backpressure already limits them.
  */
 function isCacheRequest({ url = '' }: IncomingMessage): boolean {
   return url.startsWith('/v1/caches/')

@@ -72,14 +72,17 @@ export function forbidden({ name }: Principal, { type, cache }: AccessRequest, h
 interface TokenBucket {
   commands: number
   at: number
-  /** The total number of commands that have ever been queued, and how many of them have been allowed. */
+  /**
+   * Running totals: `queued` counts the commands that had to wait for the rate limit, and `served` those that have
+   * since been allowed to run.
+   */
   queued: number
   served: number
 }
 
 /**
- * The part of the allowance that clients who wait leave to the others, in seconds' worth. While it is not full, it gets
- * half of the refill, so neither the queue nor the other clients can starve.
+ * Each rate limit reserves this many seconds' worth of commands for clients that are not being throttled. Until the
+ * reserve is full, it gets half of the token bucket's refill and the queued commands get the rest, so neither starves.
  */
 const reserveSeconds = 0.1
 
@@ -89,7 +92,9 @@ function reserveOf(perSecond: number): number {
 
 export class RateLimits {
   readonly #now: () => number
-  /** The remaining allowance by principal name, so that reloading the access token file does not reset it. */
+  /**
+   * The token bucket of each principal. It is keyed by name, so that reloading the access token file does not reset it.
+   */
   readonly #left = new Map<string, TokenBucket>()
 
   /** `now` is in milliseconds on the monotonic clock. Default: performance.now. */
@@ -97,7 +102,7 @@ export class RateLimits {
     this.#now = now
   }
 
-  /** Counts a command. Throws RINGHOLD_QUOTA_EXCEEDED if the principal is over its rate limit. */
+  /** Charges one command to a principal's rate limit. Throws RINGHOLD_QUOTA_EXCEEDED if the limit is used up. */
   take({ name, perSecond }: Principal): void {
     if (perSecond === undefined) return
     const left = this.#refilled(name, perSecond)
@@ -112,8 +117,8 @@ export class RateLimits {
   }
 
   /**
-   * Counts as many of `count` commands as are allowed now, and returns their number. It uses the reserve only if
-   * `mayUseReserve` is set and all commands fit.
+   * Charges up to `count` commands to a principal's rate limit, and returns how many may run now. The share reserved
+   * for unthrottled clients is used only if `mayUseReserve` is set and all the commands can then run.
    */
   takeAvailable({ name, perSecond }: Principal, count: number, mayUseReserve: boolean): number {
     if (perSecond === undefined) return count
@@ -124,7 +129,7 @@ export class RateLimits {
     return taken
   }
 
-  /** Queues commands that wait for the rate limit, first in, first out. Returns a ticket for `msUntil`. */
+  /** Adds `count` commands to the rate limit's FIFO wait queue, and returns their queue position for `msUntil`. */
   enqueue({ name, perSecond }: Principal, count: number): number {
     if (perSecond === undefined) return 0
     const left = this.#refilled(name, perSecond)
@@ -132,7 +137,10 @@ export class RateLimits {
     return left.queued
   }
 
-  /** Returns the least time until the commands of a ticket are allowed, or 0 if they are. */
+  /**
+   * Returns the minimum wait in milliseconds until the rate limit lets queued commands run, or 0 if they may run now.
+   * `ticket` is the queue position that `enqueue` returned.
+   */
   msUntil({ name, perSecond }: Principal, ticket: number): number {
     if (perSecond === undefined) return 0
     return (Math.max(0, ticket - this.#refilled(name, perSecond).served) / perSecond) * 1_000
