@@ -112,8 +112,8 @@ export function applyCacheSettings(caches: Caches, command: CommandView): Comman
   const { type, value, cache } = command
   const valueBytesMax = settings?.valueBytesMax ?? defaultLimits.valueBytesMax
   if (type === 'set' && value.length > valueBytesMax) throw tooLarge(value.length, cache, valueBytesMax)
-  // The default TTL applies only to commands that store or keep an entry. On a lease command, a missing TTL has its own
-  // meaning: it releases the lease.
+  // Apply the default TTL only to commands that store or keep an entry. A `lease` command (a lock for loading a key) is
+  // excluded, because there a missing TTL means "release the lock".
   if (settings !== undefined && type !== 'lease' && type !== 'delete' && type !== 'take' && !command.neverExpires)
     command.ttlMs ??= settings.ttlMs
   return command

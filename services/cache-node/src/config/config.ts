@@ -325,7 +325,10 @@ const credentials: Readonly<Record<string, { readonly pattern: RegExp; readonly 
   RINGHOLD_TOKENS: { pattern: /^rh_[\w-]{43}/, path: '/etc/ringhold/tokens' },
 }
 
-/** Throws if a path variable holds the credential itself, which the error for a missing file would print. */
+/**
+ * Throws if a variable that expects a file path holds the credential itself. Otherwise the "file not found" error would
+ * print the credential.
+ */
 function refuseCredentialAsPath(name: string, value: string): void {
   const credential = credentials[name]
   if (credential?.pattern.test(value) && !existsSync(value))
@@ -354,7 +357,10 @@ function validate(strings: Record<string, string>): Static<typeof variables> {
   throw badConfig(`${name}=${strings[name]} ${problem}, for example ${example} (${rule.description})`)
 }
 
-/** Returns the value in the form that the schema expects, or the unchanged text if it has no such form. */
+/**
+ * Converts a variable's text to a number, a log level, or '0' or '1', as its schema requires. Any other text is left
+ * for validation to check.
+ */
 function typedValue(name: VariableName, text: string): string | number {
   const rule = variables.properties[name] as Rule
   if (rule.minimum !== undefined) return Number.isNaN(Number(text)) ? text : Number(text)
@@ -412,7 +418,7 @@ function memoryOf(text: string): number {
 
 function cachesOf(text: string): Caches {
   if (text === '') return new Map()
-  // In an env file, JSON between double quotes has its own quotes escaped.
+  // Inline JSON may come from a double-quoted value in an env file, so unescape its quotes if necessary.
   if (/^[{[]/.test(text)) return readCaches(text.includes('{\\"') ? text.replaceAll('\\"', '"') : text, Date.now())
   try {
     return readCaches(decodeText(readFileSync(text)), Date.now())

@@ -79,8 +79,8 @@ function isLikeComment(word: string): boolean {
 }
 
 /**
- * Returns the first word of a line's `#` comment if the node used that word as a secret before this reload of the
- * secret file. Otherwise returns an empty list.
+ * Returns a word that looks like a `#` comment but must stay a secret, because the node used it as one before this
+ * reload. The list is empty if the line has no such word.
  */
 function keptOf({ comment: [word = ''] }: Line, before: SecretFile | undefined): string[] {
   return before?.ambiguous.includes(word) ? [word] : []

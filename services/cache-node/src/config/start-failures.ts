@@ -16,7 +16,7 @@ export interface ListenAddress {
   readonly variable: string
 }
 
-/** A setting that does not work now, but may work later without any change to it. */
+/** A startup error that may go away without a configuration change, for example once the network is up. */
 class TemporaryConfigError extends RingholdError {
   constructor(detail: string, cause: unknown) {
     super('RINGHOLD_BAD_CONFIG', { detail, cause })

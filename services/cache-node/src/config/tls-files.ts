@@ -20,7 +20,7 @@ export interface TlsFiles {
   readonly ca: PemFile | undefined
 }
 
-/** What validation found out about usable TLS files. Times are in milliseconds since the Unix epoch. */
+/** The validity periods and warnings of TLS files that passed validation. Times are Unix times in milliseconds. */
 export interface TlsFileInfo {
   readonly validFromMs: number
   readonly validToMs: number

@@ -80,7 +80,8 @@ export class WatchedFiles {
     try {
       const byVariable = await this.#read()
       contents = snapshotOf(byVariable)
-      // Files that are replaced during the read can yield a mix of old and new contents. The next poll picks them up.
+      // Read changed files twice, because a read during their replacement can mix old and new contents. If the two
+      // reads differ, wait for the next poll.
       if (contents !== this.#used && contents !== snapshotOf(await this.#read())) return
       if (contents !== this.#used) {
         use(textsOf(byVariable), byVariable)
@@ -113,7 +114,7 @@ function textsOf(contents: Contents): Record<string, string> {
   return Object.fromEntries(Object.entries(contents).map(([name, bytes]) => [name, decodeText(bytes)]))
 }
 
-/** Returns a string that is equal for equal contents. */
+/** Serializes the contents of all files into one string, so that a comparison detects any change. */
 function snapshotOf(contents: Contents): string {
   return JSON.stringify(Object.values(contents).map((bytes) => bytes.toString('base64')))
 }
