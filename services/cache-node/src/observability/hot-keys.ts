@@ -49,8 +49,8 @@ export class HotKeys {
   #least = 0
   #halvedAt: number
   /**
-   * The time span that the hot-key counts covered when they were last halved. The span is halved together with the
-   * counts, so that the computed rates stay correct.
+   * The length of time that the counts from before `#halvedAt` represent. It is halved whenever the counts are halved,
+   * so that count / time remains the rate of commands.
    */
   #pastMs = 0
 

@@ -9,7 +9,7 @@ export interface ObservedCounters {
   readonly evictions: number
 }
 
-/** A burst of activity ends after this much idle time. Activity that resumes sooner belongs to the same burst. */
+/** Rebalancing or eviction is reported as finished once it has been idle for this long. */
 const quietMsMin = 5_000
 /** The maximum number of caches whose invalidations are reported per poll. Further caches are omitted. */
 const invalidatedCachesMax = 32
