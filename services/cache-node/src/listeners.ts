@@ -60,7 +60,7 @@ import {
 } from './status.ts'
 import type { Watches } from './watches/watches.ts'
 
-/** An HTTP server together with the binary streams that its connections were upgraded to. */
+/** An HTTP server, together with those of its connections that were upgraded to a binary protocol. */
 export interface Listener {
   readonly app: FastifyInstance
   readonly streams: { destroy(): void }
@@ -248,7 +248,8 @@ export function respListener(
     timer,
     logger,
     unreadiness: () => unreadinessOf(node),
-    // Some clients send INFO on every connection, so call the expensive `statsOf` only once, for the version.
+    // The data for INFO. Some clients send INFO on every connection, so the Ringhold version is cached instead of
+    // calling the expensive `statsOf` each time.
     facts: () => {
       const now = clock.now()
       const { hits, misses } = counters
@@ -298,8 +299,8 @@ function healthOf(node: HealthParts): HealthOptions {
 }
 
 /**
- * Returns a function that picks the session handler for a request. Each principal has its own handler, which authorizes
- * every command and is retired when the principal's access token is revoked.
+ * Returns a function that picks the command handler for a client's binary protocol session. Each access token has its
+ * own handler, which authorizes every command and stops working when the access token is revoked.
  */
 function sessionHandlerFactory(
   node: ClientPortParts,

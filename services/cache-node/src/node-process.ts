@@ -11,9 +11,8 @@ import { pauseOptimizer } from './runtime/tuning/optimizer-pause.ts'
 import { endLog, helpText, newLogger, newNode, oneLine } from './start-node.ts'
 
 /**
- * How long a graceful shutdown may take in addition to the leave timeout. This time exceeds the sum of the other
- * shutdown steps. Announcing that the node is leaving takes up to 0.5 s, and draining clients up to 2 s. Announcing
- * that the node has left takes up to 0.5 s, and draining peers up to 2 s.
+ * How long a graceful shutdown may take in addition to the leave timeout. It covers two announcements to peers (up to
+ * 0.5 s each) and the draining of clients and of peers (up to 2 s each), with a margin.
  */
 const stopMsMax = 8_000
 

@@ -284,7 +284,7 @@ export class CacheNode {
     return this.#engine.status
   }
 
-  /** The released name of `replication`. */
+  /** An alias of `replication`, kept for backward compatibility. */
   get copies(): ReplicationStatus {
     return this.replication
   }
@@ -321,7 +321,7 @@ export class CacheNode {
     return this.#names?.warnings ?? []
   }
 
-  /** The number of open client and replication streams. */
+  /** The number of open binary protocol connections from clients, plus the replication connections from peers. */
   get streams(): number {
     return this.#clients.streams.size + this.replicator.server.size
   }

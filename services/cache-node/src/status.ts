@@ -74,7 +74,7 @@ export function topologyOf({ config, ring, view }: FleetSource): Topology {
 /** Returns the node's statistics. They list only the given cache or, if none is given, the largest caches. */
 export function statsOf(node: StatsSource, cache?: string, after?: string): NodeStats {
   const now = node.clock.now()
-  // Take one snapshot, because some of the getters iterate over all ring tokens on every access.
+  // Copy the replication status once, because some of its getters iterate over all ring tokens on every access.
   const copies = { ...node.replication }
   const { tokens, entries: entryCounts } = copies
   const { caches, bytesMax, entries: _entries, bytes, evictions, expirations, ...details } = node.store.stats(now)
