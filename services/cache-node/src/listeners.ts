@@ -183,7 +183,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     return executor.execute(command, origin)
   }
   app.register(batchRoute, { self, execute: executeAuthorized, pool: pools.commands })
-  app.register(fieldsRoute, { execute: executeAuthorized })
+  app.register(fieldsRoute, { execute: executeAuthorized, order: keys.order })
   app.register(topologyRoute, { feed: node.topologyFeed, ringChecksum: () => node.ring.checksum, whenRevoked })
   app.register(statsRoute, {
     stats: (cache, request, after) => {

@@ -1,5 +1,7 @@
 /** Tests hashes and `RENAME` on two nodes. test/redis compares the replies with those of a real Redis. */
 
+import { connect } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { Ringhold } from '@ringhold/sdk'
 import {
   type ByteCommand,
@@ -235,4 +237,13 @@ test('RENAME copies a key again that was changed meanwhile, but not for ever', a
   ])
   changes = renameAttemptsMax
   t.match(await redis.all(`SET ${key} 0`, `RENAME ${key} moved`, `GET ${key}`), ['+OK', /Both keys may exist/, '16'])
+})
+
+test('a pipelined HTTP read of the fields keeps its place among the writes of its key', async (t) => {
+  await redis.one('HSET piped a 1')
+  const request = (method: string, suffix: string, connection = 'keep-alive'): string =>
+    `${method} /v1/caches/default/keys/piped${suffix} HTTP/1.1\r\nhost: localhost\r\nconnection: ${connection}\r\n\r\n`
+  const socket = connect(Number(new URL(first.clientUrl).port), '127.0.0.1')
+  socket.write(request('GET', '/fields') + request('DELETE', '') + request('GET', '/fields', 'close'))
+  t.strictSame((await text(socket)).match(/(?<=HTTP\/1\.1 )\d+/g), ['200', '204', '404'])
 })

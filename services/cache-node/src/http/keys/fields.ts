@@ -14,7 +14,7 @@ import * as Type from 'typebox'
 import { quoted } from '../../net/validation-errors.ts'
 import { strict } from '../schema.ts'
 import type { BatchRouteOptions } from './batch.ts'
-import { keyNotFound, keyPathOf, keyUrl } from './exchange.ts'
+import { type KeyOrder, keyNotFound, keyPathOf, keyUrl } from './exchange.ts'
 import { commandOf } from './write.ts'
 
 const FieldValue = Type.Union([Type.String(), Type.Object({ base64: Type.String() })])
@@ -37,9 +37,9 @@ const schema = {
   errors: [409],
 }
 
-export const fieldsRoute: FastifyPluginCallbackTypebox<Pick<BatchRouteOptions, 'execute'>> = (
+export const fieldsRoute: FastifyPluginCallbackTypebox<Pick<BatchRouteOptions, 'execute'> & { order: KeyOrder }> = (
   app,
-  { execute },
+  { execute, order },
   done,
 ) => {
   app.get(`${keyUrl}/fields`, { schema }, async ({ raw }, reply) => {
@@ -47,7 +47,10 @@ export const fieldsRoute: FastifyPluginCallbackTypebox<Pick<BatchRouteOptions, '
     if (path === undefined) return reply.callNotFound()
     const command = commandOf({ cache: path.cache, key: Buffer.from(path.key) }, { type: 'get' }, undefined)
     command.caller = raw.socket
-    const found = (await execute(raw, command, 'plain')).outcome as Hit | Miss
+    const keyId = `${path.cache}/${path.key}`
+    const read = Promise.resolve(order.before('read', raw.socket, keyId)).then(() => execute(raw, command, 'plain'))
+    order.add('read', raw.socket, keyId, read)
+    const found = (await read).outcome as Hit | Miss
     if (found.type === 'miss') throw keyNotFound(found.reason)
     const { value, contentType, version, ttlMs } = found
     const fields = contentType === hashType ? readHashFields(value) : undefined
