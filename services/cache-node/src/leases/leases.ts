@@ -75,10 +75,10 @@ interface LoadRecord {
   until: number
 }
 
-/** The loads of one key. */
+/** The clients' attempts in progress to load one missing key, and the lease that one of them may hold. */
 interface KeyLoads {
   readonly hash: number
-  /** The load records, by their id. */
+  /** The key's loads in progress, by the id that their client chose. */
   readonly records: Map<number, LoadRecord>
   lease: Lease | undefined
 }
@@ -89,10 +89,10 @@ interface Lease {
   readonly until: number
 }
 
-/** The loads of one client in one cache. */
+/** The missing keys that one client is loading into one cache. */
 interface ClientLoads {
   readonly name: string
-  /** The load records, least recently renewed first. */
+  /** The client's loads in progress, least recently renewed first. */
   readonly records: Set<LoadRecord>
 }
 
@@ -191,8 +191,8 @@ export class Leases {
   }
 
   /**
-   * Returns whether a load may still store its value: its record has not expired, its key has not changed, and none of
-   * `tags` has been invalidated since it began.
+   * Returns whether a client may still store the value that it loaded for a missing key. It may if the load has not
+   * expired, and neither the key nor any of `tags` has been changed or invalidated since the load began.
    */
   isHeld(location: LeasedKey, lease: number, now: number, tags?: Uint8Array): boolean {
     const record = this.#keys.get(hashOf(location))?.records.get(lease)
@@ -217,7 +217,9 @@ export class Leases {
     this.#evict()
   }
 
-  /** Ends the loads of a key that was written or deleted. Returns immediately if no key is being loaded. */
+  /**
+   * Cancels the loads in progress for a key that was written or deleted, so that they cannot store an outdated value.
+   */
   changed(location: LeasedKey): void {
     if (this.#keys.size === 0) return
     const loads = this.#keys.get(hashOf(location))
@@ -248,7 +250,7 @@ export class Leases {
     return found
   }
 
-  /** Ends the loads in tokens that this node no longer coordinates. */
+  /** Cancels the leases and loads in progress for keys that this node no longer coordinates. */
   retainTokens(isOurs: (token: number) => boolean): void {
     for (const record of this.#records) if (!isOurs(record.location.token)) this.#drop(record, 'held')
   }
@@ -309,7 +311,10 @@ export class Leases {
     this.#dueAt = Math.min(this.#dueAt, until)
   }
 
-  /** Passes an expired lease to its first waiter, if there is one. The previous holder keeps its load record. */
+  /**
+   * Passes an expired lease to its first waiter, if there is one. The previous holder may still store its value until
+   * its own load expires.
+   */
   #grantToNext({ holder: { loads }, waiters }: Lease, now: number): void {
     const next = waiters.shift()
     if (next === undefined) {
@@ -381,7 +386,7 @@ function hashOf({ cache, key }: LeasedKey): number {
 
 /** The tags that were invalidated in one cache while keys in it were being loaded. */
 interface CacheRecord {
-  /** The number of load records in the cache. Its invalidated tags are dropped when the last load ends. */
+  /** The number of loads in progress in the cache. Its invalidated tags are forgotten when the last load ends. */
   loads: number
   /** Maps the hash of each invalidated tag to the sequence number of the tag's latest invalidation, oldest first. */
   readonly tags: Map<number, number>

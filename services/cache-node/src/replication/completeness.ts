@@ -49,7 +49,8 @@ export class Completeness {
   }
 
   /**
-   * Returns whether this node is still pulling the entries of a token that it has claimed. Every command calls this.
+   * Returns whether this node has become a ring token's coordinator, but is still copying its entries from peers. Every
+   * command calls this method.
    */
   isSyncing(token: number): boolean {
     return this.#syncing.size > 0 && this.#syncing.has(token)
@@ -59,12 +60,12 @@ export class Completeness {
     return this.#syncing.size
   }
 
-  /** Records that the copy has all entries now, but may miss later writes. */
+  /** Records that this node has all entries of a ring token now, but may miss later writes. */
   markCompleteNow(token: number): void {
     this.#floors.setCeiling(token, Math.max(1, this.#floors.lastDeletion(token)))
   }
 
-  /** Records that the copy has missed no write up to at least this version. */
+  /** Records that this node's copy of a ring token has missed no write up to at least this version. */
   markCompleteUpTo(token: number, version: Version): void {
     if (version > this.#floors.ceiling(token)) this.#floors.setCeiling(token, version)
   }
@@ -90,9 +91,9 @@ export class Completeness {
   }
 
   /**
-   * Records that a sync has lost its source and continues with peers that may have missed deletes. The ceiling rises to
-   * cover all dropped tombstones, so that those peers cannot bring deleted entries back. The cost is that older live
-   * entries are rejected too, if they have not been pulled yet.
+   * Records that the peer from which a ring token was being copied is gone. The remaining peers may have missed
+   * deletes, so this node now rejects entries that it lacks and that are older than its last dropped tombstone. That
+   * keeps deleted entries out, but also loses old live entries that have not been copied yet.
    */
   syncSourceLost(token: number): void {
     this.markCompleteUpTo(token, this.#floors.dropped(token))
@@ -104,8 +105,9 @@ export class Completeness {
   }
 
   /**
-   * Records that a sync ends early. `startedAt` is the hybrid logical clock at its start. If the tombstone of a later
-   * delete has already been dropped, the ceiling rises to cover that delete, at the same cost as in `syncSourceLost`.
+   * Records that this node has stopped copying a ring token before it had all entries. `startedAt` is the hybrid
+   * logical clock when the copying began. If a tombstone written since then has already been dropped, the copy is
+   * treated as complete, so that peers cannot bring the deleted entry back. Older entries not yet copied are lost.
    */
   syncAbandoned(token: number, startedAt: Version): void {
     if (this.#floors.dropped(token) > startedAt) this.markCompleteNow(token)
@@ -123,8 +125,9 @@ export class Completeness {
   }
 
   /**
-   * Raises the ceilings of replicated tokens when their coordinator has crashed or a partition has healed. Normally the
-   * coordinator rejects deleted entries that peers still hold. In these two cases the replica must be able to do so.
+   * Marks this replica's copies of ring tokens as complete up to now, if their coordinator has crashed or a partition
+   * has healed. The replica can then reject deleted entries that peers still hold, which is normally the coordinator's
+   * job.
    */
   viewChanged(previousRing: Ring, hasMemberReturned: boolean): void {
     const { members, table, ownersPerToken } = previousRing
@@ -148,7 +151,10 @@ export class Completeness {
     }
   }
 
-  /** Returns whether the copy was partial when the token's coordinator crashed. The result is true only once. */
+  /**
+   * Returns whether this node had only part of a ring token's entries when the token's coordinator crashed, and clears
+   * that flag.
+   */
   takeOrphan(token: number): boolean {
     return this.#orphans.delete(token)
   }

@@ -146,7 +146,7 @@ export type ReplicationEffect =
     }
   /** Send the reply to a request that was passed to `receive()`. */
   | { readonly type: 'reply'; readonly requestId: number; readonly envelope: PeerEnvelope; readonly reply: PeerReply }
-  /** Free a large buffer, which the effects before this one have used for the last time. */
+  /** Free a large buffer. Earlier effects in the list may still use it, but later ones do not. */
   | { readonly type: 'free'; readonly bytes: Uint8Array }
   /** Exchange membership views with this member, because its ring differs from the local one. */
   | { readonly type: 'suspect-ring'; readonly member: string }

@@ -78,7 +78,7 @@ export interface ReplicationEngineOptions {
   readonly readiness: (now: number) => Readiness
   /** Allocates buffers for large writes that are waiting for replicas. Default: garbage-collected memory. */
   readonly memory?: RecordMemory
-  /** Runs the program of an operation (see commands/operation.ts). */
+  /** Runs encoded Redis commands on one key's entry (see commands/operation.ts). */
   readonly operate: Operate
 }
 
@@ -121,12 +121,12 @@ export class ReplicationEngine {
   readonly #writes: Writes
   readonly #permits: Permits
   readonly #replicaReads: ReplicaReads
-  /** The time of the last tick, by which the engine notices that the process has stalled. */
+  /** The time of the last tick. A long gap since then means that the process has stalled. */
   #tickedAt = Number.POSITIVE_INFINITY
   #areRolesStale = false
-  /** The tokens that the store was last told this node coordinates. */
+  /** This node's coordinated ring tokens, as last reported to the store. */
   #roles: TokenSet | undefined
-  /** Whether the current event may have unblocked any waiting command, as a change of the membership view does. */
+  /** Whether to retry all waiting commands after the current event, for example because the membership has changed. */
   #resumesAll = false
   /** The number of records that were buffered for replicas before the current command, message or tick. */
   #bufferedBefore = 0
@@ -240,7 +240,7 @@ export class ReplicationEngine {
     }
     if (origin === 'hedge' && !this.#ownership.holds(token)) return this.#readAsReplica(command, done)
     if (origin === 'plain' && this.#batches.add(command, done)) return undefined
-    // Send the batches first, so that this command does not overtake those that the node received before it.
+    // Send the commands that are batched for forwarding first, so that this later command cannot get ahead of them.
     this.#batches.flush()
     const kept = command.isBorrowed ? command.kept() : command
     const { dueAt } = command
@@ -286,7 +286,10 @@ export class ReplicationEngine {
     return this.#end()
   }
 
-  /** Completes a 'drain' effect. `isComplete` is false if some requests from peers are still waiting to be handled. */
+  /**
+   * Answers the hedged reads that were waiting for the I/O layer to deliver the peer requests already in its sockets.
+   * If some requests are still undelivered, `isComplete` is false and the reads are declined.
+   */
   drained(isComplete: boolean, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     this.#replicaReads.drained(isComplete)
@@ -300,7 +303,10 @@ export class ReplicationEngine {
     return this.#end()
   }
 
-  /** Handles the failure of the probes that were sent to a member at the time `since`. Its commands then fail over. */
+  /**
+   * Marks a member as unresponsive, because the probes sent at the time `since` got no reply. Commands for its keys
+   * then fail over to replicas.
+   */
   unresponsive(member: string, since: number, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     if (this.#peers.probesFailed(member, since)) {
@@ -363,14 +369,15 @@ export class ReplicationEngine {
     context.ring = ring
     context.incarnation = incarnation
     this.#resumesAll = true
-    // The peers' states come first, because the other components ask which peers have crashed or returned.
+    // Update the peers' states first, because the components below need to know which peers have crashed or returned.
     const hasMemberReturned = this.#peers.viewChanged(viewBefore)
     this.#completeness.viewChanged(before, hasMemberReturned)
     this.#invalidator.viewChanged()
     this.#replicas.ringChanged()
     this.#failovers.ringChanged()
     this.#replicaReads.viewChanged()
-    // Permits are withdrawn before any token changes hands, and tokens are released before new claims begin.
+    // The order matters: first stop replicas from answering hedged reads, then give up ring tokens, and only then take
+    // over new ones.
     if (hasRingChanged) this.#permits.ringChanged()
     // A higher incarnation means that peers may have declared this node dead and taken over its tokens.
     if (isRefuted) this.#releaseAll()
@@ -495,7 +502,10 @@ export class ReplicationEngine {
     this.#replicaReads.suspend()
   }
 
-  /** Resumes the commands that waited after a stall, and takes back the tokens that a replica took over during it. */
+  /**
+   * Resumes commands once a replica has reported which ring tokens it took over while this node was stalled, and takes
+   * those tokens back.
+   */
   #fenceLifted(takenOver: TokenSet | undefined): void {
     this.#resumesAll = true
     if (takenOver === undefined || takenOver.size === 0) return
@@ -572,7 +582,8 @@ export class ReplicationEngine {
     const done: CommandCallback = {
       succeed: ({ outcome }) => {
         reply({ type: 'outcome', outcome })
-        // The value of a read was copied for this reply alone, whereas that of a write may be saved for retries.
+        // Free a large value after the reply is sent. Only a read's value is a private copy; a write's may be saved to
+        // answer retries.
         if (command.type === 'get' && outcome.type === 'hit' && outcome.value.length > answerBytesMax)
           this.#context.effects.push({ type: 'free', bytes: outcome.value })
       },
@@ -597,9 +608,9 @@ export class ReplicationEngine {
   }
 
   /**
-   * After a ring change, releases the tokens that this node took over in a failover and no longer owns. A token is
-   * released only if one of its replicas is not new. Such a replica may fail over too, which would give the token two
-   * coordinators.
+   * After a ring change, stops coordinating the tokens that this node took over in a failover and no longer owns.
+   * Otherwise a remaining replica could fail over too, and the token would have two coordinators. A token whose
+   * replicas are all new is kept, because they cannot fail over.
    */
   #releaseProvisional(before: Ring): void {
     const { ring, self } = this.#context

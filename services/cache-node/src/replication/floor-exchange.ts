@@ -22,8 +22,8 @@ import type { ReplicatedRecord, TokenDigest, TokenFloor } from './wire/messages.
 import type { RecordView } from './wire/records.ts'
 
 /**
- * The lowest possible version floor. It is below every entry's version, so it deletes nothing. Its only effect is that
- * a token's digest leaves out tombstones.
+ * The lowest possible version floor (the version below which absent keys count as deleted). No entry is that old, so
+ * its only effect is that a ring token's digest leaves out tombstones.
  */
 export const lowestFloor = 1
 
@@ -44,17 +44,15 @@ export class FloorExchange {
     this.#completeness = completeness
   }
 
-  /**
-   * Returns whether this node may have dropped some of a token's tombstones early, and so relies on a version floor.
-   */
+  /** Returns whether this node may have dropped some of a ring token's tombstones before their grace period ended. */
   isInUse(token: number): boolean {
     return this.#context.store.floors.dropped(token) > 0
   }
 
   /**
-   * Returns a token's digest to send to a peer. If tombstones were dropped early, the digest covers only live entries
-   * and includes the version floor. Set `coversTombstones` if the peer may lack tombstones that this node still holds.
-   * The floor is then raised above those tombstones.
+   * Returns a ring token's digest (checksum) to send to a peer. If tombstones were dropped early, it covers only live
+   * entries, and includes a version floor below which absent keys count as deleted. Set `coversTombstones` if the peer
+   * may lack this node's remaining tombstones, to raise the floor above them.
    */
   digest(token: number, coversTombstones = false): TokenDigest {
     const { store } = this.#context
@@ -63,13 +61,16 @@ export class FloorExchange {
   }
 
   /**
-   * Returns whether the pages sent to peers leave out a token's tombstones and rely on the version floor instead. That
-   * saves traffic under heavy deletes. Just after a partition, tombstones are always sent, because a floor would also
-   * delete entries that only the other side holds.
+   * Returns whether to leave out a ring token's tombstones when sending its entries to peers, which saves traffic.
+   * Peers then get one version below which absent keys count as deleted. Just after a partition, tombstones are always
+   * sent, because that rule would also delete entries that only the other side holds.
    */
   readonly omitsTombstones = (token: number): boolean => this.isInUse(token) && !this.#peers.isMerging
 
-  /** Returns the version floors of these tokens, which are sent with the last page that a peer pulls. */
+  /**
+   * Returns, for each of these ring tokens that has one, the version below which absent keys count as deleted. A peer
+   * gets the list with the last page of entries that it pulls.
+   */
   floorsOf(tokens: TokenSet): TokenFloor[] {
     const { floors } = this.#context.store
     if (!floors.isActive) return []
@@ -98,14 +99,17 @@ export class FloorExchange {
     if (floor !== undefined) this.adopt({ ...floor, dropped: lowestFloor })
   }
 
-  /** Adopts a peer's version floor. This node must already hold every entry that the peer holds in that token. */
+  /**
+   * Copies a peer's version floor for a ring token: the version below which absent keys count as deleted. Call it only
+   * once this node has all of the peer's entries in that token, or the missing ones could be rejected as deleted.
+   */
   adopt({ token, dropped, ttlMs }: TokenFloor): void {
     if (ttlMs > 0) this.#context.store.floors.adopt(token, dropped, this.#context.now + ttlMs)
   }
 
   /**
-   * Adopts a peer's version floor, and marks the local copy as complete up to that version. A coordinator calls this
-   * method after it has pulled the peer's entries and deletes.
+   * Records that this coordinator has pulled all of a peer's entries and deletes in a ring token. Absent keys below
+   * `floor.version` then count as deleted here, as they do on the peer.
    */
   merge(floor: TokenFloor): void {
     this.adopt(floor)
@@ -113,8 +117,8 @@ export class FloorExchange {
   }
 
   /**
-   * Returns whether a peer's entry counts as deleted, because this node lacks the key and the entry is older than the
-   * version floor.
+   * Returns whether a peer's entry counts as deleted: this node lacks the key, and the entry is so old that a tombstone
+   * for it may already have been dropped here.
    */
   isBelowFloor(location: KeyLocation, version: Version): boolean {
     const { store, now } = this.#context
@@ -136,9 +140,9 @@ export class FloorExchange {
   }
 
   /**
-   * Returns a tombstone for a key that this node does not hold, so that a peer drops its obsolete copy. The tombstone
-   * covers the versions below the version floor, and those overwritten by a value that has since expired or been
-   * evicted. Returns undefined if there are no such versions.
+   * Makes up a tombstone for a key that this node does not hold, so that a peer drops its obsolete copy. It covers the
+   * versions whose real tombstone may have been dropped, and those overwritten by a value that has since expired or
+   * been evicted. Returns undefined if there are no such versions.
    */
   tombstoneFor(location: KeyLocation): ReplicatedRecord | undefined {
     const { store, settings } = this.#context
@@ -151,9 +155,9 @@ export class FloorExchange {
   }
 
   /**
-   * Adopts the version floors of peers with partial copies, if a crash has left no complete copy of a token that this
-   * node has just claimed. Those peers may be the only nodes that saw some deletes, and former owners could otherwise
-   * bring the deleted entries back.
+   * Handles the takeover of a ring token of which a crash has left no complete copy. Peers with partial copies may be
+   * the only nodes that saw some deletes, so this node adopts the versions up to which they have dropped tombstones.
+   * Former owners could otherwise bring the deleted entries back.
    */
   claimed(token: number, digests: readonly TokenDigest[]): void {
     if (!this.#completeness.takeOrphan(token)) return
@@ -165,15 +169,16 @@ export class FloorExchange {
     const dropped = store.floors.dropped(token)
     if (dropped === 0) return undefined
     const ttlMs = Math.max(0, Math.ceil(store.floors.expiresAt - now))
-    // The peer will not receive the tombstones up to `atLeast`, so the floor must cover them. Just after a partition,
-    // the floor is not raised, because it would delete entries that only the other side holds.
+    // The peer will not receive the tombstones up to version `atLeast`, so tell it that absent keys up to there are
+    // deleted. Skip that just after a partition, because it would delete entries that only the other side holds.
     const version = store.floors.floorCovering(token, this.#peers.isMerging ? 0 : atLeast)
     return { token, version, dropped: Math.max(dropped, atLeast), ttlMs }
   }
 }
 
 /**
- * Returns whether a peer has anything to pull for a token: entries, or a version floor that may delete local entries.
+ * Returns whether a pull from the peer that sent this digest could change anything here: the peer has entries in the
+ * ring token, or has dropped tombstones of keys that this node may still hold.
  */
 export function isWorthPulling({ entries, floor }: TokenDigest): boolean {
   return entries > 0 || (floor !== undefined && floor.version > lowestFloor)

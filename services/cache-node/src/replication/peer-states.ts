@@ -24,7 +24,7 @@ export type PeerState = 'responding' | 'silent' | 'unresponsive'
 const probeAfterMs = 250
 /** The shortest time between two probes if the peer has responded in between, which shows that it is only busy. */
 const busyProbeGapMs = 1_000
-/** How long a peer counts as unresponsive after the probes have failed. Commands for its keys renew the probes. */
+/** How long a peer counts as unresponsive after failed probes. Meanwhile, commands for its keys trigger new probes. */
 const unresponsiveMs = 3_000
 /** How long routing skips a peer after a forwarded command found that peer unreachable. */
 const unreachableMs = 250
@@ -41,7 +41,7 @@ export class Peer {
   unreachableAt = never
   /** When to try replicating to the peer again after a failure, or undefined if it has replied since. */
   writeRetryAt: number | undefined = undefined
-  /** The id of the peer's process, if that process has turned out to be of version 0.2.0. */
+  /** The id of the peer's process if it is known to run Ringhold 0.2.0, which cannot receive batches of commands. */
   oldProcess: string | undefined = undefined
 }
 
@@ -96,7 +96,7 @@ export class PeerStates {
     return (this.#peers.get(member)?.lastContactAt ?? never) > since
   }
 
-  /** Returns a member's record. The write path keeps it, to avoid a lookup for every write. */
+  /** Returns a member's state object, and creates it if needed. Callers may keep it to avoid a lookup per write. */
   get(member: string): Peer {
     let peer = this.#peers.get(member)
     if (peer === undefined) {
@@ -146,7 +146,7 @@ export class PeerStates {
     return this.get(member).oldProcess === this.processOf(member)
   }
 
-  /** Marks no peer as silent. Each tick calls this method, and then `requestIsSlow` for every slow request. */
+  /** Resets every peer's `isSilent` flag. Each tick then sets it again for the peers whose replies are still late. */
   clearSilent(): void {
     for (const peer of this.#peers.values()) peer.isSilent = false
   }
@@ -178,7 +178,7 @@ export class PeerStates {
     return true
   }
 
-  /** Returns a member's incarnation. Work that relies on the member's data passes it to `hasRestarted` later. */
+  /** Returns a member's incarnation number. Pass it to `hasRestarted` later to detect a restart in between. */
   incarnationOf(member: string): number | undefined {
     return this.#context.view.get(member)?.incarnation
   }
@@ -188,7 +188,7 @@ export class PeerStates {
     return this.incarnationOf(member) !== incarnation
   }
 
-  /** Returns the id of a member's process, which no restart preserves. */
+  /** Returns the id of a member's process, which changes with every restart. */
   processOf(member: string): string | undefined {
     return this.#context.view.get(member)?.instance
   }
@@ -198,7 +198,7 @@ export class PeerStates {
     return this.processOf(member) !== this.#previousView.get(member)?.instance
   }
 
-  /** Returns whether the process that a member had before the last change of the view is now dead or replaced. */
+  /** Returns whether a member is declared dead, or the last membership change added, removed or restarted it. */
   hasCrashed(member: string): boolean {
     return this.#context.view.get(member)?.status === 'dead' || this.hasProcessChanged(member)
   }

@@ -5,7 +5,7 @@
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import { TokenSet } from './token-set.ts'
 
-/** The number of owners per token that have a bit. */
+/** The most owners per ring token that can be tracked, because a token's flags are one 32-bit integer. */
 const ranksMax = 32
 
 export class ReplicaFlags {
@@ -72,7 +72,7 @@ export class ReplicaFlags {
     return rank >= 0 && ((this.#bits[token] as number) & (1 << rank)) !== 0
   }
 
-  /** Returns those of the given tokens of which the member is a replica whose bit is set. */
+  /** Filters `tokens` to those that the member replicates and for which its flag is set. */
   setAmong(tokens: readonly number[], member: string): TokenSet {
     const index = this.#indexOf(member)
     const found = new TokenSet()

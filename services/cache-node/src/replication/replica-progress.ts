@@ -26,7 +26,7 @@ import { TokenSet } from './token-set.ts'
 
 export type ReplicaState = 'behind' | 'filled' | 'in-sync' | 'differing'
 
-/** The position of a page within a replica's pull. */
+/** Whether a page of entries is the first or the last of a transfer to a replica. */
 export interface PagePosition {
   readonly isFirst: boolean
   readonly isLast: boolean
@@ -34,10 +34,16 @@ export interface PagePosition {
 
 /** What the coordinator knows of one replica, apart from the state of each token. */
 class Progress {
-  /** The tokens whose first page was sent, and those whose last page was sent, with no write missed since the first. */
+  /**
+   * The ring tokens that the replica has begun (`pulling`) or finished (`pulled`) copying from this node. A token is
+   * removed if the replica misses a write to it.
+   */
   readonly pulling = new TokenSet()
   readonly pulled = new TokenSet()
-  /** The number of revocations at the time when the replica last counted as a copy of all its tokens. */
+  /**
+   * The value of the change counter `ReplicaFlags.revocations` when the replica was last found to hold all of its
+   * entries. That finding is valid until the counter changes.
+   */
   copiesAllAt: number | undefined
 
   outdatePull(token: number): void {
@@ -49,9 +55,9 @@ class Progress {
 export class ReplicaProgress {
   readonly #context: ReplicationContext
   readonly #ownership: Ownership
-  /** Set in the states 'filled' and 'in-sync'. */
+  /** For each ring token, the replicas that count towards the replication factor ('filled' or 'in-sync'). */
   readonly #isCopy: ReplicaFlags
-  /** Set in the states 'in-sync' and 'differing'. */
+  /** For each ring token, the replicas that may be allowed to answer hedged reads ('in-sync' or 'differing'). */
   readonly #isPermitted: ReplicaFlags
   readonly #replicas = new Map<string, Progress>()
   readonly #withHints = new Set<string>()
@@ -70,7 +76,7 @@ export class ReplicaProgress {
     return this.#isCopy.has(token, member) ? 'filled' : 'behind'
   }
 
-  /** Returns whether a member is a replica of the token, but does not count as a copy. */
+  /** Returns whether a member is a replica of the ring token, but may lack some of its entries. */
   isLacking(token: number, member: string): boolean {
     const state = this.stateOf(token, member)
     return state === 'behind' || state === 'differing'
@@ -81,7 +87,7 @@ export class ReplicaProgress {
     return this.#isCopy.countUnset(token)
   }
 
-  /** Counts the tokens coordinated here of which a replica does not count as a copy. */
+  /** Counts the ring tokens that this node coordinates and in which the replica may lack entries. */
   countLackingTokens(replica: string): number {
     if (this.isKnownToLackNothing(replica)) return 0
     let count = 0
@@ -113,15 +119,20 @@ export class ReplicaProgress {
     return count
   }
 
-  /** Returns the tokens for which a replica may get a permit, or undefined while the replica has undelivered hints. */
+  /**
+   * Returns the ring tokens for which a replica may answer hedged reads, or undefined while it has undelivered hints.
+   */
   permittedTokens(replica: string): TokenSet | undefined {
     if (this.#withHints.has(replica)) return undefined
     const tokens = this.#isPermitted.setAmong(this.#ownership.coordinated, replica)
-    // Leave out the tokens that are still being claimed, because their state may date from an earlier ring.
+    // Leave out the tokens that this node is still taking over, because their flags may date from an earlier ring.
     return tokens.without(this.#ownership.tokensInState('claiming'))
   }
 
-  /** A counter that increases whenever a replica gains or loses the right to a permit, other than through hints. */
+  /**
+   * A counter that increases whenever the ring tokens for which a replica may answer hedged reads change. Pending hints
+   * do not affect it.
+   */
   get permitChanges(): number {
     return this.#isPermitted.gains + this.#isPermitted.revocations
   }
@@ -131,14 +142,14 @@ export class ReplicaProgress {
     this.#isPermitted.set(token, replica)
   }
 
-  /** Records that a replica has examined all of a token's entries, so that another pull would not change its copy. */
+  /** Counts a replica as a full copy of a ring token, because pulling the token again would bring it nothing new. */
   filled(token: number, replica: string): void {
     this.#isCopy.set(token, replica)
   }
 
   /**
-   * Records that a replica's digest has differed repeatedly. Returns true, and counts the replica as a copy anyway, if
-   * it has pulled the whole token since the last call.
+   * Records that a replica's digest of a ring token has differed repeatedly. The replica stops counting towards the
+   * replication factor, unless it has pulled the whole token since the last call. Returns whether it has.
    */
   digestsDiffered(token: number, replica: string): boolean {
     const hasPulled = this.#of(replica).pulled.delete(token)
@@ -173,7 +184,7 @@ export class ReplicaProgress {
     else this.#withHints.delete(replica)
   }
 
-  /** Records that this node has received newer records of a token, which the pages sent so far do not contain. */
+  /** Marks the replicas' pulls of a ring token as outdated, because this node has since received newer records. */
   receivedRecords(token: number): void {
     for (const progress of this.#replicas.values()) progress.outdatePull(token)
   }

@@ -28,8 +28,8 @@ interface RpcCall {
 
 /**
  * For each type of request, the factor by which its timeout may grow while peers are replying late. The factor is small
- * for replicated writes, because clients wait for them. Forwarded commands have their own rule, and claims already have
- * a long timeout.
+ * for replicated writes, because clients wait for them. It is 1 for forwarded commands, whose callers adapt the timeout
+ * themselves, and for ownership transfers ('claim'), whose timeout is already long.
  */
 const timeoutFactors: Partial<Record<PeerRequest['type'], number>> = {
   apply: 2,

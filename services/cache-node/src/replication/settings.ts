@@ -19,12 +19,12 @@ export interface ReplicationSettings {
   readonly suspectTimeoutMs: number
   /**
    * How long a forwarded read waits for its coordinator before it is also sent to a replica. 0 turns off hedged reads
-   * and the quick failover, both by this node and for its ring tokens. Default: 50.
+   * and failover ahead of gossip: this node neither uses them nor lets its replicas do so. Default: 50.
    */
   readonly hedgeAfterMs: number
   /**
    * After a stall of this length, a coordinator asks its replicas whether they have taken over. It must be below the
-   * probe timeout of the membership protocol, which is the earliest time of a quick failover. Default: 700.
+   * membership protocol's probe timeout, because a replica may take over as soon as a probe fails. Default: 700.
    */
   readonly stallMs: number
   /** How long a replica's permit to answer hedged reads lasts. It is renewed at half that time. Default: 20,000. */
@@ -43,13 +43,13 @@ export interface ReplicationSettings {
   /** The timeout of one request to a peer, such as a digest comparison or a page of entries. Default: 1,000. */
   readonly requestTimeoutMs: number
   /**
-   * The maximum number of ring tokens in one claim. Commands for these tokens wait for the whole claim, which takes 1
-   * to 2 ms on each node. A lower value means more messages. Default: 256.
+   * The maximum number of ring tokens that a node takes over in one request (a claim). Commands for these tokens wait
+   * for the whole claim, which takes 1 to 2 ms on each node. A lower value means more messages. Default: 256.
    */
   readonly claimTokensMax: number
   /**
-   * The initial backoff before a claim is resent to a peer that did not reply or had a different ring. It doubles up to
-   * `requestTimeoutMs`. Default: 20.
+   * The initial backoff before a request to take over ring tokens is resent to a peer that did not reply or had a
+   * different ring. It doubles up to `requestTimeoutMs`. Default: 20.
    */
   readonly claimRetryMs: number
   /**
@@ -101,8 +101,8 @@ export interface ReplicationSettings {
   /** How long the deduplication table keeps a write unless it is full. Default: 10,000. */
   readonly dedupWindowMs: number
   /**
-   * The memory for the values that `take` commands and operations have returned, which are saved to answer retries. A
-   * retry whose value is no longer saved is refused. Default: 16 MiB.
+   * The memory limit for the replies to `take` and to Redis writes, which are saved to answer retries. A retry whose
+   * reply is no longer saved is refused. Default: 16 MiB.
    */
   readonly dedupValueBytesMax: number
   /**

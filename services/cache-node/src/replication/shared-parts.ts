@@ -9,7 +9,7 @@ import { OpenRounds } from './invalidation/open-rounds.ts'
 import { PeerStates } from './peer-states.ts'
 import { PeerRpc } from './rpc.ts'
 
-/** No component receives this type. Each one lists in its own options the parts that it needs. */
+/** The components that the whole replication engine shares. Each consumer declares only those that it needs. */
 export interface SharedParts {
   readonly context: ReplicationContext
   readonly peers: PeerStates

@@ -43,9 +43,9 @@ export interface KeysRequest {
 
 /** Selects keys in the ring tokens that this node coordinates. */
 export interface LocalKeysRequest extends Omit<KeysRequest, 'cache'> {
-  /** Default: all caches. */
+  /** The names of the caches to list. Default: all caches. */
   readonly caches?: readonly string[] | undefined
-  /** The ring token before which the listing ends. Default: it goes on to the last one. */
+  /** The exclusive end of the range of ring tokens to list. Default: the end of the ring. */
   readonly end?: number | undefined
 }
 
@@ -78,7 +78,7 @@ interface PageOptions {
 
 const keysMax = 10_000
 const keysDefault = 1_000
-/** The length of the longest `cache/key`. */
+/** The maximum length in bytes of a key with its cache name in front, as in `cache/key`. */
 const qualifiedKeyBytes = 64 + 1 + defaultLimits.keyBytesMax
 /**
  * The retry timeout and the delay between attempts, for a page of keys that fails because a node does not answer. The

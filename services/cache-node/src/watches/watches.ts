@@ -16,8 +16,8 @@ import { type FrameWriter, type News, writeNews } from '@ringhold/sdk/protocol'
 import { hash32Bytes, tokenCount } from '@ringhold/sdk/ring'
 
 /**
- * The most caches for which one stream is subscribed individually. A stream that watches more gets the messages of all
- * caches, which keeps the size of the index bounded.
+ * The most caches that one client stream can watch individually. A stream that watches more gets the invalidation
+ * messages of all caches, which keeps the index of subscriptions bounded.
  */
 export const watchedCachesMax = 64
 /** The most tag hashes in one invalidation message. A larger batch is reported as if the cache had been cleared. */
@@ -44,7 +44,10 @@ interface WatchedKey {
 export class Watches {
   readonly #watches = new Set<Watch>()
   readonly #byCache = new Map<string, Set<Watch>>()
-  /** The subscriptions that have exceeded `watchedCachesMax`. They are not in `#byCache`. */
+  /**
+   * The subscriptions that get the messages of all caches, because they exceeded `watchedCachesMax`. They are not in
+   * `#byCache`.
+   */
   readonly #ofAllCaches = new Set<Watch>()
   readonly #seed: number
 
@@ -144,7 +147,8 @@ export class Watch {
   }
 
   /**
-   * Subscribes the client to invalidation messages for a cache's keys in a ring token. Call it before writing the hit.
+   * Subscribes the client to invalidation messages for a cache's keys in a ring token. Call it before sending the
+   * client the value that it has read.
    */
   add(cache: string, token: number): void {
     // Version 0.1.0 of the SDK assumes that it has missed no invalidation message when it gets a hit on a watched key.

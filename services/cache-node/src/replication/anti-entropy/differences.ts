@@ -25,7 +25,7 @@ interface Difference {
    * Anti-entropy repair ignores this digest mismatch until this time, because a pull has already failed to resolve it.
    */
   knownUntil: number
-  /** Whether the peer has been told to evict some of the token's keys since they were last listed. */
+  /** Whether this node has told the peer to evict keys of the ring token since the last completed pull from it. */
   isEvictionPending: boolean
 }
 
@@ -110,8 +110,8 @@ export class Differences {
   }
 
   /**
-   * Makes repair check all ignored mismatches again, after local entries were dropped. A mismatch that looks unchanged
-   * could now mean that pulled entries are missing again.
+   * Makes repair retry the digest mismatches that it had given up on. Call it after dropping local entries, because a
+   * pull could now restore them even if the mismatch looks unchanged.
    */
   reopenAll(): void {
     for (const differences of this.#byPeer.values()) {
@@ -120,8 +120,8 @@ export class Differences {
   }
 
   /**
-   * Makes repair check a token's ignored mismatches again, after the token has received records. A mismatch that looks
-   * unchanged could now have a different cause.
+   * Makes repair retry a ring token's digest mismatches that it had given up on. Call it after the token has received
+   * records, because a mismatch that looks unchanged could now have a different cause.
    */
   reopenToken(token: number): void {
     for (const differences of this.#byPeer.values()) {

@@ -196,9 +196,9 @@ export class PeerRequestHandler {
   }
 
   /**
-   * Applies a peer's eviction notices. Notices for ring tokens that this node coordinates are ignored. If this node
-   * does not own the key's token, it also drops older versions and tombstones of the key. A replica keeps its
-   * tombstones and returns them in the reply, because the peer mistook those keys for live entries.
+   * Evicts the keys that a peer has evicted, except in ring tokens that this node coordinates. If this node does not
+   * own a key's token, it also drops older versions and tombstones of the key. A replica keeps its tombstones and
+   * returns them in the reply, because the peer mistook those keys for live entries.
    */
   #evict(keyVersions: readonly KeyVersion[]): PeerReply {
     const { store, now } = this.#context

@@ -332,8 +332,9 @@ export class Repair implements PullListener {
   }
 
   /**
-   * Handles a digest mismatch that the replica has stopped trying to repair. The replica may hold entries that this
-   * coordinator lacks, so the coordinator pulls from it if needed. Returns true if nothing is left to pull.
+   * Returns whether a replica whose digest differs has no more entries to offer this coordinator. If it may have some
+   * and the digests have differed before, queues a pull from it. This covers mismatches that remain after the replica
+   * has pulled from the coordinator.
    */
   #isKnown(peer: string, theirs: TokenDigest): boolean {
     if (!isWorthPulling(theirs)) return true

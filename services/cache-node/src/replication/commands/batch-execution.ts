@@ -1,7 +1,7 @@
 /**
- * The coordinator's side of batched forwarding (forward-batches.ts). It executes each command that can start at once,
- * and declines the others with a `held` frame, so that no command holds back the replies to other clients. The reply
- * is sent when the writes of the batch have been replicated.
+ * Executes a batch of commands that another node has forwarded to this coordinator (forward-batches.ts). A command that
+ * cannot start at once is declined with a `held` frame, so that it does not delay the others, and the sender then
+ * forwards it separately. The reply is sent when the writes of the batch have been replicated.
  */
 import {
   CommandView,
@@ -21,7 +21,7 @@ import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './command
 import type { LocalExecution } from './local-execution.ts'
 import { lateAfterMs } from './writes.ts'
 
-/** The most bytes of values in the reply to one batch. The commands beyond it are declined. */
+/** The most bytes of values in the reply to one batch. Commands that do not fit must be forwarded again separately. */
 export const answerBytesMax = 262_144
 
 const declined: Outcome = { type: 'held' }
@@ -75,7 +75,10 @@ export class BatchExecution {
     answers.started()
   }
 
-  /** Returns a command's outcome, or undefined if it has been written already or is still to come. */
+  /**
+   * Executes a command and returns its outcome. Returns undefined if the outcome is already in the reply buffer, or if
+   * the command is waiting for replicas.
+   */
   #execute(command: CommandView, answers: Answers): Outcome | undefined {
     const sink = this.#sink
     sink.id = command.id
@@ -84,15 +87,16 @@ export class BatchExecution {
     if (result === 'must-wait') return declined
     if (result === HIT_IN_SINK) return sink.isDeferred ? declined : undefined
     if (result === undefined) answers.missing++
-    // Only the forwarding node knows whether a late write's client is still waiting.
+    // Hand a delayed write back to the forwarding node if its key may have changed in the meantime. Only that node
+    // knows whether the client is still connected, and so whether the write should still run.
     return command.guard !== undefined && result?.outcome.type === 'condition-failed' ? declined : result?.outcome
   }
 }
 
-/** The callback for reads, which complete synchronously. */
+/** A callback that does nothing. Reads complete synchronously, so they never call it. */
 const noCallback: CommandCallback = { succeed: () => {}, fail: () => {} }
 
-/** Collects the answers of one batch. */
+/** Collects the results of a batch of forwarded commands, and sends them in one reply. */
 class Answers {
   /** The number of writes that are waiting for replicas. */
   missing = 0
@@ -107,7 +111,10 @@ class Answers {
     this.#reply = reply
   }
 
-  /** Takes the answers that were known at once from the writer, and replies if no other is missing. */
+  /**
+   * Saves the results that were available immediately, once all commands of the batch have started. Sends the reply now
+   * if no write is waiting for replicas.
+   */
   started(): void {
     if (this.#writer.length > 0) this.#immediate = this.#writer.take()
     if (this.missing === 0) this.#reply({ type: 'answers', frames: this.#immediate })

@@ -1,6 +1,6 @@
 /**
  * Read-modify-write commands: increment, touch, get-and-touch and take. Each derives a write and a reply from the key's
- * current entry, as operations do too (operation.ts).
+ * current entry. For Redis commands, see operation.ts.
  */
 import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import { freshOf } from '../../store/content-types.ts'
@@ -70,7 +70,7 @@ export function derive(command: CommandView, stored: Entry | undefined, now: num
   const entry = { value, contentType, expiresAt: ttlMs === undefined ? undefined : now + ttlMs, tags }
   if (command.type === 'touch')
     return { entry, isReplySaved: true, outcome: (version, copies) => ({ type: 'replaced', version, copies }) }
-  // A retry of a get-and-touch reads the value from the store again.
+  // The reply to a get-and-touch is not saved, because a retry can read the value from the store again.
   return { entry, isReplySaved: false, outcome: hit(ttlMs) }
 }
 

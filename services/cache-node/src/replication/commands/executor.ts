@@ -140,7 +140,7 @@ export class Executor implements CommandPrefetcher {
       const key = keys[at] as CommandView
       if (key.to === 0) continue
       key.token = ring.tokenOfRange(key)
-      // A replicated set reaches the store only after a replica has replied, and is prefetched then.
+      // Do not prefetch for a replicated set yet, because it reaches the store only after a replica has replied.
       if (key.type !== 'set' || ring.ownersPerToken === 1) store.queuePrefetch(key.token, key, key.isWrite)
     }
     store.prefetch()

@@ -34,21 +34,26 @@ import { attemptTimeoutMs, bytesOf, newPendingCommand, type PendingCommand, type
 /** A batch is sent as soon as it has this many commands or bytes. */
 const commandsMax = 512
 const bytesMax = 65_536
-/** A command with a larger value or program, or an operation that may have a larger reply, is forwarded on its own. */
+/** The size limit for batching. A command whose request or expected reply is larger is forwarded on its own. */
 export const batchedBytesMax = 8_192
 
-/** The commands for one coordinator. Their position is their id in the request and the reply. */
+/** The commands to forward to one coordinator in one request. A command's index is its id on the wire. */
 class Batch {
   readonly owner: string
   readonly isWrite: boolean
-  /** The time within which the coordinator may start a write. */
+  /** How long after the batch is sent the coordinator may still start its writes, in milliseconds. */
   readonly leftMs: number
   readonly commands: CommandView[] = []
   readonly callbacks: CommandCallback[] = []
-  /** For each write, the sequence number of its idempotency key, and the version that is reserved for its retries. */
+  /**
+   * Two values per write that make a retry safe: the sequence number by which it is deduplicated, and the version
+   * (write timestamp) that the retry will use.
+   */
   readonly sequences: number[] = []
   readonly reserved: Version[] = []
-  /** The routing state of each command, once the batch is so slow that its reads are hedged. Until then it is empty. */
+  /**
+   * The routing state of each command. It stays empty unless the reply is late and the reads are sent to replicas too.
+   */
   readonly pending: PendingCommand[] = []
   bytes = 0
   sentAt = 0
@@ -76,7 +81,7 @@ export interface ForwardBatchesOptions {
 export class ForwardBatches {
   readonly #options: ForwardBatchesOptions
   readonly #context: ReplicationContext
-  /** The unsent batches: those of reads by their coordinator, and those of writes by the list of their owners. */
+  /** The unsent batches. Read batches are keyed by their coordinator, and write batches by their replica set. */
   #open = new Map<Replica | readonly Replica[], Batch>()
   readonly #writer = new FrameWriter(0)
   readonly #reader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
@@ -121,13 +126,13 @@ export class ForwardBatches {
   flush(): void {
     if (this.#open.size === 0) return
     for (const batch of this.#open.values()) this.#send(batch)
-    // A cleared Map would keep all batches alive until a full garbage collection (see open-requests.ts).
+    // Replace the Map, because after `clear()` V8 would keep the batches alive until a full garbage collection.
     this.#open = new Map()
   }
 
   /**
-   * Returns whether a command needs no order among others, has no deadline or history of its own, and cannot have a
-   * large reply unless it is a get.
+   * Returns whether a command can be forwarded in a batch. It cannot if it must stay in order with its client's other
+   * commands, has a deadline, is a retry or is already delayed. Leases and writes with large replies are excluded too.
    */
   #isSimple({ type, client, sequence, reserved, dueAt, guard, valueBytesMax = 0 }: CommandView): boolean {
     if (type === 'lease' || type === 'take' || type === 'get-and-touch' || valueBytesMax > batchedBytesMax) return false
@@ -136,7 +141,10 @@ export class ForwardBatches {
     return isFirstAttempt && dueAt === Number.POSITIVE_INFINITY && !isLate
   }
 
-  /** Opens a batch, unless this node or the coordinator is in any state that routing has to handle. */
+  /**
+   * Opens a batch for a coordinator. Returns undefined if the coordinator is unhealthy or does not support batches, or
+   * if this node is not ready.
+   */
   #begin(group: Replica | readonly Replica[], owner: string, command: CommandView): Batch | undefined {
     const { peers, rpc, readiness } = this.#options
     const isHealthy = peers.stateOf(owner) === 'responding' && !peers.isSuspect(owner) && !peers.isUnreachable(owner)
@@ -214,7 +222,7 @@ export class ForwardBatches {
     }
   }
 
-  /** Hands a command to routing, as if it had been forwarded on its own with this result. */
+  /** Passes one command of a batch and its result to the router for single commands, which completes or retries it. */
   #route(batch: Batch, id: number, result: RpcResult | 'declined'): void {
     const { routing } = this.#options
     const pending = batch.pending[id] ?? this.#pendingOf(batch, id)

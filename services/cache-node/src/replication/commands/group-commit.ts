@@ -14,7 +14,10 @@ import { isSameKey } from '../record.ts'
 import type { Write } from './in-flight-write.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 
-/** The largest value in flight that a command may build on. It bounds the memory of the held writes. */
+/**
+ * The largest unreplicated value that the next update of its key may use as input. This bounds the memory of the writes
+ * that wait for the next group commit.
+ */
 export const groupedValueBytesMax = 1_024
 
 /** The in-flight read-modify-writes of one key. */
@@ -22,14 +25,17 @@ interface Run {
   last: Write
   /** The number of writes that have been sent and are waiting for replicas. */
   sent: number
-  /** The value of `ReplicaLogs.requests` before the sent writes were logged. While it lasts, they have not left yet. */
+  /**
+   * The number of replication requests sent before the current group of writes was buffered. While
+   * `ReplicaLogs.requests` still has this value, the group is unsent and more writes can join it.
+   */
   requests: number
   readonly held: Write[]
 }
 
 export class GroupCommit {
   readonly #replicas: ReplicaLogs
-  /** The runs, by the 16-bit hash of their key. */
+  /** The in-flight read-modify-writes of each key, by the key's 16-bit hash. */
   #runs = new Map<number, Run>()
 
   constructor(replicas: ReplicaLogs) {
@@ -37,8 +43,8 @@ export class GroupCommit {
   }
 
   /**
-   * Returns the entry that a key will have after its writes in flight, if a command may build on it. `inFlight` is the
-   * number of all writes in flight with the key hash `slot`.
+   * Returns the entry that a key will have after its in-flight writes, as input for the next update of the key. Returns
+   * undefined if it is unknown or too large. `inFlight` counts all in-flight writes with the key hash `slot`.
    */
   pendingEntry(command: CommandView, slot: number, inFlight: number): Entry | undefined {
     const run = this.#runs.get(slot)
@@ -48,7 +54,10 @@ export class GroupCommit {
     return isSmall && isSameKey(location, command) ? change : undefined
   }
 
-  /** Sends or holds a read-modify-write. Returns false if it is complete, because it has no replica to wait for. */
+  /**
+   * Sends a read-modify-write to the replicas, or holds it until they reply to the key's earlier writes. Returns false
+   * if the write is already complete, because it has no replica to wait for.
+   */
   add(write: Write): boolean {
     const { requests } = this.#replicas
     const run = this.#runs.get(write.slot)
@@ -62,18 +71,19 @@ export class GroupCommit {
     return true
   }
 
-  /** Records that a write has ended. If it was the last one that had been sent, sends the next group. */
+  /** Records that a write's replication has ended. After the last write of a group, sends the key's next group. */
   ended({ slot }: Write): void {
     const run = this.#runs.get(slot) as Run
     if (--run.sent > 0) return
     const { held } = run
     if (held.length === 0) {
-      // A long-lived Map would keep ended runs alive until a full garbage collection (see open-requests.ts).
+      // Replace the Map instead of emptying it, or V8 would keep its old values alive until a full garbage collection.
       if (this.#runs.size === 1) this.#runs = new Map()
       else this.#runs.delete(slot)
       return
     }
-    // A log that becomes full is sent at once, which ends the group.
+    // Send the held writes as the next group. A group must fit into one request, so stop if a replica's buffer fills up
+    // and is flushed.
     run.requests = this.#replicas.requests
     const unsent: Write[] = []
     for (; run.sent < held.length && run.requests === this.#replicas.requests; run.sent++) {
@@ -84,7 +94,7 @@ export class GroupCommit {
     for (const write of unsent) write.onReplicaResult(write, false)
   }
 
-  /** Logs a write for its replicas, and returns whether any of them has to reply. */
+  /** Appends a write to its replicas' send buffers, and returns whether it must wait for any replica. */
   #send(write: Write): boolean {
     this.#replicas.send(write, this.#replicas.of(write.location.token))
     return write.pendingReplicas > 0

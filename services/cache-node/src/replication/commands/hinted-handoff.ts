@@ -23,7 +23,9 @@ import type { Write } from './in-flight-write.ts'
 
 /** The estimated memory of a hint, not counting its key and its saved reply's value. */
 const overheadBytes = 64
-/** The largest reply of an operation or a `take` that a hint keeps for retries, because hints must stay small. */
+/**
+ * The largest reply to a Redis write or a `take` that is stored with a hint, so that the replica can answer a retry.
+ */
 export const hintedReplyBytesMax = 1_024
 /** The maximum number of hints replayed in one request. */
 const batchMax = 256
@@ -61,9 +63,9 @@ export interface HintedHandoffOptions {
 }
 
 /**
- * Returns a write's idempotency key if the stored record still includes that write, and undefined otherwise. A record
- * includes the write if both have the same version. A later record also includes an earlier increment, operation or
- * `take`, whose saved reply has its own version.
+ * Returns the idempotency key to send to a replica with a key's current record (`change`), or undefined if that record
+ * no longer reflects the given write. It does if both have the same version. A newer record also counts for an
+ * increment, Redis write or `take` with a short saved reply, because that reply carries the write's own version.
  */
 export function idempotencyKeyIn(
   change: Change,
@@ -76,7 +78,10 @@ export function idempotencyKeyIn(
   return isIncluded ? idempotencyKey : undefined
 }
 
-/** Returns the saved reply as a hint keeps it. Its value is copied, because it may be a view of a larger buffer. */
+/**
+ * Returns the write's reply to store with its hint for answering retries, or undefined if it is too large. The value is
+ * copied, because it may be a view of a larger buffer.
+ */
 function hintedReplyOf({ savedReply }: Write): Outcome | undefined {
   if (savedReply?.type !== 'hit') return savedReply
   const { value } = savedReply

@@ -33,9 +33,11 @@ export class Write implements IdempotencyKey {
   sequence = 0
   savedReply: Outcome | undefined = undefined
   dedupNumber = 0
-  /** Set if the write comes from a read-modify-write command. */
+  /**
+   * The new entry and the reply that a read-modify-write, such as an increment, computed. Undefined for plain writes.
+   */
   derived: DerivedWrite | undefined = undefined
-  /** Whether the write takes part in group commit (group-commit.ts). */
+  /** Whether the write may be replicated in one group with other updates of its key (group-commit.ts). */
   isGrouped = false
   /** The 16-bit hash of the key, by which writes.ts orders writes to the same key. */
   slot = 0
@@ -50,7 +52,7 @@ export class Write implements IdempotencyKey {
   /** The result of applying the write to the local store, or undefined until then. */
   applied: Applied | undefined = undefined
   error: RingholdError | undefined = undefined
-  /** The encoded record in a borrowed buffer, if it is too large for the replication log. */
+  /** The encoded write in its own pooled buffer, or undefined if it is small enough for the replication log. */
   largeRecord: HandedOver | undefined = undefined
 
   constructor({ token, cache, bytes, from, to, client }: CommandView, change: Change, onResult: ReplicaCallback) {

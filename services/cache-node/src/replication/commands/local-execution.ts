@@ -285,7 +285,7 @@ interface ReadCounts {
   misses: number
 }
 
-/** Counts hits and misses per cache. A full table forgets the half of the caches with the fewest reads. */
+/** Counts hits and misses per cache. When the table is full, the less-read half of the caches is dropped. */
 export class CacheReads {
   #counts = new Map<string, ReadCounts>()
   /** The cache that was read last, which saves a map lookup for consecutive reads of one cache. */

@@ -17,16 +17,18 @@ import type { Ownership } from '../ownership/ownership.ts'
 import type { DerivedWrite } from './derive.ts'
 import type { Counters } from './local-execution.ts'
 
-/** A key's entry as an operation sees it. Reading `value` may copy it out of the store, but `valueBytes` is free. */
+/**
+ * A key's entry as input to Redis commands. Reading `value` may copy it out of the store; `valueBytes` copies nothing.
+ */
 export interface OperationEntry extends Omit<Entry, 'version'> {
   readonly valueBytes: number
 }
 
-/** The time of an operation. `now` is monotonic like an entry's `expiresAt`, and `wallMs` is Unix time. */
+/** The time at which Redis commands run on a key. `now` is monotonic like `expiresAt`, and `wallMs` is Unix time. */
 export interface OperationTime {
   readonly now: number
   readonly wallMs: number
-  /** The members as the coordinator knows them at that time. It is absent if the operation runs on another node. */
+  /** Finds a member that lacks a capability, such as an older node. It is set only on the key's coordinator. */
   readonly peers?: { memberWithout(capability: number): string | undefined }
 }
 
@@ -35,12 +37,15 @@ export interface OperationResult {
   readonly isWritten: boolean
   readonly entry: OperationEntry | undefined
   readonly reply: Uint8Array
-  /** The reads that count in the node's statistics. */
+  /** The numbers of cache hits and misses to add to the node's statistics. */
   readonly hits: number
   readonly misses: number
 }
 
-/** Runs an operation's program. It must have no side effects, because the engine may discard a result and run it again. */
+/**
+ * Runs encoded Redis commands (`program`) on one key's entry. It must have no side effects, because the engine may
+ * discard the result and call it again.
+ */
 export type Operate = (program: Uint8Array, entry: OperationEntry | undefined, time: OperationTime) => OperationResult
 
 /**
@@ -59,7 +64,7 @@ export interface OperationsOptions {
   readonly operate: Operate
 }
 
-/** Runs operations on the entries of the local store. */
+/** Runs operations (Redis commands on one key, executed atomically) on the entries of the local store. */
 export class Operations {
   readonly #options: OperationsOptions
   readonly #context: ReplicationContext
@@ -78,9 +83,9 @@ export class Operations {
   }
 
   /**
-   * Runs an operation that may write, and returns its write, or its outcome if it has written nothing. `pending` is the
-   * entry that the key's writes in flight will leave. A reply that rests on those writes may only be sent after them,
-   * so if there is nothing to write, the operation must wait and run again.
+   * Runs Redis commands that may change a key. Returns the write to replicate, or just the reply if nothing changed.
+   * `pending` is the entry that the key's in-flight writes will leave. If the commands only read that entry, returns
+   * 'must-wait', because a client must not see a value before it is replicated.
    */
   derive(command: CommandView, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
     const fresh = pending && freshOf(pending, this.#context.now)
@@ -107,8 +112,8 @@ export class Operations {
   }
 
   /**
-   * Returns the key's stored entry. For a write, an entry that an invalidation in progress is about to delete counts as
-   * absent, because a new version would let it survive (see open-rounds.ts).
+   * Returns the key's stored entry. For a write, an entry that a running clear or tag invalidation is about to delete
+   * counts as absent, because rewriting it with a new version would let it survive (see open-rounds.ts).
    */
   #stored(command: CommandView): OperationEntry | undefined {
     const { store, now } = this.#context
@@ -152,7 +157,7 @@ class EntryHead implements ReadTarget {
 
 /** An entry whose value stays in the store until it is needed. It is valid only while its operation runs. */
 class StoredEntry implements OperationEntry {
-  /** Whether ordinary reads see the entry, which they do not if it is a stale value or a cached miss of `getOrSet`. */
+  /** Whether ordinary reads see the entry. It is false for the stale values and cached misses that `getOrSet` keeps. */
   readonly isFresh: boolean
   readonly valueBytes: number
   readonly contentType: string

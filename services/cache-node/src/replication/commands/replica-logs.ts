@@ -27,7 +27,7 @@ import type { Write } from './in-flight-write.ts'
 
 /** The maximum number of records in one replication request. */
 const batchMax = 1_024
-/** The size from which a record gets a pooled buffer, because garbage collection would free it too late. */
+/** Records of at least this size get a pooled buffer, because garbage collection would free their memory too late. */
 export const largeRecordBytes = 32_768
 const none: readonly Replica[] = []
 
@@ -177,7 +177,7 @@ export class ReplicaLogs {
     if (write.largeRecord === undefined) {
       encode(this.#largeWriter, write, bytes, ttlMs)
       write.largeRecord = this.#largeWriter.handOver()
-      // The key may be needed after the buffer has returned to the pool.
+      // Copy the key, because it may be needed after the record's buffer has returned to the pool.
       write.location.detach()
     }
     // Send the earlier writes first, to keep the order.
@@ -228,8 +228,8 @@ export class ReplicaLogs {
 }
 
 /**
- * Appends a write's record, and returns the offset of its key. The value of a plain set then points into the record. A
- * read-modify-write command owns its value already.
+ * Appends a write's record to `writer`, and returns the offset of its key. A plain set's value is redirected to the
+ * encoded copy, because the client's buffer will be reused. A read-modify-write already has its own copy.
  */
 function encode(writer: FrameWriter, write: Write, bytes: number, ttlMs: number | undefined): number {
   const { location, change, idempotencyKey, derived } = write

@@ -32,8 +32,8 @@ import { attemptTimeoutMs, type PendingCommand, type WaitingCommands } from './w
 
 const retryAfterMs = 1_000
 /**
- * The most commands of one client on one key that may queue up to be forwarded to a token's previous coordinator. They
- * are forwarded one at a time, so with more of them it is faster to wait for the claim.
+ * While this node takes over a ring token, it forwards commands to the previous coordinator, one at a time per client
+ * and key. If more than this many are queued, it is faster to wait for the takeover.
  */
 const behindMax = 8
 /** While peers are replying late, the extra wait for the reply to a forwarded write grows by at most this factor. */
@@ -117,8 +117,8 @@ export class Routing {
   }
 
   /**
-   * Handles a command for a token that this node is still claiming. The command goes to the token's previous
-   * coordinator, or waits until the claim completes. A command that another node forwarded here always waits.
+   * Handles a command for a ring token that this node is still taking over. The command goes to the previous
+   * coordinator, or waits until the takeover completes. A command that another node forwarded here always waits.
    */
   #awaitClaim(pending: PendingCommand): void {
     const { claims, waiting } = this.#options
@@ -192,7 +192,8 @@ export class Routing {
     }
     const coordinator = owners[0] as string
     if (pending.rank === 0) pending.firstTriedAt = now
-    // The sender has turned to this replica because it could not reach the coordinator.
+    // Probe the coordinator if it seems to be down. A ring-aware client or a peer sends a command to this replica only
+    // when it cannot reach the coordinator.
     if (pending.origin !== 'plain' || this.#peers.stateOf(coordinator) === 'unresponsive')
       this.#peers.probe(coordinator)
     if (!pending.command.isWrite && hedges.tryFirst(pending, coordinator, () => this.resume(pending))) return undefined
@@ -218,7 +219,7 @@ export class Routing {
 
   /**
    * Returns whether a command may skip an unresponsive coordinator that gossip does not suspect yet. If this node is
-   * the first replica, it needs the coordinator's permit to take over (see hedging/permits.ts).
+   * the first replica, the coordinator must have confirmed earlier that it is in sync (see hedging/permits.ts).
    */
   #mayFailOverQuickly(token: number, [coordinator = '', replica]: readonly string[]): boolean {
     if (replica === undefined || this.#peers.stateOf(coordinator) !== 'unresponsive') return false
@@ -303,7 +304,8 @@ export class Routing {
   #refused(pending: PendingCommand, owner: string, error: RingholdError): void {
     const mayBeExecuted = error.executed === 'unknown'
     if (error.code === 'RINGHOLD_WRONG_OWNER') this.#context.effects.push({ type: 'suspect-ring', member: owner })
-    // Each attempt for a plain HTTP client has its own deadline, so the next attempt may arrive in time.
+    // Retry a command that reached the owner after its deadline, if this node set that deadline on the client's behalf.
+    // The next attempt gets a new one.
     const wasTooLate = error.code === 'RINGHOLD_TIMEOUT' && pending.origin === 'plain' && !mayBeExecuted
     if (!(wasTooLate || transientCodes.has(error.code)) || (mayBeExecuted && isUnsafeToRepeat(pending)))
       this.#fail(pending, error)
@@ -353,7 +355,10 @@ export class Routing {
   }
 }
 
-/** Returns how long to wait for the reply to a forwarded write, beyond the time within which it may start. */
+/**
+ * Returns the extra time to wait for the reply to a forwarded write, so that a write that starts just before its
+ * deadline can still be replicated.
+ */
 export function replyMarginMs({ now, settings }: ReplicationContext, roundTrips: RoundTrips): number {
   return roundTrips.stretched(settings.replicaTimeoutMs, replyMarginFactor, now)
 }

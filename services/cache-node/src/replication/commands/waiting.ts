@@ -18,7 +18,7 @@ const retryAfterMs = 1_000
  * retry costs only one message.
  */
 const backoffMsMax = 100
-/** The deadline of a queued command that must fail when its turn comes. */
+/** A deadline that has always passed. It makes a queued command fail when it reaches the front of its queue. */
 const failedAt = Number.NEGATIVE_INFINITY
 
 interface ParkedCommand {
@@ -63,8 +63,8 @@ export class WaitingCommands {
   }
 
   /**
-   * Counts a command of a forwarded batch, which has no PendingCommand, against the limit. Returns false if the limit
-   * is reached.
+   * Counts a command that is forwarded in a batch against the limit on waiting commands. Returns false if the limit is
+   * reached.
    */
   admitBatched(command: CommandView): boolean {
     if (!this.#hasCapacityFor(command)) return false
@@ -76,7 +76,7 @@ export class WaitingCommands {
     for (const command of commands) this.#count(command, -1)
   }
 
-  /** Counts a command whatever the limit, as for one that was counted as part of a batch until now. */
+  /** Counts a command as waiting without checking the limit, for example because it was already admitted in a batch. */
   admitUnbatched(pending: PendingCommand): void {
     pending.isAdmitted = true
     this.#count(pending.command, 1)
@@ -249,7 +249,7 @@ function isPlainDelete(command: CommandView): boolean {
   return command.type === 'delete' && command.condition === undefined
 }
 
-/** Returns the size of a command's key and of its value or program. */
+/** Returns the size in bytes of a command's key and payload, which is its value or its encoded Redis commands. */
 export function bytesOf(command: CommandView): number {
   return command.to - command.from + (command.operation?.length ?? (command.type === 'set' ? command.value.length : 0))
 }

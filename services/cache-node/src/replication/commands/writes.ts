@@ -49,8 +49,8 @@ const slots = 65_536
  */
 const slotSeed = 0x5107
 /**
- * How long after its client was last seen waiting a write counts as late, so that its guard applies. Writes that are on
- * time skip the check, because concurrent writes of one key would keep failing it.
+ * A write counts as delayed this long after its client was last seen connected, and is then rejected if its key has
+ * changed since. Prompt writes skip that check, because concurrent writes of one key would keep failing it.
  */
 export const lateAfterMs = 50
 const retryAfterMs = 1_000
@@ -122,8 +122,8 @@ export class Writes {
   }
 
   /**
-   * Returns the entry that a key will have after its in-flight increments and operations, so that the next one can build
-   * on it. Returns undefined if the command must use the stored entry.
+   * Returns the entry that a key will have after its in-flight increments and Redis writes, as input for the next such
+   * command. Returns undefined if the command must use the stored entry.
    */
   #pendingEntry(command: CommandView): Entry | undefined {
     if (this.#size === 0 || !isGrouped(command) || command.condition !== undefined || this.#isLate(command))
@@ -135,7 +135,7 @@ export class Writes {
     // The store may hold a newer version than the last write in flight. A write that does not wait for replicas is
     // applied immediately, so it can overtake that one.
     if (last === undefined || last.version < (store.version(command, now) ?? 0)) return undefined
-    // The entry may have been deleted, cleared or invalidated since that write began.
+    // Ignore the in-flight value if its key may have been deleted, cleared or invalidated since its write began.
     if (store.isInvalidated(command.cache, last) || last.version < store.floors.dropped(command.token)) return undefined
     if (last.tags !== undefined && store.floors.mayBeInvalidated(command.cache, last.version)) return undefined
     return last.expiresAt === undefined || last.expiresAt > now ? last : undefined
@@ -174,7 +174,7 @@ export class Writes {
 
   /**
    * Starts a write. Returns its result if it waits for no replica; otherwise returns undefined and calls `done` later.
-   * Returns 'must-wait' if it must be queued after all. Throws if the write is refused.
+   * Returns 'must-wait' if in-flight writes to its key must finish first. Throws if the write is refused.
    */
   begin(command: CommandView, done: CommandCallback): CommandResult | 'must-wait' | undefined {
     const replicas = this.#options.replicas.of(command.token)
@@ -217,7 +217,10 @@ export class Writes {
     return guard !== undefined && guard.lateAt <= this.#context.now
   }
 
-  /** Returns a failed condition if the write is late, and its key was written, deleted or cleared after `since`. */
+  /**
+   * Keeps a delayed write from undoing a newer one. Returns 'condition-failed' if the write is delayed and its key was
+   * written, deleted or cleared after `since`, the version at which its client was last seen connected.
+   */
   #checkGuard(command: CommandView, since: Version): Outcome | undefined {
     if (!this.#isLate(command)) return undefined
     const { store, now } = this.#context
@@ -471,7 +474,10 @@ export class Writes {
     return type
   }
 
-  /** Ends all loads of a key that was written or deleted, and notifies the near caches that may hold it. */
+  /**
+   * Handles a written or deleted key: stops clients from storing values that they are still loading for it, and
+   * invalidates it in near caches.
+   */
   #keyChanged(location: KeyLocation): void {
     this.#leases.changed(location)
     this.#watches.changed(location)
@@ -487,7 +493,7 @@ function outcomeOf({ applied, change: { version }, derived, copies }: Write): Ou
   return derived?.outcome(version, copies) ?? { type: applied as Applied, version, copies }
 }
 
-/** Returns whether a write takes part in group commit. */
+/** Returns whether a write can be replicated in one group with other updates of its key (group-commit.ts). */
 function isGrouped({ type, operation }: CommandView): boolean {
   return type === 'increment' || operation !== undefined
 }

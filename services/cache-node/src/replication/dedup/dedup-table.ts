@@ -133,8 +133,8 @@ export class DedupTable {
     this.#heads[head] = number
     this.#clients[at] = client
     this.#sequences[at] = sequence
-    // A replica can learn the outcome of an increment or an operation together with a later value of the key, and
-    // `version` is then that value's. A retry must get the write's own version, which is in its saved reply.
+    // Prefer the version in the saved reply, because a retry must get the write's own version. On a replica, `version`
+    // may belong to a later value of the key that arrived together with this reply.
     this.#versions[at] = savedReply?.type === 'counted' || savedReply?.type === 'hit' ? savedReply.version : version
     this.#tokens[at] = token
     this.#types[at] = outcomeTypes.indexOf(type)

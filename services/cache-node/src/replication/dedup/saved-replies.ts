@@ -7,12 +7,14 @@
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 
-/** The content type of the hit that carries an operation's reply. */
+/** The content type that is used when a Redis reply is carried as the value of a cache hit. */
 export const replyType = 'application/octet-stream'
 
-/** The heap memory used by one long reply, excluding its value. */
+/** The heap memory of one saved reply that is too long for the typed arrays, excluding its value. */
 export const overheadBytes = 384
-/** The kinds of short reply. The length of a hit's value is added to `shortHit`. */
+/**
+ * The type codes of the replies that are stored in typed arrays. A hit's code is `shortHit` plus its value's length.
+ */
 const kinds = { counted: 0, created: 1, touched: 2, shortHit: 3 } as const
 const slotBytes = 16
 

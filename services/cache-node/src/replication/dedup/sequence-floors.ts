@@ -8,11 +8,11 @@
  * and wrap around.
  */
 
-/** The maximum number of clients in each of the two maps below. */
+/** The maximum number of clients in each of the two generations (current and previous) of `SequenceFloors`. */
 export const floorClientsMax = 16_384
 /**
- * How often the older of the two maps below is discarded. Sequence numbers wrap around, so a client's record must
- * expire before that client can send 2^31 more writes.
+ * How often `SequenceFloors` discards its older generation of client records. Sequence numbers wrap around, so a
+ * client's record must expire before that client can send 2^31 more writes.
  */
 export const floorKeptMs = 120_000
 

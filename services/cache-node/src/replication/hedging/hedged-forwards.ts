@@ -46,8 +46,8 @@ export class HedgedForwards {
   }
 
   /**
-   * Sends a read to a replica instead of its silent coordinator. Returns false, and does nothing, if the command must
-   * be forwarded as usual. `fallBack` is called once if the replica declines or is slow too.
+   * Sends a read straight to a replica if its coordinator has stopped replying. Returns false, and does nothing, if the
+   * command must be forwarded as usual. `fallBack` is called once if the replica declines or is slow too.
    */
   tryFirst(pending: PendingCommand, coordinator: string, fallBack: () => void): boolean {
     const replica = this.#isSilent(coordinator) ? this.#replicaFor(pending) : undefined
@@ -68,7 +68,9 @@ export class HedgedForwards {
     return true
   }
 
-  /** Hedges a forwarded command whose coordinator has not replied yet, if it is a read and the budget allows it. */
+  /**
+   * Also sends a forwarded read to a replica because its coordinator is slow, if the budget for hedged reads allows.
+   */
   slow(pending: PendingCommand, coordinator: string): void {
     const replica = pending.isAdmitted ? this.#replicaFor(pending) : undefined
     if (replica === undefined) return
@@ -80,7 +82,7 @@ export class HedgedForwards {
     this.#send(pending, replica, { onResult, onSlow: undefined })
   }
 
-  /** Returns the node to which a command's hedge can go, or undefined if the command cannot be hedged now. */
+  /** Returns the replica to send a hedged read to, or undefined if the command cannot be hedged now. */
   #replicaFor({ command, origin, token, isHedged }: PendingCommand): string | undefined {
     if (isHedged || command.type !== 'get' || origin !== 'plain') return undefined
     if (!this.#budget.allows(this.#options.counters.forwarded)) return undefined

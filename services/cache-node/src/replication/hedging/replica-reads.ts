@@ -23,8 +23,8 @@ import type { PeerEnvelope, PeerReply, PeerRequest } from '../wire/messages.ts'
  */
 export const hedgedValueBytesMax = 262_144
 /**
- * How long a replica declines hedged reads after it has stalled. That gives a coordinator time to reconnect and to
- * withdraw the replica's permit for them again.
+ * How long a replica declines hedged reads after it has stalled. It may have missed writes, and the coordinator needs
+ * time to reconnect and report that.
  */
 const suspensionMs = 2_000
 

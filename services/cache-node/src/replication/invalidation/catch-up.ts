@@ -109,7 +109,7 @@ export class CatchUp {
       version,
       ttlMs: keptUntil - now,
     }))
-    // A full page tells the peer to read on, so the clears must leave the last page short of that.
+    // Append the cache clears to the last page, but never fill it, because a full page tells the peer that more follow.
     const free = isWholeLog ? 0 : invalidationsPerPage - 1 - sent.length
     const clears = free > 0 ? this.#clears().slice(-free) : []
     return { type: 'invalidations', invalidations: [...sent, ...clears], position }

@@ -56,7 +56,7 @@ interface Clear {
  * are batched into one round.
  */
 export const invalidationRoundsMax = 8
-/** Queued requests are combined into one round until it has this many invalidations. */
+/** Queued requests are combined into one broadcast until it has this many invalidations. */
 const invalidationsPerRound = 4_096
 /** How long a node keeps gossiping a cache clear after receiving it. */
 const gossipedMs = 60_000
@@ -225,8 +225,8 @@ export class Invalidator {
 
   /**
    * Applies invalidations that were made while this node was unreachable. Just after a partition, they are marked as
-   * delivered. Otherwise they could raise this node's version floors, which would make it reject writes that have yet
-   * to arrive from the other side.
+   * delivered to all members. Dropping an undelivered invalidation later makes this node reject older entries, which
+   * would include valid writes that have yet to arrive from the other side.
    */
   #applyMissed(invalidations: readonly ReplicatedInvalidation[]): void {
     this.#apply(this.#peers.isMerging ? invalidations.map((each) => ({ ...each, isDelivered: true })) : invalidations)
@@ -291,8 +291,8 @@ export class Invalidator {
 
 /**
  * Returns the version up to which the first phase of an invalidation deletes entries. It is at least the local clock,
- * so that it covers every entry on this node. For a clear, the result avoids the id of the node that began the clear,
- * because peers would mistake such a version for the final one.
+ * so that it covers every entry on this node. A version's low bits are a node id. For a clear, they must differ from
+ * the initiator's id, or peers would mistake the version for that of the second phase.
  */
 function firstPhaseVersion({ tag, version }: ReplicatedInvalidation, clock: Version): Version {
   const local = Math.max(version, clock)

@@ -13,7 +13,7 @@ import type { ReplicatedInvalidation } from '../wire/messages.ts'
 import { broadcastMsMax } from './broadcasts.ts'
 
 interface OpenRound {
-  /** The first-phase message. All of its invalidations have the same version. */
+  /** The invalidations whose first phase has arrived. They all have the same version. */
   readonly invalidations: readonly ReplicatedInvalidation[]
   readonly version: Version
   /** This node's hybrid logical clock when the first phase arrived. */
@@ -25,7 +25,10 @@ interface OpenRound {
 export class OpenRounds {
   readonly #rounds: OpenRound[] = []
 
-  /** Records a message with invalidations. `clock` is the hybrid logical clock up to which this node applies them. */
+  /**
+   * Starts tracking a two-phase invalidation when its first phase arrives, and stops at the second. `clock` is this
+   * node's hybrid logical clock on arrival.
+   */
   note(invalidations: readonly ReplicatedInvalidation[], clock: Version, now: number): void {
     const [first] = invalidations
     if (first === undefined) return

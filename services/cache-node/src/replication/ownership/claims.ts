@@ -46,8 +46,8 @@ import type { Readiness } from './decide.ts'
 import type { Ownership } from './ownership.ts'
 
 /**
- * The longest backoff before a claim is resent to a peer that reported a different ring. It is short because views
- * converge within milliseconds, and commands are waiting for the claimed tokens.
+ * The longest backoff before a request to take over ring tokens is resent to a peer that reported a different ring. It
+ * is short because views converge within milliseconds, and commands are waiting for those tokens.
  */
 const otherRingBackoffMsMax = 80
 /**
@@ -127,8 +127,8 @@ export class Claims {
   #isSlowLogged = false
   #failbackAt = 0
   /**
-   * The ring and the number of ownership changes at the last search for tokens to fail back, if it found none. The
-   * search is skipped until one of them changes.
+   * The ring and the ownership change counter when this node last found no tokens to hand back to their regular
+   * coordinators. The search is skipped until one of the two changes.
    */
   #idleScan: { readonly ring: Ring; readonly changes: number } | undefined
 
@@ -156,7 +156,10 @@ export class Claims {
     this.#sync = sync
   }
 
-  /** Discards the unfinished claims, and claims every token that the ring assigns to this node and that it lacks. */
+  /**
+   * Discards the unfinished takeovers, and starts taking over every token that the ring assigns to this node and that
+   * it does not coordinate yet.
+   */
   restart(): void {
     this.#open.clear()
     const tokens = new TokenSet()
@@ -178,23 +181,21 @@ export class Claims {
   }
 
   /**
-   * Returns the previous coordinator, which still serves a ring token that this node has not yet asked it to release.
-   * Returns undefined once that request has been sent.
+   * Returns the node that still serves a ring token whose takeover by this node is queued. Returns undefined once the
+   * takeover has started.
    */
   holderOf(token: number): string | undefined {
     return this.#queued.has(token) ? this.#previousCoordinator(token) : undefined
   }
 
-  /**
-   * Asks the peers immediately to release a queued ring token to this node, in one batch with the queued tokens that
-   * follow it.
-   */
+  /** Starts a queued takeover of a ring token immediately, in one batch with the queued tokens that follow it. */
   sendQueuedNow(token: number): void {
     if (this.#queued.has(token)) this.#beginQueued(token)
   }
 
   /**
-   * Updates which peers must reply to the unfinished claims, after a membership change that left the ring unchanged.
+   * Updates which peers must agree to the unfinished takeovers of ring tokens, after a membership change that left the
+   * ring unchanged.
    */
   peersChanged(): void {
     const peers = new Set(this.#peers.live)
@@ -207,7 +208,7 @@ export class Claims {
     }
   }
 
-  /** Stops coordinating the given tokens, and claims again those that the ring assigns to this node. */
+  /** Stops coordinating the given tokens, and asks the peers again for those that the ring assigns to this node. */
   claimAgain(tokens: TokenSet, requiredReplies: RequiredReplies): void {
     const mine = new TokenSet()
     for (const token of tokens) {
@@ -244,8 +245,8 @@ export class Claims {
   }
 
   /**
-   * Claims tokens back from the peer `by`, which reports that it has failed over for them. Tokens acquired a moment ago
-   * are skipped, because the report may be older than the claim. The peer repeats its report if it still has them.
+   * Takes back ring tokens that the peer `by` reports having taken over in a failover. Tokens that this node acquired a
+   * moment ago are skipped, because the report may be outdated. The peer repeats it if it still has them.
    */
   handleAnnouncement(tokens: TokenSet, by: string): void {
     const { ring, now, settings } = this.#context

@@ -246,8 +246,9 @@ export class PullBatch implements Pull {
   #addUnlisted(): void {
     const { context, ownership } = this.#host
     const checked = TokenSet.of(this.#floors.map(({ token }) => token).filter((token) => this.#tokens.has(token)))
-    // Also check the unlisted keys of all ring tokens that this node coordinates. This node may have missed an
-    // overwrite, and the new value may since have expired or been evicted on the peer.
+    // After a takeover or a partition, also ask about the local keys that the peer did not list in the ring tokens
+    // coordinated here. This node may have missed an overwrite whose value has since expired or been evicted on the
+    // peer.
     if (this.purpose === 'sync' || this.#host.peers.isMerging) {
       for (const token of this.#tokens) if (ownership.holds(token)) checked.add(token)
     }

@@ -38,7 +38,7 @@ export interface EvictionNoticesOptions {
   readonly peers: PeerStates
   readonly watches: Watches
   readonly ownership: Ownership
-  /** Returns the nodes that hold entries of a syncing token without owning it. */
+  /** Returns the former owners that still hold entries of a ring token that is being copied to this node. */
   readonly formerOwnersOf: (token: number) => readonly string[]
 }
 
@@ -151,7 +151,7 @@ export class EvictionNotices {
     }
     for (const { location, version, role } of evicted) {
       // Tell near caches to drop the evicted entry, because a later delete by prefix would no longer find the key here.
-      // Do so for replica entries too, because the store's roles may be outdated just after a takeover.
+      // Include entries evicted as a replica, because the store may not know yet that this node now coordinates them.
       this.#watches.changed(location)
       this.#highest = Math.max(this.#highest, version)
       if (role === 'replica') this.#highestAsReplica = Math.max(this.#highestAsReplica, version)

@@ -161,9 +161,8 @@ export class PullFilter {
   pullMethod(token: number): TokenPull['by'] {
     const { store } = this.#context
     const isBlank = !this.#ownership.holds(token) && !this.#evictions.hasEvictedAsReplica
-    // Count local tombstones as entries, because a pull of all records would transfer them again. The exception is a
-    // token whose tombstones are replaced by a minimum version (a version floor), because its tombstones are not
-    // transferred.
+    // Count local tombstones as entries, because a pull of all records would transfer them again. Leave them out if
+    // some were dropped early, because the token's tombstones are then not transferred at all.
     const { entries } = this.#floorExchange.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
     return isBlank && entries === 0 ? 'pages' : 'keys'
   }

@@ -22,7 +22,7 @@ export interface Pull {
 
 /** A request to pull the entries of one ring token from a peer. */
 export interface TokenPull extends Pull {
-  /** The last digest of the ring token that the peer to pull from has reported. */
+  /** The source peer's most recent digest of the ring token. */
   readonly digest: TokenDigest
   /**
    * 'pages' transfers all records, for a token that is empty here. 'keys' lists keys first and transfers only the
@@ -67,7 +67,7 @@ export class PullQueue {
   }
 
   /**
-   * Removes and returns one batch of pull requests of the same priority, skipping the ring tokens in `busy`. Newly
+   * Removes and returns one batch of queued pulls of the same priority, skipping the ring tokens in `busy`. Newly
    * acquired tokens are synced in ascending order. Key scans visit tokens in the same order, so a scan can follow the
    * sync instead of waiting for its end.
    */

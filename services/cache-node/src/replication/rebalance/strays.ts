@@ -28,8 +28,8 @@ import type { RecordApplier } from './record-applier.ts'
  */
 const backoffMsMin = 2_000
 /**
- * The shorter cleanup delays for a node that has left the ring and exits as soon as the new owners have all of its
- * entries.
+ * The minimum and maximum delay between cleanup attempts on a leaving node. They are short, because the node cannot
+ * exit until it has confirmed that the new owners have all of its entries.
  */
 const leavingBackoffMsMin = 300
 const leavingBackoffMsMax = 600
@@ -63,7 +63,7 @@ export class Strays {
   #currentRound: StrayRound | undefined
   #backoffMs = 0
   #dueAt = 0
-  /** The batches of no longer owned ring tokens that remain to be checked in the current cleanup pass. */
+  /** The batches of formerly owned ring tokens that remain to be checked in the current cleanup pass. */
   #batches: StrayBatch[] = []
   #droppedInPass = 0
 
@@ -105,7 +105,7 @@ export class Strays {
     this.#droppedInPass = 0
   }
 
-  /** Checks the remaining batches of no longer owned ring tokens one after another, and then ends the cleanup pass. */
+  /** Checks the remaining batches of formerly owned ring tokens one after another, and then ends the cleanup pass. */
   #nextRound(): void {
     const batch = this.#batches.pop()
     if (batch === undefined) return void this.#endPass()
@@ -130,8 +130,8 @@ export class Strays {
   }
 
   /**
-   * Returns whether this node no longer owns a token, but still has entries to hand over, or a version floor (the
-   * minimum version that replaces dropped tombstones).
+   * Returns whether this node no longer owns a ring token, but still has something to hand over: entries, or the
+   * version up to which it has dropped tombstones.
    */
   #isStray(token: number): boolean {
     const { store } = this.#context
@@ -408,8 +408,8 @@ export class StrayRound {
   }
 
   /**
-   * Drops the ring tokens that have no live entries left here, after sending every owner their version floors. A floor
-   * is the minimum version that replaces a token's dropped tombstones.
+   * Drops the ring tokens that have no live entries left here. First tells every owner the version up to which this
+   * node has deleted keys in each token, so that those deletes are not forgotten.
    */
   #handOverFloors(digests: readonly TokenDigest[], rank: number, dropped: number): void {
     const { store } = this.#context

@@ -32,7 +32,9 @@ const unknown = { entries: 0, low: -1, high: -1 }
 const noPeers: readonly string[] = []
 
 interface SyncState {
-  /** The groups of peers from which the ring token's entries remain to be pulled, starting with the current group. */
+  /**
+   * The peers from which the ring token's entries remain to be pulled, in order. Peers with equal digests are grouped.
+   */
   readonly sources: SyncSource[]
   /**
    * Fallback groups of peers, used only if a preferred peer is lost. Their entries may be outdated or already evicted
@@ -56,7 +58,7 @@ interface PendingKeyFetch {
   readonly location: KeyLocation
   readonly done: (isFetched: boolean) => void
   readonly until: number
-  /** The attempt number, which selects among peers that hold the same entries. */
+  /** The number of failed attempts so far. Each retry asks the next of the peers that hold the same entries. */
   readonly attempt: number
 }
 
@@ -514,7 +516,9 @@ export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>):
   return byToken
 }
 
-/** Returns whether two digests describe the same entries and have the same version floor. */
+/**
+ * Returns whether two digests describe the same entries, and agree on the version below which absent keys are deleted.
+ */
 export function isEqual(a: Omit<TokenDigest, 'token'>, b: Omit<TokenDigest, 'token'>): boolean {
   return a.floor?.version === b.floor?.version && a.entries === b.entries && a.low === b.low && a.high === b.high
 }

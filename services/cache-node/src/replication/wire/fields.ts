@@ -267,7 +267,7 @@ export class FieldReader {
   }
 
   /**
-   * Reads digests up to the end of the frame, and attaches to each one the version floor of its token from `floors`.
+   * Reads ring token digests up to the end of the frame, and attaches to each the item of `floors` with the same token.
    */
   digests(floors: readonly TokenFloor[] = []): TokenDigest[] {
     const floorOf = new Map(floors.map((floor) => [floor.token, floor]))

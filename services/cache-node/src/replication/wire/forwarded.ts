@@ -1,6 +1,7 @@
 /**
- * Encodes and decodes forwarded commands. Each is a client frame, and an operation's program precedes it in a frame of
- * its own. Only peers may send that frame, because the node that has the client's connection authorizes the program.
+ * Encodes and decodes forwarded commands, each as a frame of the client protocol. Redis commands travel in an extra
+ * frame (the program) before a get or set. Only peers may send that frame, because permissions are checked by the node
+ * that the client is connected to.
  */
 import {
   type ByteCommand,
@@ -26,7 +27,7 @@ export function writeForwarded(writer: FrameWriter, command: ByteCommand, sendin
   writeCommand(writer, command, sending)
 }
 
-/** Returns the program of a command that is an operation, and undefined for any other. */
+/** Returns the encoded Redis commands that a command carries, or undefined if it carries none. */
 export function operationOf(command: ByteCommand): Uint8Array | undefined {
   return command instanceof CommandView ? command.operation : undefined
 }
@@ -46,7 +47,10 @@ export class ForwardedReader extends FrameReader {
     return true
   }
 
-  /** Decodes the only command in `frames`. It is a plain object, unless it is an operation or `client` is not 0. */
+  /**
+   * Decodes the single command in `frames`. Returns a CommandView if it carries Redis commands or a client id, and
+   * otherwise a plain object.
+   */
   onlyCommand(frames: Uint8Array, client: number): ByteCommand {
     this.feed(frames)
     const operation = this.#toCommand()
@@ -55,7 +59,7 @@ export class ForwardedReader extends FrameReader {
     return Object.assign(new CommandView().read(this, this.#names), { operation, client })
   }
 
-  /** Advances to the frame of the next command, and returns the program that precedes it, if there is one. */
+  /** Advances to the next command's frame. Returns the encoded Redis commands (the program) that precede it, if any. */
   #toCommand(): Uint8Array | undefined {
     this.#advance()
     const program = this.type === programFrame ? this.rest() : undefined

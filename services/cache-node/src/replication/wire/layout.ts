@@ -57,7 +57,7 @@
  */
 export const messageBytesMax = 16_777_216
 
-/** The frame type numbers of peer messages. A number's meaning never changes, so 73 and 104 stay unused. */
+/** The frame type numbers of peer messages. The retired numbers 73 and 104 must not be reused. */
 export const peerFrames = {
   command: 64,
   apply: 65,
@@ -87,7 +87,7 @@ export const peerFrames = {
   answers: 108,
 } as const
 
-/** The type of the nested frame that holds the program of an operation. */
+/** The type of the nested frame that carries encoded Redis commands to their key's coordinator. */
 export const programFrame = 63
 
 /**
@@ -107,7 +107,10 @@ export const frameFlags = {
   stale: 2,
   /** On a command: a hedged read. It shares its bit with `invalidations`, which commands do not have. */
   hedge: 8,
-  /** On a command: a guard against a delayed write. It shares its bit with `ring`, which commands do not have. */
+  /**
+   * On a command: it carries a version that keeps it from undoing newer writes if it is delayed. The flag shares its
+   * bit with `ring`, which commands do not have.
+   */
   guard: 64,
 } as const
 

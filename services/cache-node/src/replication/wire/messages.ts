@@ -38,7 +38,10 @@ export type KeyVersion = KeyReference & {
   readonly isTombstone?: boolean
 }
 
-/** One node's version floor for a ring token, as sent to peers. store/version-floors.ts explains the concept. */
+/**
+ * The version below which a node treats a ring token's absent keys as deleted, as sent to peers. This version floor
+ * replaces tombstones that were dropped early (see store/version-floors.ts).
+ */
 export interface TokenFloor {
   readonly token: number
   /**
@@ -51,7 +54,7 @@ export interface TokenFloor {
    * at least `version`.
    */
   readonly dropped: Version
-  /** The time until the sender's floors end, in milliseconds. */
+  /** The remaining lifetime of this record on the sender, in milliseconds. */
   readonly ttlMs: number
 }
 
@@ -99,7 +102,7 @@ export type PeerRequest =
   /**
    * Forwards a command to its token's coordinator. With `failover`, the sender could not reach the coordinator and asks
    * a replica to forward the command or to take over the token. With `hedge`, it asks a replica to answer a read from
-   * its own copy. `guard` is that of `CommandView`, with the time until it applies.
+   * its own copy. With `guard`, a write delayed beyond `leftMs` fails if its key has changed since `version`.
    */
   | {
       readonly type: 'command'
@@ -135,7 +138,10 @@ export type PeerRequest =
       readonly type: 'claim'
       readonly ring: string
       readonly tokens: TokenSet
-      /** Always set. Without it, a peer of version 0.2.0 puts its whole invalidation log into the reply. */
+      /**
+       * Says that the sender fetches the tag invalidation log separately. It is always true, because a peer of version
+       * 0.2.0 would otherwise put its whole log into the reply.
+       */
       readonly readsInvalidationLog?: boolean
     }
   /**
@@ -203,7 +209,7 @@ export type PeerRequest =
 
 /**
  * The paging fields of a reply with keys or entries. `cursor` is where the next page begins. The last page has no
- * cursor, and carries the version floors of the requested tokens.
+ * cursor, and its `floors` give the version below which absent keys count as deleted in each ring token.
  */
 export interface PageEnd {
   readonly cursor: number | undefined

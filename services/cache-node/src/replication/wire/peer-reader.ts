@@ -48,7 +48,7 @@ const requestsWithKeys: ReadonlySet<number> = new Set([
 ])
 /** The reply types that are fully processed on arrival, so their bytes need not be retained. */
 const transientReplies: ReadonlySet<number> = new Set([peerFrames.applied, peerFrames.records])
-/** A forwarded set of at least this size stays in the receive buffer. */
+/** A forwarded `set` command of at least this many bytes is used directly from the receive buffer, without a copy. */
 const borrowedBytesMin = 65_536
 /** The offset of the type in a frame's header. */
 const typeAt = 8
@@ -184,7 +184,7 @@ export class PeerReader extends FrameReader {
   #command(clock: Version): PeerRequest {
     const client = this.#has(frameFlags.idempotencyKey) ? this.#fields.number() : 0
     const guard = this.#has(frameFlags.guard) && { guard: { version: this.#fields.number(), leftMs: this.u32() } }
-    // The engine copies a set's value into the replicas' logs, so a large one need not be copied here too.
+    // Leave a large `set` in the receive buffer, because replication copies its value anyway.
     const isBorrowed =
       client !== 0 && this.end - this.at >= borrowedBytesMin && this.bytes[this.at + typeAt] === frameTypes.set
     if (!isBorrowed) this.keep()

@@ -66,7 +66,10 @@ const withoutIdempotencyKey = { client: 0, sequence: 0, leftMs: 0, reserved: 0 }
 const noEnvelope: PeerEnvelope = { from: '', incarnation: 0, clock: 0 }
 
 export class PeerWriter extends FrameWriter {
-  /** The capability bits of the peer (see capabilities.ts). A field that needs a new bit must check them. */
+  /**
+   * The protocol features that the peer supports, as bits (see capabilities.ts). Check them before writing a field that
+   * older versions cannot read.
+   */
   peerCapabilities = 0
   /** The request id and sender header (envelope) of the message being encoded. */
   #id = 0
@@ -176,7 +179,7 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  /** Appends a peer frame that wraps the outcome or error in `#inner`. */
+  /** Appends the reply to a forwarded command: a peer frame that wraps the command's outcome or error. */
   #answer(reply: Extract<PeerReply, { type: 'outcome' | 'refused' }>): boolean {
     const start = this.length
     this.#begin('answer', 0)
@@ -185,7 +188,10 @@ export class PeerWriter extends FrameWriter {
     return this.#endAround(start)
   }
 
-  /** Ends the message at `start`, which has client frames nested in it. Removes it and returns false if it is too large. */
+  /**
+   * Finishes the peer frame that begins at offset `start` and wraps client frames. If it is too large, removes it and
+   * returns false.
+   */
   #endAround(start: number): boolean {
     const fits = this.length - start <= messageBytesMax
     if (fits) this.end(start)
@@ -229,7 +235,10 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  /** Encodes the reply to a claim. Drops the oldest deduplication entries if the frame would be too long. */
+  /**
+   * Encodes the reply that hands ring tokens over to a peer. Drops the oldest deduplication entries if the frame would
+   * be too long.
+   */
   #released(reply: Extract<PeerReply, { type: 'released' }>): boolean {
     const { held, digests, dedupEntries: entries = [], invalidations = [], invalidationLogEnd } = reply
     const entriesBytes = entries.reduce(

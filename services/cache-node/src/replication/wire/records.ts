@@ -185,7 +185,7 @@ export class RecordReader {
     view.tags = (flags & recordFlags.tags) === 0 ? undefined : reader.view(reader.u16())
     this.#readKey(view.location, cacheChars, keyBytes)
     view.contentType = this.#contentTypes.read(reader, contentTypeChars)
-    // This also throws if the key runs past the end of the frame.
+    // The bounds check of the value also covers the key before it, which was read without one.
     view.value = reader.view(valueBytes)
     return true
   }
