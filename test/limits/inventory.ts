@@ -107,7 +107,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/resp/scripts/eval': {
     'invalid and oversized calls are refused': ['resp/commands/scripts#scriptArgumentsMax'],
-    'a script with several keys runs on the one that it accesses': ['resp/scripts/script-host#keySearchWorkMax'],
+    'a script with several keys runs on the one that it accesses': ['resp/eval/script-host#keySearchWorkMax'],
     'other clients are served between slow scripts, however those arrive': ['resp/scripts/fairness#slowWorkMax'],
     'scripts cannot flood the log': ['resp/scripts/script-log#scriptLogLinesMax'],
   },

@@ -4,7 +4,20 @@ import type { CommandResult, DeferredResult } from '../../replication/commands/c
 import type { Operate } from '../../replication/commands/operation.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Scans } from '../../scans/scans.ts'
-import type { ScriptHost } from '../scripts/script-host.ts'
+import type { Script } from '../lua/script.ts'
+import type { Turns } from '../scripts/fairness.ts'
+import type { ScriptSharing } from '../scripts/sharing.ts'
+import type { Request } from '../wire/request.ts'
+
+/** What the script commands of all connections share. */
+export interface Scripts {
+  readonly sharing: ScriptSharing
+  readonly turns: Turns
+  /** Throws if scripts are turned off. */
+  checkEnabled(): void
+  /** Returns the index of the key that a call with several keys accesses first. */
+  findKey(script: Script, request: Request): number
+}
 
 /** The interface through which Redis commands use their node. */
 export interface Backend {
@@ -22,7 +35,7 @@ export interface Backend {
   readonly tokenOf: (key: { readonly bytes: Uint8Array; readonly from: number; readonly to: number }) => number
   /** Runs an encoded batch of Redis commands on a given entry locally, as the key's coordinator would. */
   readonly operate: Operate
-  readonly scripts: ScriptHost
+  readonly scripts: Scripts
   /** Returns a version that is at least as high as that of every write that this node has seen. */
   readonly version: () => Version
   /** Returns the node's monotonic time in milliseconds. */

@@ -6,7 +6,6 @@
  * The source is left out unless the coordinator has reported that it lacks the script.
  */
 import type { FrameWriter } from '@ringhold/sdk/protocol'
-import type { Script } from '../lua/script.ts'
 import { CommandError, notAnInteger } from './errors.ts'
 import { latin1Of, type Request } from './request.ts'
 
@@ -19,7 +18,7 @@ const shaAt = 3
 const headBytes = shaAt + shaChars
 
 export interface ScriptCall {
-  readonly script: Script
+  readonly script: { readonly sha: string; readonly source: Uint8Array }
   /** The argument index of the key that the script runs on, or 0 if the script has no keys. */
   readonly keyAt: number
   /** Whether the script may write, was called as read-only, or has a caller without the permission to write. */
@@ -49,7 +48,7 @@ export function sourceIn(request: Request): Uint8Array {
 }
 
 /** Decodes the key index and the write permission of a script call. The caller has already looked up `script`. */
-export function readScriptCall(request: Request, script: Script): ScriptCall {
+export function readScriptCall(request: Request, script: ScriptCall['script']): ScriptCall {
   const { bytes } = request
   const from = request.from(1)
   const keyAt = (bytes[from + 1] as number) | ((bytes[from + 2] as number) << 8)

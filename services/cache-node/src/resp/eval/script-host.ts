@@ -1,17 +1,18 @@
 /** Runs Lua scripts on this node, and holds the script cache and the CPU budgets that all connections share. */
 import type { KeyState } from '../commands/key-state.ts'
+import type { Scripts } from '../execution/backend.ts'
 import { ScriptAbort, scriptWorkMax } from '../lua/limits.ts'
 import { compileScript, runScript } from '../lua/runtime.ts'
 import { type Script, scriptOf } from '../lua/script.ts'
+import { quickWork, SlowBudget, Turns } from '../scripts/fairness.ts'
+import type { ScriptLog } from '../scripts/script-log.ts'
+import type { ScriptSharing } from '../scripts/sharing.ts'
 import { CommandError } from '../wire/errors.ts'
 import { type Program, scriptFlags, Unexecuted } from '../wire/program.ts'
 import type { Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 import { firstKeyAt, keysEndOf, readScriptCall, shaIn, sourceIn } from '../wire/script-call.ts'
-import { quickWork, SlowBudget, Turns } from './fairness.ts'
 import { callInner, innerCommandOf, isSameArgument, keylessReplyOf } from './inner-commands.ts'
-import type { ScriptLog } from './script-log.ts'
-import type { ScriptSharing } from './sharing.ts'
 
 /** The CPU budget for the dry run that finds which of its `KEYS` a script uses. If exceeded, `KEYS[1]` is assumed. */
 export const keySearchWorkMax = 1_000_000
@@ -25,7 +26,7 @@ export interface ScriptHostOptions {
   readonly log: ScriptLog
 }
 
-export class ScriptHost {
+export class ScriptHost implements Scripts {
   readonly sharing: ScriptSharing
   readonly turns = new Turns()
   readonly #options: ScriptHostOptions
