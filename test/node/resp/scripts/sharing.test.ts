@@ -56,10 +56,22 @@ test('a node that joins is sent all scripts', async (t) => {
 })
 
 test('a silent node fails a flush, and delays other commands only briefly', async (t) => {
-  t.capture(second.scripts.sharing.server, 'answer')
+  const { server } = second.scripts.sharing
+  const withheld = t.capture(server, 'answer')
   const commands = ['SCRIPT FLUSH', `EVALSHA ${returning(0).sha} 0`, 'SCRIPT LOAD return']
   const replies = await Promise.all(commands.map((command) => new RedisClient(t, first.respPort).one(command)))
   t.match(replies, [/n2 did not confirm/, /^-NOSCRIPT/, /^[0-9a-f]{40}$/])
+
+  const misses = await one.all(...new Array<string>(5).fill(`EVALSHA ${returning(0).sha} 0`))
+  t.match(misses, new Array(5).fill(/^-NOSCRIPT/))
+  const answers = withheld.args()
+  // The flush has two rounds, and one more request may be catching the node up.
+  t.ok(answers.length <= commands.length + 2, 'further unknown scripts do not wait for the silent node')
+
+  withheld.restore()
+  for (const answer of answers) server.answer(...answer)
+  const sha = plant(second, 8)
+  await until(async () => (await one.one(`EVALSHA ${sha} 0`)) === 8, 'the node is asked again after it has answered')
 })
 
 test('the cache evicts the least recently used script, and EVAL never evicts a loaded one', async (t) => {

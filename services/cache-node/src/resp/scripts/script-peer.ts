@@ -17,6 +17,8 @@ export function absorb(cache: ScriptCache, message: ScriptMessage): void {
 
 export class ScriptPeer {
   readonly name: string
+  /** Whether a request to the peer has timed out, and the peer has not answered since. `tick` probes such a peer. */
+  isUnresponsive = false
   readonly #cache: ScriptCache
   readonly #link: PeerLink<ScriptMessage, ScriptMessage>
   readonly #requests = new Map<number, (result: LinkResult<ScriptMessage>) => void>()
@@ -45,6 +47,7 @@ export class ScriptPeer {
     this.#link.send(id, { clock, flushedAt, scripts, wanted })
     const result = await new Promise<LinkResult<ScriptMessage>>((resolve) => this.#requests.set(id, resolve))
     this.#requests.delete(id)
+    if (result.type !== 'failed') this.isUnresponsive = false
     if (result.type === 'reply') {
       this.#flushedAt = Math.max(this.#flushedAt, result.message.flushedAt)
       absorb(this.#cache, result.message)
@@ -78,7 +81,7 @@ export class ScriptPeer {
   }
 
   #isBehind(): boolean {
-    return this.#unsent.size > 0 || this.#flushedAt < this.#cache.flushedAt
+    return this.isUnresponsive || this.#unsent.size > 0 || this.#flushedAt < this.#cache.flushedAt
   }
 
   async #sendPages(): Promise<Delivery> {

@@ -73,10 +73,14 @@ export class ScriptSharing {
     )
   }
 
-  /** Copies scripts into the cache from any node that has them. */
+  /**
+   * Copies scripts into the cache from any node that has them.
+   * Skips unresponsive peers, because each unknown script in a pipeline would otherwise wait for its own timeout.
+   */
   async fetch(shas: readonly string[]): Promise<void> {
     const areFound = (): boolean => shas.every((sha) => this.cache.peek(sha) !== undefined)
-    if (!areFound()) await this.#broadcast((peer) => peer.exchange([], shas), areFound)
+    if (areFound()) return
+    await this.#broadcast(async (peer) => (peer.isUnresponsive ? 'failed' : peer.exchange([], shas)), areFound)
   }
 
   /** Removes all scripts from all nodes. Rejects if a member has not confirmed that. */
@@ -136,7 +140,10 @@ export class ScriptSharing {
         clearTimeout(timer)
         resolve([...silent])
       }
-      const timer = setTimeout(finish, sharingMsMax)
+      const timer = setTimeout(() => {
+        for (const peer of silent) peer.isUnresponsive = true
+        finish()
+      }, sharingMsMax)
       const sent = [...silent].map(async (peer) => {
         const delivery = await send(peer)
         if (delivery !== 'failed') silent.delete(peer)
