@@ -461,7 +461,7 @@ export class Cache<Value = unknown> {
       failed.set(keys[index] as string, failure)
       isAwaited ||= ackOf(command) !== 'none'
       failOpen &&= ackOf(command) === 'none' || (ownSettings?.get(command) ?? settings).failOpen
-      // If a key occurs twice in the call, one of its commands may have succeeded.
+      // Keep a result that exists even though the key failed: a key can occur twice in the call, and succeed once.
       return value === undefined ? whenUnreachable : value
     })
     const error = new RingholdPartialError(failed, values)

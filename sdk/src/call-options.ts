@@ -133,8 +133,8 @@ export function entrySettingsOf({ timeoutMs, signal, failOpen }: CallOptions, ca
 }
 
 /**
- * Returns the settings for a call on a whole cache or on one node. Such a call fails open only if its own options say
- * so.
+ * Returns the settings for a call on a whole cache or on one node. Such a call does not inherit `failOpen` from the
+ * cache.
  */
 export function strictSettingsOf(options: CallOptions, cache: CallSettings): CallSettings {
   return { ...callSettingsOf(options, cache), failOpen: options.failOpen === true }

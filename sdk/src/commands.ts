@@ -288,7 +288,7 @@ export function takeCommand({ cache, limits }: Target, key: unknown, options: Ta
 
 /** Builds the set command for one entry of setMany. The entry's options override the call's. */
 export function setCommandOf(target: Target, entry: SetEntry, options: SetOptions): CountedSet {
-  // Destructuring a string would split it into characters.
+  // Require an array, because the destructuring below would also accept a string and split it into characters.
   if (!Array.isArray(entry)) {
     throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: 'an entry must be [key, value] or [key, value, options]' })
   }

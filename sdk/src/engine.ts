@@ -244,7 +244,7 @@ export class Engine implements CallDependencies {
   #deleteLate(command: DeleteCommand): Promise<unknown> {
     const settings = { timeoutMs: this.settings.timeoutMs, signal: undefined, failOpen: true }
     const call = new Call(this, command, () => undefined)
-    // Bypass the per-key queue, because the queued calls are waiting for this delete.
+    // Bypass the queue that orders the calls on this key, because they are waiting for this retry of a failed delete.
     call.skipsQueue = true
     return new Promise((resolve) => call.begin(settings, resolve, resolve))
   }

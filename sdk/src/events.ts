@@ -23,7 +23,7 @@ export interface RingholdEvents {
    * them.
    */
   error: [error: RingholdError]
-  /** A delete that failed open was queued for a retry, completed or abandoned. */
+  /** A delete whose failure was hidden by `failOpen` has been queued for a background retry, completed or abandoned. */
   lateDelete: [change: LateDelete]
   /** The client is closed. */
   close: []

@@ -141,7 +141,7 @@ async function tryOnce<T>(
   const ttlMs = options.ttlMs ?? (entry === undefined ? target.ttlMs : entry.ttlMs)
   const condition = version === undefined ? { ifAbsent: true } : { ifVersion: version }
   const { tags = entry?.tags } = options
-  // A hash stays a hash, because its Redis clients could not read it as JSON.
+  // If the entry is a Redis hash, store the new value as a hash too. Redis clients could not read its fields from JSON.
   const { contentType = entry?.contentType === hashType ? hashType : undefined } = options
   const stored = contentType === hashType ? storedHashOf(value) : value
   const command = setCommand({ ...target, ttlMs }, key, stored, { ...options, tags, contentType, ...condition })

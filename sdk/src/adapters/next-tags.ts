@@ -63,7 +63,7 @@ interface Marker extends Invalidation {
  * one is dropped.
  */
 export const pendingTagsMax = 10_000
-/** The TTL that stands for "never expires" and overrides a cache's default TTL: ten years, which all nodes accept. */
+/** Ten years, which all nodes accept as a TTL. It stands for "never expires", and overrides a cache's default TTL. */
 export const foreverMs = 315_576_000_000
 const retryMs = 250
 const clockKey = 'clock:'
@@ -75,7 +75,7 @@ export class TagInvalidations {
    * process.
    */
   readonly #pending = new Map<string, Marker>()
-  /** The in-flight writes of invalidation markers, by tag. Only first attempts are tracked, not retries. */
+  /** For each tag, the in-flight write that records its invalidation in the cache. Retries are not tracked. */
   readonly #marking = new Map<string, Promise<unknown>>()
   #isRetrying = false
 
@@ -83,7 +83,10 @@ export class TagInvalidations {
     this.#cache = cache
   }
 
-  /** Advances the logical clock and returns its time, or undefined if the fleet is unreachable. */
+  /**
+   * Advances the fleet-wide logical clock by writing to a shared key. Returns the version of that write as the new
+   * time, or undefined if the fleet is unreachable.
+   */
   async tick(): Promise<number | undefined> {
     const result = await this.#cache.set(clockKey, new Uint8Array(), { failOpen: true })
     return result.stored ? result.version : undefined
@@ -116,7 +119,10 @@ export class TagInvalidations {
     if (!this.#isRetrying && this.#pending.size > 0) void this.#retry()
   }
 
-  /** Returns how invalidations of the tags affect an entry. The result is 'unknown' if a marker could not be read. */
+  /**
+   * Returns how invalidations of the tags affect an entry. The result is 'unknown' if a tag's invalidation record could
+   * not be read.
+   */
   async stateOf(tags: readonly string[], entry: Creation): Promise<'fresh' | 'stale' | 'expired' | 'unknown'> {
     const { invalidations, isComplete } = await this.#invalidationsOf(tags)
     const later = invalidations.filter((invalidation) => isAfter(invalidation, entry))

@@ -101,8 +101,8 @@ export function cacheHandler(cache: Cache): new (context?: HandlerContext) => Pa
       const { tags = [], cacheControl } = context
       const storedKey = this.#storedKeyOf(key)
       const prerendered = await this.#relationToPrerendered(key, value, context)
-      // Write invalidation markers, so that the previous page stays invalid even if the new page is evicted or cannot
-      // be stored.
+      // Invalidate the previous page through internal tags, so that it is not served again even if the new page is
+      // evicted or cannot be stored.
       const markers: string[] = []
       if (isPageKey(key) && this.#context._requestHeaders?.['x-prerender-revalidate']) markers.push(onDemandTagOf(key))
       if (prerendered === 'replaced') {
@@ -140,8 +140,8 @@ export function cacheHandler(cache: Cache): new (context?: HandlerContext) => Pa
         outdated.add(storedKey)
         return null
       }
-      // Serve the prerendered page even if the invalidation markers could not be read. Rendering the page again may
-      // need input that was available only at build time.
+      // Serve the prerendered page even if the invalidation records of its tags could not be read. Rendering the page
+      // again may need input that was available only at build time.
       prerenderedValues.add(page.value)
       return state === 'stale' ? asStale(page) : page
     }
@@ -264,8 +264,8 @@ async function write(
   entry: { readonly version?: number | undefined },
   { tags, expire }: { readonly tags: readonly string[]; readonly expire: number | undefined },
 ): Promise<void> {
-  // The entry has no logical time if the fleet was unreachable a moment ago. Do not store it, because it could not be
-  // ordered relative to invalidations.
+  // An entry has no version if the fleet was unreachable a moment ago. Do not store it, because readers could not tell
+  // whether it is older or newer than a tag invalidation.
   if (entry.version === undefined) return
   if (typeof expire === 'number' && expire <= 0) return void (await cache.delete(key, { failOpen }))
   const ttlMs = typeof expire === 'number' ? Math.min(Math.ceil(expire * 1000) || foreverMs, foreverMs) : undefined

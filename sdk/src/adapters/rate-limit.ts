@@ -20,7 +20,7 @@ interface WindowCount {
 
 const noWindow: WindowCount = { current: 0, ttl: 0 }
 
-/** Adds to a counter, and starts its window if it has none. A window lasts at least one millisecond. */
+/** Adds to a rate limit counter. A new counter expires after `windowMs`, but lasts at least one millisecond. */
 async function count(cache: Cache, key: string, { by = 1, windowMs }: { by?: number; windowMs: number }) {
   const { value, ttlMs, created } = await withTtl(Math.max(windowMs, 1), (ttlMs) => cache.increment(key, by, { ttlMs }))
   // NaN means that the fleet is unreachable and the call failed open. Treat the request as the first in its window.
@@ -180,7 +180,7 @@ function answer(result: Promise<WindowCount>, done: CountCallback): void {
 }
 
 interface FlexibleCount extends WindowCount {
-  /** Whether this call started the window. */
+  /** Whether this call created the counter, and so started a new rate limit window. */
   readonly created?: boolean
 }
 

@@ -72,7 +72,8 @@ export function sessionStore<Base extends EventEmitter = EventEmitter>(
   }
 
   async function read(id: string): Promise<Session | null> {
-    // The libraries modify the session, but a value from a near cache is shared and frozen.
+    // Clone the session, because the session middleware modifies it, and a value from a near cache is shared and
+    // frozen.
     const session = structuredClone(await cache.get<Session>(id)) ?? null
     if (typeof session === 'object' && session !== null) markStored(id, session)
     return session

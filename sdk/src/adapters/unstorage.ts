@@ -50,7 +50,7 @@ export interface UnstorageDriver {
 }
 
 export function ringholdDriver(options: UnstorageOptions): UnstorageDriver {
-  // The driver's own client connects on its first call.
+  // Create a client if the application passed no cache. It connects lazily, on its first call.
   const own = options.cache ? undefined : new Ringhold(clientOptionsOf(options))
   const cache = options.cache ?? (own as Ringhold).cache(options.name ?? 'unstorage', { nearCache: options.nearCache })
   const prefix = prefixOf(options.base)

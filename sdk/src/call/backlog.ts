@@ -5,10 +5,10 @@
 import type { Command } from '../protocol/index.ts'
 import { isWrite, keyIdOf } from './key-order.ts'
 
-/** A command that is waiting for its turn in a batch. */
+/** A command of a multi-key call that has not started yet because of the in-flight limits. */
 export interface WaitingCommand {
   readonly command: Command
-  /** Starts the command ahead of its turn. Does nothing if it has been started already. */
+  /** Starts the command now, regardless of the in-flight limits. Does nothing if it has been started already. */
   start(): void
 }
 

@@ -21,8 +21,9 @@ import type { ResultDecoder } from './result-decoder.ts'
 /** How long a batch waits before checking again when other calls have used up the client's in-flight limit. */
 const capacityPollMs = 10
 
-/** Maximum number of commands (and, below, bytes of values) that one batch has in flight. */
+/** Maximum number of commands that one batch has in flight. */
 export const batchInFlightMax = 1_000
+/** Maximum total size of the values that one batch has in flight, in bytes. */
 const batchInFlightBytesMax = 4_194_304
 
 /**
@@ -38,7 +39,7 @@ export interface BatchOptions<C extends Command, R> extends ManyOptions {
   readonly settings: CallSettings
   /** Per-command overrides of `settings`. */
   readonly ownSettings?: ReadonlyMap<C, CallSettings> | undefined
-  /** The number of keys that needed no command, which `onProgress` counts as done. Default: 0. */
+  /** The number of keys that are already done, such as near cache hits. `onProgress` includes them. Default: 0. */
   readonly doneBefore?: number | undefined
   readonly read: (outcome: OutcomeOf<C>, command: C) => R
 }
@@ -111,25 +112,21 @@ class Batch<C extends Command, R> implements WaitingBatch {
   readonly #dependencies: CallDependencies
   readonly #settings: CallSettings
   readonly #ownSettings: BatchOptions<C, R>['ownSettings']
-  /**
-   * `#next` is the index of the next call to start. `#started` counts the started calls, including those that were
-   * started early to keep a key's commands in order.
-   */
+  /** The index of the next call to start. */
   #next = 0
+  /** The number of started calls, including those that were started early to keep a key's commands in order. */
   #started = 0
   #inFlight = 0
   #bytesInFlight = 0
   readonly #onProgress: ManyOptions['onProgress']
   readonly #doneBefore: number
-  /**
-   * Whether the in-flight limits have made the batch wait. `#delayedCalls` holds the calls in flight that were started
-   * after such a wait.
-   */
+  /** Whether the in-flight limits have made the batch wait. */
   #hasWaited = false
+  /** The calls in flight that were started after the batch first had to wait. */
   readonly #delayedCalls = new Set<Call<C, R>>()
   /**
-   * Set when the batch times out. The remaining commands are started with this aborted signal, so they fail at once
-   * with its reason.
+   * An already aborted signal, which exists once the batch has timed out. The remaining commands are started with it,
+   * so they fail at once.
    */
   #timedOut: AbortSignal | undefined
   #isBeginning = false
@@ -231,7 +228,7 @@ class Batch<C extends Command, R> implements WaitingBatch {
     return hasTimedOut ? { ...settings, signal: this.#timedOut } : settings
   }
 
-  /** Returns whether a command has the timeout of the whole call. An entry of `setMany` can have its own. */
+  /** Returns whether a command uses the batch's timeout, and not one of its own as an entry of `setMany` can. */
   #sharesTimeout({ timeoutMs }: CallSettings): boolean {
     return timeoutMs === this.#settings.timeoutMs
   }

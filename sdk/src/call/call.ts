@@ -36,8 +36,9 @@ export interface Counters {
   timeouts: number
   /** Number of commands that ended with an error. */
   failures: number
-  /** Number of reads that were sent to a replica because the coordinator was slow, and how many the replica won. */
+  /** Number of reads that were sent to a replica because the coordinator was slow. */
   hedgedReads: number
+  /** Number of hedged reads that the replica answered before the coordinator did. */
   hedgeWins: number
 }
 
@@ -94,11 +95,9 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   dueMs = 0
   earlier: Timed | undefined = undefined
   later: Timed | undefined = undefined
-  /**
-   * The node that the current attempt was sent to, or undefined between attempts. `routes` and `sentMs` record the ring
-   * that was used and the send time.
-   */
+  /** The node that the current attempt was sent to, or undefined between attempts. */
   endpoint: Endpoint | undefined = undefined
+  /** The topology and ring by which the current attempt was routed. */
   routes: Routes | undefined = undefined
   sentMs = 0
   /** The ring token of the key, or -1 if the call began before the client had a topology. */
@@ -117,11 +116,11 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   attempts: RetryHistory = noAttempts
   lastError: RingholdError | undefined = undefined
   mayHaveRun = false
-  /** The per-key queue that this call has entered, if any. */
+  /** The queue that keeps this call in order with other calls on its key during retries, if it has joined one. */
   queue: KeyQueue<Call> | undefined = undefined
   /**
-   * Set for the background retry of a failed delete. Such a call bypasses the queue that orders the calls on its key,
-   * because the queued calls are waiting for this delete.
+   * Whether this call is the background retry of a failed delete. Such a call bypasses the queue that orders the calls
+   * on its key, because the queued calls are waiting for this delete.
    */
   skipsQueue = false
   /** The call's result, once it has succeeded. */
@@ -151,7 +150,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
 
   /**
    * Starts the call. Exactly one of `resolve` and `reject` is called when it ends. `inBatch` skips the checks that a
-   * multi-key call makes itself: the in-flight limits, and the order with the keys of other multi-key calls.
+   * multi-key call makes itself: that the in-flight limits allow the call, and that earlier commands on its key have
+   * started.
    */
   begin(
     settings: CallSettings,
@@ -309,8 +309,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   #isOnAllOwners(outcome: Outcome | undefined): boolean {
     if (outcome === undefined || outcome.type === 'accepted') return false
     const copies = 'copies' in outcome ? outcome.copies : undefined
-    // Without a number of copies, a hit comes from a `take` or `getAndTouch`, whose change may not have reached all
-    // owners. Any other outcome without that number has changed nothing.
+    // If the reply does not say how many nodes stored the write, the write changed nothing, unless the reply is a hit.
+    // A hit comes from `take` or `getAndTouch`, whose change may not have reached all owners.
     if (copies === undefined) return outcome.type !== 'hit'
     return copies >= (this.routes?.ring.ownersPerToken ?? 0)
   }
@@ -338,8 +338,9 @@ export class Admission {
   #idle: Waiters | undefined
   readonly #callsMax: number
   readonly #bytesMax: number
-  /** Number of calls in flight. `bytes` is the total size of their values. */
+  /** Number of calls in flight. */
   calls = 0
+  /** Total size of the values of the calls in flight. */
   bytes = 0
 
   constructor(callsMax: number, bytesMax: number) {

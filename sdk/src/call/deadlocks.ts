@@ -15,7 +15,7 @@ import { RingholdError } from '../protocol/index.ts'
 const running = new Map<string, Task>()
 let runs = 0
 
-/** Work that other calls can wait for: the load of a key, or the updates of a key. */
+/** A vertex of the wait-for graph that detects deadlocks: the `getOrSet` load of a key, or its `update` calls. */
 export class Task {
   /** The tasks that this one is waiting for, each with the number of calls that wait. */
   #awaited: Map<Task, number> | undefined

@@ -21,7 +21,7 @@ export interface HedgingOptions {
   readonly fleet: Fleet
   readonly counters: Counters
   readonly lateDeletes: LateDeletes
-  /** Sends a call on its normal route. */
+  /** Sends a call without hedging, which normally means to its key's coordinator. */
   readonly route: (call: Call) => void
 }
 
@@ -35,8 +35,8 @@ export class Hedging {
   }
 
   /**
-   * Sends a new read to a replica instead of its silent coordinator. Returns false, and does nothing, if the call must
-   * take its normal route. The call also takes that route later if the replica declines or is slow too.
+   * Sends a new read straight to a replica if its coordinator is unresponsive, and returns whether it did so. If the
+   * replica declines or is slow too, the read is then routed as usual.
    */
   tryFirst(call: Call, coordinator: Endpoint): boolean {
     if (!this.#isSilent(coordinator, call.sentMs)) return false
@@ -55,7 +55,7 @@ export class Hedging {
   slow(call: Call): void {
     const { fleet } = this.#options
     const { hedge, command } = call
-    // A lease request can wait for another client, so its delay says nothing about the node.
+    // Ignore a slow lease request. It may be waiting for another client's lease, so the node need not be slow.
     if (command.type === 'lease') return
     if (hedge !== undefined) {
       if (hedge.isPending) hedge.endpoint.connection.ping()
@@ -175,7 +175,7 @@ export class Hedge implements Attempt {
     this.#pay()
   }
 
-  /** Sends the call on its normal route, unless that has happened already. */
+  /** Stops relying on the replica alone: also routes the read to its coordinator, unless that has happened already. */
   fallBack(): void {
     const route = this.#route
     if (route === undefined) return

@@ -37,7 +37,9 @@ export interface OrderedCall {
   /** The position of this call in the order in which the client started its calls. */
   readonly number: number
   readonly command: Command
-  /** The index of the list that contains the call, or -1 if none does. */
+  /**
+   * The index of the linked list of in-flight calls (chosen by ring token) that holds this call, or -1 if none does.
+   */
   list: number
   previous: this | undefined
   next: this | undefined
@@ -143,15 +145,15 @@ function isTouch(command: Command): command is TouchCommand {
   return command.type === 'touch' || command.type === 'get-and-touch'
 }
 
-/** Records an executed write in the earlier writes to its key that are still in flight. */
+/** Marks the earlier in-flight writes to the same key as overtaken by `call`, so that their retries cannot undo it. */
 function markOvertaken(call: OrderedCall, outcome: Outcome): void {
   const { command } = call
   const overtaker = { command, outcome }
   for (let other = call.previous; other !== undefined; other = other.previous) {
     if (!isWrite(other.command) || !hasSameKey(other.command, command)) continue
     const known = other.overtaker?.command
-    // If this write is already marked as overtaken, so are all earlier ones. Stopping here avoids walking the whole
-    // list for a hot key.
+    // If `other` is already marked as overtaken, so are all earlier ones. Stopping here avoids walking the whole list
+    // for a hot key.
     if (known !== undefined && (commutes(known, command) || !commutes(other.command, known))) return
     other.overtaker = overtaker
   }

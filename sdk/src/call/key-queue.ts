@@ -33,7 +33,7 @@ export interface KnownRoute<C> {
 
 /**
  * How a call's wait in the queue ended. `'alone'`: the call must now choose a node itself. `'sent'`: the queue has sent
- * the call to the node that answered the leader. `'ended'`: the call timed out or was aborted.
+ * the call to the node that has just answered an earlier call on the key. `'ended'`: the call timed out or was aborted.
  */
 export type WaitResult = 'alone' | 'sent' | 'ended'
 
@@ -44,13 +44,15 @@ export class KeyQueue<C extends QueuedCall> {
   throttledAtMs = Number.NEGATIVE_INFINITY
   readonly #readsInFlight = new Set<C>()
   readonly #writesInFlight = new Set<C>()
-  /** The writes whose attempt has failed, and which have not called `wait()` or `leave()` yet. */
+  /** The writes whose attempt has failed, and which have neither been queued for a retry nor ended yet. */
   readonly #failedWrites = new Set<C>()
   /** The reads that have failed at least once, and have not ended yet. */
   readonly #failedReads = new Set<C>()
   readonly #waiting: { readonly call: C; readonly resolve: (result: WaitResult) => void }[] = []
   readonly #onDrained: () => void
-  /** The call that was released last. If a node answers it, the waiting calls are sent to that same node. */
+  /**
+   * The call that most recently left the queue to be sent. If a node answers it, the waiting calls go to that node too.
+   */
   #leader: C | undefined
   #isDrained = false
 
@@ -59,7 +61,7 @@ export class KeyQueue<C extends QueuedCall> {
     this.#onDrained = onDrained
   }
 
-  /** Adds a call as in flight. The calls that conflict with it wait until it calls `wait()` or `leave()`. */
+  /** Registers a call as in flight. Conflicting calls on the key wait until it ends or is queued for a retry. */
   enter(call: C): void {
     if (call.command.type === 'get') this.#readsInFlight.add(call)
     else if (isWrite(call.command)) this.#writesInFlight.add(call)

@@ -46,7 +46,10 @@ export class LateDeletes {
     this.#options = options
   }
 
-  /** Returns the pending delete that must complete before the given command is sent, or undefined if there is none. */
+  /**
+   * Returns an earlier delete of the command's key that has failed and must be retried first, or undefined if there is
+   * none.
+   */
   before(command: { readonly cache: string; readonly key: string }): DeleteCommand | undefined {
     if (this.#commands.size === 0) return undefined
     const late = this.#commands.get(keyIdOf(command))

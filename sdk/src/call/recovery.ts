@@ -54,8 +54,8 @@ export interface RecoveryOptions {
  */
 const bypassAfterMs = 600
 /**
- * An older node can refuse one pipelined write and execute the next. After such a node has refused a key because of its
- * rate limit or load, the key's writes are therefore sent one at a time for this long.
+ * How long a key's writes are sent one at a time after an older node has refused one because of its rate limit or load.
+ * Such a node can refuse one pipelined write and execute the next, which would reorder them.
  */
 const throttledForMs = 2_000
 
@@ -103,8 +103,8 @@ export class Recovery {
       queue.lastError = call.lastError
       if (isRateLimit(failure.error) || failure.error.code === 'RINGHOLD_OVERLOADED') queue.throttledAtMs = now()
     }
-    // A retry is safe only if every node that could receive it deduplicates writes. A new client may not have completed
-    // its handshakes with them yet.
+    // Before retrying a write that may have run, complete the handshakes with all nodes. They show whether every node
+    // deduplicates writes, which makes the retry safe.
     if (call.mayHaveRun && !isIdempotent(call.command)) await fleet.handshakeAll()
     if (call.isCancelled) return
     const ringNow = fleet.routes?.ring.checksum ?? ''
@@ -229,8 +229,8 @@ export class Recovery {
     const { budget, counters } = this.#options
     const { endpoint, lastError: cause, settings } = call
     const delay = cause ?? call.queue?.lastError
-    // Report the rate limit instead of a timeout, unless the last attempt was sent early enough to give the node half
-    // of the call's time.
+    // If rate limiting delayed the call, report that instead of a timeout, unless the last attempt still had at least
+    // half of the timeout left.
     if (isRateLimit(delay) && (endpoint === undefined || call.leftMs < settings.timeoutMs / 2))
       return isSent ? withUnknownOutcome(delay) : delay
     if (endpoint !== undefined) {

@@ -19,8 +19,8 @@ export const tokensPerMs = 2
 export class RetryBudget {
   tokens = tokensMax
   /**
-   * The time up to which the refill has been credited. When the budget runs out, it is set to `refillDelayMs` in the
-   * future. It is undefined while the budget has not run out.
+   * The time from which the next refill of the token bucket is calculated. It is undefined until the budget runs out,
+   * and is then set `refillDelayMs` into the future.
    */
   #filledUntil: number | undefined
 

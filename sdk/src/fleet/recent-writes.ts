@@ -4,14 +4,22 @@
  * prevents hedged reads of a few other keys.
  */
 
-/** How long a key is not hedged after a write with missing copies. By then the coordinator has caught up or is gone. */
+/**
+ * How long a key is not read from a replica after a write that may have missed one. By then the coordinator has updated
+ * its replicas or is gone.
+ */
 export const incompleteWriteMs = 5_000
-/** The number of groups of ring tokens. One more group holds the writes that began before the ring was known. */
+/**
+ * Writes are tracked in this many buckets, by ring token. An extra bucket is for writes whose token is not known yet.
+ */
 const groups = 4_096
 
 export class RecentWrites {
   readonly #inFlight = new Uint32Array(groups + 1)
-  /** For each group, the time until which it is not hedged. It is allocated on first use. */
+  /**
+   * For each bucket of ring tokens, the time until which its keys must not be read from a replica. It is allocated on
+   * first use.
+   */
   #blockedUntil: Float64Array | undefined
 
   /** Records the start of a write. `token` is -1 if the ring is not known yet. */

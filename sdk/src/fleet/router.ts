@@ -17,7 +17,7 @@
 import { type RingholdError, ringOf, type Topology } from '../protocol/index.ts'
 import type { Ring } from '../ring/index.ts'
 
-/** Maximum number of nodes that a call tries in one round. */
+/** Maximum number of nodes that a call tries before it backs off. */
 export const candidatesMax = 3
 /**
  * Maximum number of redirects (421) that a call follows without backing off. Beyond that, it waits for the nodes to
@@ -40,11 +40,11 @@ export function routesOf(topology: Topology): Routes {
 
 /** The retry history of a call. */
 export interface RetryHistory {
-  /** Names of the nodes that have failed in the current round. */
+  /** Names of the nodes on which the call has failed since its last backoff. */
   readonly failedNodes: readonly string[]
   /**
-   * The node that gets a second attempt in this round after a lost connection, because an idle connection may have been
-   * closed just as the command was sent.
+   * The node that is being tried a second time after a lost connection. It gets that second chance because an idle
+   * connection may have been closed just as the command was sent.
    */
   readonly retriedNode: string | undefined
   readonly redirects: number
@@ -57,7 +57,7 @@ export const noAttempts: RetryHistory = { failedNodes: [], retriedNode: undefine
 /** The router's choice for the next attempt: send to a node, or back off. */
 export type Step =
   | { readonly type: 'send'; readonly node: string; readonly isDirect: boolean }
-  /** Every candidate in this round has failed or has an open circuit breaker. */
+  /** Every node that the call could try has just failed or has an open circuit breaker. */
   | { readonly type: 'backoff' }
 
 /** The fields of a call that the router uses. */
@@ -106,7 +106,7 @@ function otherCandidate(ring: Ring, token: number, isUsable: (node: string) => b
   return undefined
 }
 
-/** An attempt that ended without an outcome. */
+/** Describes why an attempt to send a command to a node has failed. */
 export interface Failure {
   /**
    * `'refused'`: the command was not sent. `'lost'`: the connection broke after it was sent. `'reply'`: the node
@@ -176,7 +176,7 @@ export function decide(failure: Failure, context: RetryContext): Decision {
   }
 }
 
-/** Returns the backoff at the end of a round: capped exponential backoff with full jitter. */
+/** Returns the decision to wait before the next retry, using capped exponential backoff with full jitter. */
 export function backoffOf(attempts: RetryHistory, random: number): Extract<Decision, { type: 'backoff' }> {
   const longestMs = Math.min(backoffMaxMs, backoffBaseMs * 2 ** attempts.backoffs)
   const next = { ...noAttempts, redirects: attempts.redirects, backoffs: attempts.backoffs + 1 }

@@ -29,7 +29,10 @@ export async function loadBatch(
   return keys.map((key) => valueByKey.get(key))
 }
 
-/** Returns the values in the order of `keys`, or the order in which the loader put the keys if that is ambiguous. */
+/**
+ * Calls the loader, and returns its values in the order of `keys`. If the loader has reordered the keys, so that its
+ * values cannot be matched to them, it returns that new key order instead.
+ */
 async function callOnce(
   keys: readonly string[],
   loader: (keys: string[]) => unknown,

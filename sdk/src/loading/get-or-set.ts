@@ -208,8 +208,8 @@ function reorderedWarning(cache: string): string {
 }
 
 /**
- * How many failed loads of other callers a call waits for before it loads a key itself. Without a limit, callers of a
- * failing source would each wait for all the others in turn.
+ * The most times that a call waits for another caller's load of a key and sees it fail. The call then loads the key
+ * itself. Without a limit, callers of a failing data source would each wait for all the others in turn.
  */
 const failedJoinsMax = 2
 
@@ -229,7 +229,7 @@ class Caller {
     this.#begunAt = begunAt
   }
 
-  /** Reads the keys from the near cache or the fleet, and sets their `found`. */
+  /** Reads the keys from the near cache or the fleet, and stores each result in the key's `found` field. */
   async read(keys: readonly RequestedKey[]): Promise<void> {
     const { context, settings } = this.#request
     const { engine, near } = context
@@ -246,7 +246,7 @@ class Caller {
     for (const [at, requested] of remote.entries()) requested.found = found[at]
   }
 
-  /** Returns the values of keys that have been read, by key. */
+  /** Returns each key's value: the one that the cache read found if it is usable, and otherwise a newly loaded one. */
   async valuesOf(keys: readonly RequestedKey[]): Promise<ReadonlyMap<string, unknown>> {
     const { context, settings } = this.#request
     const { loads } = context.engine
@@ -270,7 +270,10 @@ class Caller {
     }
   }
 
-  /** Serves the values that need no waiting, and starts or joins loads. Returns the loads to wait for. */
+  /**
+   * Accepts the cached values that are still usable, and starts or joins a load for each key that needs one. Returns
+   * the loads that the call must wait for.
+   */
   #join(keys: readonly RequestedKey[]): Map<RequestedKey, Flight> {
     const { context, settings } = this.#request
     const { staleMs, staleIfErrorMs, errorBackoffMs, tags } = settings
@@ -320,9 +323,9 @@ class Caller {
   }
 
   /**
-   * Returns whether this call shares the error of a failed load, instead of loading the key itself. It always shares
-   * the error of its own load. It shares another caller's only if both asked for just this key, and its own load would
-   * have failed in the same way.
+   * Returns whether this call should reject with the error of a failed load, instead of loading the key itself. That is
+   * always so for its own load. For another caller's load, both must be single-key calls, and this call's load must be
+   * expected to fail in the same way.
    */
   #shares({ by, cause }: LoadFailure): boolean {
     if (by === this.#request) return true
@@ -347,12 +350,15 @@ function isWithin(found: Found, staleMs: number): boolean {
   return found instanceof Object && found.value !== undefined && found.freshMs > -staleMs
 }
 
-/** Freezes a JSON value if the cache has a near cache, so that the application sees no difference from a hit there. */
+/** Freezes a JSON value if a near cache is enabled, for consistency with near cache hits, which are always frozen. */
 function shared({ near }: CacheContext, value: unknown, contentType: string): unknown {
   return near !== undefined && contentType === jsonType && !Object.isFrozen(value) ? frozen(value) : value
 }
 
-/** Emits the failure of a read as `error`, because the value can still be loaded. Rethrows an abort or a close. */
+/**
+ * Reports a failed cache read as an `error` event instead of throwing, because the loader can still supply the value.
+ * Rethrows the error if the call was aborted or the client closed.
+ */
 function readFailed(engine: Engine, error: unknown): 'unreachable' {
   if (!(error instanceof RingholdError) || error.code === 'RINGHOLD_CLOSED') throw error
   engine.events.emit('error', error)

@@ -24,7 +24,7 @@ export const renewEveryMs = 500
 /** How long a node keeps a lease request waiting while another client has the lease. */
 export const waitMs = 500
 
-/** The reply to a lease command, or the reason why there is none. */
+/** The node's reply to a lease command, or the error if the command failed. */
 export type LeaseReply = OutcomeOf<LeaseCommand>['type'] | RingholdError
 
 /**
@@ -58,8 +58,8 @@ export class Lease {
   readonly #seen: Condition
   #coordinator: Endpoint | undefined
   /**
-   * Whether the coordinator can track a load whose client does not hold the lease, and so reject its value if the key
-   * changes meanwhile. The client assumes that it can, until it refuses such a request.
+   * Whether the coordinator also tracks the loads of clients that did not get the lease, so that it can reject a loaded
+   * value whose key has changed meanwhile. This is assumed until the coordinator refuses such a request.
    */
   #hasRecords: boolean
   /** Whether the client has stopped waiting for the holder of the lease. */
@@ -88,7 +88,7 @@ export class Lease {
     return this.isRecorded && this.#engine.fleet.coordinatorOf(this.#base.key) !== this.#coordinator
   }
 
-  /** Whether the coordinator checks tags when the lease is renewed or released. */
+  /** Whether renewing or releasing the lease also checks that the value's tags were not invalidated during the load. */
   get checksTags(): boolean {
     return this.#hasRecords
   }
@@ -107,7 +107,10 @@ export class Lease {
     return this.#hasRecords ? command : { ...command, ttlMs: leaseMs }
   }
 
-  /** Handles the reply to `request`, and returns the next step: run the loader, request again, or read again. */
+  /**
+   * Handles the node's reply to a lease request, and returns what to do next: run the loader, request the lease again,
+   * or read the key again.
+   */
   answered(reply: LeaseReply): 'load' | 'request' | 'read' {
     if (reply === 'condition-failed') return 'read'
     if (reply === 'held') return this.#isDoneWaiting ? 'load' : 'request'
@@ -130,12 +133,18 @@ export class Lease {
     return 'load'
   }
 
-  /** Returns the command that renews the lease, or takes it if it is free. It fails if the load was invalidated. */
+  /**
+   * Returns the command that renews the lease, or takes it if it is free. It fails if the key was changed or
+   * invalidated during the load.
+   */
   renewal(tags: Uint8Array | undefined): LeaseCommand {
     return { ...this.release(tags), ttlMs: leaseMs }
   }
 
-  /** Returns the command that ends the load without a value. It fails if the load was invalidated. */
+  /**
+   * Returns the command that releases the lease without storing a value. It fails if the key was changed or invalidated
+   * during the load.
+   */
   release(tags: Uint8Array | undefined): LeaseCommand {
     return { ...this.#base, condition: this.condition, tags: this.#hasRecords ? tags : undefined }
   }

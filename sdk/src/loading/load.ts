@@ -88,7 +88,7 @@ interface Loaded {
   readonly write: SetCommand | DeleteCommand | undefined
 }
 
-/** The delay before the next lease request if a node answered 'held' without waiting. */
+/** The delay before requesting a lease again, if the node replied at once that another client holds it. */
 const backoffMs = 50
 
 /** Loads the keys, and passes each result to the callers that wait for it. It never rejects. */
@@ -189,13 +189,13 @@ function callLoader(
 }
 
 /**
- * Renews each lease of a batch from the moment it is granted until the loader ends. If a renewal shows that a load was
- * invalidated, callers that cannot use its value stop waiting for it.
+ * Keeps renewing the leases on the keys that are being loaded, until the loader returns. If a renewal shows that a key
+ * has changed meanwhile, callers that need the newer value stop waiting for this load.
  */
 class Renewals {
   readonly #request: LoadRequest
   readonly #loads = new Set<Load>()
-  /** The loads whose last renewal has not been answered yet. */
+  /** The loads whose last lease renewal has not been answered yet. */
   readonly #inFlight = new Set<Load>()
   #timer: NodeJS.Timeout | undefined
 

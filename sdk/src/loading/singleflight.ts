@@ -135,7 +135,9 @@ type KeyOfCache = Pick<GetCommand, 'cache' | 'key'>
 /** The loads of one client. */
 export class Loads {
   readonly #keys = new Map<string, Readers>()
-  /** When the reload of a stale value last failed, with that value's version. The oldest failure comes first. */
+  /**
+   * For each key, when reloading its stale value last failed, and that value's version. The oldest failure comes first.
+   */
   readonly #failures = new Map<string, { readonly version: Version; readonly atMs: number }>()
 
   /** Registers a reader of a key. The caller must call `leave` when it has finished. */

@@ -18,7 +18,7 @@ export class AwakeClock {
     this.#stepMaxMs = stepMaxMs
   }
 
-  /** Converts a real timestamp to awake time, in milliseconds. */
+  /** Converts a real timestamp to this clock's time, which excludes event-loop stalls. Both are in milliseconds. */
   at(now: number): number {
     return Math.min(now - this.#asleep, this.#ticked + this.#stepMaxMs)
   }

@@ -76,7 +76,7 @@ export class NearCaches {
     return near
   }
 
-  /** Advances the logical clock and returns the new time. */
+  /** Advances the logical clock that orders requests and invalidations, and returns the new time. */
   next(): number {
     return ++this.logicalTime
   }

@@ -26,8 +26,8 @@ export const capabilities = {
   /** A trace frame can attach a W3C trace context to the next command. */
   traces: 256,
   /**
-   * Peers fetch the tag invalidations that they missed. They also exchange version floors, which are minimum versions
-   * that replace dropped tombstones.
+   * Peers fetch the tag invalidations that they missed. They also exchange version floors: minimum versions for
+   * replicated entries, which keep deleted keys from returning after their tombstones are dropped.
    */
   floors: 512,
   /**
@@ -37,17 +37,27 @@ export const capabilities = {
    */
   exactReplies: 1_024,
   /**
-   * A lease command can record a load that outlasts its lease or has none, and can check tags. A scan for a clear also
-   * lists stale values and keys that are being loaded, and a scan for a backup lists stale values.
+   * A node tracks the `getOrSet` loads of clients that hold no lease, and can check whether a load's tags were
+   * invalidated. Key scans can include stale values (for a clear or a backup) and keys that are being loaded (for a
+   * clear).
    */
   loads: 2_048,
   /** An invalidation message for a near cache can list the hashes of the invalidated tags. */
   tagWatches: 4_096,
-  /** A replica answers hedged reads, peers exchange the permits for them, and a client can report a silent node. */
+  /**
+   * A replica answers hedged reads, coordinators tell their replicas which ring tokens they may serve such reads for,
+   * and a client can report an unresponsive node.
+   */
   hedges: 8_192,
-  /** A node accepts `resume` frames, and then does not let a client's commands overtake one that it has refused. */
+  /**
+   * After refusing a command, a node also refuses the client's later commands on that key until the client sends a
+   * `resume` frame. This keeps them in order with the retry.
+   */
   orderedRefusals: 16_384,
-  /** Peers accept batches of forwarded commands, operations on one key, and guards against delayed writes. */
+  /**
+   * Peers accept batches of forwarded commands, and programs that run atomically on one key. They can also reject a
+   * delayed write whose key has changed meanwhile.
+   */
   operations: 32_768,
 } as const
 

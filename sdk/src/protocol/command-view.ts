@@ -75,19 +75,17 @@ export class CommandView {
   lease = 0
   waitMs = 0
   loadMs: number | undefined = undefined
-  /**
-   * The client id, which together with `sequence` forms a write's idempotency key. Both are 0 if absent. `sentMs` and
-   * `leftMs` are the send time and the remaining time, on the sender's clock.
-   */
+  /** The client id, which together with `sequence` forms a write's idempotency key. Both are 0 if absent. */
   client = 0
   sequence = 0
+  /** The send time of a write, on the sender's clock. The write must start within `leftMs` of it. */
   sentMs = 0
   leftMs = 0
   /** The deadline for starting the command, in milliseconds on the node's monotonic clock. */
   dueAt: number = Number.POSITIVE_INFINITY
   /**
-   * A version chosen in advance for a forwarded write that the other node may already have executed. It is lower than
-   * any version from that node, so repeating the write cannot overwrite newer data. 0 means that none was chosen.
+   * The version to use when retrying a forwarded write that may already have been executed, or 0 if there is none. It
+   * was chosen before the first attempt, so the retry cannot overwrite newer data.
    */
   reserved = 0
   /**
@@ -96,13 +94,13 @@ export class CommandView {
    */
   caller: { readonly destroyed: boolean } | undefined = undefined
   /**
-   * A program that the coordinator runs on the key's entry instead of this get or set. Only nodes create and send such
-   * commands, which they call operations.
+   * Encoded instructions, such as a Redis APPEND, that the coordinator runs atomically on the key's entry instead of
+   * this get or set. Only nodes create and send them.
    */
   operation: Uint8Array | undefined = undefined
   /**
-   * Keeps a delayed write from undoing later ones. From the monotonic time `lateAt` on, the write fails like a condition
-   * if its key has changed after `version`. Only nodes set and send it.
+   * A precondition that keeps a delayed write from undoing later ones. If the write runs at or after `lateAt`
+   * (monotonic clock), it fails if the key has changed since `version`. Only nodes set and send it.
    */
   guard: { readonly version: number; readonly lateAt: number } | undefined = undefined
 

@@ -360,10 +360,15 @@ export function withUnknownOutcome(error: RingholdError): RingholdError {
   return error.executed === 'unknown' ? error : new RingholdError(error.code, { ...error.facts, executed: 'unknown' })
 }
 
-/** The wording of the `outcomeForgotten` errors of version 0.2.0 and earlier, whose nodes do not send that field. */
+/**
+ * Matches the messages with which nodes up to version 0.2.0 say that they have forgotten a retried write's result.
+ * Those nodes do not send the `outcomeForgotten` field.
+ */
 const forgottenDetail = /^(the write is older than|an earlier attempt has executed) /
 
-/** Returns whether the JSON of an error that a node has sent means `outcomeForgotten`. */
+/**
+ * Returns whether a node's JSON error says that it no longer remembers the result of a retried write's first attempt.
+ */
 export function saysOutcomeForgotten({ code, detail, outcomeForgotten }: Readonly<Record<string, unknown>>): boolean {
   if (typeof outcomeForgotten === 'boolean') return outcomeForgotten
   return code === 'RINGHOLD_OWNER_TIMEOUT' && typeof detail === 'string' && forgottenDetail.test(detail)

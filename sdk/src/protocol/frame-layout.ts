@@ -148,7 +148,7 @@ export const headBytes = 10
 /** Size of the fixed fields between a command's frame header and its cache name, in bytes. */
 export const commandHeadBytes = 4
 
-/** The bit of an increment's `which` byte that makes each of its operands an i128 instead of an i64. */
+/** The flag in an increment frame which says that its operands are 128-bit instead of 64-bit integers. */
 export const wideOperands = 8
 
 /** Size of a write's sequence number, send time and remaining time, in bytes. */

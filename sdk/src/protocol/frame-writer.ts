@@ -13,11 +13,9 @@ import { headBytes, lengthBytes } from './frame-layout.ts'
 const capacityDefault = 16_384
 /** A buffer that has grown beyond this many bytes is discarded when the writer is cleared. */
 const capacityKept = 1_048_576
-/**
- * After `take()`, the writer reuses the rest of its buffer if at least `remainderMin` bytes are left. A buffer larger
- * than `remainderOfMax` is not reused, because its rest would keep all of it in memory.
- */
+/** After `take()`, the writer reuses the free end of its buffer only if at least this many bytes are left. */
 const remainderMin = 8_192
+/** The largest buffer whose free end is reused. Reusing a part of a buffer keeps all of it in memory. */
 const remainderOfMax = 65_536
 const two32 = 4_294_967_296
 /**

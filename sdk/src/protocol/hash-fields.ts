@@ -44,7 +44,9 @@ export function hashJsonOf(fields: HashFields): string {
   return `{${members.join()}}`
 }
 
-/** Returns the stored form of a plain object of strings, bytes and numbers. Throws RINGHOLD_BAD_VALUE for any other. */
+/**
+ * Encodes a plain object of strings, bytes and numbers as a Redis hash. Throws RINGHOLD_BAD_VALUE for any other value.
+ */
 export function storedHashOf(object: unknown): Uint8Array {
   const isPlain = Object.prototype.toString.call(object) === '[object Object]'
   const fields = isPlain ? Object.entries(object as object).filter(([, value]) => value !== undefined) : []
@@ -68,7 +70,8 @@ function nameOf(bytes: Buffer, from: number, to: number): string {
 }
 
 function nameBytesOf(name: string): Uint8Array {
-  // Latin-1 keeps the low byte of each character, which undoes the escaping.
+  // In a binary field name, the characters U+F780 to U+F7FF stand for the bytes 0x80 to 0xFF. Encoding as Latin-1
+  // restores those bytes, because it keeps the low byte of each character.
   const bytes = Buffer.from(name, hasEscape.test(name) ? 'latin1' : 'utf8')
   if (nameOf(bytes, 0, bytes.length) === name) return bytes
   throw bad(`the field name ${quoted(name)} has a lone surrogate, or one of the reserved characters U+F780 to U+F7FF`)

@@ -9,16 +9,18 @@
 import { hashFieldsMax } from './limits.ts'
 
 export const hashType = 'application/vnd.ringhold.hash'
-/** The size of the length that precedes each name and each value. */
+/** The size in bytes of the length prefix before each field name and each value in an encoded Redis hash. */
 export const hashItemHeadBytes = 4
 
-/** Returns the offset after the name or value whose length is stored at `at`. */
+/** Returns the end offset of the length-prefixed field name or value that starts at `at`. */
 export function hashItemEnd(hash: Uint8Array, at: number): number {
   const low = (hash[at] as number) | ((hash[at + 1] as number) << 8) | ((hash[at + 2] as number) << 16)
   return at + hashItemHeadBytes + ((low | ((hash[at + 3] as number) << 24)) >>> 0)
 }
 
-/** Returns the number of fields, or undefined if the bytes are malformed. It does not compare the names. */
+/**
+ * Returns the number of fields in an encoded hash, or undefined if it is malformed. Duplicate names are not detected.
+ */
 export function countHashFields(hash: Uint8Array): number | undefined {
   let items = 0
   let at = 0

@@ -4,7 +4,10 @@
  */
 import type { Limits } from './limits.ts'
 
-/** The longest key that is shortened. A longer string is probably a value that was passed as the key by mistake. */
+/**
+ * The longest key that is accepted and shortened with a hash. A longer string is probably a value that was passed as
+ * the key by mistake.
+ */
 export const longKeyBytesMax = 1_048_576
 /** The length of the `#` and the hash at the end of a shortened key. */
 export const digestChars = 65

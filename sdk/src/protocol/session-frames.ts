@@ -117,7 +117,7 @@ export function writeSilent(writer: FrameWriter, node: string): void {
   writer.end()
 }
 
-/** Decodes a report of a silent node, and returns the node's name. */
+/** Decodes a client's report that another node does not respond, and returns that node's name. */
 export function readSilent(reader: FrameReader): string {
   const node = reader.latin1(reader.u8())
   reader.done()
@@ -137,7 +137,7 @@ export interface News {
    * affected. The receiver must have the `tagWatches` capability.
    */
   readonly tags?: readonly number[] | undefined
-  /** The id of the watch ping that this message replies to, or 0 if it is not a reply. */
+  /** The id of the client's poll for missed invalidations that this message answers, or 0 if it is not a reply. */
   readonly id?: number
 }
 

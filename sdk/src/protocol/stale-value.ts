@@ -23,7 +23,9 @@ export function keptType(contentType: string, staleMs: number): string {
   return staleMs > 0 ? contentType + staleMark + staleMs : contentType
 }
 
-/** A cache hit with the `getOrSet` markers in its content type decoded. */
+/**
+ * A cache hit, after the `stale-ms` and `missing` parameters that `getOrSet` adds to a content type have been parsed.
+ */
 export interface UnmarkedHit {
   /**
    * The cache hit. Its `ttlMs` is the time until the value becomes stale, and is 0 or negative for a value that is

@@ -32,11 +32,12 @@ export const maxWeight = 100
 
 const headroom = 1.05
 
-// Flags for the criteria that choose a ring token's owners. They are stored in the bits above a member's score, so they
-// outrank the score. A member that already owns the token gets the score `taken`, which stays negative with any flags.
+// Priority bits that are added above a member's hash score when a ring token's owners are chosen, so that they outweigh
+// the score.
 const couldCoordinate = 1 << scoreBits
 const inNewZone = 2 << scoreBits
 const hasCapacity = 4 << scoreBits
+// The score of a member that already owns the token. It stays negative with any priority bits.
 const taken = -0x80000000
 
 /** The properties of a member that determine which tokens it owns. */

@@ -30,7 +30,7 @@ export interface Timed {
   later: Timed | undefined
   /** Called once when the deadline passes. */
   expire(): void
-  /** Called on each tick once the item has been waiting for `slowMs`, or for half of its timeout. */
+  /** Called on each timer tick once the item has been waiting for `slowMs`, or for half of its timeout. */
   slow?(): void
 }
 
@@ -138,8 +138,8 @@ export class Deadlines {
   }
 
   /**
-   * Calls `slow` on the items that have waited too long. Their age is taken at the previous tick, so that after a stall
-   * of this process they have had a chance to be sent and answered.
+   * Calls `slow` on the items that have waited too long. Ages are measured as of the previous timer tick, so that a
+   * stall of this process does not make every item look slow.
    */
   #reportSlow(list: List): void {
     const slowMs = Math.min(this.#slowMs, list.timeoutMs / 2)

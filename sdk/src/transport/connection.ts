@@ -59,9 +59,9 @@ export interface Connection {
    * or if the node has just sent data.
    */
   ping(): void
-  /** Whether the node has not responded since `ping()` was called. */
+  /** Whether a ping is outstanding: the node has sent nothing since `ping()` was called. */
   readonly isPinged: boolean
-  /** Returns for how long the node has not responded since `ping()` was called, or 0 if it has responded. */
+  /** Returns how many milliseconds the current ping has gone unanswered, or 0 if the node has responded. */
   silentMs(nowMs: number): number
   /** Tells the node that another node does not respond. The report is dropped if no stream is open yet. */
   reportSilent(node: string): void

@@ -55,7 +55,7 @@ export class PostTransport implements Transport {
   #pool: HttpPool
   #queue: Attempt[] = []
   #sweepAt = pendingMax
-  /** Number of requests in flight in the current pool. */
+  /** Number of POST requests in flight in the current connection pool. */
   #active = 0
   #keys = this.#newKeys()
   /** The time when the current pool last received a response or, before its first response, when it was created. */

@@ -213,7 +213,7 @@ export class Stream {
   }
 
   #isWorthWriting(commands: number): boolean {
-    // If the socket still has buffered data, an early write would only wait behind it.
+    // Flush early only if the socket's buffer is empty. Otherwise the write would just wait behind the buffered data.
     return commands >= flushSizeOf(this.#callsInFlight()) && this.#socket.writableLength === 0
   }
 

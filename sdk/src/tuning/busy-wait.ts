@@ -20,9 +20,12 @@
 
 import { setImmediate } from '../time/timers.ts'
 
-/** The number of single calls in one measurement round. */
+/** The number of calls over which latency is summed to compare busy-waiting with sleeping (one measurement round). */
 export const roundCalls = 1_024
-/** The maximum number of rounds between two trials of the other mode. The interval starts at one round and doubles. */
+/**
+ * The most measurement rounds that pass before the client again tries the wait mode (busy-waiting or sleeping) that was
+ * slower. The interval starts at one round and doubles.
+ */
 export const trialIntervalMax = 32
 /**
  * Busy-waiting is worth its CPU time only if it cuts call latency below this fraction of the latency without
@@ -34,8 +37,8 @@ const worthwhile = 0.9
  */
 const slowdownFactor = 1.5
 /**
- * The most milliseconds that one call adds to the latency by which the client decides whether busy-waiting helps. It is
- * roughly the scheduling delay on a busy machine, and busy-waiting cannot shorten a longer delay.
+ * The cap on each latency sample when busy-waiting is compared with sleeping, in milliseconds. It is roughly the
+ * scheduling delay on a busy machine, and busy-waiting cannot shorten a longer delay.
  */
 export const countedMsMax = 4
 
@@ -62,21 +65,20 @@ export class BusyWait {
   #isTrial = false
   #calls = 0
   #tookMs = 0
-  /**
-   * The summed call latency of the preferred mode (busy-waiting or sleeping) in its latest measurement round. The next
-   * field holds the same sum for the round in which that mode last beat the other.
-   */
+  /** The summed call latency of the preferred mode (busy-waiting or sleeping) in its latest measurement round. */
   #preferredMs = Number.POSITIVE_INFINITY
+  /** The summed call latency of the round in which the preferred wait mode last beat the other one. */
   #wonMs = Number.POSITIVE_INFINITY
-  /** The number of rounds left until the next trial, and the current interval between trials. */
+  /** The number of measurement rounds until busy-waiting and sleeping are compared again. */
   #roundsLeft = 1
+  /** The current number of measurement rounds between two comparisons of busy-waiting and sleeping. */
   #trialInterval = 1
 
   constructor(options: BusyWaitOptions) {
     this.#options = options
   }
 
-  /** Whether the next single call will busy-wait. */
+  /** Whether the client will busy-wait for the reply the next time that exactly one call is in flight. */
   get isAwake(): boolean {
     return this.#prefersAwake !== this.#isTrial
   }

@@ -11,8 +11,8 @@
 import { AsyncResource, executionAsyncResource } from 'node:async_hooks'
 
 /**
- * The retained tick object is created in this empty async context. In the caller's context, it would keep the caller's
- * request in memory forever.
+ * An empty async context for the `process.nextTick` object that this module keeps forever. In the caller's context,
+ * that object would keep the caller's request in memory too.
  */
 const emptyScope = new AsyncResource('RINGHOLD')
 let kept: object | undefined
