@@ -105,7 +105,9 @@ export class Context {
     throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
   }
 
-  /** The access token with which a command that starts or stops a local node watches the other nodes. */
+  /**
+   * The access token for polling the local fleet: the one that the user gave, or else the one that `ringhold up` saved.
+   */
   get localToken(): string | undefined {
     return this.token ?? this.stateFolder.readToken()
   }

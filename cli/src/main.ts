@@ -9,5 +9,5 @@ const { processTerminal } = await import('./output/process-terminal.ts')
 const { run } = await import('./program.ts')
 
 const exitCode = await run(process.argv.slice(2), processTerminal(), process.env)
-// A failed write may have set the exit code already, and success must not replace it.
+// A failed write to stdout may have set the exit code already, and success must not replace it.
 if (exitCode !== 0) process.exitCode = exitCode

@@ -21,7 +21,9 @@ export const formatName = 'ringhold-backup'
 export const formatVersion = 1
 /** Maximum length of a line in bytes. It leaves room for the largest value in base64, with its key and tags. */
 export const lineBytesMax = 2 * highestLimits.valueBytesMax
-/** Larger values are always written in base64, because JSON escaping can turn one byte of text into six. */
+/**
+ * The largest value that is written as text. Larger ones use base64, because JSON escaping can turn one byte into six.
+ */
 const textBytesMax = defaultLimits.valueBytesMax
 
 export interface BackupHeader {

@@ -75,7 +75,7 @@ export class BackupReader {
   async *batches(): AsyncGenerator<BackupEntry[]> {
     const hash = createHash('sha256')
     let lines = 0
-    // The newest line is held back, because it is the trailer if no other line follows.
+    // The most recently read line. It is not parsed yet, because the file's last line is a checksum and not an entry.
     let held: Buffer | undefined
     for await (const block of this.#blocks()) {
       const lastAt = block.length < 2 ? 0 : block.lastIndexOf(newline, -2) + 1
@@ -136,7 +136,7 @@ export class BackupReader {
       const { buffer: start } = await this.#file.read(Buffer.alloc(2), 0, 2, 0)
       if (!isGzip(start)) return yield* this.#chunks()
       const compressed = Readable.from(this.#chunks(), { objectMode: false })
-      // The loop over the stream receives its errors, so the callback has nothing to do.
+      // The callback ignores errors, because iterating over the stream throws them too.
       yield* pipeline(compressed, createGunzip({ chunkSize: chunkBytes }), () => undefined)
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException

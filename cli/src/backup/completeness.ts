@@ -38,8 +38,8 @@ export interface Poll {
 
 export type Verdict =
   /**
-   * Every ring token can be read from a complete copy. If two polls have the same `epoch`, that was also true at every
-   * moment between them.
+   * Every ring token is served by a node that has all its entries. If two polls have the same `epoch`, that was also
+   * true at every moment between them.
    */
   | { readonly state: 'complete'; readonly epoch: number; readonly topology: Topology }
   /** A read could miss entries now, but the fleet may recover. */

@@ -16,15 +16,19 @@ import { surveyFleet } from '../fleet/survey.ts'
 import type { FleetAccess } from '../fleet/with-cache.ts'
 import { Completeness, type NodeReport, type Verdict } from './completeness.ts'
 
-/** The pause between two polls: short while the backup waits for the fleet to converge, and longer otherwise. */
+/** The pause between two polls of the nodes while the backup waits for the fleet to converge. */
 const waitingPollMs = 50
+/** The pause between two polls of the nodes while the backup is reading entries. */
 const backgroundPollMs = 500
-/** The timeout for a member that the fleet has declared dead, and for the last events of a node that has stopped. */
+/** How long to wait for a reply from a node that was declared dead, or for a stopped node's event stream to end. */
 const lateReplyMs = 1_000
-/** The default leave timeout of version 0.2.0, whose nodes do not report whether their handover was complete. */
+/**
+ * How long a leaving node of version 0.2.0 hands over its entries by default before it gives up. Such a node does not
+ * report whether it finished.
+ */
 const leaveTimeoutMs = 10_000
 
-/** A fleet in which every ring token can be read from a complete copy. */
+/** A fleet that is safe to back up: every ring token is served by a node that has all its entries. */
 export interface SettledFleet {
   /** A change counter. It stays the same as long as no member starts, stops or changes its status. */
   readonly epoch: number
@@ -42,7 +46,7 @@ export class FleetWatch {
   readonly #options: RequestOptions
   readonly #completeness: Completeness
   readonly #stop = new AbortController()
-  /** The event stream of each node's latest known process. */
+  /** For each node, a watcher of its event stream, which tells whether it handed over its entries before it stopped. */
   readonly #departures = new Map<string, Departure>()
   /**
    * The promise of the latest poll. Each poll is chained to the previous one, so after one poll has rejected, all later
@@ -55,7 +59,7 @@ export class FleetWatch {
    * backup incomplete. Always call `close` afterwards.
    */
   constructor(access: FleetAccess, begunAt: number) {
-    // Every node's event stream listens to the signal.
+    // Lift the listener limit, because the event stream of every node listens to this abort signal.
     setMaxListeners(0, this.#stop.signal)
     this.#access = access
     this.#options = access.requestOptions
@@ -163,7 +167,7 @@ function fleetOf(verdict: Verdict, reports: ReadonlyMap<string, Report | Absence
 
 /** Reads a node's events to their end, to learn whether the node handed over all its entries before it stopped. */
 class Departure {
-  /** Undefined until the stream has ended. */
+  /** Whether the node handed over all its entries before it stopped. Undefined until its event stream has ended. */
   isHandedOver: boolean | undefined
   readonly ended: Promise<void>
   readonly openedAt = performance.now()

@@ -8,10 +8,10 @@ const namesCharsMax = 8_000
 const pageKeys = 5_000
 
 export interface KeySelection {
-  /** Default: all caches. */
+  /** The caches whose keys are listed. Default: all. */
   readonly caches?: readonly string[] | undefined
   readonly prefix?: string | undefined
-  /** Whether to list stale values and cached misses too. */
+  /** Whether to also list the stale values and the cached "not found" results that `getOrSet` keeps. */
   readonly includesStale: boolean
 }
 

@@ -35,7 +35,7 @@ export async function loadDump(context: Context, cache: string, input: AsyncIter
     const pipeline = new Pipeline(context.convergenceTimeoutMs)
     const writes = new Map<string, Promise<void>>()
     const store = async (line: number, entry: DumpEntry, earlier: Promise<void> | undefined) => {
-      // If a key occurs twice, its last line must win even when the earlier write is retried.
+      // Wait for any earlier write of the same key, so that the key's last line wins even if that write is retried.
       await earlier
       try {
         counts[(await pipeline.retrying(() => write(target, entry))) ? 'stored' : 'expired']++

@@ -2,8 +2,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { RingholdError } from '@ringhold/sdk/protocol'
 
-/** Maximum number of calls in flight, and of the bytes of their values. One value may exceed the second limit. */
+/** Maximum number of calls in flight. */
 const inFlightMax = 512
+/** Maximum total size of the values in flight, in bytes. The last value that is added may exceed it. */
 const inFlightBytesMax = 4_194_304
 const retryDelayMs = 100
 

@@ -10,7 +10,10 @@ import { BackupWriter } from './backup-writer.ts'
 import { failureOf, readFleet } from './read-fleet.ts'
 import { keepHeapSmall } from './tuning/small-heap.ts'
 
-/** A read that takes longer than this is repeated once, because its duration is subtracted from the entry's TTL. */
+/**
+ * An entry is read once more if its read took longer than this. Its expiry is counted from the start of the read, so a
+ * slow read would shorten its TTL in the backup.
+ */
 const slowReadMs = 1_000
 
 export interface SaveOptions {

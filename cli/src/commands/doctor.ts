@@ -54,8 +54,9 @@ export async function examine(context: Context): Promise<Report> {
 }
 
 /**
- * Handles the failure to examine a fleet. If the seeds refused the access token, their health reports may show why,
- * because those need none. Returns the error together with the notices found there, or rethrows it if there are none.
+ * Handles the failure to examine a fleet. If the seeds refused the access token, their health reports may show why, and
+ * can be read without an access token. Returns the error together with the notices found there, or rethrows it if there
+ * are none.
  */
 async function explainRefusal({ seeds, requestOptions, paint }: Context, error: unknown): Promise<Report> {
   if (errorCodeOf(error) !== 'RINGHOLD_UNAUTHORIZED') throw error

@@ -234,7 +234,7 @@ function showFleet(context: Context, facts: { fleet: LocalFleet; views: Topology
   const logs = fleet.logPath('node-*')
   const redis = tryRedis(nodes, context.env)
   const commands = tryThis(nodes, context.env)
-  // The Redis example reads the key that the curl examples before it have written.
+  // Insert the redis-cli example after the curl examples, because it reads the key that they write.
   if (redis !== undefined) commands.splice(-2, 0, redis)
   const respPorts =
     redis === undefined ? '' : `Redis protocol: ports ${nodes.map((node) => node.respPort).join(', ')}\n`

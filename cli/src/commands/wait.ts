@@ -46,7 +46,7 @@ async function waitFor(context: Context, count: number): Promise<Report> {
 
 /** Returns the names of the nodes that respond, and the reason why the fleet is not ready. */
 async function poll({ seeds, requestOptions }: Context, count: number) {
-  // The timeout is for the whole wait. One request to an address that does not answer yet must not use it up.
+  // Cap the timeout of each request, so that one unresponsive address cannot use up the time for the whole wait.
   const timeoutMs = Math.min(requestOptions.timeoutMs, requestTimeoutMs)
   try {
     const evidence = await gatherEvidence(seeds, { ...requestOptions, timeoutMs })

@@ -102,7 +102,7 @@ export class ConsoleServer {
     }
   }
 
-  /** The console's URL without the console key, which gives read-only access. */
+  /** The console's URL for read-only access. It lacks the secret key that allows changes. */
   get url(): string {
     return `http://${loopback}:${this.#port}`
   }

@@ -105,8 +105,8 @@ export async function saveEntry(
 
 function edited(stored: ExportedEntry, edit: EntryEdit): ExportedEntry {
   const { ttlMs } = edit
-  // `getOrSet` records in the content type how long a value may be served stale after the TTL that the editor shows.
-  // That period is kept, unless the entry no longer expires.
+  // Keep the entry's stale-while-revalidate period, unless the entry no longer expires. `getOrSet` records that period
+  // in the content type, and it comes on top of the TTL that the editor shows.
   const staleMs = ttlMs === null ? 0 : (staleMsOf(stored.contentType) ?? 0)
   const expiresAt = typeof ttlMs === 'number' ? Date.now() + ttlMs + staleMs : undefined
   const contentType = edit.contentType === undefined ? unmarkedType(stored.contentType) : typeOf(edit)
@@ -130,7 +130,10 @@ function typeOf({ contentType, encoding }: EntryEdit): string {
   return contentType || (encoding === 'base64' ? defaultContentType : 'text/plain; charset=utf-8')
 }
 
-/** Returns a hash as its fields, and another value as text if a text field can hold it without loss, or in base64. */
+/**
+ * Converts a value for the editor. A Redis hash becomes a JSON object. Any other value becomes text if a text field can
+ * hold it without loss, and base64 otherwise.
+ */
 export function encode(value: Uint8Array, contentType: string): Pick<ShownEntry, 'value' | 'encoding'> {
   const fields = contentType === hashType ? readHashFields(value) : undefined
   if (fields !== undefined)

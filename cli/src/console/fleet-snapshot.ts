@@ -76,7 +76,7 @@ export function metricsOf(
   }
 }
 
-/** Builds a fleet snapshot from a survey, and from the metrics and latest statistics of each node. */
+/** Builds a fleet snapshot from the topology, the metrics and the latest statistics of each node. */
 export function snapshotOf(
   survey: Survey,
   figures: ReadonlyMap<string, NodeMetrics>,

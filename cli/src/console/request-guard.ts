@@ -8,7 +8,7 @@ import { randomBytes, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { RingholdError } from '@ringhold/sdk/protocol'
 
-/** The request header in which the page sends the console key. */
+/** The request header in which the page sends the console key, the secret that authorizes changes. */
 export const keyHeader = 'ringhold-console-key'
 
 const ownHosts = new Set(['127.0.0.1', 'localhost', '[::1]'])

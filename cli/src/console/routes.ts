@@ -21,7 +21,7 @@ const routes: readonly (readonly [method: string, path: RegExp, Handler, Access]
   ['GET', /^\/v1\/caches(\/[^/]+\/(keys|count))?$/, 'proxy', 'read'],
   ['DELETE', /^\/v1\/caches\/[^/]+\/keys$/, 'proxy', 'change'],
   ['POST', /^\/v1\/caches\/[^/]+\/tags\/[^/]+\/invalidate$/, 'proxy', 'change'],
-  // The batch handler also demands the access for a change, unless the batch contains only reads.
+  // A batch that contains a write needs `change` access too, which the batch handler checks.
   ['POST', /^\/v1\/caches\/[^/]+\/batch$/, 'batch', 'read'],
   ['POST', /^\/entries\/list$/, 'list', 'read'],
   ['POST', /^\/entries\/read$/, 'read', 'read'],

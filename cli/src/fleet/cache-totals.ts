@@ -11,7 +11,7 @@ export interface CacheTotal {
   /** The hits since each node started. Nodes of version 0.1.0 do not count hits and misses per cache. */
   readonly hits: number
   readonly misses: number
-  /** Undefined if no reads were counted. */
+  /** The fraction of reads that were hits. Undefined if no reads were counted. */
   readonly hitRatio: number | undefined
   /** The settings on the first node that lists the cache. */
   readonly settings: CacheSettings

@@ -52,7 +52,7 @@ const misspellings: readonly (readonly [RegExp, string])[] = [
   [/^(content|mime|media)?type$/, 'the content type is `contentType`'],
   [/^(cache)?tags?$/, 'tags are an array named `tags`'],
 ]
-/** Timestamps in milliseconds have been above this since 1973, and timestamps in seconds stay below it. */
+/** The threshold that tells Unix timestamps in milliseconds (above it since 1973) from those in seconds (below it). */
 const timestampMin = 1e11
 
 /**

@@ -42,7 +42,8 @@ export async function fill(plan: FillPlan, { set, onProgress }: FillTarget): Pro
         const code = errorCodeOf(error)
         if (code === undefined) throw error
         failures.set(code, (failures.get(code) ?? 0) + 1)
-        // Writes that fail at once would otherwise keep the event loop from handling signals.
+        // Yield to the event loop, because a run of writes that fail at once would otherwise block signals such as
+        // Ctrl-C.
         await nextIteration()
       }
       onProgress?.(++done)

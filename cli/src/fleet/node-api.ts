@@ -27,7 +27,7 @@ export interface NodeStats {
   readonly caches: Readonly<Record<string, Load & { readonly settings?: CacheSettings }>>
   /** Hits and misses by cache name. Older nodes do not report them. */
   readonly cacheReads?: Readonly<Record<string, { readonly hits: number; readonly misses: number }>>
-  /** Older nodes do not report their latency. */
+  /** The latency histograms of reads and writes. Older nodes do not report them. */
   readonly latency?: LatencyHistograms
   /** Total number of caches on the node. Undefined if `caches` lists all of them. */
   readonly cacheCount?: number
@@ -120,7 +120,7 @@ async function readStats(url: string, query: string, options: RequestOptions): P
 /** The failure reason for a request that timed out. Such a node may be slow rather than down. */
 export const timedOutReason = 'timed out'
 
-/** A notice in a node's health report. */
+/** A warning in a node's health report about a setting that is probably a mistake, but may be intended. */
 export interface NodeNotice {
   readonly code: 'no-access-tokens'
   readonly node: string
@@ -208,7 +208,7 @@ export async function followEvents(
   })()
 }
 
-/** Longer events are skipped. Nodes send none that come close. */
+/** The maximum length of one event in a node's event stream. Longer ones are skipped; real events are far shorter. */
 const eventCharsMax = 65_536
 
 async function fetchBody(url: string, options: RequestOptions): Promise<Uint8Array> {
@@ -226,7 +226,10 @@ async function replyOf(response: Response) {
   return { headers: response.headers, body: new Uint8Array(await response.arrayBuffer()) }
 }
 
-/** Sends a GET request, and reads a successful response within the timeout. Rejects with the error of any other. */
+/**
+ * Sends a GET request, and passes a successful response to `read`, all within the timeout. An error response makes it
+ * reject with the node's error.
+ */
 async function request<Result>(
   url: string,
   { timeoutMs, token, signal }: RequestOptions,

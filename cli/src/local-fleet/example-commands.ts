@@ -10,7 +10,7 @@ import { type NodeRecord, StateFolder } from './state-folder.ts'
 
 type Node = Pick<NodeRecord, 'name' | 'url' | 'respPort'>
 
-/** Returns the examples for curl and the CLI. They write only if the access token is allowed to. */
+/** Returns example commands for curl and the CLI. They include writes only if the access token may write. */
 export function tryThis(nodes: readonly Node[], env: NodeJS.ProcessEnv): string[] {
   const folder = env.RINGHOLD_STATE_DIR
   const token = tokenText(env)

@@ -35,8 +35,9 @@ export const sharedVariables = [
   'RINGHOLD_HEDGE_AFTER_MS',
 ]
 
-/** The node's default for RINGHOLD_LEAVE_TIMEOUT_MS, and the extra time that it gets to exit after leaving. */
+/** The node's default for RINGHOLD_LEAVE_TIMEOUT_MS. */
 const defaultLeaveMs = 10_000
+/** The extra time that a node gets to exit after it has left the fleet. */
 const closesWithinMs = 10_000
 
 const guard = new URL('dist/local-fleet/parent-guard.js', home).href
@@ -109,7 +110,7 @@ export class NodeProcess {
   signal(signal: NodeJS.Signals): void {
     if (this.#isHolding && isStopSignal(signal) && this.#child.connected) {
       this.#isHolding = false
-      // Sending fails only if the process has ended.
+      // Ignore a failure to send, which only means that the process has already ended.
       this.#child.send(signal, () => undefined)
     } else this.#child.kill(signal)
   }

@@ -31,7 +31,8 @@ function holdStopSignals(): void {
   // receiving them.
   process.emit = ((event: string, ...values: unknown[]) => {
     if (!isHolding || !isStopSignal(event)) return emit(event, ...values)
-    // Sending fails only if the supervisor is gone, and the end of stdin then stops the node.
+    // Forward the signal to the supervisor. That fails only if the supervisor is gone, in which case the node stops
+    // anyway because its stdin closes.
     process.send?.(event, () => undefined)
     return true
   }) as typeof process.emit

@@ -21,7 +21,7 @@ export async function checkPorts(plans: readonly NodePlan[]): Promise<void> {
   }
 }
 
-/** Returns the plans, with a free port in place of each RESP port that is not available. */
+/** Returns the nodes' port assignments, with each unavailable Redis (RESP) port replaced by a free one. */
 export async function withFreeRespPorts(plans: readonly NodePlan[]): Promise<NodePlan[]> {
   const result = [...plans]
   for (const [at, plan] of plans.entries()) result[at] = await withFreeRespPort(plan, result)
@@ -29,8 +29,9 @@ export async function withFreeRespPorts(plans: readonly NodePlan[]): Promise<Nod
 }
 
 /**
- * Returns the plan, with a free port in place of its RESP port if a program listens on that port or the fleet needs it.
- * Port 0 is always replaced. Unlike the other ports, a RESP port in use is no error, because the fleet works without it.
+ * Returns a node's port assignment, with its Redis (RESP) port replaced by a free one if that port is 0, in use, or
+ * reserved by the fleet. Unlike for the other ports, a conflict is not an error, because the fleet works without this
+ * one.
  */
 export async function withFreeRespPort(plan: NodePlan, fleet: readonly NodePlan[]): Promise<NodePlan> {
   if (plan.respPort === undefined) return plan

@@ -56,7 +56,7 @@ export interface SupervisedNodeOptions extends Pick<NodeProcessOptions, 'onHeldS
   readonly log: string
   /** Returns the node's environment. Called on every start, because the seeds depend on which nodes are running. */
   readonly env: (plan: NodePlan) => NodeJS.ProcessEnv
-  /** Returns the plan with a RESP port that is free. */
+  /** Returns the node's port assignment, with its Redis (RESP) port replaced by a free one if necessary. */
   readonly withFreeRespPort: (plan: NodePlan) => Promise<NodePlan>
   readonly onEvent: (event: NodeEvent) => void
   /** Called whenever the node's phase or process changes. */

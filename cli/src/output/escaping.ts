@@ -13,7 +13,10 @@
 import { randomUUID } from 'node:crypto'
 import type { Writable } from 'node:stream'
 
-/** Precedes each control character that the CLI itself emits. It is random, so that no input can contain it. */
+/**
+ * A marker before each of the CLI's own control characters, which exempts it from escaping. It is random, so that no
+ * input can contain it.
+ */
 const trustMark = randomUUID()
 const unsafe = String.raw`[\p{Cc}\p{Bidi_Control}\u2028\u2029]`
 const unsafeInText = new RegExp(String.raw`${trustMark}(.)|(?!\n)${unsafe}`, 'gsu')
@@ -37,7 +40,9 @@ export function escaping(stream: Writable): Writable {
   return view
 }
 
-/** Returns the stream behind a view from `escaping`. It is for libraries that move the cursor and print no user input. */
+/**
+ * Returns the raw stream that `escaping` has wrapped. It is for libraries that move the cursor and print no user input.
+ */
 export function unescaped(stream: Writable): Writable {
   return originals.get(stream) ?? stream
 }

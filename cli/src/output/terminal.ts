@@ -26,7 +26,7 @@ export type Painter = (style: Style, text: string) => string
 
 /** Returns a function that colours text if the given stream supports colours. */
 export function painterFor(stream: Writable): Painter {
-  // Only the colour codes are trusted, so the text between them is still escaped.
+  // Exempt only the colour codes from the escaping of control characters, and not the text between them.
   return (style, text) => {
     const [open = '', close = ''] = styleText(style, '|', { stream: unescaped(stream) }).split('|')
     return trusted(open) + text + trusted(close)

@@ -17,7 +17,7 @@ let timer: NodeJS.Timeout | undefined
 export function keepHeapSmall(): void {
   if (timer !== undefined) return
   setFlagsFromString('--heap-growing-percent=25')
-  // With pretenuring, V8 sees calls that wait for a reply as long-lived, and allocates later ones in the old
+  // Disable pretenuring. V8 would see calls that wait for a reply as long-lived, and allocate later ones in the old
   // generation.
   setFlagsFromString('--no-allocation-site-pretenuring')
   // Stop the young generation from growing once it is large enough, by setting its growth factor to 1. The flag for its

@@ -122,7 +122,7 @@ export class EntryForm {
 
   async #store(): Promise<string> {
     const target = this.#target
-    // An existing key does not come from its field, because an input field drops line breaks.
+    // Read the key from the input field only for a new entry. The field would drop any line breaks in an existing key.
     const { cache, key = this.#key.value } = target
     const result = await this.#live.ask<string>('POST', '/entries/save', { cache, key, ...this.#edit() })
     if (result === 'conflict') {

@@ -14,11 +14,17 @@ import type { Colours } from './colours.ts'
 
 const sectors = 128
 const tokensPerSector = tokenCount / sectors
-/** Number of radial steps in a sector. There are more steps than tokens, so that animations are smooth. */
+/**
+ * The number of colour cells between the inner and outer edge of each slice of the drawn ring. There are several per
+ * token, so that animations are smooth.
+ */
 const steps = 4 * tokensPerSector
 /** The ring's inner radius, as a fraction of the canvas radius. */
 const hole = 0.52
-/** The ring's outer radius, as a fraction of the canvas radius. The margin leaves space for the key marker. */
+/**
+ * The ring's outer radius, as a fraction of the canvas radius. The margin leaves space for the line that marks a
+ * looked-up key.
+ */
 const outside = 0.95
 /** The canvas is drawn at twice its display resolution, which smooths the edges. */
 const fineness = 2
@@ -29,7 +35,7 @@ const pale = 60
 
 interface Band {
   readonly name: string
-  /** The number of tokens that the node coordinates in each sector. */
+  /** The number of tokens that the node coordinates in each of the 128 slices of the drawn ring. */
   readonly widths: Float32Array
 }
 
@@ -79,7 +85,10 @@ export class RingCanvas {
     this.#plan()
   }
 
-  /** Returns the nodes' bands as they should be drawn now, interpolated if an animation is running. */
+  /**
+   * Returns the current widths of the coloured bands that show each node's share of the ring. They are interpolated
+   * while a ring change is being animated.
+   */
   #bandsNow(): readonly Band[] {
     const part = Math.min(1, (performance.now() - this.#changedAt) / changeMs)
     const eased = 1 - (1 - part) ** 3
@@ -133,7 +142,9 @@ export class RingCanvas {
     }
   }
 
-  /** Draws the marker for a key's token: a radial line, with a dot at the token's position within its sector. */
+  /**
+   * Marks a key's token on the drawn ring: a radial line at the token's angle, and a dot in its coordinator's colour.
+   */
   #drawMark(context: CanvasRenderingContext2D, token: number): void {
     const half = this.canvas.width / 2
     const angle = ((token + 0.5) / tokenCount) * 2 * Math.PI - Math.PI / 2
@@ -154,7 +165,7 @@ export class RingCanvas {
     context.resetTransform()
   }
 
-  /** Returns how many tokens in the same sector are drawn closer to the centre than this token. */
+  /** Returns a token's position, counted from the inside out, among the tokens in its slice of the drawn ring. */
   #rankOf(token: number): number {
     const ring = this.#ring as Ring
     const places = new Map(this.#to.map(({ name }, place) => [name, place]))
