@@ -162,3 +162,8 @@ test('the help text lists every variable', async (t) => {
   t.match(helpText(), /RINGHOLD_JOIN_TIMEOUT_MS +How long/)
   t.equal(helpText().match(/^ {2}RINGHOLD_/gm)?.length, Object.keys(variables.properties).length)
 })
+
+test('memory shares may add up to exactly their maximum', async (t) => {
+  const caches = { a: { memoryShare: 0.2 }, b: { memoryShare: 0.4 }, c: { memoryShare: 0.3 } }
+  t.equal(configOf({ RINGHOLD_CACHES: JSON.stringify(caches) }).caches.size, 3)
+})

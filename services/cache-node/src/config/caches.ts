@@ -84,7 +84,8 @@ export function readCaches(json: string, wallMs: number): Caches {
         throw invalidCaches(`${name}.${field} is ${JSON.stringify(value)}, but must be ${rule.expected}`)
     }
     shares += (settings as CacheSettings).memoryShare ?? 0
-    if (shares > memoryShareMax)
+    // Allow for rounding errors: 0.2 + 0.4 + 0.3 is slightly more than 0.9.
+    if (shares > memoryShareMax + 1e-9)
       throw invalidCaches(
         `${name}.memoryShare brings the sum of all memory shares above the maximum of ${memoryShareMax}`,
       )
