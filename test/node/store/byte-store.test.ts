@@ -198,6 +198,8 @@ test('the store remembers the version of an expired entry, even one that arrived
   store.apply(at('buried'), { type: 'tombstone', version: 9, keptUntil: 30 }, 20)
   store.sweep(5_000, 10)
   t.equal(store.expiredVersion(at('buried')), undefined, 'a tombstone leaves no record after its grace period')
+  store.sweep(10_000, 10)
+  t.equal(store.expiredVersion(at('k')), 5, 'the version outlasts the last entry of its cache')
 })
 
 test('the store remembers the lowest version in which an evicted key may be restored', async (t) => {

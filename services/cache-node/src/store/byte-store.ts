@@ -312,7 +312,7 @@ export class ByteStore implements ReplicatedStore {
     // Free the empty memory segments at the old end of the tombstone log, which is a side effect of `oldest()`.
     // Eviction does this for the other logs, but never visits the tombstones.
     logs[tombstones]?.oldest()
-    names.prune()
+    names.prune(this.#engine.now, this.#engine.budgets.graceMs)
     return budget - slice.frees
   }
 

@@ -25,6 +25,8 @@ export interface CacheState {
   tagRecords: number
   /** An upper bound on the versions of all invalidations of this cache and its tags. */
   invalidatedUpTo: Version
+  /** When `prune` first found the cache empty after its last write, or undefined if it has not. */
+  emptySince: number | undefined
 }
 
 export class CacheNames {
@@ -54,12 +56,15 @@ export class CacheNames {
   /** Returns a cache's state, and creates it if necessary. Returns undefined if the cache limit has been reached. */
   findOrCreate(name: string): CacheState | undefined {
     const present = this.find(name)
-    if (present !== undefined) return present
+    if (present !== undefined) {
+      present.emptySince = undefined
+      return present
+    }
     if (this.#free.length === 0 && this.#byId.length > cachesMax) this.prune()
     const id = this.#free.pop() ?? this.#byId.length
     if (id > cachesMax) return undefined
     const reservedBytes = this.#reservedByCache.get(name) ?? 0
-    const counts = { entries: 0, replicas: 0, bytes: 0, tombstones: 0 }
+    const counts = { entries: 0, replicas: 0, bytes: 0, tombstones: 0, emptySince: undefined }
     const invalidations = { clearedUpTo: neverInvalidated, tagRecords: 0, invalidatedUpTo: neverInvalidated }
     const state = { id, name, checksum: cacheChecksumOf(name), reservedBytes, ...counts, ...invalidations }
     this.#byId[id] = state
@@ -68,13 +73,16 @@ export class CacheNames {
   }
 
   /**
-   * Forgets caches that are empty and have no invalidations. It must not run during a write, because the cache being
-   * written to may still be empty.
+   * Forgets caches that have had no entries and no invalidations for `graceMs`. Until then, the store needs a cache's
+   * id to look up the versions of its expired keys. It must not run during a write, whose cache may still be empty.
    */
-  prune(): void {
+  prune(now = 0, graceMs = 0): void {
     this.#last = undefined
-    for (const { id, name, entries, tombstones, invalidatedUpTo } of this.#byName.values()) {
+    for (const state of this.#byName.values()) {
+      const { id, name, entries, tombstones, invalidatedUpTo } = state
       if (entries > 0 || tombstones > 0 || invalidatedUpTo > neverInvalidated) continue
+      state.emptySince ??= now
+      if (graceMs > 0 && now - state.emptySince < graceMs) continue
       this.#byName.delete(name)
       this.#byId[id] = undefined
       this.#free.push(id)
