@@ -39,7 +39,7 @@ test('forwarded values for clients that do not read wait for the pool, and other
   await redis.one(['SET', remote, value])
   const pools = new BufferPools(0)
   const { port } = await listenerOn(t, near, { pools })
-  for (let count = 0; count < 24; count++) (await deafSocket(t, port)).write(`GET ${remote}\r\n`.repeat(8))
+  for (let count = 0; count < 36; count++) (await deafSocket(t, port)).write(`GET ${remote}\r\n`.repeat(8))
   let peakBytes = 0
   const isPoolExhausted = (): boolean => {
     peakBytes = Math.max(peakBytes, pools.unpooledBytes)
