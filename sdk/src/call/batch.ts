@@ -228,7 +228,7 @@ class Batch<C extends Command, R> implements WaitingBatch {
     return hasTimedOut ? { ...settings, signal: this.#timedOut } : settings
   }
 
-  /** Returns whether a command uses the batch's timeout, and not one of its own as an entry of `setMany` can. */
+  /** Returns whether a command uses the batch's timeout. An entry of `setMany` can have its own instead. */
   #sharesTimeout({ timeoutMs }: CallSettings): boolean {
     return timeoutMs === this.#settings.timeoutMs
   }

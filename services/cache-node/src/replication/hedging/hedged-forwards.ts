@@ -69,7 +69,7 @@ export class HedgedForwards {
   }
 
   /**
-   * Also sends a forwarded read to a replica because its coordinator is slow, if the budget for hedged reads allows.
+   * Repeats a forwarded read at a replica when the key's coordinator (primary) is slow, if the hedge budget allows it.
    */
   slow(pending: PendingCommand, coordinator: string): void {
     const replica = pending.isAdmitted ? this.#replicaFor(pending) : undefined

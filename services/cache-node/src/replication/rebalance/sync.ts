@@ -423,8 +423,8 @@ interface FetchQueue {
 }
 
 /**
- * Fetches from peers the single keys that commands are waiting for. One request per peer is in flight at a time, and
- * keys needed in the meantime are batched into the next request.
+ * Fetches a key from peers on demand, when a command needs it before rebalancing has copied it. One request per peer is
+ * in flight at a time, and keys needed in the meantime are batched into the next request.
  */
 export class Fetches {
   readonly #context: ReplicationContext

@@ -167,9 +167,9 @@ export type PeerRequest =
   /** Requests the receiver's records of these keys. */
   | { readonly type: 'fetch'; readonly references: readonly KeyReference[] }
   /**
-   * Reports that the coordinator evicted these keys at these versions, so that a replica evicts them too. The
-   * coordinator adopts any tombstones that the replica holds for the keys. If the receiver no longer owns the keys, the
-   * message means that its leftover copies up to these versions are obsolete.
+   * Reports that the coordinator evicted these keys at these versions, so that a replica evicts them too. The reply
+   * has the replica's tombstones for those keys, in case the coordinator has missed a delete. A receiver that does not
+   * own the keys drops its leftover copies up to these versions.
    */
   | { readonly type: 'evict'; readonly keyVersions: readonly KeyVersion[] }
   /**

@@ -168,7 +168,7 @@ function writeItem(writer: FrameWriter, bytes: Uint8Array, from: number, to: num
   copy(writer, bytes, from, to)
 }
 
-/** Returns the error for exceeding `hashFieldsMax`. `subject` ends with the number of fields. */
+/** Returns the error for exceeding `hashFieldsMax`. `subject` is the start of the message, up to the word "fields". */
 export function tooManyFields(subject: string): CommandError {
   return new CommandError(
     `ERR RINGHOLD_VALUE_TOO_LARGE: ${subject} fields, but the limit is ${hashFieldsMax}; split it into several`,

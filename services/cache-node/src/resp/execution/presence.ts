@@ -47,8 +47,9 @@ export class Arrivals {
   }
 
   /**
-   * Returns the stamp for input that is read now: the node's current version, and the time after which a write counts
-   * as delayed. Just after a process stall, it returns the stamp from before. Call it whenever a connection is active.
+   * Returns the arrival time of input that is read now, on the logical clock that orders writes, and the deadline after
+   * which such a write must check for newer ones. Input that is read just after a process stall may have waited in the
+   * socket, so it gets the time from before the stall. Call this method whenever a connection is active.
    */
   observe(now: number): Guard {
     const last = this.#current

@@ -1,7 +1,7 @@
 /** Writes the messages of `redis.log` to the node's log, at a bounded rate. */
 import type { FastifyBaseLogger } from 'fastify'
 
-/** The most lines that all scripts together log per minute. The next line reports how many were dropped. */
+/** The most lines that all scripts together log per minute. Further lines are dropped, and counted in the log. */
 export const scriptLogLinesMax = 60
 const windowMs = 60_000
 
