@@ -152,7 +152,7 @@ export const pulledPageFactor = 4
 
 /**
  * Returns the capacity of the write deduplication table for a node's memory limit: one write per 2 KiB, which uses
- * about 3% of the memory. The result is at least the default `dedupWritesMax` and at most 1,048,576.
+ * about 4% of the memory. The result is at least the default `dedupWritesMax` and at most 1,048,576.
  */
 export function dedupWritesFor(memoryBytesMax: number): number {
   return Math.min(1_048_576, Math.max(defaultReplicationSettings.dedupWritesMax, Math.floor(memoryBytesMax / 2_048)))

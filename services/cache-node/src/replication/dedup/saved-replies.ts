@@ -16,7 +16,8 @@ export const overheadBytes = 384
  * The type codes of the replies that are stored in typed arrays. A hit's code is `shortHit` plus its value's length.
  */
 const kinds = { counted: 0, created: 1, touched: 2, shortHit: 3 } as const
-const slotBytes = 16
+/** A slot fits the usual reply of a rate-limit script, which is a count and a TTL. */
+const slotBytes = 32
 
 export class SavedReplies {
   readonly #size: number

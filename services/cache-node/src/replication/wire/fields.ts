@@ -162,13 +162,17 @@ export function digestsBytes(digests: readonly TokenDigest[]): number {
   return digests.length * digestBytes
 }
 
+const savedReplyReader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
+
 function parseSavedReply(frame: Uint8Array): Outcome | RingholdError {
-  const reader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
+  const reader = savedReplyReader
   try {
     reader.feed(frame)
     return reader.next() ? readAnswer(reader) : reader.bad('the saved reply is truncated')
   } catch (error) {
     return error as RingholdError
+  } finally {
+    reader.close()
   }
 }
 
@@ -229,11 +233,12 @@ export class FieldReader {
   }
 
   savedReply(): Outcome {
-    // Copy the bytes, because the deduplication table keeps this reply after the receive buffer has been reused.
-    const bytes = new Uint8Array(this.#reader.view(this.#reader.u32()))
-    const savedReply = parseSavedReply(bytes)
+    const savedReply = parseSavedReply(this.#reader.view(this.#reader.u32()))
     if (savedReply instanceof RingholdError) throw this.#reader.bad('a saved reply is not a valid outcome')
-    return savedReply
+    if (savedReply.type !== 'hit') return savedReply
+    // Copy the bytes, because the deduplication table keeps this reply after the receive buffer has been reused.
+    const copy = { ...savedReply, value: new Uint8Array(savedReply.value) }
+    return copy.tags === undefined ? copy : { ...copy, tags: new Uint8Array(copy.tags) }
   }
 
   keyVersion(): KeyVersion {
