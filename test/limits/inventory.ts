@@ -24,7 +24,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/commands/hashes#hashPatternBytesMax',
       'resp/commands/hashes#hashMatchStepsMax',
     ],
-    'RENAME copies a key again that was changed meanwhile, but not for ever': [
+    'RENAME copies a key again that was changed meanwhile, but not forever': [
       'resp/commands/rename#renameAttemptsMax',
     ],
   },

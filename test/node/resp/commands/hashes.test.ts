@@ -220,7 +220,7 @@ test('a RENAME that fails keeps the source', async (t) => {
   t.match(await redis.all('RENAME kept copy', 'EXISTS kept copy'), [/Both keys may exist/, 2])
 })
 
-test('RENAME copies a key again that was changed meanwhile, but not for ever', async (t) => {
+test('RENAME copies a key again that was changed meanwhile, but not forever', async (t) => {
   const key = range(64)
     .map((at) => `busy${at}`)
     .find((name) => first.ring.coordinator(first.ring.token(name)) === 'n1') as string

@@ -1,4 +1,4 @@
-/** Shapes the texts of errors and status replies as Redis does. */
+/** Shapes the messages of errors and status replies as Redis does. */
 import { scriptMessageBytesMax } from './limits.ts'
 
 /** Truncates a message to the size limit, and replaces its line breaks with spaces. */
