@@ -102,3 +102,31 @@ test('a replica that gets operations as hints answers their retries, unless the 
   t.match(retries[3]?.answer, forgotten)
   t.equal(b.storedValue(key), 'last')
 })
+
+test('a counter does not return after a later value has replaced it and expired', async (t) => {
+  // The set follows an increment that group commit holds back, or overtakes one on a slow link.
+  for (const increments of [2, 1]) {
+    const { net, key, operation, a, b } = fleet()
+    net.fate = () => 20
+    for (let count = 0; count < increments; count++) {
+      a.execute(operation(['INCRBY', '100']))
+      net.run(1)
+    }
+    if (increments === 1) net.fate = () => 1
+    const value = Buffer.from('7')
+    const set = a.execute({
+      type: 'set',
+      cache: 'default',
+      key: Buffer.from(key),
+      value,
+      contentType: 'text/plain',
+      ttlMs: 5,
+    })
+    for (let ms = 0; ms < 200 && set.answer === undefined; ms++) net.run(1)
+    net.run(25)
+    if (increments === 2) t.equal(b.storedValue(key), undefined, 'on the replica')
+    const next = a.execute(operation(['INCR']))
+    net.run(200)
+    t.strictSame([replyOf(next), b.storedValue(key)], [1, '1'])
+  }
+})

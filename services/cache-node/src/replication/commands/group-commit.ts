@@ -42,6 +42,16 @@ export class GroupCommit {
     this.#replicas = replicas
   }
 
+  /** Whether any read-modify-write is in flight. */
+  get isActive(): boolean {
+    return this.#runs.size > 0
+  }
+
+  /** Returns whether writes with the key hash `slot` are waiting to be sent to the replicas. */
+  holds(slot: number): boolean {
+    return (this.#runs.get(slot)?.held.length ?? 0) > 0
+  }
+
   /**
    * Returns the entry that a key will have after its in-flight writes, as input for the next update of the key. Returns
    * undefined if it is unknown or too large. `inFlight` counts all in-flight writes with the key hash `slot`.

@@ -114,11 +114,21 @@ export class Writes {
    * first attempt.
    */
   mustWait(command: CommandView, isRetry: boolean): boolean {
-    const isOrdered = command.condition !== undefined || isRetry || isDerived(command) || this.#isLate(command)
+    const isOrdered =
+      command.condition !== undefined ||
+      isRetry ||
+      isDerived(command) ||
+      this.#isLate(command) ||
+      this.#wouldOvertake(command)
     if (!isOrdered && this.#queues.size === 0) return false
     const slot = slotOf(command)
     if (!isRetry && this.#pendingEntry(command) !== undefined) return false
     return this.#queues.has(slot) || (isOrdered && (this.#inFlight[slot] as number) > 0)
+  }
+
+  /** Returns whether a write would reach the replicas before older writes of its key, which group commit holds back. */
+  #wouldOvertake(command: CommandView): boolean {
+    return this.#groups.isActive && this.#groups.holds(slotOf(command))
   }
 
   /**
@@ -135,6 +145,8 @@ export class Writes {
     // The store may hold a newer version than the last write in flight. A write that does not wait for replicas is
     // applied immediately, so it can overtake that one.
     if (last === undefined || last.version < (store.version(command, now) ?? 0)) return undefined
+    // Such a newer value may already have expired, or been invalidated or evicted.
+    if (last.version < (this.#applied.get(slot)?.change.version ?? 0)) return undefined
     // Ignore the in-flight value if its key may have been deleted, cleared or invalidated since its write began.
     if (store.isInvalidated(command.cache, last) || last.version < store.floors.dropped(command.token)) return undefined
     if (last.tags !== undefined && store.floors.mayBeInvalidated(command.cache, last.version)) return undefined
