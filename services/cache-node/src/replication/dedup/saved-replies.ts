@@ -2,8 +2,8 @@
  * Stores the replies to operations and to `increment`, `touch` and `take` (read and delete) commands by their entry
  * number in the deduplication table, so that a retry gets the same reply.
  *
- * There can be hundreds of thousands of short replies, such as those of counters, so they are kept in off-heap typed
- * arrays, whose pages use memory only once they are written.
+ * There can be hundreds of thousands of short replies, such as those of counters, so they are kept in blocks of
+ * off-heap typed arrays.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 
@@ -18,11 +18,15 @@ export const overheadBytes = 384
 const kinds = { counted: 0, created: 1, touched: 2, shortHit: 3 } as const
 /** A slot fits the usual reply of a rate-limit script, which is a count and a TTL. */
 const slotBytes = 32
+const repliesPerBlock = 1_024
 
 export class SavedReplies {
   readonly #size: number
   readonly #bytesMax: number
-  #columns: ReplyColumns | undefined
+  /** The short replies, oldest first. */
+  readonly #blocks: ReplyBlock[] = []
+  /** The block that was forgotten last, which is reused. */
+  #spare: ReplyBlock | undefined
   readonly #others = new Map<number, Outcome>()
   #bytes = 0
   /**
@@ -43,8 +47,9 @@ export class SavedReplies {
    */
   save(number: number, reply: Outcome): void {
     if (isShort(reply)) {
-      this.#columns ??= new ReplyColumns(this.#size)
-      this.#columns.set(number, reply)
+      const last = this.#blocks.at(-1)
+      const block = last !== undefined && last.count < repliesPerBlock ? last : this.#addBlock(number)
+      block.add(number, reply)
       return
     }
     if (this.#others.size === 0) this.#oldest = number
@@ -54,12 +59,24 @@ export class SavedReplies {
   }
 
   get(number: number, version: Version): Outcome | undefined {
-    return this.#columns?.get(number, version) ?? this.#others.get(number)
+    const blocks = this.#blocks
+    const at = firstAtOrAbove(number, blocks.length, (index) => (blocks[index] as ReplyBlock).lastNumber)
+    return blocks[at]?.get(number, version) ?? this.#others.get(number)
   }
 
   /** Frees the saved replies up to and including this entry number. */
   forget(number: number): void {
     while (this.#others.size > 0 && this.#oldest <= number) this.#dropOldest()
+    while ((this.#blocks[0]?.lastNumber ?? Number.POSITIVE_INFINITY) <= number) this.#spare = this.#blocks.shift()
+  }
+
+  #addBlock(number: number): ReplyBlock {
+    this.forget(number - this.#size)
+    const block = this.#spare ?? new ReplyBlock()
+    this.#spare = undefined
+    block.count = 0
+    this.#blocks.push(block)
+    return block
   }
 
   #dropOldest(): void {
@@ -68,22 +85,21 @@ export class SavedReplies {
   }
 }
 
-class ReplyColumns {
-  readonly #numbers: Float64Array
-  readonly #kinds: Uint8Array
+/** Short replies, in the order of their entry numbers. */
+class ReplyBlock {
+  count = 0
+  readonly #numbers = new Float64Array(repliesPerBlock)
+  readonly #kinds = new Uint8Array(repliesPerBlock)
   /** One slot per reply: a counter's value and its TTL (NaN for none), or the bytes of a short hit. */
-  readonly #slots: Uint8Array
-  readonly #view: DataView
+  readonly #slots = new Uint8Array(repliesPerBlock * slotBytes)
+  readonly #view = new DataView(this.#slots.buffer)
 
-  constructor(size: number) {
-    this.#numbers = new Float64Array(size)
-    this.#kinds = new Uint8Array(size)
-    this.#slots = new Uint8Array(size * slotBytes)
-    this.#view = new DataView(this.#slots.buffer)
+  get lastNumber(): number {
+    return this.#numbers[this.count - 1] as number
   }
 
-  set(number: number, reply: Outcome): void {
-    const at = number % this.#numbers.length
+  add(number: number, reply: Outcome): void {
+    const at = this.count++
     const slot = at * slotBytes
     this.#numbers[at] = number
     if (reply.type === 'hit') {
@@ -97,7 +113,7 @@ class ReplyColumns {
   }
 
   get(number: number, version: Version): Outcome | undefined {
-    const at = number % this.#numbers.length
+    const at = firstAtOrAbove(number, this.count, (index) => this.#numbers[index] as number)
     if (this.#numbers[at] !== number) return undefined
     const slot = at * slotBytes
     const kind = this.#kinds[at] as number
@@ -123,4 +139,15 @@ function isShort(reply: Outcome): boolean {
 function bytesOf(reply: Outcome | undefined): number {
   if (reply === undefined) return 0
   return overheadBytes + (reply.type === 'hit' ? reply.value.length : 0)
+}
+
+/** Finds the first of `count` ascending numbers that is at least `wanted`. Returns its index, or `count` if none is. */
+function firstAtOrAbove(wanted: number, count: number, numberAt: (index: number) => number): number {
+  let [low, high] = [0, count]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (numberAt(middle) < wanted) low = middle + 1
+    else high = middle
+  }
+  return low
 }
