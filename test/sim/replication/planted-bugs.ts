@@ -232,8 +232,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a take does not wait for an in-flight take of the same key',
     seed: 3,
     file: '/replication/commands/writes.js',
-    find: '|| isRetry || isDerived(command) ||',
-    replace: "|| isRetry || (isDerived(command) && command.type !== 'take') ||",
+    find: 'isDerived(command) ||',
+    replace: "(isDerived(command) && command.type !== 'take') ||",
   },
   {
     name: 'a scan lists the keys of tokens that are still syncing',

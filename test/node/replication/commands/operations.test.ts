@@ -107,7 +107,7 @@ test('a counter does not return after a later value has replaced it and expired'
   // The set follows an increment that group commit holds back, or overtakes one on a slow link.
   for (const increments of [2, 1]) {
     const { net, key, operation, a, b } = fleet()
-    net.fate = () => 20
+    net.fate = () => 40 / increments
     for (let count = 0; count < increments; count++) {
       a.execute(operation(['INCRBY', '100']))
       net.run(1)
