@@ -42,11 +42,13 @@ export class Findings {
   httpRetries = 0
   /** Number of keys in the calls that the Redis port has answered. */
   redisKeys = 0
-  /** Number of Redis calls that ended with an `UnknownOutcome`. */
+  /** Number of Redis calls whose outcome is unknown, because their connection closed or a node was killed. */
   unknownOutcomes = 0
   /** Number of Redis calls that ended with a `RetryableReply`. */
   retryableReplies = 0
   slowestCall = { name: 'none', ms: 0 }
+  /** Whether a node has been killed and is not back yet. */
+  isNodeKilled = false
   #isClosed = false
 
   /** The number of replies with a value that the model does not allow. */
@@ -76,7 +78,10 @@ export class Findings {
   /** Counts a call that has thrown. It is a failed call, unless the error is one of the two classes above. */
   addFailure(name: string, error: unknown): void {
     if (this.#isClosed) return
-    if (error instanceof UnknownOutcome) {
+    // A write that was in flight to a crashed node may report an unknown outcome (docs/redis-protocol.md).
+    const isInDoubt =
+      this.isNodeKilled && error instanceof RetryableReply && /an earlier attempt may have executed/.test(error.message)
+    if (error instanceof UnknownOutcome || isInDoubt) {
       this.unknownOutcomes++
       return
     }

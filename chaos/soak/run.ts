@@ -124,7 +124,9 @@ export class SoakRun {
     await reach(0.1)
     restartsMs.loaded.push(await this.#restart(1, 'SIGTERM'))
     await reach(0.22)
+    findings.isNodeKilled = true
     restartsMs.killed.push(await this.#restart(2, 'SIGKILL'))
+    findings.isNodeKilled = false
     await reach(0.34)
     restartsMs.loaded.push(await this.#restart(1, 'SIGTERM'))
     await reach(0.5)
