@@ -24,6 +24,8 @@ LABEL org.opencontainers.image.title="Ringhold node" \
       org.opencontainers.image.licenses="MIT"
 ENV NODE_ENV=production \
     RINGHOLD_HOST=0.0.0.0
+# Let glibc return large buffers to the system when they are freed; see docs/configuration.md#memory.
+ENV MALLOC_MMAP_THRESHOLD_=2097152 MALLOC_TRIM_THRESHOLD_=4194304 MALLOC_ARENA_MAX=2
 WORKDIR /app
 COPY LICENSE ./
 # The node is one bundled file. openapi.json and docs.html describe its HTTP API, and lua.wasm runs scripts.

@@ -9,6 +9,7 @@
  * the whole duration, which exposes faults that need a long uptime.
  */
 import { setTimeout as pause } from 'node:timers/promises'
+import { allocatorEnv } from '@ringhold/cache-node/settings'
 import { Ringhold } from '@ringhold/sdk'
 import { freePorts } from '#support/free-ports.js'
 import { Fleet } from '../fleet.ts'
@@ -50,6 +51,7 @@ const progressEveryMs = 15_000
 const crashPollMs = 250
 const logLinesMax = 12
 const nodeEnv = {
+  ...allocatorEnv,
   RINGHOLD_CACHES: JSON.stringify(cacheSettings),
   // Allow a long time for a graceful shutdown, because a shutdown timeout would count as a crash. A slow machine then
   // reports only a slow restart.

@@ -24,9 +24,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/commands/hashes#hashPatternBytesMax',
       'resp/commands/hashes#hashMatchStepsMax',
     ],
-    'RENAME copies a key again that was changed meanwhile, but not forever': [
-      'resp/commands/rename#renameAttemptsMax',
-    ],
+    'RENAME copies a key again that was changed meanwhile, but not forever': ['resp/commands/rename#renameAttemptsMax'],
   },
   'node/store/deletion-records': {
     'tombstones beyond their budget replace the oldest ones, and neither evict entries nor block writes': [

@@ -62,7 +62,11 @@ test('a release', { timeout: 10 * patienceMs }, async (t) => {
 
   await t.test('runs as the unit describes, with the Redis port and the CLI', async (t) => {
     await run(`umask 077\n${install}`, release)
-    t.equal(await run('find opt/ringhold ! -perm -o=r -print -quit', prefix), '', "the service's user can read every file")
+    t.equal(
+      await run('find opt/ringhold ! -perm -o=r -print -quit', prefix),
+      '',
+      "the service's user can read every file",
+    )
     rmSync(release, { recursive: true })
     await run('openssl rand -hex 32 > etc/ringhold/secret', prefix)
     const unit = blockWith('[Service]', prefix).replaceAll('%H', 'cache-a').replaceAll('%i', '2')

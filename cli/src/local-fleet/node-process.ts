@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, fstatSync, openSync, readFileSync, renameSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { booleanOf } from '@ringhold/cache-node/settings'
+import { allocatorEnv, booleanOf } from '@ringhold/cache-node/settings'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { home } from '../home.ts'
 import { localHost, type NodePlan, peerUrlOf, type Scheme } from './node-plan.ts'
@@ -83,7 +83,7 @@ export class NodeProcess {
     // Give the node its own process group, so that Ctrl-C reaches only the supervisor, which then stops the nodes
     // gracefully.
     this.#child = spawn(process.execPath, ['--import', guard, options.entry], {
-      env: options.env,
+      env: { ...allocatorEnv, ...options.env },
       stdio: this.#isHolding ? ['pipe', log, log, 'ipc'] : ['pipe', log, log],
       detached: true,
     })

@@ -1,3 +1,5 @@
 /** The `@ringhold/cache-node/settings` entry point, with which the CLI reads settings as a node does. It is unstable. */
+
+export { allocatorEnv } from './allocator.ts'
 export { appendedLine, decodeText, encodingOf } from './text-file.ts'
 export { booleanOf, listOf, secretWarnings, unquoted, unquotedEnvironment, withoutCredentials } from './values.ts'

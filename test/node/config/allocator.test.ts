@@ -1,0 +1,9 @@
+import { readFileSync } from 'node:fs'
+import { test } from 'tap'
+import { allocatorEnv } from '#node/config/allocator.js'
+
+test('the image and the manual use the allocator settings with which the soak test checks the memory bound', async (t) => {
+  const settings = Object.entries(allocatorEnv).map((pair) => pair.join('='))
+  for (const file of ['Dockerfile', 'docs/production.md', 'docs/configuration.md'])
+    t.ok(readFileSync(new URL(`../../../../${file}`, import.meta.url), 'utf8').includes(settings.join(' ')), file)
+})
