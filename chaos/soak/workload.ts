@@ -15,6 +15,8 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Ringhold } from '@ringhold/sdk'
+import { tagHashSeed } from '@ringhold/sdk/protocol'
+import { hash32 } from '@ringhold/sdk/ring'
 import { type AnyCaller, type Caller, CheckedCache, type Write } from './checked-cache.ts'
 import type { Findings } from './findings.ts'
 import { nearCacheLagMs } from './model.ts'
@@ -211,10 +213,14 @@ export class Workload {
     const [random, pages, sessions] = [this.#random, this.#pages, this.#sessions]
     const rate = this.#options.tagsPerSecond * headroom
     const name = 'tags'
+    // Nodes identify a tag by a 32-bit hash (docs/guarantees.md), so skip the new tags that collide with a session's.
+    const hashOf = (tag: string): number => hash32(tag, tagHashSeed)
+    const used = new Set([rowTagOf, groupTagOf].flatMap((tagOf) => times(this.#sessionCount, tagOf).map(hashOf)))
+    const unusedTags = (count: number): string[] => this.#unused(count).filter((tag) => !used.has(hashOf(tag)))
     // In each batch, 5% of the tags belong to one entry each. The other tags are newly generated and match no entry.
     const rows = (cache: CheckedCache, index: () => number) => async (batch: number) => {
       const indexes = times(batch / 20, index)
-      await cache.invalidate(this.#caller(cache), indexes.map(rowTagOf), this.#unused(batch - indexes.length))
+      await cache.invalidate(this.#caller(cache), indexes.map(rowTagOf), unusedTags(batch - indexes.length))
       await cache.get(this.#caller(cache), indexes.map(keyOf))
     }
     const group = async (): Promise<void> => {
