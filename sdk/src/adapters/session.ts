@@ -17,12 +17,19 @@ export interface Session {
   readonly cookie: { readonly expires?: Date | string | null | undefined }
 }
 
+/** A stored session of @fastify/session 11.2 or later, which changes its generation when it is regenerated. */
+interface FastifySession {
+  readonly __fastifySessionMetadata?: { readonly generation?: string }
+}
+
 type Done<T = void> = (error?: unknown, result?: T) => void
 
 export interface SessionStore extends EventEmitter {
   // biome-ignore lint/suspicious/noExplicitAny: each library expects its own session type, which applications extend
   get(id: string, done: Done<any>): void
   set(id: string, session: Session, done?: Done): void
+  /** Replaces a session atomically. Fails with the code `ENOENT` if it is missing or has another generation. */
+  compareAndSet(id: string, generation: string, session: Session, done?: Done): void
   touch(id: string, session: Session, done?: Done): void
   destroy(id: string, done?: Done): void
   all(done: Done<Session[]>): void
@@ -79,10 +86,28 @@ export function sessionStore<Base extends EventEmitter = EventEmitter>(
     return session
   }
 
-  /** Calls `method` with the remaining lifetime of a session, or deletes the session if its cookie has expired. */
-  async function write(id: string, { cookie }: Session, method: (leftMs: number) => Promise<unknown>): Promise<void> {
+  function leftMsOf({ cookie }: Session): number {
     const expiresAt = new Date(cookie?.expires || Number.NaN).getTime()
-    const leftMs = Number.isNaN(expiresAt) ? ttlMs : expiresAt - Date.now()
+    return Number.isNaN(expiresAt) ? ttlMs : expiresAt - Date.now()
+  }
+
+  async function replace(id: string, generation: string, session: Session): Promise<void> {
+    const data: FastifySession = JSON.parse(JSON.stringify(session))
+    // A session that an earlier version of the library stored has its ID as its generation.
+    const ifCurrent = (stored: FastifySession | undefined) =>
+      stored && (stored.__fastifySessionMetadata?.generation ?? id) === generation ? data : undefined
+    const saved = await withTtl(Math.max(1, leftMsOf(session)), (leftMs) =>
+      cache.update(id, ifCurrent, { ttlMs: leftMs }),
+    )
+    if (saved === undefined)
+      throw Object.assign(new Error('The session was not saved, because it has ended or was regenerated.'), {
+        code: 'ENOENT',
+      })
+  }
+
+  /** Calls `method` with the remaining lifetime of a session, or deletes the session if its cookie has expired. */
+  async function write(id: string, session: Session, method: (leftMs: number) => Promise<unknown>): Promise<void> {
+    const leftMs = leftMsOf(session)
     await (leftMs > 0 ? withTtl(leftMs, method) : cache.delete(id))
   }
 
@@ -119,6 +144,10 @@ export function sessionStore<Base extends EventEmitter = EventEmitter>(
         if (stored) markStored(id, session)
       }
       answer(write(id, session, save), done)
+    }
+
+    compareAndSet(id: string, generation: string, session: Session, done?: Done): void {
+      answer(replace(id, generation, session), done)
     }
 
     touch(id: string, session: Session, done?: Done): void {

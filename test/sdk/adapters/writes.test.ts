@@ -91,3 +91,16 @@ test('a TTL that a node of version 0.1.0 refuses is shortened to ten years', asy
   t.equal(await withTtl(Number.POSITIVE_INFINITY, oldNode), tenYearsMs)
   await t.rejects(withTtl(Number.NaN, oldNode), { code: 'RINGHOLD_BAD_TTL' })
 })
+
+test('compareAndSet replaces a session only in the expected generation', async (t) => {
+  const cache = client.cache('generations')
+  const store = sessionStore(cache)
+  const replace = promisify(store.compareAndSet).bind(store)
+  const sessionOf = (generation: string) => ({ cookie: {}, __fastifySessionMetadata: { generation } })
+  await t.rejects(replace('id', 'id', sessionOf('first')), { code: 'ENOENT' })
+  await cache.set('id', { cookie: {} })
+  await replace('id', 'id', sessionOf('first'))
+  await replace('id', 'first', sessionOf('second'))
+  await t.rejects(replace('id', 'first', sessionOf('first')), { code: 'ENOENT' })
+  t.match(await cache.getEntry('id'), { value: sessionOf('second'), ttlMs: Number })
+})
