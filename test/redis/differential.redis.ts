@@ -119,7 +119,12 @@ const longKey = 'k'.repeat(513)
 const differences: readonly [rule: string, commands: Command[], ofNode: RegExp, ofRedis: RegExp][] = [
   ['lists are unknown', [['LPUSH', 'a', '1']], /^-ERR unknown command/, /^:1$/],
   ['WATCH is unknown', [['WATCH', 'a']], /^-ERR unknown command/, /^\+OK$/],
-  ['Lua is unknown', [['EVAL', 'return 1', '0']], /^-ERR unknown command/, /^:1$/],
+  [
+    'a script accesses one key',
+    [['EVAL', "redis.call('GET', KEYS[1]) redis.call('GET', KEYS[2]) return 1", '2', 'a', 'b']],
+    /^-ERR .*one key/,
+    /^:1$/,
+  ],
   ['the user name is ignored', [['AUTH', 'ada', 'password']], /^\+OK$/, /^-WRONGPASS /],
   ['SELECT takes the name of a cache', [['SELECT', 'sessions']], /^\+OK$/, /^-ERR /],
   [
