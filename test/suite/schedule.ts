@@ -85,7 +85,6 @@ export const schedule: Schedule = {
     // These measure time or change process-wide state.
     'end-to-end/get-or-set',
     'end-to-end/near-cache',
-    'node/runtime/tuning/optimizer-pause',
     'node/runtime/tuning/shared-read-buffer',
     'sdk/call/failure',
     'sdk/fake-timers',

@@ -7,7 +7,6 @@ import { refuseSmallContainer, serviceVariables } from './config/container.ts'
 import { exitCodeOf } from './config/start-failures.ts'
 import { secretWarnings } from './config/values.ts'
 import { freeEarly } from './runtime/tuning/free.ts'
-import { pauseOptimizer } from './runtime/tuning/optimizer-pause.ts'
 import { endLog, helpText, newLogger, newNode, oneLine } from './start-node.ts'
 
 /**
@@ -39,7 +38,7 @@ export async function runNode(): Promise<void> {
       for (const warning of secretWarnings(process.env)) newLogger(config).warn(warning)
       keepTicksFast()
       if (config.seeds.length > 0) freeEarly()
-      const node = newNode(config, { onFatal: fail, onRingChange: pauseOptimizer })
+      const node = newNode(config, { onFatal: fail })
       closeWithGrace({ delay: config.leaveTimeoutMs + stopMsMax, skip: faultSignals }, async ({ err }) => {
         if (err) process.stderr.write(`${oneLine(err)}\n`)
         await node.stop()

@@ -71,8 +71,6 @@ export interface NodeOptions {
   readonly logger: FastifyBaseLogger
   /** Called when the node can no longer be a member of its fleet. The node does not stop itself. */
   readonly onFatal: (error: RingholdError) => void
-  /** Called when the ring has changed, before the node starts to hand over and claim ring tokens. */
-  readonly onRingChange?: () => void
   readonly membershipSettings?: Partial<MembershipSettings>
 }
 
@@ -477,7 +475,6 @@ export class CacheNode {
     this.#observer.viewChanged(view)
     this.scripts.sharing.viewChanged(view)
     const hasRingChanged = this.rings.update(view)
-    if (hasRingChanged) this.#options.onRingChange?.()
     const { ring } = this
     this.replicator.viewChanged({ view, ring, incarnation: this.self?.incarnation ?? 0 })
     if (hasRingChanged) {

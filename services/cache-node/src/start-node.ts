@@ -3,7 +3,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import { type Logger, pino } from 'pino'
 import { configOf, type NodeConfig, variables } from './config/config.ts'
 import type { MembershipSettings } from './membership/settings.ts'
-import { CacheNode, type NodeOptions } from './node.ts'
+import { CacheNode } from './node.ts'
 
 export interface StartNodeOptions {
   /** Called when the node can no longer be a member of its fleet. By default the error is only logged. */
@@ -37,10 +37,7 @@ export function endLog(): Promise<void> {
 }
 
 /** Creates a node without starting it. Settings that `config` omits or leaves undefined take their defaults. */
-export function newNode(
-  config: Partial<NodeConfig>,
-  options: StartNodeOptions & Pick<NodeOptions, 'onRingChange'> = {},
-): CacheNode {
+export function newNode(config: Partial<NodeConfig>, options: StartNodeOptions = {}): CacheNode {
   const given = Object.entries(config).filter(([, value]) => value !== undefined)
   const withDefaults: NodeConfig = { ...configOf({}), ...Object.fromEntries(given) }
   const logger = newLogger(withDefaults)
