@@ -1,0 +1,70 @@
+/** Sends one request to every node of a fleet, and records which nodes gave no answer and why. */
+import { RingholdError } from '@ringhold/sdk/protocol'
+import { addressOf, failureReasonOf, type RequestOptions } from '../fleet/node-api.ts'
+import { type Survey, type SurveyedMember, surveyFleet } from '../fleet/survey.ts'
+
+export interface NodeAnswer<Answer> {
+  readonly node: string
+  readonly answer: Answer
+}
+
+/** A node that a fleet-wide answer leaves out. */
+export interface MissingNode {
+  readonly node: string
+  readonly cause: 'unreachable' | 'older-version' | 'refused'
+  /** A short explanation, such as "connection refused". */
+  readonly detail: string
+}
+
+/** Both lists are sorted by node name. Members that have left the fleet are in neither. */
+export interface FleetAnswers<Answer> {
+  readonly fleet: string
+  readonly answers: readonly NodeAnswer<Answer>[]
+  readonly missing: readonly MissingNode[]
+}
+
+/** Requests the answer of the node at a base URL. */
+export type AskNode<Answer> = (url: string, options: RequestOptions, node: string) => Promise<Answer>
+
+/**
+ * Discovers the members through the seeds, and calls `ask` for all of them concurrently. Rejects like `surveyFleet` if
+ * no seed responds. If no node answers and one of them refused the request, it rejects with that node's error.
+ */
+export async function askFleet<Answer>(
+  seeds: readonly string[],
+  options: RequestOptions,
+  ask: AskNode<Answer>,
+): Promise<FleetAnswers<Answer>> {
+  return askMembers(await surveyFleet(seeds, options), options, ask)
+}
+
+/** Does the same as `askFleet` for a fleet that has already been surveyed. */
+export async function askMembers<Answer>(
+  { fleet, members }: Survey,
+  options: RequestOptions,
+  ask: AskNode<Answer>,
+): Promise<FleetAnswers<Answer>> {
+  let refusal: unknown
+  const askMember = async (member: SurveyedMember): Promise<NodeAnswer<Answer> | MissingNode> => {
+    const { name: node, view, silence = 'unreachable' } = member
+    if (view === undefined) return { node, cause: 'unreachable', detail: silence }
+    try {
+      return { node, answer: await ask(addressOf(member, options), options, node) }
+    } catch (error) {
+      const missing = missingNodeOf(node, error)
+      if (missing.cause === 'refused') refusal ??= error
+      return missing
+    }
+  }
+  const results = await Promise.all(members.filter(({ status }) => status !== 'left').map(askMember))
+  const answers = results.filter((result) => 'answer' in result)
+  if (answers.length === 0 && refusal !== undefined) throw refusal
+  return { fleet, answers, missing: results.filter((result) => 'cause' in result) }
+}
+
+function missingNodeOf(node: string, error: unknown): MissingNode {
+  if (!(error instanceof RingholdError)) return { node, cause: 'unreachable', detail: failureReasonOf(error) }
+  // The node has just served its topology at this URL, so a missing route cannot mean a wrong port.
+  if (error.code === 'RINGHOLD_ROUTE_NOT_FOUND') return { node, cause: 'older-version', detail: 'upgrade it' }
+  return { node, cause: 'refused', detail: failureReasonOf(error) }
+}
