@@ -13,6 +13,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/invalidation/invalidations#invalidationRoundsMax',
     ],
   },
+  'node/config/caches-file': { 'a long reason is shortened': ['config/caches-file#refusalCharsMax'] },
   'node/replication/hedging/hedging': {
     'a replica declines a large value, and a key that it has evicted': [
       'replication/hedging/replica-reads#hedgedValueBytesMax',

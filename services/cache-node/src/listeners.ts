@@ -1,7 +1,7 @@
 /** Builds a node's listeners: one HTTP listener for clients, one for peers, and optionally one for Redis clients. */
 import type { IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { highestLimits, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import type { Authorizer } from './auth/authorizer.ts'
 import { allowed, type Principal, unrestricted } from './auth/principal.ts'
@@ -339,7 +339,9 @@ function sessionHandler(node: ClientPortParts, logger: FastifyBaseLogger): Sessi
   const { executor, clock, config } = node
   return {
     self: config.name,
-    limits: limitsOf(config.caches),
+    // A client keeps the limits of the handshake, so announce the highest ones if a reload can raise them. The executor
+    // enforces each cache's current limit.
+    limits: config.cachesFile === undefined ? limitsOf(config.caches) : highestLimits,
     pools: node.pools,
     execute: (command, origin, sink, receivedAt) => executor.begin(command, origin, sink, clock.at(receivedAt)),
     ahead: executor,

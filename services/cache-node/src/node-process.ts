@@ -39,6 +39,8 @@ export async function runNode(): Promise<void> {
       keepTicksFast()
       if (config.seeds.length > 0) freeEarly()
       const node = newNode(config, { onFatal: fail })
+      // Creating the node has read and validated all of its files.
+      if (process.argv.includes('--check')) process.exit(0)
       closeWithGrace({ delay: config.leaveTimeoutMs + stopMsMax, skip: faultSignals }, async ({ err }) => {
         if (err) process.stderr.write(`${oneLine(err)}\n`)
         await node.stop()

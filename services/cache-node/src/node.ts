@@ -15,6 +15,8 @@ import { seedOfFleet } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
 import { Authorizer } from './auth/authorizer.ts'
 import { AdvertisedNames, advertisedUrl, isLoopback } from './config/addresses.ts'
+import { sharesOf } from './config/caches.ts'
+import { CachesFile } from './config/caches-file.ts'
 import { Certificates } from './config/certificates.ts'
 import type { NodeConfig } from './config/config.ts'
 import { watchSecretFile } from './config/secret-file.ts'
@@ -90,6 +92,8 @@ export class CacheNode {
   readonly authorizer: Authorizer
   /** The node's TLS certificates, or undefined if TLS is off. */
   readonly certificates: Certificates | undefined
+  /** The watcher of the per-cache settings, if they come from a file. */
+  readonly cachesFile: CachesFile | undefined
   readonly store: ByteStore
   readonly pools: BufferPools
   readonly openFiles = new OpenFiles({ members: () => this.ring.members.length })
@@ -132,7 +136,6 @@ export class CacheNode {
   constructor(options: NodeOptions) {
     const { config, logger } = options
     this.#options = options
-    this.config = config
     this.events = new EventLog({
       node: config.name,
       start: randomBytes(4).toString('hex'),
@@ -146,8 +149,11 @@ export class CacheNode {
       bytesMax: config.memoryBytesMax,
       secret: [secret0, secret1],
       now: this.clock.now(),
-      shares: new Map([...config.caches].map(([name, { memoryShare = 0 }]) => [name, memoryShare])),
+      shares: sharesOf(config.caches),
     })
+    if (config.cachesFile !== undefined)
+      this.cachesFile = new CachesFile(config.cachesFile, (caches) => this.store.setShares(sharesOf(caches)))
+    this.config = { ...config, caches: this.cachesFile?.caches ?? config.caches }
     this.pools = new BufferPools(config.memoryBytesMax)
     this.#maintenance = new Maintenance(this.store, this.#timer, this.clock)
     const fleet = { seed: seedOfFleet(config.fleet), copies: config.copies }
@@ -208,7 +214,7 @@ export class CacheNode {
     this.executor = new Executor({
       engine: this.#engine,
       store: this.store,
-      caches: config.caches,
+      caches: this.config.caches,
       samples: this.samples,
       now: this.clock.now.bind(this.clock),
       wallMs: Date.now,
@@ -402,7 +408,7 @@ export class CacheNode {
     this.#stopObserving = this.#timer.every(observeEveryMs, () => this.#observe())
     this.#stopWatching.push(this.#timer.every(sharingTickMs, () => this.scripts.sharing.tick()))
     this.#stopWatching.push(this.authorizer.watch(this.#timer))
-    for (const files of [this.certificates?.files, this.authorizer.files, this.#secretFile])
+    for (const files of [this.certificates?.files, this.authorizer.files, this.#secretFile, this.cachesFile?.files])
       if (files !== undefined) this.#stopWatching.push(files.watch(this.#timer, logger))
     this.replicator.start()
     await this.#gossiper.join()

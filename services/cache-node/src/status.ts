@@ -44,6 +44,7 @@ export interface StatsSource extends StoreSource {
   readonly gossip: NodeStats['gossip']
   readonly streams: number
   readonly unsentBytes: number
+  readonly cachesFile?: { readonly status: NonNullable<NodeStats['cachesFile']> } | undefined
   readonly resp: RespStats | undefined
 }
 
@@ -101,6 +102,7 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
         return [name, { ...coordinatedOf(cacheStats), ...(settings && { settings }) }]
       }),
     ),
+    ...(node.cachesFile && { cachesFile: node.cachesFile.status }),
     cacheCount: caches.size,
     tokens: tokens.held + tokens.provisional,
     copies,

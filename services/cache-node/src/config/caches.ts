@@ -3,7 +3,7 @@
  *
  *      { "pages": { "ttlMs": 3600000, "valueBytesMax": 65536, "memoryShare": 0.5 } }
  *
- * Nodes have different settings during a rolling restart. The default TTL and the value size limit are therefore
+ * Nodes have different settings until all have reloaded. The default TTL and the value size limit are therefore
  * applied only by the node that receives a write from the client. Once that node has accepted the write, all owners
  * store it.
  */
@@ -53,6 +53,19 @@ const fields: Readonly<
     expected: `a number greater than 0 and at most ${memoryShareMax}`,
   },
 }
+
+/** The names under which users may try to put a node's settings among those of the caches, and why that cannot work. */
+const nodeSettings: readonly (readonly [name: RegExp, reason: string])[] = [
+  [
+    /^(ringhold_)?(copies|replicas|replication_?factor)$/i,
+    'the replication factor (RINGHOLD_COPIES) is the same for all caches, and changing it takes a new fleet',
+  ],
+  [
+    /^(ringhold_|max_?)?memory(BytesMax)?$/i,
+    'all caches share RINGHOLD_MEMORY, which changes with a rolling restart; use memoryShare to reserve a part of it',
+  ],
+  [/^RINGHOLD_/, 'it is an environment variable of the node, which changes with a restart'],
+]
 const cacheName = /^[a-z0-9][a-z0-9_-]{0,63}$/
 
 /**
@@ -60,6 +73,7 @@ const cacheName = /^[a-z0-9][a-z0-9_-]{0,63}$/
  * Unix time, which is needed to recognize a timestamp that was given as a TTL.
  */
 export function readCaches(json: string, wallMs: number): Caches {
+  if (json.trim() === '') throw invalidCaches('the file is empty; write {} to give all caches the default settings')
   let parsed: unknown
   try {
     parsed = JSON.parse(json)
@@ -69,12 +83,14 @@ export function readCaches(json: string, wallMs: number): Caches {
   if (!isObject(parsed)) throw invalidCaches('must be an object like {"pages":{"ttlMs":60000}}')
   let shares = 0
   for (const [name, settings] of Object.entries(parsed)) {
+    if (!isObject(settings)) refuseNodeSetting(name, name)
     if (!cacheName.test(name))
       throw invalidCaches(
         `${JSON.stringify(name)} is not a valid cache name; use 1 to 64 lowercase letters, digits, "_" or "-", starting with a letter or digit`,
       )
     if (!isObject(settings)) throw invalidCaches(`${name} must be an object like {"ttlMs":60000}`)
     for (const [field, value] of Object.entries(settings)) {
+      refuseNodeSetting(field, `${name}.${field}`)
       const rule = Object.hasOwn(fields, field) ? fields[field as keyof CacheSettings] : undefined
       if (rule === undefined)
         throw invalidCaches(
@@ -91,6 +107,16 @@ export function readCaches(json: string, wallMs: number): Caches {
       )
   }
   return new Map(Object.entries(parsed as Record<string, CacheSettings>))
+}
+
+function refuseNodeSetting(name: string, path: string): void {
+  const [, reason] = nodeSettings.find(([pattern]) => pattern.test(name)) ?? []
+  if (reason !== undefined) throw invalidCaches(`${path} cannot be set here: ${reason}`)
+}
+
+/** Returns the fraction of the memory that is reserved for each cache. */
+export function sharesOf(caches: Caches): ReadonlyMap<string, number> {
+  return new Map([...caches].map(([name, { memoryShare = 0 }]) => [name, memoryShare]))
 }
 
 /** Returns the maximum value size of a cache, in bytes. */

@@ -1,7 +1,7 @@
 /**
  * Reads a node's configuration from RINGHOLD_* environment variables. One schema validates them and generates `--help`.
  */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import { hostname, totalmem } from 'node:os'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { maxWeight } from '@ringhold/sdk/ring'
@@ -78,7 +78,8 @@ export const variables = Type.Object({
   }),
   RINGHOLD_CACHES: Type.String({
     default: '',
-    description: 'Per-cache settings (ttlMs, valueBytesMax, memoryShare), as JSON or as the path of a JSON file',
+    description:
+      'Per-cache settings (ttlMs, valueBytesMax, memoryShare), as JSON or as the path of a JSON file. Reloaded when the file changes',
   }),
   RINGHOLD_TLS_CERT: Type.Optional(
     Type.String({
@@ -225,7 +226,10 @@ export interface NodeConfig {
   readonly seeds: readonly string[]
   readonly copies: number
   readonly memoryBytesMax: number
+  /** The per-cache settings. In the configuration of a running node, they follow the changes of `cachesFile`. */
   readonly caches: Caches
+  /** The path of a file from which the node loads and reloads `caches`. */
+  readonly cachesFile?: string | undefined
   /** The TLS settings, or undefined if TLS is off. */
   readonly tls: TlsConfig | undefined
   /** The shared secrets with which nodes authenticate each other, newest first. Empty if `secretFile` is used. */
@@ -272,7 +276,7 @@ export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
     seeds: seedsOf(values.RINGHOLD_SEEDS, tls?.isOptional === false ? 'https' : 'http'),
     copies: values.RINGHOLD_COPIES,
     memoryBytesMax: memoryOf(values.RINGHOLD_MEMORY),
-    caches: cachesOf(values.RINGHOLD_CACHES),
+    ...cachesOf(values.RINGHOLD_CACHES),
     tls,
     secrets: secretsOf(values.RINGHOLD_SECRET, values.RINGHOLD_SECRET_FILE),
     secretFile: values.RINGHOLD_SECRET_FILE,
@@ -416,12 +420,15 @@ function memoryOf(text: string): number {
   )
 }
 
-function cachesOf(text: string): Caches {
-  if (text === '') return new Map()
+function cachesOf(text: string): Pick<NodeConfig, 'caches' | 'cachesFile'> {
+  if (text === '') return { caches: new Map() }
   // Inline JSON may come from a double-quoted value in an env file, so unescape its quotes if necessary.
-  if (/^[{[]/.test(text)) return readCaches(text.includes('{\\"') ? text.replaceAll('\\"', '"') : text, Date.now())
+  if (/^[{[]/.test(text))
+    return { caches: readCaches(text.includes('{\\"') ? text.replaceAll('\\"', '"') : text, Date.now()) }
   try {
-    return readCaches(decodeText(readFileSync(text)), Date.now())
+    const caches = readCaches(decodeText(readFileSync(text)), Date.now())
+    // A pipe can be read only once.
+    return statSync(text).isFile() ? { caches, cachesFile: text } : { caches }
   } catch (error) {
     if (error instanceof RingholdError) throw error
     throw readFailure(

@@ -2,4 +2,12 @@
 
 export { allocatorEnv } from './allocator.ts'
 export { appendedLine, decodeText, encodingOf } from './text-file.ts'
-export { booleanOf, listOf, secretWarnings, unquoted, unquotedEnvironment, withoutCredentials } from './values.ts'
+export {
+  booleanOf,
+  bytesOf,
+  listOf,
+  secretWarnings,
+  unquoted,
+  unquotedEnvironment,
+  withoutCredentials,
+} from './values.ts'

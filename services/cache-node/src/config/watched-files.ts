@@ -1,7 +1,7 @@
 /**
- * Reloads certificate, access token and secret files when they change. It compares contents instead of modification
- * times, because a file may be replaced, overwritten in place or, as in Kubernetes, swapped through a symlink. Invalid
- * contents are logged once, and the last valid contents stay in use.
+ * Reloads certificate, access token, secret and caches files when they change. It compares contents instead of
+ * modification times, because a file may be replaced, overwritten in place or, as in Kubernetes, swapped through a
+ * symlink. Invalid contents are logged once, and the last valid contents stay in use.
  */
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
@@ -35,7 +35,7 @@ export class WatchedFiles {
   /** The contents of the files that are in use, as returned by `snapshotOf`. */
   #used: string
   /** The contents and the error of the last reload if it failed, so that the same failure is logged only once. */
-  #rejected: string | undefined
+  #rejected: { readonly contents: string; readonly reason: string } | undefined
 
   /** Reads the files and applies them. Throws RINGHOLD_BAD_CONFIG if a file is unreadable or invalid. */
   constructor(options: WatchedFilesOptions) {
@@ -66,6 +66,11 @@ export class WatchedFiles {
     return this.#rejected !== undefined
   }
 
+  /** Why the last reload failed, or undefined if it succeeded. */
+  get refusal(): string | undefined {
+    return this.#rejected?.reason
+  }
+
   /** Starts polling the files, and returns a function that stops the polling. */
   watch(timer: Pick<SharedTimer, 'every'>, logger: Logger): () => void {
     this.#warn(logger)
@@ -92,8 +97,8 @@ export class WatchedFiles {
       this.#rejected = undefined
     } catch (error) {
       const reason = (error instanceof RingholdError && error.facts.detail) || (error as Error).message
-      if (contents + reason === this.#rejected) return
-      this.#rejected = contents + reason
+      if (contents === this.#rejected?.contents && reason === this.#rejected.reason) return
+      this.#rejected = { contents, reason }
       logger.error({ files }, `failed to reload changed files, keeping the previous contents: ${reason}`)
     }
   }

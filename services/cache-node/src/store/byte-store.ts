@@ -110,11 +110,17 @@ export class ByteStore implements ReplicatedStore {
   constructor({ bytesMax, secret, now, shares = new Map(), segmentBytes, budgets }: ByteStoreOptions) {
     const least = segmentBytes === undefined ? bytesMaxMin : testBytesMaxMin
     if (!(bytesMax >= least)) throw new TypeError(`bytesMax must be at least ${least}, not ${bytesMax}`)
-    const reservedByCache = new Map([...shares].map(([cache, share]) => [cache, share * bytesMax]))
-    this.#engine = new StoreEngine({ bytesMax, secret, now, reservedByCache, segmentBytes, budgets })
+    this.#engine = new StoreEngine({ bytesMax, secret, now, segmentBytes, budgets })
     this.floors = this.#engine.floors
     this.#reader = new StoreReader(this.#engine)
     this.#writer = new StoreWriter(this.#engine)
+    this.setShares(shares)
+  }
+
+  /** Replaces the fractions of the memory that are reserved for each cache. The change itself evicts nothing. */
+  setShares(shares: ReadonlyMap<string, number>): void {
+    const { entryTable, bytesMax } = this.#engine
+    entryTable.reserve(new Map([...shares].map(([cache, share]) => [cache, share * bytesMax])))
   }
 
   read(location: KeyLocation, now: number): Entry | undefined {

@@ -11,7 +11,7 @@ export interface CacheState {
   /** The checksum of the cache's name, which seeds the checksums of its keys (see digests.ts). */
   readonly checksum: number
   /** The bytes reserved for this cache, which other caches cannot take through eviction. */
-  readonly reservedBytes: number
+  reservedBytes: number
   entries: number
   /** The number of the cache's entries that this node holds as a replica. They are stored in a separate log. */
   replicas: number
@@ -33,15 +33,16 @@ export class CacheNames {
   readonly #byName = new Map<string, CacheState>()
   readonly #byId: (CacheState | undefined)[] = [undefined]
   readonly #free: number[] = []
-  readonly #reservedByCache: ReadonlyMap<string, number>
+  #reservedByCache: ReadonlyMap<string, number> = new Map()
   /**
    * The cache that `find` returned last. It saves a lookup, because consecutive commands usually use the same cache.
    */
   #last: CacheState | undefined
 
-  /** `reservedByCache` maps each cache name to its reserved bytes. */
-  constructor(reservedByCache: ReadonlyMap<string, number> = new Map()) {
+  /** Replaces the reserved bytes of all present and future caches. */
+  reserve(reservedByCache: ReadonlyMap<string, number>): void {
     this.#reservedByCache = reservedByCache
+    for (const state of this.#byName.values()) state.reservedBytes = reservedByCache.get(state.name) ?? 0
   }
 
   find(name: string): CacheState | undefined {

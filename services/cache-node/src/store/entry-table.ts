@@ -48,8 +48,6 @@ export interface EntryTableOptions {
   readonly bytesMax: number
   readonly secret: readonly [number, number]
   readonly now: number
-  /** The reserved bytes by cache name, which other caches cannot take through eviction. Default: none. */
-  readonly reservedByCache?: ReadonlyMap<string, number> | undefined
   /** The size of a segment. Default: chosen by `bytesMax`. */
   readonly segmentBytes?: number | undefined
 }
@@ -74,9 +72,9 @@ export class EntryTable {
   readonly #copier: SegmentCopier
   readonly #hash: KeyHash
 
-  constructor({ bytesMax, secret, now, reservedByCache, segmentBytes }: EntryTableOptions) {
-    this.names = new CacheNames(reservedByCache)
-    this.reservations = new Reservations(this.names, reservedByCache)
+  constructor({ bytesMax, secret, now, segmentBytes }: EntryTableOptions) {
+    this.names = new CacheNames()
+    this.reservations = new Reservations(this.names)
     this.segments = new Segments(bytesMax, segmentBytes)
     this.fields = new EntryFields(this.segments, this.droppedTokens)
     this.#copier = new SegmentCopier(this.segments)
@@ -88,6 +86,15 @@ export class EntryTable {
     this.index = new HashIndex(this.segments, this.fields, bytesMax)
     this.wheel = new TimingWheel(this.fields, now)
     this.#hash = new KeyHash(secret)
+  }
+
+  /** Replaces the bytes that are reserved for each cache. It also applies to the entries that are already stored. */
+  reserve(reservedByCache: ReadonlyMap<string, number>): void {
+    this.reservations.replace(reservedByCache)
+    // A cache's bit in the segments' masks depends on its reservation. Set all bits, so that eviction skips no segment.
+    // The cursors correct each mask when they read the segment.
+    this.segments.groups.fill(0xffff_ffff)
+    for (const log of this.logs) log.cursor.rewind()
   }
 
   /** The bytes that count against the store's memory limit. */

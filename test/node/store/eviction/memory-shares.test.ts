@@ -117,3 +117,15 @@ test('a memory share also protects stale values that are kept past their TTL', a
   for (let key = 0; key < 4_000; key++) writeEntry(store, placeOf('pages', key), entryOf(1_000), 3_000)
   t.equal(entriesOf(store, 'sessions'), 500)
 })
+
+test('a share that moves to another cache applies to the entries that are already stored', async (t) => {
+  for (const role of ['coordinator', 'replica'] as const) {
+    const store = storeWith({ before: 0.6 })
+    fill(store, 'after', { count: 500, bytes: 1_000, role })
+    fill(store, 'before', { count: 1_100, bytes: 1_000, role })
+    store.setShares(new Map([['after', 0.3]]))
+    fill(store, 'files', { count: 5, bytes: 0.4 * bytesMax, role })
+    t.equal(entriesOf(store, 'after'), 500, role)
+    t.ok(entriesOf(store, 'before') < 800, role)
+  }
+})

@@ -114,6 +114,16 @@ const NodeStats = Type.Object({
     description: `Statistics for each of the ${listedMax} largest caches. "bytes" includes replicas.`,
   }),
   cacheCount: count('Total number of caches, including those that are not listed.'),
+  cachesFile: Type.Optional(
+    Type.Object(
+      {
+        refusal: Type.Optional(
+          Type.String({ description: 'Why the node refused the current contents, and keeps the previous settings.' }),
+        ),
+      },
+      { description: 'Present if RINGHOLD_CACHES names a file, which the node reloads.' },
+    ),
+  ),
   tokens: count('Number of ring tokens that this node coordinates.'),
   streams: count('Open binary protocol connections from clients and peers.'),
   unsentBytes: count('Bytes waiting in client output buffers.'),

@@ -50,12 +50,16 @@ export class Reservations implements CacheFilter {
    */
   replicaEntries = 0
   readonly #names: CacheNames
-  readonly #caches: readonly string[]
+  #caches: readonly string[] = []
   #exempt: CacheState | undefined
 
-  /** `reservedByCache` maps each cache name to its reserved bytes. */
-  constructor(names: CacheNames, reservedByCache: ReadonlyMap<string, number> = new Map()) {
+  constructor(names: CacheNames) {
     this.#names = names
+  }
+
+  /** Replaces all reservations. `reservedByCache` maps each cache name to its reserved bytes. */
+  replace(reservedByCache: ReadonlyMap<string, number>): void {
+    this.#names.reserve(reservedByCache)
     this.#caches = [...reservedByCache].filter(([, bytes]) => bytes > 0).map(([name]) => name)
   }
 
