@@ -1,37 +1,17 @@
 /** Tests the web console in a real browser, against a live fleet. */
-import { readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { Ringhold } from '@ringhold/sdk'
 import { Ring } from '@ringhold/sdk/ring'
-import type { AxeResults } from 'axe-core'
 import type { Page } from 'playwright-core'
-import { type Test, test } from 'tap'
+import { test } from 'tap'
 import { until } from '#support/until.js'
-import { type FleetUnderTest, startFleet } from '../cli/ringhold.ts'
+import { startFleet } from '../cli/ringhold.ts'
 import { RedisClient } from '../node/resp/redis-client.ts'
 import { startBrowser, withPage } from './browser.ts'
+import { checkView, consoleOf, openView } from './console-page.ts'
 import { installFakeFeed } from './fake-feed.ts'
 
-const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
 const views = ['overview', 'ring', 'nodes', 'caches', 'keys', 'events', 'experiment']
 const odd = '<img src=x onerror="document.title=1">'
-
-function consoleOf(fleet: FleetUnderTest): string {
-  return String(fleet.events.find(({ event }) => event === 'ready')?.console)
-}
-
-async function openView(page: Page, view: string): Promise<void> {
-  await page.evaluate(`location.hash = '${view}'`)
-  await page.waitForSelector(`nav a[href="#${view}"][aria-current]`)
-}
-
-async function checkView(t: Test, page: Page, view: string): Promise<void> {
-  const { violations } = (await page.evaluate(`${axe}; axe.run()`)) as AxeResults
-  const found = violations.map(({ id, impact, nodes }) => `${id} (${impact}): ${nodes.map(({ html }) => html)}`)
-  t.strictSame(found, [], `${view}: axe finds nothing`)
-  const excess = await page.evaluate('document.documentElement.scrollWidth - innerWidth')
-  t.ok(Number(excess) <= 0, `${view}: nothing is wider than the window`)
-}
 
 test('the console shows a live fleet', async (t) => {
   const [fleet, browser] = await Promise.all([startFleet(t, ['--nodes', '3']), startBrowser(t)])
@@ -152,6 +132,47 @@ test('the console shows a live fleet', async (t) => {
     await withPage(t, browser, { use })
   })
 
+  await t.test('keys are found and deleted by pattern, sorted by keyboard, and edited as indented JSON', async (t) => {
+    const client = await Ringhold.connect({ nodes: [fleet.node('node-1').url], timeoutMs: 20_000 })
+    t.teardown(() => client.close())
+    const json = '{"id":1234567890123456789,"price":1.0}'
+    const values = { 'u:9:cart': 'x'.repeat(2_000), 'u:10:cart': json, 'u:2:cart': 'x'.repeat(900), 'u:9:name': 'Ada' }
+    for (const [key, value] of Object.entries(values)) await client.set(key, Buffer.from(value))
+    const use = async (page: Page) => {
+      const sortedBy = async (name: string) => {
+        await page.getByRole('button', { name, exact: true }).press('Enter')
+        return page.locator('tbody th').allTextContents()
+      }
+      await page.goto(url)
+      // The first listing never gets a response, so the search has to replace it.
+      await page.route(/keys\?limit=50$/, () => {})
+      await openView(page, 'keys')
+      await page.getByText('Loading keys').waitFor()
+      await page.getByLabel('Key prefix or pattern').fill('u:*:c[a-c]r?')
+      await page.keyboard.press('Enter')
+      await page.getByText('Showing 3 keys.').waitFor()
+      t.strictSame(await sortedBy('Key'), ['u:2:cart', 'u:9:cart', 'u:10:cart'])
+      t.strictSame(await sortedBy('Size'), ['u:9:cart', 'u:2:cart', 'u:10:cart'])
+      t.strictSame(await sortedBy('Size'), ['u:10:cart', 'u:2:cart', 'u:9:cart'])
+      t.equal(await page.locator('[aria-sort=ascending]').textContent(), 'Size')
+
+      await page.getByRole('button', { name: 'u:10:cart' }).click()
+      await page.getByText(/^Version/).waitFor()
+      const value = page.getByLabel('Value', { exact: true })
+      t.equal(await value.inputValue(), '{\n  "id": 1234567890123456789,\n  "price": 1.0\n}')
+      await value.fill((await value.inputValue()).replace('price', 'cost'))
+      await page.getByRole('button', { name: 'Save' }).click()
+      await page.getByText(/^Saved/).waitFor()
+      t.equal(Buffer.from((await client.getBytes('u:10:cart'))?.value ?? []).toString(), json.replace('price', 'cost'))
+
+      page.on('dialog', (dialog) => dialog.accept())
+      await page.getByRole('button', { name: 'Delete matching keys' }).click()
+      await page.getByText('No keys match this pattern').waitFor()
+      t.equal(await client.count({ prefix: 'u:' }), 1, 'a key that shares only the prefix is kept')
+    }
+    await withPage(t, browser, { use })
+  })
+
   await t.test('the charts show measured latency and evictions with axes, and the ring has a legend', async (t) => {
     const use = async (page: Page) => {
       await page.goto(url)
@@ -209,7 +230,7 @@ test('the console shows a live fleet', async (t) => {
       await page.waitForSelector('main table')
       t.equal(new URL(page.url()).origin, new URL(url).origin)
       await openView(page, 'experiment')
-      t.equal(await page.locator('main button:enabled').count(), 0)
+      t.equal(await page.locator('main button:enabled:not(.sort, .more)').count(), 0)
     }
     await withPage(t, browser, { use })
   })

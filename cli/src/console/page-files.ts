@@ -4,7 +4,7 @@
  *
  *      /                             index.html, which loads the modules
  *      /console/browser/main.js      cli/dist/console/browser/main.js
- *      /output/format.js             shared with the commands, as is /fleet/cache-totals.js
+ *      /output/format.js             one of the pure modules that also run in Node.js
  *      /sdk/ring/index.js            the SDK's ring, so that the page computes owners as applications do
  */
 import { createHash } from 'node:crypto'
@@ -20,7 +20,7 @@ const staticRoutes: readonly [path: RegExp, folder: URL, type: string][] = [
   [/^\/(style\.css)$/, sources, 'text/css; charset=utf-8'],
   [/^\/(icon\.svg)$/, sources, 'image/svg+xml'],
   [
-    /^\/((?:console\/browser\/[a-z-]+|output\/format|fleet\/cache-totals)\.js)$/,
+    /^\/((?:console\/browser\/[a-z-]+|console\/(?:json-layout|key-search)|key-pattern|output\/format|fleet\/cache-totals)\.js)$/,
     compiled,
     'text/javascript; charset=utf-8',
   ],

@@ -25,9 +25,9 @@ export function setText(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text
 }
 
-/** Creates the header row of a table. */
-export function headOf(...titles: readonly string[]): HTMLElement {
-  return el('tr', {}, ...titles.map((title) => el('th', { scope: 'col' }, title)))
+/** Creates a form field with its label. The control must have an ID. */
+export function field(title: string, control: HTMLElement): HTMLElement {
+  return el('div', {}, el('label', { for: control.id }, title), control)
 }
 
 /** A DOM element together with the function that updates it from new data. */

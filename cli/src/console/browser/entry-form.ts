@@ -1,8 +1,10 @@
 /** The form for viewing, editing and deleting one entry. Saving sends only the fields that the user has changed. */
 import { plural } from '../../output/format.ts'
 import type { EntryEdit, ShownEntry } from '../entries.ts'
-import { el } from './elements.ts'
+import { type FormattedJson, formatJson } from '../json-layout.ts'
+import { el, field } from './elements.ts'
 import type { Live } from './live.ts'
+import { StatusLine } from './status-line.ts'
 
 /** Formats an entry's remaining TTL. */
 export function timeText(ms: number | undefined): string {
@@ -22,6 +24,11 @@ const encodingNotes: Partial<Record<ShownEntry['encoding'], string>> = {
   fields: ' The value is a Redis hash, whose fields are shown as JSON.',
 }
 
+const jsonNote = ' The JSON is indented here, and stored on one line.'
+
+/** The height of the Value field in lines. It grows with the value. */
+const valueLines = { min: 6, max: 20 }
+
 type Field = HTMLInputElement | HTMLTextAreaElement
 
 /**
@@ -31,6 +38,7 @@ interface Target {
   readonly cache: string
   key?: string | undefined
   entry?: ShownEntry | undefined
+  json?: FormattedJson | undefined
 }
 
 export class EntryForm {
@@ -38,12 +46,16 @@ export class EntryForm {
   readonly #live: Live
   readonly #onChange: () => void
   readonly #key = el('input', { id: 'entry-key', required: '', autocomplete: 'off', spellcheck: 'false' })
-  readonly #value = el('textarea', { id: 'entry-value', rows: '6', spellcheck: 'false' })
+  readonly #value = el('textarea', { id: 'entry-value', spellcheck: 'false' })
   readonly #type = el('input', { id: 'entry-type', placeholder: 'text/plain', autocomplete: 'off' })
   readonly #ttl = el('input', { id: 'entry-ttl', type: 'number', min: '0.001', step: 'any', placeholder: 'none' })
   readonly #tags = el('textarea', { id: 'entry-tags', rows: '2', placeholder: 'one per line', spellcheck: 'false' })
-  readonly #note = el('p', { role: 'status', class: 'quiet' })
-  readonly #delete = el('button', { type: 'button', click: () => this.#run(() => this.#remove()) }, 'Delete')
+  readonly #status = new StatusLine()
+  readonly #delete = el(
+    'button',
+    { type: 'button', click: () => this.#status.run('Deleting …', () => this.#remove()) },
+    'Delete',
+  )
   /** The text of each field right after the entry was loaded, from which the form tells what the user has changed. */
   #loaded = new Map<Field, string>()
   #target: Target = { cache: '' }
@@ -54,7 +66,6 @@ export class EntryForm {
     this.#onChange = onChange
     const store = el('button', { class: 'main' }, 'Save')
     if (!live.canChange) for (const button of [store, this.#delete]) button.disabled = true
-    const field = (title: string, input: HTMLElement) => el('div', {}, el('label', { for: input.id }, title), input)
     this.element = el(
       'form',
       { class: 'entry', hidden: '', submit: (event) => this.#submit(event) },
@@ -67,7 +78,7 @@ export class EntryForm {
         field('TTL in seconds', this.#ttl),
         field('Tags', this.#tags),
       ),
-      this.#note,
+      this.#status.element,
       el(
         'div',
         { class: 'row' },
@@ -83,9 +94,10 @@ export class EntryForm {
     this.element.hidden = false
     this.#target = { cache, key }
     this.#show(undefined)
-    this.#note.textContent = ''
+    this.#status.abort()
+    this.#status.show('')
     if (key === undefined) this.#key.focus()
-    else await this.#run(() => this.#load(this.#target))
+    else await this.#status.run('Loading the entry …', () => this.#load(this.#target))
   }
 
   close(): void {
@@ -95,10 +107,10 @@ export class EntryForm {
   /** Loads an entry into the form, unless the user has opened another one meanwhile. Returns the status line. */
   async #load(target: Target): Promise<string> {
     const entry = await this.#live.ask<ShownEntry>('POST', '/entries/read', { cache: target.cache, key: target.key })
-    if (target !== this.#target) return this.#note.textContent ?? ''
+    if (target !== this.#target) return ''
     this.#show(entry)
     this.#value.focus()
-    const coding = encodingNotes[entry.encoding] ?? ''
+    const coding = target.json ? jsonNote : (encodingNotes[entry.encoding] ?? '')
     return `Version ${entry.version}, ${plural(entry.bytes, 'byte')}, TTL: ${timeText(entry.ttlMs)}.${coding}`
   }
 
@@ -108,7 +120,10 @@ export class EntryForm {
     this.#key.value = key ?? ''
     this.#key.readOnly = key !== undefined
     this.#delete.hidden = key === undefined
-    this.#value.value = entry?.value ?? ''
+    this.#target.json = entry?.encoding === 'text' ? formatJson(entry.value) : undefined
+    this.#value.value = this.#target.json?.text ?? entry?.value ?? ''
+    this.#value.rows = Math.max(valueLines.min, this.#value.value.split('\n', valueLines.max).length)
+    this.#value.setSelectionRange(0, 0)
     this.#type.value = entry?.contentType ?? ''
     this.#ttl.value = entry?.ttlMs === undefined ? '' : String(Math.ceil(entry.ttlMs / 1000))
     this.#tags.value = entry?.tags.map(tagText).join('\n') ?? ''
@@ -117,7 +132,7 @@ export class EntryForm {
 
   #submit(event: Event): void {
     event.preventDefault()
-    void this.#run(() => this.#store())
+    void this.#status.run('Saving …', () => this.#store())
   }
 
   async #store(): Promise<string> {
@@ -136,12 +151,12 @@ export class EntryForm {
   }
 
   #edit(): EntryEdit {
-    const { entry } = this.#target
+    const { entry, json } = this.#target
     const isChanged = (field: Field) => field.value !== this.#loaded.get(field)
     const ttlMs = this.#ttl.value === '' ? null : Math.round(this.#ttl.valueAsNumber * 1000)
     return {
       ...(entry && { version: entry.version, encoding: entry.encoding }),
-      ...(isChanged(this.#value) && { value: this.#value.value }),
+      ...(isChanged(this.#value) && { value: json?.restore(this.#value.value) ?? this.#value.value }),
       ...(isChanged(this.#type) && { contentType: this.#type.value.trim() }),
       ...(isChanged(this.#ttl) && { ttlMs }),
       ...(isChanged(this.#tags) && { tags: tagsIn(this.#tags.value) }),
@@ -150,26 +165,10 @@ export class EntryForm {
 
   async #remove(): Promise<string> {
     const { cache, key } = this.#target
-    const { outcomes } = await this.#live.ask<{ outcomes: [{ status: number; detail?: string }] }>(
-      'POST',
-      `/v1/caches/${encodeURIComponent(cache)}/batch`,
-      { commands: [{ type: 'delete', key }] },
-    )
-    const [{ status, detail }] = outcomes
-    if (status >= 400) throw new Error(detail)
+    await this.#live.deleteKeys(cache, [key as string])
     this.#onChange()
     this.close()
     return ''
-  }
-
-  async #run(task: () => Promise<string>): Promise<void> {
-    try {
-      this.#note.textContent = await task()
-      delete this.#note.dataset.level
-    } catch (error) {
-      this.#note.textContent = (error as Error).message
-      this.#note.dataset.level = 'bad'
-    }
   }
 }
 

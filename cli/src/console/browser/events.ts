@@ -1,8 +1,9 @@
 /** The Events view: a log of fleet events, as reported by one node. */
 import { countText, plural, secondsText } from '../../output/format.ts'
 import type { FleetSnapshot } from '../fleet-snapshot.ts'
-import { type Component, el, setText } from './elements.ts'
+import { type Component, el } from './elements.ts'
 import { openStream } from './live.ts'
+import { StatusLine } from './status-line.ts'
 
 /** Maximum number of events shown. On a new connection, a node replays up to this many events of each type. */
 const linesMax = 500
@@ -39,7 +40,8 @@ const retryMs = 5_000
 
 export function events(): Component<FleetSnapshot> {
   const lines = el('ol', { class: 'log' })
-  const note = el('p', { role: 'status', class: 'quiet' })
+  const status = new StatusLine()
+  status.show('Loading events …', 'loading')
   let feed: EventSource | undefined
   let openedAt = Number.NEGATIVE_INFINITY
   let currentSource: string | undefined
@@ -50,7 +52,7 @@ export function events(): Component<FleetSnapshot> {
     const [source] = event.id.split('-')
     if (source !== currentSource) lines.replaceChildren()
     currentSource = source
-    setText(note, `Reported by ${event.node}.`)
+    status.show(`Reported by ${event.node}.`)
     const time = el('time', { datetime: event.time }, new Date(event.time).toTimeString().slice(0, 8))
     lines.prepend(el('li', {}, time, sentenceOf(event as never)))
     while (lines.children.length > linesMax) lines.lastChild?.remove()
@@ -63,14 +65,14 @@ export function events(): Component<FleetSnapshot> {
     }
     feed.addEventListener('error', () => {
       if (feed?.readyState === EventSource.CLOSED)
-        setText(note, 'No node is streaming events. Older Ringhold versions do not support this.')
+        status.show('No node is streaming events. Older Ringhold versions do not support this.')
     })
   }
   return {
-    element: el('section', {}, el('h2', {}, 'Events, newest first'), note, lines),
+    element: el('section', {}, el('h2', {}, 'Events, newest first'), status.element, lines),
     update: ({ contents }) => {
       if (contents === undefined)
-        return setText(note, 'To see the events, open the full URL that was printed when the console started.')
+        return status.show('To see the events, open the full URL that was printed when the console started.')
       const isClosed = feed === undefined || feed.readyState === EventSource.CLOSED
       if (isClosed && performance.now() - openedAt > retryMs) open()
     },

@@ -4,10 +4,11 @@
  */
 import { countText, secondsText } from '../../output/format.ts'
 import type { FleetSnapshot, NodeSnapshot } from '../fleet-snapshot.ts'
-import { type Component, el, headOf, KeyedList, setText } from './elements.ts'
+import { type Component, el, setText } from './elements.ts'
 import type { Live } from './live.ts'
-import { nodeName, showStatus } from './node-name.ts'
+import { nodeColumns } from './node-name.ts'
 import { sumOf } from './sums.ts'
+import { numberColumn, Table } from './table.ts'
 
 const entriesToFill = 5_000
 const entriesAtOnce = 500
@@ -22,7 +23,6 @@ interface Expectation {
 
 export function experiment(live: Live): Component<FleetSnapshot> {
   const total = el('p', { class: 'total' })
-  const rows = el('tbody')
   const log = el('ol', { class: 'log', 'aria-live': 'polite', 'aria-label': 'Experiment log' })
   let awaited: readonly Expectation[] = []
 
@@ -87,43 +87,40 @@ export function experiment(live: Live): Component<FleetSnapshot> {
     button.disabled = !live.canChange
     return button
   }
-  const nodes = new KeyedList<NodeSnapshot>(
-    rows,
-    ({ name }) => name,
-    ({ name }) => {
-      const [status, entries, replicas] = [el('td'), el('td'), el('td')]
-      const meter = el('i', { class: 'bar', 'aria-hidden': 'true' })
-      meter.style.background = live.colours.of(name)
-      const toKill = act('Kill', () => kill(name), { 'aria-label': `Kill ${name}` })
-      const toStart = act('Start', () => start({ action: 'start', node: name }), { 'aria-label': `Start ${name}` })
-      return {
-        element: el(
-          'tr',
-          {},
-          el('th', { scope: 'row' }, nodeName(live, name)),
-          status,
-          entries,
-          el('td', { class: 'bars' }, meter),
-          replicas,
-          el('td', {}, toKill, toStart),
-        ),
-        update: (node) => {
-          showStatus(status, node)
-          setText(entries, node.figures ? countText(node.figures.entries) : '–')
-          setText(replicas, node.figures ? countText(node.figures.replicas) : '–')
-          meter.style.width = `${(100 * (node.figures?.entries ?? 0)) / Math.max(1, fullest)}%`
-          toKill.hidden = !node.isOnRing || node.status === 'unreachable'
-          toStart.hidden = !toKill.hidden
+  const nodes = new Table<NodeSnapshot>({
+    label: 'Nodes',
+    keyOf: ({ name }) => name,
+    columns: [
+      ...nodeColumns(live),
+      numberColumn('Keys', ({ figures }) => figures?.entries),
+      {
+        title: 'Distribution',
+        class: 'wide optional',
+        create: () => el('i', { class: 'bar', 'aria-hidden': 'true' }),
+        update: (cell, { name, figures }) => {
+          const { style } = cell.firstChild as HTMLElement
+          style.background = live.colours.of(name)
+          style.width = `${(100 * (figures?.entries ?? 0)) / Math.max(1, fullest)}%`
         },
-      }
-    },
-  )
+      },
+      numberColumn('Replicas', ({ figures }) => figures?.replicas, countText, 'optional'),
+      {
+        title: 'Action',
+        class: 'number',
+        update: (cell, { name, isOnRing, status }) => {
+          const verb = isOnRing && status !== 'unreachable' ? 'Kill' : 'Start'
+          const task = () => (verb === 'Kill' ? kill(name) : start({ action: 'start', node: name }))
+          if (cell.textContent !== verb) cell.replaceChildren(act(verb, task, { 'aria-label': `${verb} ${name}` }))
+        },
+      },
+    ],
+  })
   let fullest = 0
 
   return {
     element: el(
       'section',
-      { class: 'experiment' },
+      {},
       el('h2', {}, 'Try a failover'),
       el(
         'p',
@@ -137,12 +134,7 @@ export function experiment(live: Live): Component<FleetSnapshot> {
         act('Add a node', () => start({ action: 'add' })),
       ),
       total,
-      el(
-        'table',
-        { class: 'worded' },
-        el('thead', {}, headOf('Node', 'Status', 'Keys', 'Distribution', 'Replicas', 'Action')),
-        rows,
-      ),
+      nodes.element,
       log,
     ),
     update: (fleet) => {

@@ -1,147 +1,186 @@
-/** The Keys view: search a cache by key prefix, and view, edit or delete its entries. */
+/** The Keys view: search a cache by prefix or glob pattern, and view, edit or delete its entries. */
 import { Ring } from '@ringhold/sdk/ring'
-import { bytesText, countText } from '../../output/format.ts'
-import type { ListedEntry } from '../entries.ts'
+import { bytesText, plural } from '../../output/format.ts'
+import type { ListedEntry, ShownEntry } from '../entries.ts'
 import type { FleetSnapshot } from '../fleet-snapshot.ts'
-import { type Component, el, headOf } from './elements.ts'
+import { type KeyPage, KeySearch, searchTextOf } from '../key-search.ts'
+import { type Component, el, field } from './elements.ts'
 import { EntryForm, timeText } from './entry-form.ts'
-import type { Live } from './live.ts'
+import { keyButton, visibleText } from './key-links.ts'
+import { cachePath, type Live } from './live.ts'
 import { nodeName } from './node-name.ts'
+import { StatusLine } from './status-line.ts'
 import { ringInputOf } from './sums.ts'
+import { numberColumn, Table, textColumn } from './table.ts'
 
 const keysPerPage = 50
+const keysPerDelete = 500
 
-interface Page {
-  readonly keys: readonly string[]
-  readonly cursor?: string
+interface Row extends Partial<ShownEntry> {
+  readonly cache: string
+  readonly key: string
+  readonly problem?: string
+  readonly owners: readonly string[]
+}
+
+/** A search with its results so far. It is independent of the form, which the user may have edited since. */
+interface Listing {
+  readonly cache: string
+  readonly search: KeySearch
+  readonly rows: Map<string, Row>
 }
 
 export function keys(live: Live): Component<FleetSnapshot> {
-  const cache = el('input', { id: 'cache', value: 'default', autocomplete: 'off', spellcheck: 'false', list: 'caches' })
+  const plain = { autocomplete: 'off', spellcheck: 'false' }
+  const cache = el('input', { id: 'cache', value: 'default', required: '', list: 'caches', ...plain })
   const caches = el('datalist', { id: 'caches' })
-  const prefix = el('input', { id: 'prefix', autocomplete: 'off', spellcheck: 'false', placeholder: 'all keys' })
-  const tag = el('input', { id: 'tag', autocomplete: 'off', spellcheck: 'false', placeholder: 'product:1' })
-  const note = el('p', { role: 'status', class: 'quiet' })
-  const rows = el('tbody')
-  const more = el('button', { type: 'button', hidden: '', click: () => run(() => list(cursor)) }, 'Show more')
+  const pattern = el('input', { id: 'prefix', placeholder: 'user: or user:*:cart', ...plain })
+  const tag = el('input', { id: 'tag', placeholder: 'product:1', required: '', ...plain })
+  const status = new StatusLine()
+  const changeStatus = new StatusLine()
+  const form = new EntryForm(live, () => find())
+  const table = entryTable(live, form)
+  const more = el('button', { type: 'button', class: 'more', hidden: '', click: () => listMore() }, 'Show more')
   let fleet: FleetSnapshot | undefined
-  let cursor: string | undefined
-  let shown = 0
+  let listing: Listing
 
-  const pathOf = (what: string) => `/v1/caches/${encodeURIComponent(cache.value)}/${what}`
-  /** Runs a task and shows its result, or its error message, in the status line. */
-  const run = async (task: () => Promise<string>) => {
-    try {
-      note.textContent = await task()
-      delete note.dataset.level
-    } catch (error) {
-      note.textContent = (error as Error).message
-      note.dataset.level = 'bad'
-    }
-  }
-  const list = async (from?: string): Promise<string> => {
-    const query = new URLSearchParams({
-      limit: String(keysPerPage),
-      ...(prefix.value !== '' && { prefix: prefix.value }),
-      ...(from !== undefined && { cursor: from }),
+  const listMore = () =>
+    status.run('Loading keys …', async (signal) => {
+      const { cache, search, rows } = listing
+      const ring = new Ring(ringInputOf(fleet as FleetSnapshot))
+      const wanted = rows.size + keysPerPage
+      while (rows.size < wanted && !search.isDone) {
+        await search.step(wanted - rows.size, pageReader(live, cache, signal), async (keys) => {
+          for (const entry of await live.ask<ListedEntry[]>('POST', '/entries/list', { cache, keys }, signal))
+            rows.set(entry.key, { ...entry, cache, owners: ring.owners(ring.token(entry.key)) })
+          table.update([...rows.values()])
+        })
+        status.show(`Loading keys … Searched ${plural(search.scanned, 'key')}.`, 'loading')
+      }
+      more.hidden = search.isDone
+      return summaryOf(listing)
     })
-    const name = cache.value
-    const page = await live.ask<Page>('GET', `${pathOf('keys')}?${query}`)
-    const entries =
-      page.keys.length === 0
-        ? []
-        : await live.ask<ListedEntry[]>('POST', '/entries/list', { cache: name, keys: page.keys })
-    const ring = fleet && new Ring(ringInputOf(fleet))
-    if (from === undefined) {
-      rows.replaceChildren()
-      shown = 0
-    }
-    rows.append(...entries.map((entry) => rowOf(name, entry, ring?.owners(ring.token(entry.key)) ?? [])))
-    shown += entries.length
-    cursor = page.cursor
-    more.hidden = cursor === undefined
-    if (shown === 0) return prefix.value === '' ? 'This cache is empty.' : 'No keys match this prefix.'
-    return `Showing ${countText(shown)} ${shown === 1 ? 'key' : 'keys'}${cursor === undefined ? '' : '; more are available'}.`
+  const find = () => {
+    listing = { cache: cache.value, search: new KeySearch(pattern.value), rows: new Map() }
+    table.update([])
+    more.hidden = true
+    void listMore()
   }
-  const form = new EntryForm(live, () => run(list))
-  const rowOf = (cacheName: string, entry: ListedEntry, owners: readonly string[]) => {
-    const open = el('button', { class: 'plain key', click: () => form.open(cacheName, entry.key) }, entry.key)
-    const [preview, size, ttl, tags] =
-      'problem' in entry
-        ? [entry.problem, '–', '–', '']
-        : [entry.value, bytesText(entry.bytes), timeText(entry.ttlMs), entry.tags.join(', ')]
-    return el(
-      'tr',
-      {},
-      el('th', { scope: 'row' }, open),
-      el('td', { class: 'value' }, preview),
-      el('td', {}, size),
-      el('td', {}, ttl),
-      el('td', { title: tags }, tags),
-      el('td', {}, ...owners.map((name) => nodeName(live, name))),
+  const remove = (what: string, task: (cache: string) => Promise<unknown>) => {
+    const object = `${what} in cache “${cache.value}”`
+    if (!confirm(`Delete ${object}?`)) return
+    void changeStatus.run(`Deleting ${object} …`, async () => {
+      await task(cache.value).finally(find)
+      return `Deleted ${object}.`
+    })
+  }
+  const clear = () => {
+    const search = new KeySearch(pattern.value)
+    const byPrefix = search.prefix === '' ? 'all keys' : `all keys that start with “${search.prefix}”`
+    remove(search.isPrefix ? byPrefix : `all keys that match “${pattern.value}”`, (name) =>
+      deleteMatches(live, name, search),
     )
   }
-  const change = (text: string, task: () => Promise<unknown>) => async (event: Event) => {
+  const invalidate = (event: Event) => {
     event.preventDefault()
-    if (confirm(text)) await run(() => task().then(() => list()))
+    remove(`all keys tagged “${tag.value}”`, (name) =>
+      live.ask('POST', cachePath(name, `tags/${encodeURIComponent(tag.value)}/invalidate`)),
+    )
   }
-  const clear = (event: Event) => {
-    const chosen = prefix.value
-    const query = chosen === '' ? '' : `?${new URLSearchParams({ prefix: chosen })}`
-    const what =
-      chosen === ''
-        ? `all keys in cache “${cache.value}”`
-        : `all keys that start with “${chosen}” in cache “${cache.value}”`
-    return change(`Delete ${what}?`, () => live.ask('DELETE', `${pathOf('keys')}${query}`))(event)
-  }
-  const invalidate = (event: Event) =>
-    change(`Delete all keys tagged “${tag.value}” in cache “${cache.value}”?`, () =>
-      live.ask('POST', pathOf(`tags/${encodeURIComponent(tag.value)}/invalidate`)),
-    )(event)
-  const find = (event: Event) => {
+  const submit = (event: Event) => {
     event.preventDefault()
-    void run(list)
+    changeStatus.show('')
+    find()
   }
   const whereAllowed: Record<string, string> = live.canChange ? {} : { disabled: '' }
 
   return {
     element: el(
       'section',
-      { class: 'keys' },
+      {},
       el('h2', { class: 'unseen' }, 'Keys'),
       el(
         'form',
-        { class: 'row', submit: find },
-        el('div', {}, el('label', { for: 'cache' }, 'Cache'), cache, caches),
-        el('div', {}, el('label', { for: 'prefix' }, 'Key prefix'), prefix),
+        { class: 'row', submit },
+        field('Cache', cache),
+        caches,
+        field('Key prefix or pattern', pattern),
         el('button', { class: 'main' }, 'Find'),
         el('button', { type: 'button', ...whereAllowed, click: () => form.open(cache.value, undefined) }, 'New key'),
         el('button', { type: 'button', ...whereAllowed, click: clear }, 'Delete matching keys'),
       ),
-      note,
+      changeStatus.element,
+      status.element,
       form.element,
-      el('table', { class: 'entries' }, el('thead', {}, headOf('Key', 'Value', 'Size', 'TTL', 'Tags', 'Owners')), rows),
+      table.element,
       more,
-      el(
-        'form',
-        { class: 'row', submit: invalidate },
-        el('div', {}, el('label', { for: 'tag' }, 'Tag'), tag),
-        el('button', whereAllowed, 'Invalidate'),
-      ),
+      el('form', { class: 'row', submit: invalidate }, field('Tag', tag), el('button', whereAllowed, 'Invalidate')),
     ),
     update: (picture) => {
       const isFirst = fleet === undefined
       fleet = picture
       if (!isFirst) return
-      caches.append(...(picture.contents?.caches ?? []).map(({ name }) => el('option', { value: name })))
+      for (const { name } of picture.contents?.caches ?? []) caches.append(el('option', { value: name }))
       const { wanted } = live
       if (wanted) {
         live.wanted = undefined
         cache.value = wanted.cache
-        prefix.value = wanted.key ?? ''
+        pattern.value = searchTextOf(wanted.key ?? wanted.prefix ?? '')
         if (wanted.key !== undefined) void form.open(wanted.cache, wanted.key)
       }
-      void run(list)
+      find()
     },
+    close: () => status.abort(),
   }
+}
+
+function entryTable(live: Live, form: EntryForm): Table<Row> {
+  const forever = Number.POSITIVE_INFINITY
+  return new Table<Row>({
+    label: 'Keys',
+    class: 'entries',
+    isPaged: true,
+    keyOf: ({ key }) => key,
+    columns: [
+      {
+        title: 'Key',
+        value: ({ key }) => key,
+        create: ({ cache, key }) => keyButton(key, () => form.open(cache, key)),
+      },
+      textColumn('Value', ({ value = '', problem }) => problem ?? value, 'value wide'),
+      numberColumn('Size', ({ bytes }) => bytes, bytesText, 'slim'),
+      numberColumn(
+        'TTL',
+        ({ ttlMs = forever, problem }) => (problem === undefined ? ttlMs : undefined),
+        (ms) => timeText(ms === forever ? undefined : ms),
+        'slim optional',
+      ),
+      textColumn('Tags', ({ tags = [] }) => visibleText(tags.join(', ')), 'optional'),
+      {
+        title: 'Owners',
+        class: 'owners',
+        value: ({ owners }) => owners.join(),
+        create: ({ owners }) => el('span', {}, ...owners.map((name) => nodeName(live, name))),
+      },
+    ],
+  })
+}
+
+function pageReader(live: Live, cache: string, signal?: AbortSignal): (query: URLSearchParams) => Promise<KeyPage> {
+  return (query) => live.ask('GET', cachePath(cache, `keys?${query}`), undefined, signal)
+}
+
+/** Deletes the keys of a search. The nodes can clear a prefix, but the matches of a pattern are deleted by name. */
+async function deleteMatches(live: Live, cache: string, search: KeySearch): Promise<void> {
+  const { prefix, isPrefix } = search
+  if (isPrefix) return live.ask('DELETE', cachePath(cache, prefix ? `keys?${new URLSearchParams({ prefix })}` : 'keys'))
+  while (!search.isDone)
+    await search.step(keysPerDelete, pageReader(live, cache), (keys) => live.deleteKeys(cache, keys))
+}
+
+function summaryOf({ search, rows }: Listing): string {
+  if (!search.isDone) return `Showing the first ${plural(rows.size, 'key')}. Sorting applies only to these.`
+  if (rows.size > 0) return `Showing ${plural(rows.size, 'key')}.`
+  if (!search.isPrefix) return 'No keys match this pattern. A pattern must match the whole key.'
+  return search.prefix === '' ? 'This cache is empty.' : 'No keys match this prefix.'
 }

@@ -13,6 +13,13 @@ const keyName = 'ringhold-console-key'
 
 type DataOf<Type extends FeedEvent['type']> = Extract<FeedEvent, { type: Type }>['data']
 
+/** A cache to open in the Keys view, optionally with a key or a prefix. */
+export interface Wanted {
+  readonly cache: string
+  readonly key?: string
+  readonly prefix?: string
+}
+
 export class Live {
   picture: FleetSnapshot | undefined
   samples: readonly Sample[] = []
@@ -22,8 +29,8 @@ export class Live {
   silence: string | undefined
   /** Whether the nodes reject the console's requests because it lacks a valid access token. */
   wantsToken = false
-  /** The cache, and optionally a key, to open the next time the Keys view is shown. */
-  wanted: { readonly cache: string; readonly key?: string } | undefined
+  /** The keys to open the next time the Keys view is shown. */
+  wanted: Wanted | undefined
   readonly colours = new Colours()
 
   constructor(onChange: () => void) {
@@ -71,17 +78,37 @@ export class Live {
    * Sends an API request through the console server and returns the parsed response. Rejects with the server's error
    * message.
    */
-  async ask<T>(method: string, path: string, body?: unknown): Promise<T> {
+  async ask<T>(method: string, path: string, body?: unknown, signal?: AbortSignal): Promise<T> {
     const response = await fetch(path, {
       method,
+      signal: signal ?? null,
       headers: { [keyName]: sessionStorage.getItem(keyName) ?? '' },
       ...(body !== undefined && { body: JSON.stringify(body) }),
     })
     const text = await response.text()
+    signal?.throwIfAborted()
     const answer = text === '' ? undefined : JSON.parse(text)
     if (response.ok) return answer as T
     throw new Error((answer as { detail?: string } | undefined)?.detail ?? response.statusText)
   }
+
+  /** Deletes keys in one batch. Rejects with the first failure. */
+  async deleteKeys(cache: string, keys: readonly string[]): Promise<void> {
+    const commands = keys.map((key) => ({ type: 'delete', key }))
+    const { outcomes } = await this.ask<{ outcomes: { status: number; detail?: string }[] }>(
+      'POST',
+      cachePath(cache, 'batch'),
+      { commands },
+    )
+    // A key that has expired or been deleted meanwhile is not a failure.
+    const failure = outcomes.find(({ status }) => status >= 400 && status !== 404)
+    if (failure) throw new Error(failure.detail)
+  }
+}
+
+/** Returns the path of one of a cache's routes. */
+export function cachePath(cache: string, route: string): string {
+  return `/v1/caches/${encodeURIComponent(cache)}/${route}`
 }
 
 /** Opens an event stream. `EventSource` cannot send headers, so the console key goes in the query. */

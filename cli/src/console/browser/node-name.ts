@@ -2,6 +2,7 @@
 import type { NodeSnapshot } from '../fleet-snapshot.ts'
 import { el } from './elements.ts'
 import type { Live } from './live.ts'
+import type { Column } from './table.ts'
 
 /** Creates an element with a node's colour dot and name. */
 export function nodeName(live: Live, name: string): HTMLElement {
@@ -21,4 +22,12 @@ export function chip(live: Live, name: string): HTMLElement {
 export function showStatus(cell: HTMLElement, { status, silence }: NodeSnapshot): void {
   if (cell.textContent !== status) cell.replaceChildren(el('span', { class: 'status', 'data-status': status }, status))
   cell.title = silence ?? ''
+}
+
+/** Returns the first two columns of a table of nodes: the name and the status. */
+export function nodeColumns(live: Live): Column<NodeSnapshot>[] {
+  return [
+    { title: 'Node', value: ({ name }) => name, create: ({ name }) => nodeName(live, name) },
+    { title: 'Status', value: ({ status }) => status, update: showStatus },
+  ]
 }

@@ -6,9 +6,10 @@ import { bytesText, countText, latencyText, percentText } from '../../output/for
 import type { Sample } from '../fleet-feed.ts'
 import type { FleetSnapshot, NodeSnapshot } from '../fleet-snapshot.ts'
 import { Chart, type ChartOptions, type Point } from './chart.ts'
-import { type Component, el, headOf, KeyedList, setText } from './elements.ts'
+import { type Component, el, setText } from './elements.ts'
+import { keysLink } from './key-links.ts'
 import type { Live } from './live.ts'
-import { nodeName, showStatus } from './node-name.ts'
+import { nodeColumns } from './node-name.ts'
 import {
   hitRatioOf,
   hitRatioPointsOf,
@@ -20,6 +21,7 @@ import {
   spanOf,
   sumOf,
 } from './sums.ts'
+import { numberColumn, Table, textColumn } from './table.ts'
 
 /** A headline statistic: the value in large type, and the caption below it. */
 type Figure = readonly [large: string, small: string]
@@ -78,24 +80,9 @@ export function overview(live: Live): Component<FleetSnapshot> {
     return { of, large, small, element: el('div', {}, el('dt', {}, title), el('dd', {}, large, ' ', small)) }
   })
   const charts = plots.map(([options, seriesOf]) => ({ chart: new Chart(options), seriesOf }))
-  const rows = el('tbody')
-  const nodes = new KeyedList<NodeSnapshot>(
-    rows,
-    ({ name }) => name,
-    ({ name }) => nodeRow(live, name),
-  )
-  const hotRows = el('tbody')
-  const hotKeys = new KeyedList<HotKey>(
-    hotRows,
-    ({ cache, key }) => `${cache}/${key}`,
-    (hotKey) => hotKeyRow(live, hotKey),
-  )
-  const hot = el(
-    'div',
-    {},
-    el('h2', {}, 'Hot keys'),
-    el('table', { class: 'worded keys' }, el('thead', {}, headOf('Key', 'Cache', 'Operations per second')), hotRows),
-  )
+  const nodes = nodeTable(live)
+  const hotKeys = hotKeyTable(live)
+  const hot = el('div', { class: 'part' }, el('h2', {}, 'Hot keys'), hotKeys.element)
   const refused = refusedTable()
   let drawn: unknown
   return {
@@ -105,7 +92,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
       el('h2', { class: 'unseen' }, 'Overview'),
       el('dl', { class: 'figures' }, ...cells.map(({ element }) => element)),
       el('div', { class: 'charts' }, ...charts.map(({ chart }) => chart.element)),
-      el('table', { class: 'worded' }, el('thead', {}, headOf('Node', 'Status', 'Keys', 'Ops/s', 'Memory')), rows),
+      nodes.element,
       hot,
       refused.element,
     ),
@@ -127,42 +114,43 @@ export function overview(live: Live): Component<FleetSnapshot> {
   }
 }
 
-function nodeRow(live: Live, name: string): Component<NodeSnapshot> {
-  const [status, entries, operations, memory] = [el('td'), el('td'), el('td'), el('td')]
-  return {
-    element: el('tr', {}, el('th', { scope: 'row' }, nodeName(live, name)), status, entries, operations, memory),
-    update: (node) => {
-      const { figures } = node
-      showStatus(status, node)
-      setText(entries, figures ? countText(figures.entries) : '–')
-      setText(operations, figures ? countText(operationsOf(figures)) : '–')
-      setText(memory, figures ? bytesText(figures.bytes) : '–')
-    },
-  }
+function nodeTable(live: Live): Table<NodeSnapshot> {
+  return new Table<NodeSnapshot>({
+    label: 'Nodes',
+    keyOf: ({ name }) => name,
+    columns: [
+      ...nodeColumns(live),
+      numberColumn('Keys', ({ figures }) => figures?.entries),
+      numberColumn('Ops/s', ({ figures }) => figures && operationsOf(figures), countText, 'optional'),
+      numberColumn('Memory', ({ figures }) => figures?.bytes, bytesText),
+    ],
+  })
 }
 
-function hotKeyRow(live: Live, { cache, key }: HotKey): Component<HotKey> {
-  const perSecond = el('td')
-  const open = () => {
-    live.wanted = { cache, key }
-    location.hash = 'keys'
-  }
-  const name = el('button', { class: 'plain key', click: open }, key)
-  return {
-    element: el('tr', {}, el('th', { scope: 'row' }, name), el('td', {}, cache), perSecond),
-    update: (hotKey) => setText(perSecond, countText(hotKey.perSecond)),
-  }
+function hotKeyTable(live: Live): Table<HotKey> {
+  return new Table<HotKey>({
+    label: 'Hot keys',
+    keyOf: ({ cache, key }) => `${cache}/${key}`,
+    columns: [
+      { title: 'Key', value: ({ key }) => key, create: (hotKey) => keysLink(live, hotKey) },
+      textColumn('Cache', ({ cache }) => cache),
+      numberColumn('Operations per second', ({ perSecond }) => perSecond),
+    ],
+  })
 }
 
 function refusedTable(): Component<readonly RefusedCommand[]> {
-  const rows = el('tbody')
-  const list = new KeyedList<RefusedCommand>(rows, ({ command }) => command, refusedRow)
+  const list = new Table<RefusedCommand>({
+    label: 'Refused Redis commands',
+    keyOf: ({ command }) => command,
+    columns: [textColumn('Command', ({ command }) => command), numberColumn('Refusals', ({ count }) => count)],
+  })
   const element = el(
     'div',
-    {},
+    { class: 'part' },
     el('h2', {}, 'Refused Redis commands'),
     el('p', {}, "Ringhold does not support these, and a library may hide the errors. The nodes' logs name the client."),
-    el('table', {}, el('thead', {}, headOf('Command', 'Refusals')), rows),
+    list.element,
   )
   return {
     element,
@@ -170,14 +158,6 @@ function refusedTable(): Component<readonly RefusedCommand[]> {
       list.update(refused)
       element.hidden = refused.length === 0
     },
-  }
-}
-
-function refusedRow({ command }: RefusedCommand): Component<RefusedCommand> {
-  const cell = el('td')
-  return {
-    element: el('tr', {}, el('th', { scope: 'row' }, command), cell),
-    update: ({ count }) => setText(cell, countText(count)),
   }
 }
 

@@ -2,11 +2,12 @@
 import { hash32, moves, Ring, tokenCount } from '@ringhold/sdk/ring'
 import { countText, percentText, plural } from '../../output/format.ts'
 import type { FleetSnapshot } from '../fleet-snapshot.ts'
-import { type Component, el, headOf, KeyedList, setText } from './elements.ts'
+import { type Component, el, setText } from './elements.ts'
 import type { Live } from './live.ts'
 import { chip, nodeName } from './node-name.ts'
 import { RingCanvas } from './ring-canvas.ts'
 import { ringInputOf } from './sums.ts'
+import { numberColumn, Table } from './table.ts'
 
 interface TokenShare {
   readonly name: string
@@ -29,7 +30,6 @@ export function ringView(live: Live): Component<FleetSnapshot> {
   })
   const way = el('ol', { class: 'way' })
   const lastChange = el('p', { class: 'quiet' })
-  const rows = el('tbody')
   const legend = el('ul', { 'aria-label': 'Legend of the ring' })
   let ring: Ring | undefined
   let members = ''
@@ -40,22 +40,19 @@ export function ringView(live: Live): Component<FleetSnapshot> {
     focused = name
     show()
   }
-  const shares = new KeyedList<TokenShare>(
-    rows,
-    ({ name }) => name,
-    ({ name }) => {
-      const [tokens, share] = [el('td'), el('td')]
-      const on = { mouseenter: () => focusOn(name), mouseleave: () => focusOn(undefined) }
-      const button = el('button', { class: 'plain', focus: on.mouseenter, blur: on.mouseleave }, nodeName(live, name))
-      return {
-        element: el('tr', on, el('th', { scope: 'row' }, button), tokens, share),
-        update: ({ tokens: count }) => {
-          setText(tokens, countText(count))
-          setText(share, percentText(count / tokenCount))
-        },
-      }
-    },
-  )
+  const highlighter = ({ name }: TokenShare) => {
+    const [focus, blur] = [() => focusOn(name), () => focusOn(undefined)]
+    return el('button', { class: 'plain', focus, blur, mouseenter: focus, mouseleave: blur }, nodeName(live, name))
+  }
+  const shares = new Table<TokenShare>({
+    label: 'Ring token ownership',
+    keyOf: ({ name }) => name,
+    columns: [
+      { title: 'Node', value: ({ name }) => name, create: highlighter },
+      numberColumn('Ring tokens', ({ tokens }) => tokens),
+      numberColumn('Share', ({ tokens }) => tokens / tokenCount, percentText),
+    ],
+  })
 
   const show = () => {
     if (!ring) return
@@ -84,7 +81,7 @@ export function ringView(live: Live): Component<FleetSnapshot> {
         input,
         way,
         el('h2', {}, 'Ring token ownership'),
-        el('table', {}, el('thead', {}, headOf('Node', 'Ring tokens', 'Share')), rows),
+        shares.element,
         lastChange,
       ),
     ),

@@ -1,0 +1,24 @@
+/** Shows the names of caches and keys, and links them to the Keys view. */
+import { el } from './elements.ts'
+import type { Live, Wanted } from './live.ts'
+
+/** Escapes control and bidirectional characters in a user's text, which would be invisible or reorder the text. */
+export function visibleText(text: string): string {
+  return text.replace(
+    /[\p{Cc}\p{Bidi_Control}]/gu,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
+}
+
+export function keyButton(name: string, click: () => void): HTMLElement {
+  const text = visibleText(name)
+  return el('button', { type: 'button', class: 'plain key', title: text, click }, text)
+}
+
+/** Creates a button that opens a cache, a prefix or a key in the Keys view. */
+export function keysLink(live: Live, wanted: Wanted): HTMLElement {
+  return keyButton(wanted.key ?? wanted.prefix ?? wanted.cache, () => {
+    live.wanted = wanted
+    location.hash = 'keys'
+  })
+}
