@@ -2,9 +2,11 @@
  * The data that all components of the replication engine share: the store, the clocks, the ring and the membership
  * view. The components do no I/O. They read the current time from `now`, and append their output to `effects`.
  */
+
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
 import { Ring } from '@ringhold/sdk/ring'
+import { SlowLog } from '../observability/slow-log.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import { type KeyLocation, type ReadTarget, type ReplicatedStore, rangeOf } from '../store/store.ts'
 import type { ReplicationSettings } from './settings.ts'
@@ -18,6 +20,7 @@ export interface ReplicationContextOptions {
   readonly settings: ReplicationSettings
   /** Returns a random number in [0, 1). */
   readonly random: () => number
+  readonly slowLog?: SlowLog | undefined
 }
 
 /** A read target without a buffer, used to look up an entry's version without copying its value. */
@@ -37,6 +40,7 @@ export class ReplicationContext {
   readonly clock: HybridClock
   readonly settings: ReplicationSettings
   readonly random: () => number
+  readonly slowLog: SlowLog
   readonly effects: ReplicationEffect[] = []
   /**
    * The number of ring changes so far. A checksum is not enough to detect outdated replies, because an earlier ring can
@@ -55,12 +59,13 @@ export class ReplicationContext {
   #forwardingClient = 0
   #forwardedSequence = 0
 
-  constructor({ self, seed, store, clock, settings, random }: ReplicationContextOptions) {
+  constructor({ self, seed, store, clock, settings, random, slowLog = new SlowLog() }: ReplicationContextOptions) {
     this.self = self
     this.store = store
     this.clock = clock
     this.settings = settings
     this.random = random
+    this.slowLog = slowLog
     this.#ring = new Ring({ members: [], seed })
     this.previousRing = this.#ring
   }

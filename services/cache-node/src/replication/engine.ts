@@ -12,16 +12,19 @@
  * The engine is a state machine without timers or sockets. Each input carries the current time and returns effects for
  * the I/O layer to perform.
  */
+
 import type { View } from '@ringhold/sdk/membership'
 import { type ByteCommand, CommandView, type Limits, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { Leases } from '../leases/leases.ts'
+import { forwardedBy } from '../observability/command-timer.ts'
+import type { Sender, SlowLog } from '../observability/slow-log.ts'
 import { type LocalScanRequest, Scan, type ScanPage, type ScanRequest } from '../scans/scan.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import type { ReplicatedStore } from '../store/store.ts'
 import type { Watches } from '../watches/watches.ts'
 import { answerBytesMax, BatchExecution } from './commands/batch-execution.ts'
-import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './commands/command-result.ts'
+import { type CommandCallback, type CommandResult, DeferredResult, HIT_IN_SINK } from './commands/command-result.ts'
 import { ForwardBatches } from './commands/forward-batches.ts'
 import { HintedHandoff } from './commands/hinted-handoff.ts'
 import type { Counters } from './commands/local-execution.ts'
@@ -80,6 +83,8 @@ export interface ReplicationEngineOptions {
   readonly memory?: RecordMemory
   /** Runs encoded Redis commands on one key's entry (see commands/operation.ts). */
   readonly operate: Operate
+  /** Receives the commands that were slow. Default: none are recorded. */
+  readonly slowLog?: SlowLog
 }
 
 /** A new membership view and the ring computed from it. */
@@ -135,7 +140,7 @@ export class ReplicationEngine {
   constructor(options: ReplicationEngineOptions, parts: PartsFactory = dataParts) {
     const { self, fleet, store, clock, counters, random, readiness, limits, memory = heapMemory } = options
     const settings = { ...defaultReplicationSettings, ...options.settings }
-    const base = sharedParts({ self, seed: fleet.seed, store, clock, settings, random })
+    const base = sharedParts({ self, seed: fleet.seed, store, clock, settings, random, slowLog: options.slowLog })
     const { context } = base
     const ownership = new Ownership(base)
     const shared = { ...base, ownership, progress: new ReplicaProgress({ context, ownership }), counters, readiness }
@@ -419,6 +424,10 @@ export class ReplicationEngine {
     return this.#end()
   }
 
+  get slowLog(): SlowLog {
+    return this.#context.slowLog
+  }
+
   /** Whether `takeEffects()` has anything to return. */
   get hasEffects(): boolean {
     return this.#context.effects.length > 0 || this.#replicas.buffered > 0 || this.#batches.hasUnsent
@@ -494,6 +503,7 @@ export class ReplicationEngine {
     const gapMs = now - context.now
     context.now = now
     context.wallMs = wallMs
+    context.slowLog.now = now
     this.#bufferedBefore = this.#replicas.buffered
     if (gapMs > 2 * tickIntervalMs) this.#writes.stalled()
     if (now - this.#tickedAt <= stallMs) return
@@ -550,8 +560,8 @@ export class ReplicationEngine {
   #serve(requestId: number, envelope: PeerEnvelope, request: PeerRequest): void {
     const { from, clock } = envelope
     const reply = (message: PeerReply) => this.#context.sendReply(requestId, message)
-    if (request.type === 'command') this.#serveCommand(request, clock, reply)
-    else if (request.type === 'commands') this.#batchExecution.serve(request, clock, reply)
+    if (request.type === 'command') this.#serveCommand(request, clock, forwardedBy(from), reply)
+    else if (request.type === 'commands') this.#batchExecution.serve(request, clock, forwardedBy(from), reply)
     else if (request.type === 'claim') this.#serveClaim(request, from, reply)
     else if (request.type === 'permit') reply(this.#replicaReads.handlePermit(request, envelope))
     else if (request.type === 'invalidate' || request.type === 'missed-invalidations')
@@ -577,9 +587,11 @@ export class ReplicationEngine {
   #serveCommand(
     { command, failover, hedge, guard }: PeerRequest & { type: 'command' },
     sentAt: Version,
+    sender: Sender,
     reply: (reply: PeerReply) => void,
   ): void {
-    const done: CommandCallback = {
+    const done = new DeferredResult()
+    done.deliverTo({
       succeed: ({ outcome }) => {
         reply({ type: 'outcome', outcome })
         // Free a large value after the reply is sent. Only a read's value is a private copy; a write's may be saved to
@@ -588,7 +600,7 @@ export class ReplicationEngine {
           this.#context.effects.push({ type: 'free', bytes: outcome.value })
       },
       fail: (error) => reply({ type: 'refused', error }),
-    }
+    })
     const { now, wallMs } = this.#context
     try {
       const view = CommandView.of(command)
@@ -596,7 +608,8 @@ export class ReplicationEngine {
       if (view.sequence !== 0) view.dueAt = sentAtMs + view.leftMs
       if (guard !== undefined) view.guard = { version: guard.version, lateAt: sentAtMs + guard.leftMs }
       const executed = this.execute(view, hedge ? 'hedge' : failover ? 'failover' : 'forwarded', { now, wallMs }, done)
-      if (executed !== undefined && executed !== HIT_IN_SINK) done.succeed(executed)
+      if (executed === undefined) done.startTimer(this.#context.slowLog, view, sender)
+      else if (executed !== HIT_IN_SINK) done.succeed(executed)
     } catch (error) {
       if (!(error instanceof RingholdError)) throw error
       done.fail(error)

@@ -3,6 +3,7 @@
  * cannot start at once is declined with a `held` frame, so that it does not delay the others, and the sender then
  * forwards it separately. The reply is sent when the writes of the batch have been replicated.
  */
+
 import {
   CommandView,
   FrameWriter,
@@ -13,6 +14,8 @@ import {
   writeHitHead,
   writeOutcome,
 } from '@ringhold/sdk/protocol'
+import { CommandTimer } from '../../observability/command-timer.ts'
+import type { Sender } from '../../observability/slow-log.ts'
 import type { ReplicationContext } from '../context.ts'
 import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
 import { ForwardedReader } from '../wire/forwarded.ts'
@@ -50,6 +53,7 @@ export class BatchExecution {
   serve(
     { client, frames }: PeerRequest & { type: 'commands' },
     sentAt: Version,
+    sender: Sender,
     reply: (reply: PeerReply) => void,
   ): void {
     const { now, wallMs, clock } = this.#context
@@ -65,7 +69,7 @@ export class BatchExecution {
       command.guard = isWrite && agoMs >= lateAfterMs ? { version: sentAt, lateAt: now } : undefined
       const mayStart = (!isWrite || agoMs < command.leftMs) && writer.length < answerBytesMax
       try {
-        const result = mayStart ? this.#execute(command, answers) : declined
+        const result = mayStart ? this.#execute(command, answers, sender) : declined
         if (result !== undefined) writeOutcome(writer, id, result)
       } catch (error) {
         if (!(error instanceof RingholdError)) throw error
@@ -79,14 +83,17 @@ export class BatchExecution {
    * Executes a command and returns its outcome. Returns undefined if the outcome is already in the reply buffer, or if
    * the command is waiting for replicas.
    */
-  #execute(command: CommandView, answers: Answers): Outcome | undefined {
+  #execute(command: CommandView, answers: Answers, sender: Sender): Outcome | undefined {
     const sink = this.#sink
     sink.id = command.id
-    const done = command.isWrite ? new Answer(answers, command.id) : noCallback
-    const result = this.#tryExecute(command, done, sink)
+    const done = command.isWrite ? new Answer(answers, command.id) : undefined
+    const result = this.#tryExecute(command, done ?? noCallback, sink)
     if (result === 'must-wait') return declined
     if (result === HIT_IN_SINK) return sink.isDeferred ? declined : undefined
-    if (result === undefined) answers.missing++
+    if (result === undefined) {
+      answers.missing++
+      done?.startTimer(this.#context.slowLog, command, sender)
+    }
     // Hand a delayed write back to the forwarding node if its key may have changed in the meantime. Only that node
     // knows whether the client is still connected, and so whether the write should still run.
     return command.guard !== undefined && result?.outcome.type === 'condition-failed' ? declined : result?.outcome
@@ -134,22 +141,25 @@ class Answers {
 }
 
 /** Receives the result of one write of a batch. */
-class Answer implements CommandCallback {
+class Answer extends CommandTimer implements CommandCallback {
   readonly id: number
   result: Outcome | RingholdError = declined
   readonly #answers: Answers
 
   constructor(answers: Answers, id: number) {
+    super()
     this.#answers = answers
     this.id = id
   }
 
   succeed({ outcome }: CommandResult): void {
+    this.stopTimer(outcome)
     this.result = outcome
     this.#answers.add(this)
   }
 
   fail(error: RingholdError): void {
+    this.stopTimer(undefined, error.code)
     this.result = error
     this.#answers.add(this)
   }

@@ -2,7 +2,9 @@
  * The ways in which a command's result reaches its caller: as a return value, copied straight into the caller's output
  * buffer (a HitSink), or later through a callback.
  */
+
 import type { Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { CommandTimer } from '../../observability/command-timer.ts'
 
 /** A command's outcome, and the name of the node that executed it. */
 export interface CommandResult {
@@ -18,17 +20,19 @@ export interface CommandResult {
  */
 export const HIT_IN_SINK = 'hit-in-sink'
 
-/** Receives the result of a command that could not complete synchronously. Exactly one method is called, once. */
+/** Receives the result of a command that could not complete synchronously. It succeeds or fails exactly once. */
 export interface CommandCallback {
   succeed(executed: CommandResult): void
   fail(error: RingholdError): void
+  /** Notes for the slow log what the command waits for. */
+  readonly waitsFor?: CommandTimer['waitsFor']
 }
 
 /**
  * A lightweight alternative to a promise, for a command that completes later. One stream can have thousands of commands
  * in flight, and a promise would allocate about ten objects for each.
  */
-export class DeferredResult implements CommandCallback {
+export class DeferredResult extends CommandTimer implements CommandCallback {
   #done: CommandCallback | undefined = undefined
   #onEnd: (() => void)[] | undefined = undefined
 
@@ -43,11 +47,13 @@ export class DeferredResult implements CommandCallback {
   }
 
   succeed(result: CommandResult): void {
+    this.stopTimer(result.outcome)
     this.#done?.succeed(result)
     this.#end()
   }
 
   fail(error: RingholdError): void {
+    this.stopTimer(undefined, error.code)
     this.#done?.fail(error)
     this.#end()
   }

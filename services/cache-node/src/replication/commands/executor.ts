@@ -5,9 +5,12 @@
  * Reads, and writes that wait for no replica, complete synchronously. Only commands that have to wait get a
  * DeferredResult or a promise.
  */
+
 import { type ByteCommand, CommandView, KeysAhead, type Version } from '@ringhold/sdk/protocol'
 import { applyCacheSettings, type Caches } from '../../config/caches.ts'
+import { keyTextOf, returnedBytesOf, sentBytesOf } from '../../observability/command-timer.ts'
 import type { CommandSamples } from '../../observability/hot-keys.ts'
+import type { Sender, SlowLog } from '../../observability/slow-log.ts'
 import type { Store } from '../../store/store.ts'
 import type { Moment, ReplicationEngine } from '../engine.ts'
 import type { HitSink } from '../hit-sink.ts'
@@ -52,10 +55,13 @@ const noCaches: Caches = new Map()
  * a key lookup.
  */
 const wallReadEveryMs = 1
+/** From this size on, a command's execution is timed, because a clock read costs nothing in comparison. */
+const timedBytes = 65_536
 
 export class Executor implements CommandPrefetcher {
   readonly keysAhead = new KeysAhead()
   readonly #options: ExecutorOptions
+  readonly #slowLog: SlowLog
   readonly #moment: { now: number; wallMs: number } & Moment = { now: 0, wallMs: 0 }
   #wallReadAt = Number.NEGATIVE_INFINITY
   /** A preallocated DeferredResult for the next command that cannot complete synchronously. */
@@ -63,6 +69,7 @@ export class Executor implements CommandPrefetcher {
 
   constructor(options: ExecutorOptions) {
     this.#options = options
+    this.#slowLog = options.engine.slowLog
   }
 
   /** A version that is at least as high as that of every write that this node has seen. */
@@ -71,10 +78,25 @@ export class Executor implements CommandPrefetcher {
   }
 
   /** Runs a command like `begin`, but returns a promise instead of a DeferredResult. */
-  execute(command: ByteCommand, origin: Origin): CommandResult | Promise<CommandResult>
-  execute(command: ByteCommand, origin: Origin, sink?: HitSink): CommandResult | Promise<CommandResult> | undefined
-  execute(command: ByteCommand, origin: Origin, sink?: HitSink): CommandResult | Promise<CommandResult> | undefined {
-    const begun = this.begin(command, origin, sink)
+  execute(
+    command: ByteCommand,
+    origin: Origin,
+    sink?: undefined,
+    sender?: Sender,
+  ): CommandResult | Promise<CommandResult>
+  execute(
+    command: ByteCommand,
+    origin: Origin,
+    sink?: HitSink,
+    sender?: Sender,
+  ): CommandResult | Promise<CommandResult> | undefined
+  execute(
+    command: ByteCommand,
+    origin: Origin,
+    sink?: HitSink,
+    sender?: Sender,
+  ): CommandResult | Promise<CommandResult> | undefined {
+    const begun = this.begin(command, origin, sink, undefined, sender)
     return begun instanceof DeferredResult ? new Promise((succeed, fail) => begun.deliverTo({ succeed, fail })) : begun
   }
 
@@ -84,18 +106,20 @@ export class Executor implements CommandPrefetcher {
    * copied to it and the method returns undefined.
    *
    * `receivedAt` is a monotonic time, in milliseconds, by which the command had reached this process. Default: now.
+   * A command without a `sender` is the node's own, and stays out of the slow log.
    */
   begin(
     input: ByteCommand,
     origin: Origin,
     sink?: HitSink,
     receivedAt?: number,
+    sender?: Sender,
   ): CommandResult | DeferredResult | undefined {
     const { samples } = this.#options
     const weight = samples === undefined ? 0 : samples.hotKeys.next()
-    if (samples === undefined || weight === 0) return this.#execute(input, origin, sink, receivedAt)
+    if (samples === undefined || weight === 0) return this.#execute(input, origin, sink, receivedAt, sender)
     const startedAt = receivedAt ?? this.#options.now()
-    const result = this.#execute(input, origin, sink, receivedAt)
+    const result = this.#execute(input, origin, sink, receivedAt, sender)
     this.#recordLatency(result, startedAt, samples.record(input, weight))
     return result
   }
@@ -119,17 +143,47 @@ export class Executor implements CommandPrefetcher {
     origin: Origin,
     sink: HitSink | undefined,
     receivedAt: number | undefined,
+    sender: Sender | undefined,
   ): CommandResult | DeferredResult | undefined {
     const { engine, caches, onEffects } = this.#options
-    const command = input.type === 'get' ? input : applyCacheSettings(caches ?? noCaches, CommandView.of(input))
+    const view = CommandView.of(input)
+    const command = view.type === 'get' ? view : applyCacheSettings(caches ?? noCaches, view)
     this.#readClocks(command.type === 'get' ? receivedAt : undefined)
+    this.#deferred.resetTimer()
     const result = engine.execute(command, origin, this.#moment, this.#deferred, sink)
     if (engine.hasEffects) onEffects(result === undefined || !engine.canDeferFlush ? 'awaited' : 'unawaited')
+    if (sender !== undefined) {
+      const { stalls, thresholdMs } = this.#slowLog
+      if (result === undefined) this.#deferred.startTimer(this.#slowLog, command, sender)
+      const bytes =
+        result === HIT_IN_SINK
+          ? (sink as HitSink).length
+          : Math.max(sentBytesOf(command), returnedBytesOf(result?.outcome))
+      const isLate = Math.max(0, this.#moment.now - stalls.unreadSince) >= thresholdMs
+      const isCostly = bytes >= timedBytes || (command.operation !== undefined && sender.isCostly === true)
+      if (isLate || isCostly) this.#timeExecution(command, sender, bytes, isCostly, result === undefined)
+    }
     if (result === HIT_IN_SINK) return undefined
     if (result !== undefined) return result
     const deferred = this.#deferred
     this.#deferred = new DeferredResult()
     return deferred
+  }
+
+  /** Measures how long a command has taken on this node so far, including its wait for the event loop. */
+  #timeExecution(command: CommandView, sender: Sender, bytes: number, isCostly: boolean, isDeferred: boolean): void {
+    const log = this.#slowLog
+    const begunAt = this.#moment.now
+    const arrivedAt = Math.min(begunAt, log.stalls.unreadSince)
+    const now = isCostly ? this.#options.now() : begunAt
+    const durationMs = now - arrivedAt
+    const waitedFor = begunAt - arrivedAt > now - begunAt ? 'event-loop' : 'execution'
+    if (isDeferred) this.#deferred.precededBy(waitedFor, arrivedAt, now)
+    else if (durationMs >= log.thresholdMs && log.admits(waitedFor)) {
+      const { client, commandName = command.type } = sender
+      const { cache } = command
+      log.add({ durationMs, command: commandName, cache, key: keyTextOf(command), bytes, waitedFor, client })
+    }
   }
 
   prepare(): void {

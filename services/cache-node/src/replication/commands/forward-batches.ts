@@ -112,7 +112,9 @@ export class ForwardBatches {
     const batch = this.#open.get(group) ?? this.#begin(group, first.name, command)
     if (batch === undefined || !waiting.admitBatched(command)) return false
     counters.forwarded++
-    batch.commands.push(command.isBorrowed ? command.kept() : command)
+    const kept = command.isBorrowed ? command.kept() : command
+    done.waitsFor?.('node', kept, first.name)
+    batch.commands.push(kept)
     batch.callbacks.push(done)
     batch.bytes += bytes
     if (batch.commands.length >= commandsMax || batch.bytes >= bytesMax) {

@@ -194,7 +194,11 @@ export class ReplicaLogs {
 
   #request(replica: Replica, records: Uint8Array, writes: readonly Write[]): void {
     this.requests++
-    const onResult = (outcome: RpcResult) => this.#batchCompleted(replica, writes, outcome)
+    const { now: sentAt, slowLog } = this.#context
+    const onResult = (outcome: RpcResult) => {
+      slowLog.replicaReplied(replica.name, sentAt)
+      this.#batchCompleted(replica, writes, outcome)
+    }
     this.#rpc.request(replica.name, { type: 'apply', records }, onResult, this.#context.settings.replicaTimeoutMs)
   }
 

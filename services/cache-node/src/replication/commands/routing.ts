@@ -81,6 +81,7 @@ export class Routing {
   start(pending: PendingCommand): CommandResult | undefined {
     const { waiting } = this.#options
     if (waiting.order.blockingQueue(pending.command, pending.origin) !== undefined) {
+      pending.done.waitsFor?.('earlier-command', pending.command)
       pending.waitReason = 'an earlier command from the same client on this key is still waiting'
       waiting.admit(pending)
       return undefined
@@ -105,6 +106,7 @@ export class Routing {
     // Start again from the first owner, because a node that was unreachable may have restarted and taken the token.
     if (decision.type !== 'forward') pending.rank = 0
     if (decision.type === 'execute' && this.#options.permits.isFenced(token)) {
+      pending.done.waitsFor?.('event-loop', pending.command)
       pending.waitReason = 'the node has stalled, and is asking its replicas whether they have taken over'
       this.#options.waiting.park(pending)
       return undefined
@@ -132,6 +134,7 @@ export class Routing {
       return
     }
     claims.sendQueuedNow(token)
+    pending.done.waitsFor?.('ring-change', pending.command)
     pending.waitReason = "the node is still claiming the key's ring token"
     waiting.park(pending)
   }
@@ -167,6 +170,7 @@ export class Routing {
     if (pending.isFetched || !this.#completeness.isSyncing(pending.token)) return true
     waiting.admit(pending)
     const { token, command } = pending
+    pending.done.waitsFor?.('ring-change', pending.command)
     let isReturned = false
     let isDone = false
     sync.fetchKey({ token, cache: command.cache, key: command.key }, (isFetched) => {
@@ -191,6 +195,7 @@ export class Routing {
       pending.rank = 0
     }
     const coordinator = owners[0] as string
+    pending.done.waitsFor?.('node', pending.command, coordinator)
     if (pending.rank === 0) pending.firstTriedAt = now
     // Probe the coordinator if it seems to be down. A ring-aware client or a peer sends a command to this replica only
     // when it cannot reach the coordinator.
@@ -240,6 +245,7 @@ export class Routing {
     const { waiting, counters } = this.#options
     const { now, settings } = this.#context
     waiting.admit(pending)
+    pending.done.waitsFor?.('node', pending.command, owner)
     counters.forwarded++
     const { command, rank, origin } = pending
     const isSuspect = this.#peers.isSuspect(owner)
@@ -311,6 +317,7 @@ export class Routing {
       this.#fail(pending, error)
     else {
       if (mayBeExecuted) markInDoubt(pending)
+      if (!wasTooLate) pending.done.waitsFor?.('ring-change', pending.command)
       pending.waitReason = `${owner} replied with ${error.code}`
       this.#retry(pending)
     }

@@ -180,6 +180,7 @@ export class Writes {
     const { client, isWrite } = pending.command
     const slot = slotOf(pending.command)
     const clientSlot = clientSlotOf(slot, client)
+    pending.done.waitsFor?.('replica', pending.command)
     if (isWrite || this.#unapplied[clientSlot] === 0) enqueue(this.#queues, slot, pending)
     else enqueue(this.#reads, clientSlot, pending)
   }
@@ -217,6 +218,7 @@ export class Writes {
     this.#trackInFlight(write)
     if (ack !== undefined) return this.#resultOf(ack === 'none' ? accepted : this.#applyNow(write))
     write.done = done
+    done.waitsFor?.('replica', write.location)
     return undefined
   }
 

@@ -1,0 +1,129 @@
+/**
+ * Times a command that has to wait, and adds it to the slow log with its longest wait. The callback that such a command
+ * has anyway extends this class, and the time comes from the replication engine, so timing costs no object and no clock
+ * read.
+ */
+import type { CommandView, Outcome } from '@ringhold/sdk/protocol'
+import type { ByteRange } from '@ringhold/sdk/ring'
+import type { Sender, SlowLog, WaitCause } from './slow-log.ts'
+
+/** A key whose bytes stay valid until its command has ended. */
+export type StableKey = ByteRange & { readonly cache: string }
+
+/** `ignoreBOM` keeps a leading U+FEFF, which is a part of the key. */
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
+
+export class CommandTimer {
+  #log: SlowLog | undefined = undefined
+  #sender: Sender | undefined = undefined
+  #key: StableKey | undefined = undefined
+  #name = ''
+  #bytes = 0
+  #startedUs = 0
+  /** The current wait. */
+  #cause: WaitCause = 'replica'
+  #peer: string | undefined = undefined
+  #sinceUs = 0
+  /** The longest wait that has ended. */
+  #longestCause: WaitCause = 'event-loop'
+  #longestPeer: string | undefined = undefined
+  #longestUs = 0
+
+  /** Notes what the command waits for from now on. The first call may precede `startTimer`. */
+  waitsFor(cause: WaitCause, key: StableKey, peer?: string): void {
+    if (this.#log !== undefined && (cause !== this.#cause || peer !== this.#peer)) this.#endWait(this.#log)
+    this.#key = key
+    this.#cause = cause
+    this.#peer = peer
+  }
+
+  /** Prepares a timer that was never started for another command. */
+  resetTimer(): void {
+    this.#key = undefined
+  }
+
+  /** Starts timing a command that the replication engine has just accepted. A lease waits on purpose, and is ignored. */
+  startTimer(log: SlowLog, command: CommandView, sender: Sender): void {
+    if (command.type === 'lease') return
+    if (this.#key === undefined) this.waitsFor(command.isWrite ? 'replica' : 'event-loop', copyOfKey(command))
+    this.#log = log
+    this.#sender = sender
+    this.#name = nameOf(command)
+    this.#bytes = sentBytesOf(command)
+    this.#sinceUs = microsecondsOf(log.now)
+    this.#startedUs = this.#sinceUs
+  }
+
+  /** Adds the time that the command took before it began to wait. Call it directly after `startTimer`. */
+  precededBy(cause: WaitCause, from: number, to: number): void {
+    this.#startedUs = microsecondsOf(from)
+    this.#sinceUs = microsecondsOf(to)
+    this.#longestCause = cause
+    this.#longestUs = (this.#sinceUs - this.#startedUs) | 0
+  }
+
+  protected stopTimer(outcome: Outcome | undefined, error?: string): void {
+    const log = this.#log
+    if (log === undefined) return
+    const durationUs = (microsecondsOf(log.now) - this.#startedUs) | 0
+    if (durationUs >= log.thresholdMs * 1_000) this.#record(log, durationUs / 1_000, outcome, error)
+  }
+
+  #record(log: SlowLog, durationMs: number, outcome: Outcome | undefined, error: string | undefined): void {
+    this.#endWait(log)
+    // Do not blame a peer whose reply was waiting in a socket while this node was stalled.
+    const wasStalled =
+      this.#longestCause !== 'execution' && log.stalls.blockedMs(log.now - durationMs, log.now) > durationMs / 2
+    const waitedFor = wasStalled ? 'event-loop' : this.#longestCause
+    if (!log.admits(waitedFor)) return
+    const { client, commandName: command = this.#name } = this.#sender as Sender
+    const key = this.#key as StableKey
+    const bytes = Math.max(this.#bytes, returnedBytesOf(outcome))
+    const peer = wasStalled ? undefined : this.#longestPeer
+    log.add({ durationMs, command, cache: key.cache, key: keyTextOf(key), bytes, waitedFor, peer, error, client })
+  }
+
+  #endWait(log: SlowLog): void {
+    const nowUs = microsecondsOf(log.now)
+    const waitedUs = (nowUs - this.#sinceUs) | 0
+    this.#sinceUs = nowUs
+    if (waitedUs < this.#longestUs) return
+    this.#longestUs = waitedUs
+    this.#longestCause = this.#cause
+    this.#longestPeer = this.#cause === 'replica' ? log.replicaBehind(waitedUs / 1_000) : this.#peer
+  }
+}
+
+/** Returns the sender of the commands that another node has forwarded. */
+export function forwardedBy(name: string): Sender {
+  return { client: { interface: 'peer', name } }
+}
+
+/** Returns the size of a command's value, or of its encoded Redis commands. */
+export function sentBytesOf({ operation, type, value }: CommandView): number {
+  return operation?.length ?? (type === 'set' ? value.length : 0)
+}
+
+export function returnedBytesOf(outcome: Outcome | undefined): number {
+  return outcome?.type === 'hit' ? outcome.value.length : 0
+}
+
+export function keyTextOf({ bytes, from, to }: ByteRange): string {
+  return decoder.decode(bytes.subarray(from, to))
+}
+
+function nameOf({ operation, type }: CommandView): string {
+  return operation === undefined ? type : 'operation'
+}
+
+function copyOfKey({ cache, key }: CommandView): StableKey {
+  return { cache, bytes: new Uint8Array(key), from: 0, to: key.length }
+}
+
+/**
+ * Returns a time in microseconds, modulo 2^32. V8 would allocate memory for every field that holds a fraction.
+ * Differences are correct for 35 minutes, which is far beyond every timeout.
+ */
+function microsecondsOf(ms: number): number {
+  return (ms * 1_000) | 0
+}
