@@ -17,6 +17,7 @@ import { addInvalidate } from './commands/invalidate.ts'
 import { addCount, addKeys } from './commands/keys.ts'
 import { addKill, addStop } from './commands/kill.ts'
 import { addMembers } from './commands/members.ts'
+import { addMisses } from './commands/misses.ts'
 import { addOwner } from './commands/owner.ts'
 import { addPing } from './commands/ping.ts'
 import { addRestore } from './commands/restore.ts'
@@ -55,7 +56,7 @@ const fleetCommands = [
 ]
 const accessCommands = [addToken, addCerts]
 const keyCommands = [addGet, addSet, addDel, addIncr, addTtl, addTouch]
-const cacheCommands = [addCaches, addKeys, addCount, addClear, addInvalidate, addBackup, addRestore, addDump]
+const cacheCommands = [addCaches, addMisses, addKeys, addCount, addClear, addInvalidate, addBackup, addRestore, addDump]
 
 /**
  * Runs a command line and returns the exit code. `words` is `process.argv` without its first two elements. Never

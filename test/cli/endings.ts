@@ -67,6 +67,7 @@ const table: Readonly<Record<string, Row>> = {
   ttl: { words: 'k', before: ['set k v'], prints: /none/ },
   touch: { words: 'k --ttl 2h', before: ['set k v'], proof: ['ttl k', /^\dh/] },
   caches: { before: ['set k v'], prints: /default/ },
+  misses: { before: ['set k v', 'get k'], prints: /default/ },
   keys: { before: ['fill 50'], prints: /key:50\n/ },
   count: { words: '--cache NAME', before: ['fill 5 --cache NAME'], prints: /^5\n/ },
   clear: { before: ['set k v'], proof: isAbsent },

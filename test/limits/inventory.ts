@@ -237,7 +237,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
     'the statistics list the largest caches, and any other cache by name': ['http/admin/stats-route#listedMax'],
     'reads of ever new cache names keep the read counts bounded, and keep those of a busy cache': [
-      'replication/commands/local-execution#countedCachesMax',
+      'observability/cache-reads#countedCachesMax',
     ],
   },
   'node/http/admin/topology-feed': {

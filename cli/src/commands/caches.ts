@@ -15,7 +15,7 @@ export function addCaches(program: Command, shell: Shell): void {
     .command('caches')
     .summary('list the caches with their keys, memory, hit ratio and settings')
     .description(
-      'Lists every cache that has entries or settings, with totals for the whole fleet. KEYS counts each key once, BYTES includes replicas, and HIT RATIO covers the reads since each node started. Exits with code 4 if a member is dead or unreachable.',
+      'Lists every cache that has entries, settings or reads, with totals for the whole fleet. KEYS counts each key once, BYTES includes replicas, and HIT RATIO covers the reads since each node started; `ringhold misses` explains the recent ones. Exits with code 4 if a member is dead or unreachable.',
     )
     .addHelpText('before', examples('ringhold caches', "ringhold caches --json | jq -r '.caches[].name'"))
     .action((_options, command: Command) => shell.run(command, listCaches))
@@ -43,7 +43,7 @@ async function listCaches({ seeds, requestOptions: options }: Context): Promise<
   ]
   return {
     document: { fleet, caches, truncated, unreachable },
-    text: caches.length === 0 ? 'No cache has entries or settings.' : tableOf(columns, caches.map(cellsOf)),
+    text: caches.length === 0 ? 'No cache has entries, settings or reads.' : tableOf(columns, caches.map(cellsOf)),
     ...(notes.length > 0 && { note: notes.join('\n') }),
     exitCode: unreachable.length === 0 ? exitCodes.ok : exitCodes.degraded,
   }

@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
+import { gatherEvictionNotices } from '../diagnosis/misses.ts'
 import { errorCodeOf, exitCodes } from '../exit-code.ts'
 import { diagnose, type Evidence, type Finding, isProblem, ownNotices, transientCodes } from '../fleet/diagnosis.ts'
 import { gatherEvidence } from '../fleet/evidence.ts'
@@ -24,7 +25,7 @@ export function addDoctor(program: Command, shell: Shell): void {
     .command('doctor')
     .summary('check the fleet for problems and suggest fixes')
     .description(
-      'Queries every node and reports ring disagreements, dead or unreachable members, under-replicated ring tokens, clock skew, unresolvable host names, nearly full memory, CPU starvation, mixed versions, inconsistent cache settings, refused Redis commands and empty access token files. Exits with code 4 if it finds a problem.',
+      'Queries every node and reports ring disagreements, dead or unreachable members, under-replicated ring tokens, clock skew, unresolvable host names, nearly full memory, misses caused by evictions, CPU starvation, mixed versions, inconsistent cache settings, refused Redis commands and scripts, and empty access token files. Exits with code 4 if it finds a problem.',
     )
     .addHelpText('before', examples('ringhold doctor', "ringhold doctor --json | jq -r '.findings[].text'"))
     .action((_options, command: Command) =>
@@ -45,6 +46,7 @@ export async function examine(context: Context): Promise<Report> {
     findings = diagnose(evidence)
   }
   const { survey } = evidence
+  findings.push(...(await gatherEvictionNotices(survey, context.requestOptions)))
   const isHealthy = !findings.some(isProblem)
   return {
     document: { fleet: survey.fleet, isHealthy, nodes: viewsOf(survey).map(({ node }) => node), findings },

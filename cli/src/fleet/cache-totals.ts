@@ -20,7 +20,7 @@ export interface CacheTotal {
 }
 
 export interface CacheTotals {
-  /** The caches that have entries or settings, sorted by name. */
+  /** The caches that have entries, settings or reads, sorted by name. */
   readonly caches: readonly CacheTotal[]
   /** Whether a node listed only its largest caches, so that smaller ones may be missing or undercounted. */
   readonly truncated: boolean
@@ -30,7 +30,9 @@ type CacheStats = Pick<NodeStats, 'caches' | 'cacheCount' | 'cacheReads'>
 
 export function cacheTotalsOf(nodes: readonly CacheStats[]): CacheTotals {
   const reads = byCache(nodes.map(({ cacheReads = {} }) => cacheReads))
-  const caches = [...byCache(nodes.map(({ caches }) => caches))].map(([name, parts]): CacheTotal => {
+  const stored = byCache(nodes.map(({ caches }) => caches))
+  const caches = [...new Set([...stored.keys(), ...reads.keys()])].map((name): CacheTotal => {
+    const parts = stored.get(name) ?? []
     const hits = sumOf(reads.get(name) ?? [], 'hits')
     const misses = sumOf(reads.get(name) ?? [], 'misses')
     const settings = parts[0]?.settings ?? {}

@@ -1,6 +1,6 @@
 /** The checks of `ringhold doctor`: pure functions that turn the nodes' responses into findings with advice. */
 import type { Topology } from '@ringhold/sdk/protocol'
-import { bytesText, countText, percentText, secondsText } from '../output/format.ts'
+import { bytesText, countText, percentText, plural, secondsText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 import { agreementOf } from './agreement.ts'
 import type { NodeHealth, NodeNotice, NodeStats } from './node-api.ts'
@@ -31,6 +31,8 @@ export type FindingCode =
   | 'caches-differ'
   | 'too-slow'
   | 'commands-refused'
+  | 'script-limit'
+  | 'eviction-misses'
   | NodeNotice['code']
 
 /** Findings that may disappear once the fleet has converged. `doctor` rechecks them before it reports them. */
@@ -39,6 +41,7 @@ export const transientCodes: ReadonlySet<FindingCode> = new Set([
   'copies-missing',
   'not-ready',
   'unreachable',
+  'too-slow',
 ])
 
 /**
@@ -56,6 +59,10 @@ export interface Evidence {
  */
 const clockSkewMsMax = 2_500
 const memoryShareMax = 0.9
+/** For this long after its start, a node may be slow only because it is compiling code and receiving entries. */
+const warmUpMs = 30_000
+/** The name under which nodes count the scripts that exceeded a limit, among the refused commands. */
+const scriptLimit = 'script:limit'
 
 /** Runs all checks and returns the findings, with problems before notices. */
 export function diagnose(evidence: Evidence): Finding[] {
@@ -69,6 +76,7 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...differences(evidence),
     ...load(evidence),
     ...refusals(evidence),
+    ...scriptLimits(evidence),
   ]
   return [...findings.filter(isProblem), ...findings.filter((finding) => !isProblem(finding))]
 }
@@ -187,7 +195,7 @@ function differences({ stats }: Evidence): Finding[] {
 }
 
 function load({ stats }: Evidence): Finding[] {
-  return [...stats].flatMap(([name, { bytes, memoryBytesMax, gossip }]) => {
+  return [...stats].flatMap(([name, { bytes, memoryBytesMax, gossip, uptimeMs }]) => {
     const share = bytes / memoryBytesMax
     const stretch = gossip?.stretch ?? 1
     const found: Finding[] = []
@@ -197,7 +205,7 @@ function load({ stats }: Evidence): Finding[] {
         notice('memory-full', [name], text, 'A full node evicts entries. Increase RINGHOLD_MEMORY or add a node.'),
       )
     }
-    if (stretch > 1) {
+    if (stretch > 1 && uptimeMs >= warmUpMs) {
       const text = `${name} is short of CPU, so it detects failures more slowly`
       found.push(
         problem(
@@ -213,15 +221,26 @@ function load({ stats }: Evidence): Finding[] {
 }
 
 function refusals({ stats }: Evidence): Finding[] {
-  const refusing = [...stats].filter(([, each]) => refusedCommandsOf([each]).length > 0)
+  const unsupportedOf = (nodes: NodeStats[]) =>
+    refusedCommandsOf(nodes).filter(({ command }) => command !== scriptLimit)
+  const refusing = [...stats].filter(([, each]) => unsupportedOf([each]).length > 0)
   if (refusing.length === 0) return []
-  const counts = refusedCommandsOf([...stats.values()]).map(
+  const counts = unsupportedOf([...stats.values()]).map(
     ({ command, count }) => `${printable(command)} (${countText(count)})`,
   )
   const text = `unsupported Redis commands were refused since the nodes started: ${counts.join(', ')}`
   const advice =
     'A library may hide these errors, and then fail to cache, invalidate or limit. To find the client, search the logs of the nodes for "refused a Redis command".'
   return [notice('commands-refused', namesOf(refusing), text, advice)]
+}
+
+function scriptLimits({ stats }: Evidence): Finding[] {
+  const counts = [...stats].map(([name, { refusedCommands }]) => [name, refusedCommands?.[scriptLimit] ?? 0] as const)
+  const total = counts.reduce((sum, [, count]) => sum + count, 0)
+  if (total === 0) return []
+  const text = `${plural(total, 'call')} of Lua scripts exceeded a limit since the nodes started`
+  const advice = `The error reply names the limit; make the script smaller or let it do less work. To find the client, search the logs of the nodes for "${scriptLimit}".`
+  return [notice('script-limit', namesOf(counts.filter(([, count]) => count > 0)), text, advice)]
 }
 
 function groupsOf(stats: Evidence['stats'], keyOf: (stats: NodeStats) => string): Map<string, string[]> {

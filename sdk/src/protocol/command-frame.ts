@@ -47,7 +47,8 @@ export function writeCommand(writer: FrameWriter, command: Command<string | Uint
   if (command.type === 'get') {
     const version = command.watch?.heardBy === undefined ? undefined : command.watch.version
     const watch = (version === undefined ? 0 : frameFlags.watch) | (version ? frameFlags.version : 0)
-    const flags = direct | watch | (command.isWhole ? frameFlags.hitTags : 0) | (sending.isHedge ? frameFlags.hedge : 0)
+    const hedge = (sending.isHedge ? frameFlags.hedge : 0) | (command.isDuplicate ? frameFlags.duplicate : 0)
+    const flags = direct | watch | hedge | (command.isWhole ? frameFlags.hitTags : 0)
     writeKey(writer, command, { type: frameTypes.get, id, flags, more: u53Bytes })
     if (version) writer.u53(version)
   } else {

@@ -56,6 +56,8 @@ export class CommandView {
   contentType = ''
   /** For a get: whether the response should include the entry's tags. */
   isWhole = false
+  /** For a get: whether it is the second request for a hedged read. */
+  isDuplicate = false
   ttlMs: number | undefined = undefined
   /** Whether the caller asked explicitly for no expiry, so that the default TTL of the cache does not apply. */
   neverExpires = false
@@ -114,6 +116,7 @@ export class CommandView {
     view.to = command.key.length
     if (command.type === 'get') {
       view.isWhole = command.isWhole ?? false
+      view.isDuplicate = command.isDuplicate ?? false
       return view
     }
     view.ack = command.ack
@@ -169,6 +172,7 @@ export class CommandView {
     kept.guard = this.guard
     if (this.type === 'get') {
       kept.isWatching = this.isWatching
+      kept.isDuplicate = this.isDuplicate
       kept.version = this.version
       return kept
     }
@@ -250,6 +254,7 @@ export class CommandView {
     this.isWatching = type === frameTypes.get && (flags & frameFlags.watch) !== 0
     if (type === frameTypes.get) {
       this.isWhole = (flags & frameFlags.hitTags) !== 0
+      this.isDuplicate = (flags & frameFlags.duplicate) !== 0
       this.version = (flags & frameFlags.version) === 0 ? 0 : reader.u53()
       reader.done()
       return this
@@ -302,6 +307,7 @@ export function readCommand(reader: FrameReader, names: Names): ByteCommand {
   const view = new CommandView().read(reader, names)
   const { type, cache, key, isWhole, value, contentType, ttlMs, tags, condition, ack } = view
   const { by, initial, min, max, lease, waitMs, loadMs, valueBytesMax, reportsCopies } = view
+  if (type === 'get' && view.isDuplicate) return { type, cache, key, isWhole, isDuplicate: true }
   if (type === 'get') return isWhole ? { type, cache, key, isWhole } : { type, cache, key }
   if (type === 'delete') return { type, cache, key, condition, ack }
   if (type === 'set') {

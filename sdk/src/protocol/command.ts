@@ -37,6 +37,8 @@ export interface GetCommand<Key = string> {
   readonly key: Key
   /** Whether to also return the entry's tags, and to return a stale value instead of a miss. */
   readonly isWhole?: boolean | undefined
+  /** Whether this is the second request for a hedged read, which the diagnosis of misses must not count again. */
+  readonly isDuplicate?: boolean | undefined
   /** Set by a client with a near cache, to subscribe to changes of the key. */
   readonly watch?: Watching | undefined
 }

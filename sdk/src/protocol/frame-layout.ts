@@ -127,6 +127,8 @@ export const frameFlags = {
   ackNone: 32,
   /** On a get: a hedged read, which a replica answers from its own copy or declines with a `held` frame. */
   hedge: 32,
+  /** On a hedged get: the read was also sent to the coordinator, which counts it. Older nodes ignore this flag. */
+  duplicate: 4,
   /** A write includes its idempotency key and its deadline. */
   identity: 64,
   /** On a hit: the frame includes tags. On a get: the client requests tags, which older nodes ignore. */

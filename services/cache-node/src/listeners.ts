@@ -14,6 +14,7 @@ import { eventsRoute } from './http/admin/events-route.ts'
 import { explainRoute } from './http/admin/explain-route.ts'
 import { type HealthOptions, healthRoutes } from './http/admin/health-routes.ts'
 import { type Durations, metricsRoute } from './http/admin/metrics-route.ts'
+import { missesRoute } from './http/admin/misses-route.ts'
 import { statsRoute } from './http/admin/stats-route.ts'
 import { type TopologyFeed, topologyRoute } from './http/admin/topology-route.ts'
 import { type BatchRouteOptions, batchRoute } from './http/keys/batch.ts'
@@ -192,7 +193,14 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
       return { ...stats, hotKeys: stats.hotKeys.filter(({ cache }) => allowed(principal, { type: 'get', cache })) }
     },
   })
+  app.register(missesRoute, {
+    authorizer,
+    cacheReads: node.counters.cacheReads,
+    stored: () => node.store.stats(node.clock.now()).caches,
+    uptimeMs: () => node.clock.now() - node.startedAt,
+  })
   app.register(metricsRoute, {
+    cacheReads: node.counters.cacheReads,
     stats: () => statsOf(node),
     members: () => membersOf(node),
     process: processStats,

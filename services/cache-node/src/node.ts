@@ -502,6 +502,7 @@ export class CacheNode {
     const now = performance.now()
     this.#observer.poll({ pulledEntries, isPulling: syncingTokens > 0, evictions }, now)
     this.samples.hotKeys.tick(now)
+    this.counters.cacheReads.tick(this.clock.now() - this.startedAt)
   }
 
   #dropEntries(why: string): void {

@@ -21,6 +21,7 @@ function memberOf(name: string, more: Partial<SurveyedMember> = {}): SurveyedMem
 
 const healthyStats = {
   bytes: 10,
+  uptimeMs: 30_000,
   memoryBytesMax: 100,
   caches: { default: {}, users: { settings: { ttlMs: 1 } } },
   copies: { underReplicatedTokens: 0 },
@@ -47,6 +48,10 @@ function fleetWhere({ member, stats, health }: Changes = {}): Evidence {
 
 test('a healthy fleet has no findings', async (t) => {
   t.strictSame(diagnose(fleetWhere()), [])
+})
+
+test('a node that has just started is not reported as short of CPU', async (t) => {
+  t.strictSame(diagnose(fleetWhere({ stats: { uptimeMs: 29_999, gossip: { stretch: 3 } } })), [])
 })
 
 test('the refused commands of all nodes add up to one notice', async (t) => {
@@ -77,6 +82,7 @@ test('each kind of problem produces one finding with advice', async (t) => {
     [{ stats: { release: undefined } }, 'releases-differ', 'notice', /1.0.0 \(a, b\); an older version \(c\)/],
     [{ stats: { caches: { users: { settings: { ttlMs: 2 } } } } }, 'caches-differ', 'problem', /\(a, b\) vs\. \(c\)/],
     [{ stats: { gossip: { stretch: 3 } } }, 'too-slow', 'problem', /^c is short of CPU/],
+    [{ stats: { refusedCommands: { 'script:limit': 2 } } }, 'script-limit', 'notice', /^2 calls of Lua scripts/],
   ]
   for (const [changes, code, level, text] of rows) {
     const [finding, ...others] = diagnose(fleetWhere(changes))

@@ -36,6 +36,7 @@ testEachTransport('a slow read is also sent to a replica, and the first answer w
   const { cache, held, hedges } = await slowFleet(t, { transport })
   const read = cache.get('k')
   await until(() => hedges.length === 1, 'the read is hedged')
+  t.match(hedges[0]?.command, { isDuplicate: true }, 'only the coordinator counts the read')
   hedges[0]?.answer(hit('from the replica'))
   t.equal(await read, 'from the replica')
   held[0]?.answer(hit('too late'))
@@ -66,6 +67,10 @@ test('a read of a silent node goes to the replica first', async (t) => {
   }, 'a read is not sent to the coordinator')
   const { hedgedReads } = cache.stats()
   await until(() => hedges.length >= hedgedReads, 'the replica has the read')
+  t.ok(
+    hedges.some(({ command }) => !('isDuplicate' in command)),
+    'the replica counts the read',
+  )
   for (const hedge of hedges) hedge.answer(hit('x'))
   t.equal(await read, 'x')
 })

@@ -82,6 +82,11 @@ export function withTags(tags: Uint8Array, value: Uint8Array): Uint8Array {
   return bytes
 }
 
+/** Returns why ordinary reads miss an entry that `freshOf` hides. */
+export function absenceOf({ contentType }: Pick<Entry, 'contentType'>): 'never' | 'expired' {
+  return contentType === missingType ? 'never' : 'expired'
+}
+
 /**
  * Returns an entry as ordinary reads see it, or undefined if those reads would miss. Only `getOrSet` sees cached misses
  * and stale values (values kept past their TTL). For other reads, a stale value has expired and a cached miss does not

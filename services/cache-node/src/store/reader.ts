@@ -1,6 +1,6 @@
 /** Reader looks up entries and copies them out. Entries can move, so callers never get a view of the store's memory. */
-import { type MissReason, missingType, type Version } from '@ringhold/sdk/protocol'
-import { freshOf, inlineType } from './content-types.ts'
+import type { MissReason, Version } from '@ringhold/sdk/protocol'
+import { absenceOf, freshOf, inlineType } from './content-types.ts'
 import type { StoreEngine } from './engine.ts'
 import type { ExpiredVersions } from './expired-versions.ts'
 import { EntryHeader, frequencyMax, tombstones } from './memory/entry.ts'
@@ -153,7 +153,7 @@ export class StoreReader {
     const seen = readTarget.isWhole ? entry : freshOf(entry, now)
     if (seen === undefined) {
       entryTable.counters.hits--
-      this.#miss(contentType === missingType ? 'never' : 'expired')
+      this.#miss(absenceOf(entry))
       return this.#absence
     }
     readTarget.contentType = seen.contentType

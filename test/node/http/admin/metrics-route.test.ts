@@ -65,6 +65,7 @@ test('a scrape blocks the event loop for at most 10 ms, even with many entries a
     writeEntry(node.store, { token: at % 16_384, cache: `c${at % 1_000}`, key: Buffer.from(`key-${at}`) }, entry, now)
   }
   const app = Fastify().register(metricsRoute, {
+    cacheReads: node.counters.cacheReads,
     stats: () => statsOf(node),
     members: () => membersOf(node),
     process: processStats,

@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import type { CacheNode } from '#node/node.js'
-import { CacheReads } from '#node/replication/commands/local-execution.js'
+import { CacheReads } from '#node/observability/cache-reads.js'
 import type { ReplicatedStore } from '#node/store/store.js'
 import { cachesMax } from '#sdk/protocol/index.js'
 import { startFleet } from '../../../integration/in-process-fleet.ts'
@@ -38,15 +38,15 @@ test('the statistics list the largest caches, and any other cache by name', asyn
 
 test('reads of ever new cache names keep the read counts bounded, and keep those of a busy cache', async (t) => {
   const reads = new CacheReads()
-  reads.of('busy').hits += 2
+  reads.of('busy').total.hits += 2
   let largest = 0
   for (let at = 0; at < 5_000; at++) {
-    reads.of(`c${at}`).misses++
+    reads.of(`c${at}`).addMisses('never', 1)
     largest = Math.max(largest, reads.counts.size)
   }
   t.equal(largest, 2_000)
-  t.strictSame(reads.counts.get('busy'), { hits: 2, misses: 0 })
-  t.strictSame(reads.counts.get('c4999'), { hits: 0, misses: 1 })
+  t.equal(reads.counts.get('busy')?.total.hits, 2)
+  t.equal(reads.counts.get('c4999')?.total.never, 1)
 })
 
 test('a cache beyond the limit is rejected with a specific error, and existing caches keep working', async (t) => {

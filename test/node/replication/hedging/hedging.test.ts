@@ -153,6 +153,8 @@ test('a forwarded read is hedged after a delay, and goes to the replica first wh
     net.run(3)
     t.equal(textOf(second.answer), 'old')
     t.equal(node.counters.hedgedReads, 2)
+    const counts = net.node('b').counters.cacheReads.of('default')
+    t.strictSame([counts.hits, counts.recent.hits], [2, 1], "the first read is the coordinator's to count")
     net.run(5_000)
     t.equal(node.engine.status.waiting, 0)
   }

@@ -1,6 +1,7 @@
 /** GET /metrics exposes the statistics of GET /v1/stats in the Prometheus text format. Keys never appear in labels. */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import type { Certificates } from '../../config/certificates.ts'
+import { type CacheReads, missesOf, readsOf } from '../../observability/cache-reads.ts'
 import type { Histogram } from '../../observability/histogram.ts'
 import type { RespStats } from '../../resp/listener.ts'
 import { NoQuery } from '../schema.ts'
@@ -26,6 +27,7 @@ export interface Durations {
 
 export interface MetricsOptions {
   readonly stats: () => NodeStats
+  readonly cacheReads: CacheReads
   /** Returns the number of fleet members with each status. */
   readonly members: () => ReadonlyMap<string, number>
   readonly process: () => ProcessMetrics
@@ -40,7 +42,7 @@ type Labels = Readonly<Record<string, string>>
 type Sample = readonly [value: number, labels?: Labels]
 type Type = 'counter' | 'gauge'
 
-/** Only this many of the largest caches get their own metrics, to limit the number of time series. */
+/** Each per-cache metric covers only this many caches, to limit the number of time series. */
 const cachesMax = 100
 
 const schema = {
@@ -58,7 +60,7 @@ export const metricsRoute: FastifyPluginCallbackTypebox<MetricsOptions> = (app, 
   done()
 }
 
-function textOf({ stats, members, process, durations, certificates, resp }: MetricsOptions): string {
+function textOf({ stats, cacheReads, members, process, durations, certificates, resp }: MetricsOptions): string {
   const lines: string[] = []
   const add = (name: string, type: Type, help: string, ...samples: Sample[]) => {
     if (samples.length === 0) return
@@ -66,6 +68,7 @@ function textOf({ stats, members, process, durations, certificates, resp }: Metr
     for (const [value, labels] of samples) lines.push(`${name}${labelsOf(labels ?? {})} ${value}`)
   }
   addNode(add, stats(), members())
+  addCacheReads(add, cacheReads)
   if (certificates !== undefined) addTls(add, certificates)
   addResp(add, resp?.())
   lines.push(
@@ -212,6 +215,20 @@ function addNode(add: Add, node: NodeStats, members: ReadonlyMap<string, number>
     gossip.suspicions,
   ])
   add('ringhold_deaths_total', 'counter', 'Times that a member was declared dead.', [gossip.deaths])
+}
+
+/** Among caches with equally many reads, the oldest are listed, so that made-up names do not keep adding series. */
+function addCacheReads(add: Add, { counts }: CacheReads): void {
+  const busiest = [...counts].sort(([, a], [, b]) => readsOf(b.total) - readsOf(a.total)).slice(0, cachesMax)
+  add(
+    'ringhold_cache_reads_total',
+    'counter',
+    `Reads by result (hit or miss), for each of the ${cachesMax} most read caches.`,
+    ...busiest.flatMap(([cache, { total }]): Sample[] => [
+      [total.hits, { cache, result: 'hit' }],
+      [missesOf(total), { cache, result: 'miss' }],
+    ]),
+  )
 }
 
 function addTls(add: Add, { facts: { validToMs, caValidToMs }, files }: Certificates): void {

@@ -16,6 +16,7 @@ import {
   ttlMsMax,
 } from '@ringhold/sdk/protocol'
 import type { LeaseResult, Leases } from '../../leases/leases.ts'
+import { CacheReads } from '../../observability/cache-reads.ts'
 import type { AbsenceReason } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
@@ -141,14 +142,17 @@ export class LocalExecution {
     sink.now = now
     sink.isWhole = command.isWhole
     const found = store.readInto(command.token, command, now, sink)
+    const ofCache = this.#counters.cacheReads.of(command.cache)
     if (found !== 'hit') {
       this.#counters.misses++
-      this.#counters.cacheReads.of(command.cache).misses++
+      ofCache.misses++
+      if (!command.isDuplicate) ofCache.addMisses(found, 1)
       return { outcome: misses[found], by: self }
     }
     if (!sink.isDeferred) {
       this.#counters.hits++
-      this.#counters.cacheReads.of(command.cache).hits++
+      ofCache.hits++
+      if (!command.isDuplicate) ofCache.total.hits++
     }
     return sink === this.#copyingSink ? { outcome: this.#copyingSink.take(), by: self } : HIT_IN_SINK
   }
@@ -274,45 +278,5 @@ export function newCounters(): Counters {
     hedgedReads: 0,
     replicaReads: 0,
     cacheReads: new CacheReads(),
-  }
-}
-
-/** The most caches whose reads are counted separately. A limit is needed because a miss can name any cache. */
-const countedCachesMax = 2_000
-
-interface ReadCounts {
-  hits: number
-  misses: number
-}
-
-/** Counts hits and misses per cache. When the table is full, the less-read half of the caches is dropped. */
-export class CacheReads {
-  #counts = new Map<string, ReadCounts>()
-  /** The cache that was read last, which saves a map lookup for consecutive reads of one cache. */
-  #lastName: string | undefined
-  #last: ReadCounts = { hits: 0, misses: 0 }
-
-  get counts(): ReadonlyMap<string, Readonly<ReadCounts>> {
-    return this.#counts
-  }
-
-  /** Returns the counters of a cache, for the caller to increment. */
-  of(cache: string): ReadCounts {
-    if (cache !== this.#lastName) {
-      this.#last = this.#counts.get(cache) ?? this.#add(cache)
-      this.#lastName = cache
-    }
-    return this.#last
-  }
-
-  #add(cache: string): ReadCounts {
-    if (this.#counts.size >= countedCachesMax) {
-      const busiestFirst = [...this.#counts].sort(([, a], [, b]) => b.hits + b.misses - a.hits - a.misses)
-      this.#counts = new Map(busiestFirst.slice(0, countedCachesMax / 2))
-    }
-    const counts = { hits: 0, misses: 0 }
-    // Copy the name, because V8 may represent it as a slice that keeps the whole request line in memory.
-    this.#counts.set([...cache].join(''), counts)
-    return counts
   }
 }

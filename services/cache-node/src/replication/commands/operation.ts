@@ -8,8 +8,8 @@
  * it only reads, and otherwise as a `set` command. Its reply comes back as the value of a hit.
  */
 import type { CommandView, Outcome, Version } from '@ringhold/sdk/protocol'
-import { freshOf } from '../../store/content-types.ts'
-import type { Entry, ReadTarget } from '../../store/store.ts'
+import { absenceOf, freshOf } from '../../store/content-types.ts'
+import type { AbsenceReason, Entry, ReadTarget } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import { replyType } from '../dedup/saved-replies.ts'
 import type { OpenRounds } from '../invalidation/open-rounds.ts'
@@ -69,6 +69,8 @@ export class Operations {
   readonly #options: OperationsOptions
   readonly #context: ReplicationContext
   readonly #head = new EntryHead()
+  /** The reason for the misses of the running operation. If the key was present, the operation has deleted it. */
+  #absence: AbsenceReason = 'never'
 
   constructor(options: OperationsOptions) {
     this.#options = options
@@ -89,6 +91,7 @@ export class Operations {
    */
   derive(command: CommandView, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
     const fresh = pending && freshOf(pending, this.#context.now)
+    if (pending !== undefined) this.#absence = fresh === undefined ? absenceOf(pending) : 'deleted'
     const before = pending === undefined ? this.#stored(command) : fresh && entryOf(fresh)
     const result = this.#run(command, before)
     const { isWritten, entry, reply } = result
@@ -119,14 +122,18 @@ export class Operations {
     const { store, now } = this.#context
     const { ownership, openRounds } = this.#options
     const head = this.#head
-    if (store.readInto(command.token, command, now, head) !== 'hit') return undefined
+    const found = store.readInto(command.token, command, now, head)
+    this.#absence = found === 'hit' ? 'deleted' : found
+    if (found !== 'hit') return undefined
     const entry = new StoredEntry(head, command, this.#context)
     const inheritedUpTo = ownership.inheritedUpTo(command.token)
     if (command.isWrite && openRounds.coversInherited(command.cache, entry, inheritedUpTo)) return undefined
-    return entry.isFresh ? entry : undefined
+    if (entry.isFresh) return entry
+    this.#absence = absenceOf(head)
+    return undefined
   }
 
-  #count({ cache }: CommandView, { hits, misses }: OperationResult): void {
+  #count({ cache, type, isDuplicate }: CommandView, { hits, misses }: OperationResult): void {
     if (hits + misses === 0) return
     const { counters } = this.#options
     const ofCache = counters.cacheReads.of(cache)
@@ -134,6 +141,9 @@ export class Operations {
     counters.misses += misses
     ofCache.hits += hits
     ofCache.misses += misses
+    if (type === 'get' && isDuplicate) return
+    ofCache.total.hits += hits
+    ofCache.addMisses(this.#absence, misses)
   }
 }
 

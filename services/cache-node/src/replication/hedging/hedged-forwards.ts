@@ -3,7 +3,7 @@
  * is asked too, and the first answer wins (Dean and Barroso, "The Tail at Scale", 2013). While the coordinator is
  * silent, the replica is asked first.
  */
-import { HedgeBudget } from '@ringhold/sdk/protocol'
+import { type CommandView, HedgeBudget } from '@ringhold/sdk/protocol'
 import type { CommandResult } from '../commands/command-result.ts'
 import type { Counters } from '../commands/local-execution.ts'
 import type { PendingCommand, WaitingCommands } from '../commands/waiting.ts'
@@ -64,7 +64,7 @@ export class HedgedForwards {
       if (!isAnswered) onNoAnswer()
       else if (!hasFallenBack) this.#budget.earn()
     }
-    this.#send(pending, replica, { onResult, onSlow: onNoAnswer })
+    this.#send(pending, pending.command, replica, { onResult, onSlow: onNoAnswer })
     return true
   }
 
@@ -79,7 +79,9 @@ export class HedgedForwards {
     const onResult = (isAnswered: boolean): void => {
       if (isSilent && !isAnswered) this.#budget.spend()
     }
-    this.#send(pending, replica, { onResult, onSlow: undefined })
+    const duplicate = pending.command.kept()
+    duplicate.isDuplicate = true
+    this.#send(pending, duplicate, replica, { onResult, onSlow: undefined })
   }
 
   /** Returns the replica to send a hedged read to, or undefined if the command cannot be hedged now. */
@@ -96,10 +98,9 @@ export class HedgedForwards {
     return this.#peers.stateOf(member) !== 'responding'
   }
 
-  #send(pending: PendingCommand, replica: string, listener: HedgeListener): void {
+  #send(pending: PendingCommand, command: CommandView, replica: string, listener: HedgeListener): void {
     const { waiting, replicaReads, counters } = this.#options
     const { self, settings } = this.#context
-    const { command } = pending
     pending.isHedged = true
     counters.hedgedReads++
     const done = (result: CommandResult | undefined): void => {
