@@ -425,6 +425,21 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/observability/hot-keys': {
     'keys that are no longer hot fade out, and the list has a maximum length': ['observability/hot-keys#hotKeysMax'],
   },
+  'node/key-sizes/key-sizes': {
+    'a prefix is the first name of a key with its separators, and has a maximum length': [
+      'key-sizes/page#prefixLevelBytesMax',
+    ],
+    'with the most caches, the breakdown stays bounded, and the total and the largest keys stay exact': [
+      'key-sizes/prefix-table#prefixesMax',
+    ],
+    'requests take turns in short slices, a page ends in time, and too many requests are refused': [
+      'key-sizes/size-scans#sizeRequestsMax',
+      'key-sizes/size-scans#sizePageMsMax',
+    ],
+  },
+  'cli/diagnosis/key-sizes': {
+    'too many keys and invalid selections are refused': ['key-sizes/biggest-keys#biggestKeysMax'],
+  },
   'node/scans/scans': {
     'pages beyond the limit wait, and many scans of one cache do not starve another cache': [
       'scans/scans#activePagesMax',

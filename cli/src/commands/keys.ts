@@ -1,13 +1,15 @@
 /** `ringhold keys` and `ringhold count` list and count the keys in a cache. */
+import { biggestKeysMax, prefixesMax } from '@ringhold/cache-node/key-sizes'
 import type { Cache } from '@ringhold/sdk'
-import { checkCacheName } from '@ringhold/sdk/protocol'
-import type { Command } from 'commander'
-import { examples } from '../arguments.ts'
+import { checkCacheName, RingholdError } from '@ringhold/sdk/protocol'
+import { type Command, Option } from 'commander'
+import { examples, integerInRange } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
 import { KeyPattern } from '../key-pattern.ts'
 import { jsonLine, type Report } from '../output/report.ts'
 import { printable, writeTo } from '../output/terminal.ts'
+import { showKeySizes } from './key-sizes.ts'
 
 /** The keys that a command applies to: a whole cache, or only its keys with a prefix. */
 export interface Selection {
@@ -19,25 +21,51 @@ interface Search extends Selection {
   readonly pattern: string | undefined
 }
 
+interface KeysOptions extends Selection {
+  readonly biggest?: number
+  readonly byPrefix?: number
+}
+
 const patternHelp = 'glob pattern with *, ? and [a-z], as in Redis; quote it so that the shell does not expand it'
 
 export function addKeys(program: Command, shell: Shell): void {
   program
     .command('keys')
-    .summary('list the keys in a cache')
+    .summary('list the keys in a cache, the largest keys, or the memory by key prefix')
     .description(
-      'Lists the keys in a cache, one per line, in no particular order. A key that contains quotes or control characters is printed as a JSON string.',
+      'Lists the keys in a cache, one per line, in no particular order. A key that contains quotes or control characters is printed as a JSON string. With --biggest or --by-prefix, it shows what fills the memory instead, in all readable caches unless --cache is given. That transfers no values, and exits with code 4 if a node or a part of the ring is left out.',
     )
     .argument('[pattern]', patternHelp)
     .option('--cache <name>', 'cache name', 'default')
     .option('--prefix <text>', 'list only keys that start with this prefix')
+    .addOption(countOption('--biggest [count]', 'list the largest keys with their sizes', biggestKeysMax))
+    .addOption(countOption('--by-prefix [count]', 'list the key prefixes that take the most memory', prefixesMax))
     .addHelpText(
       'before',
-      examples('ringhold keys', "ringhold keys 'user:*'", 'ringhold keys --cache sessions --prefix user: | wc -l'),
+      examples(
+        'ringhold keys',
+        "ringhold keys 'user:*'",
+        'ringhold keys --cache sessions --prefix user: | wc -l',
+        'ringhold keys --biggest 20',
+        'ringhold keys --by-prefix --prefix user:',
+      ),
     )
-    .action((pattern: string | undefined, options: Selection, command: Command) =>
-      shell.run(command, (context) => listKeys(context, { pattern, ...options })),
+    .action((pattern: string | undefined, options: KeysOptions, command: Command) =>
+      shell.run(command, async (context) => {
+        const { prefix, biggest = 0, byPrefix: prefixes = 0 } = options
+        if (biggest + prefixes === 0) return listKeys(context, { pattern, ...options })
+        if (pattern !== undefined) {
+          const detail = `--biggest and --by-prefix do not accept the pattern ${JSON.stringify(pattern)}; select keys with --prefix`
+          throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
+        }
+        const cache = command.getOptionValueSource('cache') === 'default' ? undefined : options.cache
+        return showKeySizes(context, { cache, prefix, biggest, prefixes })
+      }),
     )
+}
+
+function countOption(flags: string, description: string, max: number): Option {
+  return new Option(flags, description).preset(20).argParser((count) => integerInRange(1, max)(String(count)))
 }
 
 export function addCount(program: Command, shell: Shell): void {

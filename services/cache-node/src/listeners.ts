@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { highestLimits, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import type { Authorizer } from './auth/authorizer.ts'
+import { listableCaches } from './auth/listable-caches.ts'
 import { allowed, type Principal, unrestricted } from './auth/principal.ts'
 import { limitsOf, valueBytesMaxOf } from './config/caches.ts'
 import type { Certificates } from './config/certificates.ts'
@@ -13,6 +14,7 @@ import { documentRoutes, rootRoute } from './http/admin/document-routes.ts'
 import { eventsRoute } from './http/admin/events-route.ts'
 import { explainRoute } from './http/admin/explain-route.ts'
 import { type HealthOptions, healthRoutes } from './http/admin/health-routes.ts'
+import { keySizesRoute } from './http/admin/key-sizes-route.ts'
 import { type Durations, metricsRoute } from './http/admin/metrics-route.ts'
 import { missesRoute } from './http/admin/misses-route.ts'
 import { statsRoute } from './http/admin/stats-route.ts'
@@ -112,7 +114,7 @@ interface PeerPortParts extends PortParts, HealthParts {
 }
 
 /** The routes whose replies can be megabytes and do not come from the buffer pool. */
-const largeReplyRoute = /^GET .*\/(keys|fields)$|^POST .*\/(batch|get-and-touch)$/
+const largeReplyRoute = /^GET .*\/(keys|key-sizes|fields)$|^POST .*\/(batch|get-and-touch)$/
 
 /** Creates the listener for clients, with the HTTP API and the upgrade to the binary protocol. */
 export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger): ClientListener {
@@ -207,6 +209,12 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     durations: node.durations,
     certificates: node.certificates,
     resp: () => node.resp,
+  })
+  app.register(keySizesRoute, {
+    store: node.store,
+    isReady: (token) => node.scans.canScan(token),
+    now: () => node.clock.now(),
+    authorize: (request, cache) => listableCaches(authorizer, request, cache),
   })
   app.register(eventsRoute, { events: node.events, whenRevoked })
   app.register(documentRoutes, { folder: new URL('.', import.meta.url) })

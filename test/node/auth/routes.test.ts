@@ -49,6 +49,8 @@ const needs: Readonly<Record<string, RequiredScope>> = {
   [`POST ${key}/take`]: { scope: 'write' },
   'GET /v1/caches/:cache/keys': { scope: 'read' },
   'GET /v1/keys': { scope: 'read' },
+  'GET /v1/misses': any,
+  'GET /v1/key-sizes': { scope: 'read' },
   'GET /v1/caches/:cache/count': { scope: 'read' },
   'DELETE /v1/caches/:cache/keys': { scope: 'admin' },
   'POST /v1/caches/:cache/tags/:tags/invalidate': { scope: 'write' },

@@ -65,6 +65,8 @@ const reads = (method: string): Row[] => [
     `${cache}/keys?limit=1&stale=true`,
     `${cache}/count?prefix=k`,
     '/v1/keys?caches=shop&end=9000',
+    '/v1/misses',
+    '/v1/key-sizes?biggest=5',
     '/v1/topology',
     '/v1/explain/shop/k',
   ]

@@ -263,6 +263,12 @@ export class ReplicationEngine {
     this.#scan.page(request, done)
   }
 
+  /** Returns whether this node coordinates a ring token and has all of its entries. */
+  canScan(token: number, moment: Moment): boolean {
+    this.#begin(moment)
+    return this.#isReady(token)
+  }
+
   /** Returns the next page of the keys that this node coordinates. */
   scanLocally(request: LocalScanRequest, moment: Moment): ScanPage {
     this.#begin(moment)

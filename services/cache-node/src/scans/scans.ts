@@ -136,6 +136,11 @@ export class Scans {
     return { caches, cursor: next && cursorOf(next) }
   }
 
+  /** Returns whether this node coordinates a ring token and has all of its entries. */
+  canScan(token: number): boolean {
+    return this.#options.engine.canScan(token, this.#options.moment())
+  }
+
   /** Counts the keys of a cache, or those with a prefix. */
   async count(what: Selection, caller?: Requester): Promise<number> {
     let count = 0

@@ -15,6 +15,7 @@ import { tokenCount } from '@ringhold/sdk/ring'
 import { neverInvalidated } from './cache-names.ts'
 import { cleanUp } from './deferred-cleanup.ts'
 import { StoreEngine } from './engine.ts'
+import { type SizeVisitor, visitSizes } from './entry-sizes.ts'
 import type { BytesByKind, MissCounts } from './entry-table.ts'
 import { tableOf } from './hash-index.ts'
 import { tombstones } from './memory/entry.ts'
@@ -262,6 +263,12 @@ export class ByteStore implements ReplicatedStore {
   keys(request: TokenKeysRequest, now: number): Uint8Array[] {
     this.#engine.observe(now)
     return keysOfToken(this.#engine, request)
+  }
+
+  /** Reports the size of each entry of a ring token. This does not count as an access for eviction. */
+  visitSizes(token: number, now: number, visit: SizeVisitor): void {
+    this.#engine.observe(now)
+    visitSizes(this.#engine, token, visit)
   }
 
   change(location: KeyLocation, now: number): Change | undefined {

@@ -1,0 +1,117 @@
+/**
+ * Runs `ringhold keys --biggest 20 --by-prefix` on three nodes while another client reads 1,000 keys per second. Exits
+ * with code 1 if an answer is wrong, a single command takes more than 10 s, or the reads' p99 reaches 50 ms.
+ *
+ *      npm run bench:key-sizes -- [keys] [prefixes]      default: 1,000,000 keys with 10 prefixes
+ */
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { isDeepStrictEqual, promisify } from 'node:util'
+import { Ringhold } from '@ringhold/sdk'
+import { freePorts } from '#support/free-ports.js'
+
+const [keys = 1_000_000, prefixes = 10] = process.argv.slice(2).map(Number)
+const bin = fileURLToPath(new URL('../cli/bin/ringhold.js', import.meta.url))
+const env = { ...process.env, RINGHOLD_STATE_DIR: mkdtempSync(join(tmpdir(), 'ringhold-bench-')) }
+/** The first keys have large values of distinct sizes, in descending order. */
+const largeKeys = 200
+
+const keyOf = (index) => `${index % prefixes}:${index}`
+const valueBytesOf = (index) => (index < largeKeys ? 20_000 - 40 * index : 50 + (index % 101))
+const hasTtl = (index) => index % 3 === 0
+const bytesOf = (index) => 4 * Math.ceil(((hasTtl(index) ? 36 : 20) + keyOf(index).length + valueBytesOf(index)) / 4)
+
+/** Returns the sums of every `step`th key. */
+function usageOf(first, step) {
+  const usage = { keys: 0, bytes: 0, keysWithoutTtl: 0, bytesWithoutTtl: 0 }
+  for (let index = first; index < keys; index += step) {
+    usage.keys++
+    usage.bytes += bytesOf(index)
+    if (hasTtl(index)) continue
+    usage.keysWithoutTtl++
+    usage.bytesWithoutTtl += bytesOf(index)
+  }
+  return usage
+}
+
+function isCorrect(answer) {
+  const largest = Array.from({ length: 20 }, (_, index) => [keyOf(index), bytesOf(index)])
+  const isCorrectRow = ({ cache: _cache, prefix, ...usage }) => {
+    const wanted = usageOf(Number.parseInt(prefix, 10), prefixes)
+    if (answer.prefixErrorBytes === 0) return isDeepStrictEqual(usage, wanted)
+    return usage.bytes <= wanted.bytes && usage.bytes + answer.prefixErrorBytes >= wanted.bytes
+  }
+  return (
+    isDeepStrictEqual(
+      answer.biggest.map(({ key, bytes }) => [key, bytes]),
+      largest,
+    ) &&
+    isDeepStrictEqual(answer.total, usageOf(0, 1)) &&
+    answer.prefixes.length === Math.min(20, prefixes) &&
+    answer.prefixes.every(isCorrectRow)
+  )
+}
+
+async function fill(cache) {
+  let next = 0
+  const work = async () => {
+    for (let index = next++; index < keys; index = next++)
+      await cache.set(
+        keyOf(index),
+        'x'.repeat(valueBytesOf(index) - '""'.length),
+        hasTtl(index) ? { ttlMs: 3_600_000 } : {},
+      )
+  }
+  await Promise.all(Array.from({ length: 512 }, work))
+}
+
+async function runCommand() {
+  const words = [bin, 'keys', '--biggest', '20', '--by-prefix', '--json']
+  return JSON.parse((await promisify(execFile)(process.execPath, words, { env })).stdout)
+}
+
+/** Runs commands concurrently. Each read is timed from when it was due, so that a stall counts for all that it delays. */
+async function measure(cache, commands) {
+  const startedAt = performance.now()
+  const reads = []
+  const timer = setInterval(() => {
+    while (startedAt + reads.length <= performance.now()) {
+      const dueAt = startedAt + reads.length
+      reads.push(cache.get(keyOf((reads.length * 7_919) % keys)).then(() => performance.now() - dueAt))
+    }
+  }, 1)
+  const running = commands === 0 ? sleep(2_000, []) : Promise.all(Array.from({ length: commands }, runCommand))
+  const answers = await running.finally(() => clearInterval(timer))
+  const seconds = (performance.now() - startedAt) / 1_000
+  const p99Ms = Float64Array.from(await Promise.all(reads)).sort()[Math.floor(0.99 * reads.length)]
+  const wrong = answers.filter((answer) => !isCorrect(answer)).length
+  console.log(`${commands} at once: ${seconds.toFixed(1)} s, ${wrong} wrong, read p99 ${p99Ms.toFixed(1)} ms`)
+  if (wrong > 0 || (commands === 1 && (seconds > 10 || p99Ms >= 50))) process.exitCode = 1
+}
+
+const [port] = await freePorts(9)
+const ports = ['--port', port, '--peer-port', port + 3, '--resp-port', port + 6]
+const flags = ['--nodes', 3, ...ports, '--memory', `${64 + Math.ceil(keys / 5_000)}MiB`, '--no-console']
+const up = spawn(process.execPath, [bin, 'up', '--json', ...flags], { env, stdio: ['ignore', 'pipe', 'inherit'] })
+const exited = once(up, 'exit')
+let client
+try {
+  for await (const line of createInterface({ input: up.stdout })) if (JSON.parse(line).event === 'ready') break
+  up.stdout.resume()
+  client = await Ringhold.connect({ nodes: [`http://127.0.0.1:${port}`], timeoutMs: 60_000 })
+  await fill(client.cache('default'))
+  for (const commands of [0, 1, 1, 8]) await measure(client.cache('default'), commands)
+} finally {
+  client?.destroy()
+  // A second signal kills the nodes, which would otherwise hand all entries to each other as they leave.
+  const stopping = setInterval(() => up.kill(), 500)
+  await exited
+  clearInterval(stopping)
+  rmSync(env.RINGHOLD_STATE_DIR, { recursive: true, force: true })
+}
