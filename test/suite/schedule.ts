@@ -11,6 +11,7 @@ export const schedule: Schedule = {
     'cli/commands/values',
     'cli/console/console-server',
     'cli/console/entries',
+    'cli/diagnosis/misses',
     'cli/endings',
     'cli/local-fleet/local-fleet',
     'cli/local-fleet/parent-guard',

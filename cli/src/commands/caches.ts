@@ -39,7 +39,11 @@ async function listCaches({ seeds, requestOptions: options }: Context): Promise<
   const unreachable = present.filter((_, at) => stats[at] === undefined).map(({ name }) => name)
   const notes = [
     ...(unreachable.length > 0 ? [`The totals leave out ${unreachable.join(', ')}, which did not respond.`] : []),
-    ...(truncated ? ['The nodes list only their largest caches. For any other, run: ringhold stats --cache NAME'] : []),
+    ...(truncated
+      ? [
+          'The nodes list only their largest caches, so a small one may be missing or show too few keys. To count it, run: ringhold stats --cache NAME',
+        ]
+      : []),
   ]
   return {
     document: { fleet, caches, truncated, unreachable },

@@ -196,6 +196,9 @@ export class StoreWriter {
     else if (replaces && isEntry) this.#inherit(draft)
     if (expiresAt !== undefined && expiresAt <= this.#engine.now) {
       if (present !== 0) this.#engine.drop(present, 'expired')
+      // A very short TTL can end while the write is being replicated. An expiry time of 0 marks an invalidated entry.
+      else if (isEntry && expiresAt > 0 && this.#engine.evictionHistory.reasonOf(hash) === undefined)
+        this.#engine.evictionHistory.note(hash, 'expired', entryTable.counters.entries)
       if (isEntry)
         this.#engine.expiredVersions.note(
           this.#engine.fingerprintOf(cache, key, hash),

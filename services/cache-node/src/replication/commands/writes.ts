@@ -23,6 +23,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import { type ByteRange, hash32Range } from '@ringhold/sdk/ring'
 import type { Leases } from '../../leases/leases.ts'
+import { absenceOf } from '../../store/content-types.ts'
 import type { Change, Entry, KeyLocation, KeyRange, WriteRefusal, WriteResult } from '../../store/store.ts'
 import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -224,7 +225,14 @@ export class Writes {
 
   #derive(command: CommandView, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
     if (command.operation !== undefined) return this.#options.operations.derive(command, pending)
-    return derive(command, pending ?? this.#entryToModify(command), this.#context.now)
+    const { store, now } = this.#context
+    const entry = pending ?? this.#entryToModify(command)
+    const derived = derive(command, entry, now)
+    if (command.type !== 'take' && command.type !== 'get-and-touch') return derived
+    const ofCache = this.#options.counters.cacheReads.of(command.cache)
+    if ('entry' in derived) ofCache.total.hits++
+    else ofCache.addMisses(entry === undefined ? (store.missReason(command, now) ?? 'never') : absenceOf(entry), 1)
+    return derived
   }
 
   #isLate({ guard }: CommandView): boolean {
