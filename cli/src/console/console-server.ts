@@ -27,7 +27,7 @@ import { withoutContents } from './fleet-snapshot.ts'
 import { pageFile } from './page-files.ts'
 import { proxyEvents, proxyRequest } from './proxy.ts'
 import { keyRequired, RequestGuard } from './request-guard.ts'
-import { type Access, noRoute, type Route, readOnlyBatchOf, routeOf } from './routes.ts'
+import { type Access, noRoute, type Route, readOnlyBatchOf, routeOf, supervisorRequestOf } from './routes.ts'
 
 /** The console's default port. If it is in use, the following ports are tried. */
 export const firstPort = 7070
@@ -199,7 +199,7 @@ export class ConsoleServer {
         return { status: 204, headers: {}, body: '' }
       }
       case 'supervisor':
-        if (askSupervisor) return jsonReply(await askSupervisor(objectOf(body)))
+        if (askSupervisor) return jsonReply(await askSupervisor(supervisorRequestOf(objectOf(body))))
         break
       case 'file': {
         const file = await pageFile(url.pathname)

@@ -61,3 +61,15 @@ export function readOnlyBatchOf(body: Buffer): Buffer | undefined {
     return undefined
   }
 }
+
+const supervisorActions: readonly unknown[] = ['status', 'add', 'start', 'kill']
+
+/**
+ * Returns the part of a page's request that the supervisor may receive. A page must not read or change the nodes'
+ * variables, which include secrets and file paths.
+ */
+export function supervisorRequestOf(request: object): object {
+  const { action, name, node, signal } = request as Record<string, unknown>
+  if (supervisorActions.includes(action)) return { action, name, node, signal }
+  throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: `"action" must be one of ${supervisorActions.join(', ')}` })
+}

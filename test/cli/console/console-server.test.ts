@@ -133,6 +133,7 @@ test('changes require the console key and the same origin; reads need no key', a
     ['POST', '/supervisor', { body: { action: 'kill' } }, 403],
     ['POST', '/supervisor', { body: { action: 'kill' }, headers: key }, 200],
     ['POST', '/supervisor', { body: null, headers: key }, 400],
+    ['POST', '/supervisor', { body: { action: 'variables' }, headers: key }, 400],
     ['POST', '/token', { body: 'a token', headers: key }, 400],
     ['GET', '/v1/caches/default/keys/a', {}, 404],
   ]
@@ -140,6 +141,8 @@ test('changes require the console key and the same origin; reads need no key', a
     const answer = await send(method, path, options)
     t.equal(answer.status, status, `${method} ${path} ${JSON.stringify(options)}: ${answer.text.slice(0, 200)}`)
   }
+  const body = { action: 'start', node: 'n1', settings: {} }
+  t.equal((await send('POST', '/supervisor', { body, headers: key })).text, '{"action":"start","node":"n1"}')
 })
 
 test('the feed sends a fleet snapshot promptly, and reports when no node responds', async (t) => {
