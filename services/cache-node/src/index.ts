@@ -1,5 +1,7 @@
 export { configOf, type NodeConfig, variables } from './config/config.ts'
+export type { ClientsReply } from './http/admin/clients-route.ts'
 export type { Explanation } from './http/admin/explain-route.ts'
+export type { SlowLogReply } from './http/admin/slow-log-route.ts'
 export type { NodeStats } from './http/admin/stats-route.ts'
 export { CacheNode } from './node.ts'
 export { helpText, newNode, oneLine, type StartNodeOptions, startNode } from './start-node.ts'

@@ -1,4 +1,5 @@
 /** Builds a node's listeners: one HTTP listener for clients, one for peers, and optionally one for Redis clients. */
+
 import type { IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { highestLimits, RingholdError } from '@ringhold/sdk/protocol'
@@ -10,6 +11,7 @@ import { limitsOf, valueBytesMaxOf } from './config/caches.ts'
 import type { Certificates } from './config/certificates.ts'
 import type { NodeConfig } from './config/config.ts'
 import { type ListenAddress, listenFailure } from './config/start-failures.ts'
+import { clientsRoute } from './http/admin/clients-route.ts'
 import { documentRoutes, rootRoute } from './http/admin/document-routes.ts'
 import { eventsRoute } from './http/admin/events-route.ts'
 import { explainRoute } from './http/admin/explain-route.ts'
@@ -17,8 +19,10 @@ import { type HealthOptions, healthRoutes } from './http/admin/health-routes.ts'
 import { keySizesRoute } from './http/admin/key-sizes-route.ts'
 import { type Durations, metricsRoute } from './http/admin/metrics-route.ts'
 import { missesRoute } from './http/admin/misses-route.ts'
+import { slowLogRoute } from './http/admin/slow-log-route.ts'
 import { statsRoute } from './http/admin/stats-route.ts'
 import { type TopologyFeed, topologyRoute } from './http/admin/topology-route.ts'
+import { HttpClients } from './http/http-clients.ts'
 import { type BatchRouteOptions, batchRoute } from './http/keys/batch.ts'
 import { keyChanges } from './http/keys/changes.ts'
 import { KeyOrder, type RestExecute } from './http/keys/exchange.ts'
@@ -37,7 +41,9 @@ import { type ListenerOptions, newListener } from './net/listener.ts'
 import { AcceptBacklog } from './net/load-shedding.ts'
 import type { OpenFiles } from './net/open-files.ts'
 import { commandLog, traceOf } from './net/traces.ts'
+import type { ClientList } from './observability/client-list.ts'
 import type { EventLog } from './observability/event-log.ts'
+import type { SlowLog } from './observability/slow-log.ts'
 import type { PeerServer } from './peers/peer-server.ts'
 import type { Replicator } from './peers/replicator.ts'
 import type { Executor } from './replication/commands/executor.ts'
@@ -90,6 +96,8 @@ interface HealthParts extends ReadinessSource, Pick<PortParts, 'config' | 'autho
 /** The parts of a node that the client port and the Redis port use to execute commands. */
 interface CommandParts extends PortParts, StatsSource {
   readonly executor: Executor
+  readonly clients: ClientList
+  readonly slowLog: SlowLog
   readonly scans: Scans
   readonly scripts: ScriptHost
   readonly pools: BufferPools
@@ -114,21 +122,26 @@ interface PeerPortParts extends PortParts, HealthParts {
 }
 
 /** The routes whose replies can be megabytes and do not come from the buffer pool. */
-const largeReplyRoute = /^GET .*\/(keys|key-sizes|fields)$|^POST .*\/(batch|get-and-touch)$/
+const largeReplyRoute = /^GET .*\/(keys|slowlog|clients|key-sizes|fields)$|^POST .*\/(batch|get-and-touch)$/
 
 /** Creates the listener for clients, with the HTTP API and the upgrade to the binary protocol. */
 export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger): ClientListener {
   const self = node.config.name
   const { executor, pools, authorizer } = node
   const streams = new Streams()
-  const handlerOf = sessionHandlerFactory(node, logger, streams)
+  const httpClients = new HttpClients(node)
+  const handlerFor = sessionHandlerFactory(node, logger, streams)
+  const handlerOf = (request: IncomingMessage): SessionHandler => {
+    httpClients.identify(request).interface = 'sdk'
+    return handlerFor(request)
+  }
   const connectionLimit = new ConnectionLimit({ port: 'client', openFiles: node.openFiles, logger })
   const refusal = authorizer.refusal.bind(authorizer)
   const upgradeRefusal = (request: IncomingMessage) => connectionLimit.refuse(request.socket) ?? refusal(request)
   const offers = [commandsOffer({ streams, refusal: upgradeRefusal, handlerOf })]
   const execute: RestExecute = (request, command, origin, sink) => {
     authorizer.authorize(request, command)
-    return executor.execute(command, origin, sink)
+    return executor.execute(command, origin, sink, httpClients.countCommand(request))
   }
   const keys = {
     self,
@@ -162,6 +175,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     if (request.method === 'GET' || !(node.isBehind || backlog.isLong)) done()
     else void detectHangUp(request.raw.socket).then(() => done())
   })
+  httpClients.watch(app)
   upgradeTo(app.server, offers, self)
   new UnsentReplies().guard(app, (route) => largeReplyRoute.test(route))
   app.register(rootRoute, { self, consoleUrl: node.config.consoleUrl })
@@ -176,14 +190,14 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   app.register(keysRoutes, {
     enter: (request, action) => {
       authorizer.authorize(request, action)
-      return node.scans
+      return httpClients.scansFor(request, action)
     },
     localKeys: (request, caller) => node.scans.localKeys(request, caller),
     mayList: (request, cache) => allowed(authorizer.principalOf(request), { type: 'keys', cache }),
   })
   const executeAuthorized: BatchRouteOptions['execute'] = (request, command, origin) => {
     authorizer.authorize(request, command)
-    return executor.execute(command, origin)
+    return executor.execute(command, origin, undefined, httpClients.countCommand(request))
   }
   app.register(batchRoute, { self, execute: executeAuthorized, pool: pools.commands })
   app.register(fieldsRoute, { execute: executeAuthorized, order: keys.order })
@@ -216,6 +230,8 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     now: () => node.clock.now(),
     authorize: (request, cache) => listableCaches(authorizer, request, cache),
   })
+  app.register(slowLogRoute, { self, slowLog: node.slowLog, authorizer })
+  app.register(clientsRoute, { self, clients: node.clients, authorizer })
   app.register(eventsRoute, { events: node.events, whenRevoked })
   app.register(documentRoutes, { folder: new URL('.', import.meta.url) })
   app.register(explainRoute, { explain: (cache, key) => explanationOf(node, cache, key) })
@@ -251,7 +267,9 @@ export function respListener(
       self: config.name,
       caches: config.caches,
       scans: node.scans,
-      begin: (command, sink, receivedAt) => executor.begin(command, 'plain', sink, receivedAt),
+      slowLog: node.slowLog,
+      clients: node.clients,
+      begin: (command, sink, receivedAt, sender) => executor.begin(command, 'plain', sink, receivedAt, sender),
       tokenOf: (key) => node.ring.tokenOfRange(key),
       operate: (program, entry, time) => operate(program, entry, time, node.scripts),
       scripts: node.scripts,
@@ -332,12 +350,12 @@ function sessionHandlerFactory(
     const known = byPrincipal.get(principal)
     if (known !== undefined) return known
     let isRevoked = false
-    const execute: SessionHandler['execute'] = (command, origin, sink, receivedAt) => {
+    const execute: SessionHandler['execute'] = (command, origin, sink, receivedAt, sender) => {
       // Revoking an access token closes its streams, but the body of an HTTP request in flight may still deliver
       // commands.
       if (isRevoked) throw new RingholdError('RINGHOLD_UNAUTHORIZED')
       authorizer.check(principal, command)
-      return unrestrictedHandler.execute(command, origin, sink, receivedAt)
+      return unrestrictedHandler.execute(command, origin, sink, receivedAt, sender)
     }
     const handler = { ...unrestrictedHandler, execute }
     byPrincipal.set(principal, handler)
@@ -359,7 +377,9 @@ function sessionHandler(node: ClientPortParts, logger: FastifyBaseLogger): Sessi
     // enforces each cache's current limit.
     limits: config.cachesFile === undefined ? limitsOf(config.caches) : highestLimits,
     pools: node.pools,
-    execute: (command, origin, sink, receivedAt) => executor.begin(command, origin, sink, clock.at(receivedAt)),
+    execute: (command, origin, sink, receivedAt, sender) =>
+      executor.begin(command, origin, sink, clock.at(receivedAt), sender),
+    recordOf: (socket) => node.clients.of(socket, 'sdk'),
     ahead: executor,
     watches: node.watches,
     reportSilent: (name) => node.replicator.reportSilent(name),

@@ -6,6 +6,7 @@
  *
  * The node listens before it joins, so nodes that start at the same time find each other in any order.
  */
+
 import { getRandomValues, randomBytes, randomUUID } from 'node:crypto'
 import type { Server } from 'node:http'
 import { performance } from 'node:perf_hooks'
@@ -18,7 +19,7 @@ import { AdvertisedNames, advertisedUrl, isLoopback } from './config/addresses.t
 import { sharesOf } from './config/caches.ts'
 import { CachesFile } from './config/caches-file.ts'
 import { Certificates } from './config/certificates.ts'
-import type { NodeConfig } from './config/config.ts'
+import { type NodeConfig, slowMsDefault } from './config/config.ts'
 import { watchSecretFile } from './config/secret-file.ts'
 import { refuseEqualPorts } from './config/start-failures.ts'
 import type { WatchedFiles } from './config/watched-files.ts'
@@ -39,9 +40,11 @@ import { BufferPools, tickEveryMs as poolTickMs } from './net/buffer-pools.ts'
 import { connectionsMax } from './net/connection-limit.ts'
 import { OpenFiles } from './net/open-files.ts'
 import { PeerBufferPool } from './net/peer-buffer-pool.ts'
+import { ClientList, clientTickMs } from './observability/client-list.ts'
 import { EventLog } from './observability/event-log.ts'
 import { CommandSamples } from './observability/hot-keys.ts'
 import { Observer } from './observability/observer.ts'
+import { SlowLog } from './observability/slow-log.ts'
 import { type GossipProtocol, gossipProtocol } from './peers/gossip-protocol.ts'
 import { type GossipCounters, Gossiper } from './peers/gossiper.ts'
 import { Keyring } from './peers/keyring.ts'
@@ -62,6 +65,7 @@ import { ScriptSharing, sharingTickMs } from './resp/scripts/sharing.ts'
 import { Maintenance } from './runtime/maintenance.ts'
 import { NodeClock } from './runtime/node-clock.ts'
 import { SharedTimer } from './runtime/shared-timer.ts'
+import { tickSlowLog } from './runtime/slow-log-ticks.ts'
 import { Scans } from './scans/scans.ts'
 import { topologyOf } from './status.ts'
 import { ByteStore } from './store/byte-store.ts'
@@ -105,6 +109,8 @@ export class CacheNode {
   readonly gossipServer: PeerServer<PeerMessage, PeerMessage>
   readonly clock = new NodeClock()
   readonly startedAt = this.clock.now()
+  readonly clients = new ClientList(() => this.clock.now())
+  readonly slowLog: SlowLog
   readonly events: EventLog
   readonly #observer: Observer
   readonly samples = new CommandSamples(Math.random, performance.now())
@@ -180,7 +186,9 @@ export class CacheNode {
       }),
       log: new ScriptLog(logger, () => this.clock.now()),
     })
+    this.slowLog = new SlowLog({ thresholdMs: config.slowMs ?? slowMsDefault, wallMs: Date.now })
     this.#engine = new ReplicationEngine({
+      slowLog: this.slowLog,
       self: config.name,
       fleet,
       store: this.store,
@@ -406,6 +414,8 @@ export class CacheNode {
     this.#stopPoolTicks = this.#timer.every(poolTickMs, () => this.pools.tick())
     this.#stopNameChecks = this.#names.watch(this.#timer)
     this.#stopObserving = this.#timer.every(observeEveryMs, () => this.#observe())
+    this.#stopWatching.push(this.#timer.every(clientTickMs, () => this.clients.tick()))
+    this.#stopWatching.push(tickSlowLog(this.slowLog, this.#timer, this.clock))
     this.#stopWatching.push(this.#timer.every(sharingTickMs, () => this.scripts.sharing.tick()))
     this.#stopWatching.push(this.authorizer.watch(this.#timer))
     for (const files of [this.certificates?.files, this.authorizer.files, this.#secretFile, this.cachesFile?.files])

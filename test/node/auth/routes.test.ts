@@ -60,6 +60,8 @@ const needs: Readonly<Record<string, RequiredScope>> = {
   'GET /v1/stream': any,
   'GET /v1/topology': any,
   'GET /v1/stats': any,
+  'GET /v1/slowlog': any,
+  'GET /v1/clients': { scope: 'admin' },
   'GET /v1/caches': any,
   'GET /v1/events': any,
   'GET /v1/explain/:cache/:key': any,

@@ -69,6 +69,8 @@ const reads = (method: string): Row[] => [
     '/v1/key-sizes?biggest=5',
     '/v1/topology',
     '/v1/explain/shop/k',
+    '/v1/slowlog',
+    '/v1/clients',
   ]
     .concat('/v1/stats?cache=shop', '/v1/caches?after=', '/metrics', '/livez', '/readyz', '/docs', '/openapi.json')
     .map((path): Row => [`${method} ${path}`, 200]),

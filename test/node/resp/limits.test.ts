@@ -23,6 +23,8 @@ const backend: Backend = {
   self: 'n1',
   caches: new Map(),
   scans: node.scans,
+  slowLog: node.slowLog,
+  clients: node.clients,
   begin: (command, sink) => node.executor.begin(command, 'plain', sink),
   tokenOf: (key) => node.ring.tokenOfRange(key),
   operate,

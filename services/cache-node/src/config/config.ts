@@ -17,6 +17,9 @@ import { readFailure } from './start-failures.ts'
 import { decodeText } from './text-file.ts'
 import { booleanOf, bytesOf, listOf, unquotedEnvironment, withoutCredentials } from './values.ts'
 
+/** The default of RINGHOLD_SLOW_MS, which is also that of Redis. */
+export const slowMsDefault = 10
+
 const port = { minimum: 0, maximum: 65_535 }
 const namePattern = '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$'
 
@@ -178,6 +181,13 @@ export const variables = Type.Object({
     description:
       'How long a forwarded read waits before a replica is asked too, in milliseconds; 0 turns off hedged reads and the quick failover',
   }),
+  RINGHOLD_SLOW_MS: Type.Integer({
+    minimum: 0,
+    maximum: 60_000,
+    default: slowMsDefault,
+    description:
+      'The duration from which a command enters the slow log, in milliseconds; with 0, every command counts as slow',
+  }),
 })
 
 type VariableName = keyof typeof variables.properties
@@ -251,6 +261,8 @@ export interface NodeConfig {
   readonly joinTimeoutMs: number
   readonly leaveTimeoutMs: number
   readonly hedgeAfterMs: number
+  /** The duration from which a command enters the slow log. Default: 10. */
+  readonly slowMs?: number
 }
 
 /**
@@ -291,6 +303,7 @@ export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
     joinTimeoutMs: values.RINGHOLD_JOIN_TIMEOUT_MS,
     leaveTimeoutMs: values.RINGHOLD_LEAVE_TIMEOUT_MS,
     hedgeAfterMs: values.RINGHOLD_HEDGE_AFTER_MS,
+    slowMs: values.RINGHOLD_SLOW_MS,
   }
 }
 

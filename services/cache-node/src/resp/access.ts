@@ -1,8 +1,11 @@
 /** A connection's access token and permissions. It uses the same authorizer as HTTP, with the password as the token. */
+
 import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Authorizer } from '../auth/authorizer.ts'
 import { type AccessRequest, allowed, type Principal, unrestricted } from '../auth/principal.ts'
+import { accessTokenNameOf, checkAdmin, visibleEntries } from '../auth/visibility.ts'
+import type { SlowEntry } from '../observability/slow-log.ts'
 import { Pacer } from './pacer.ts'
 import { CommandError } from './wire/errors.ts'
 
@@ -11,22 +14,26 @@ export interface AccessEvents {
   readonly onRevoked: () => void
   /** Called when a command that had to wait for the rate limit may run. */
   readonly onAdmitted: () => void
+  /** Called with the name of the connection's access token whenever that changes. */
+  readonly onAccessToken: (name: string | undefined) => void
 }
 
 export class Access {
   readonly #pacer: Pacer
   readonly #authorizer: Authorizer
   readonly #socket: Socket
+  readonly #onAccessToken: AccessEvents['onAccessToken']
   readonly #onRevoked: () => void
   /** The principal of the client's access token or of anonymous clients, or undefined if there is neither. */
   #principal: Principal | undefined
   #stopWatching = (): void => {}
 
-  constructor(authorizer: Authorizer, socket: Socket, { onRevoked, onAdmitted }: AccessEvents) {
+  constructor(authorizer: Authorizer, socket: Socket, { onRevoked, onAdmitted, onAccessToken }: AccessEvents) {
     this.#pacer = new Pacer(authorizer.rateLimits, onAdmitted)
     this.#authorizer = authorizer
     this.#socket = socket
     this.#onRevoked = onRevoked
+    this.#onAccessToken = onAccessToken
     this.reset()
   }
 
@@ -53,6 +60,7 @@ export class Access {
   reset(): void {
     this.#stopWatching()
     this.#principal = undefined
+    this.#onAccessToken(undefined)
     this.#use(undefined)
   }
 
@@ -71,6 +79,14 @@ export class Access {
   /** Throws RINGHOLD_FORBIDDEN unless the client has the permission for an operation. */
   check(access: AccessRequest): void {
     this.#authorizer.checkPermission(this.#principal as Principal, access)
+  }
+
+  checkAdmin(action: string): void {
+    checkAdmin(this.#principal as Principal, action, this.#authorizer.audit)
+  }
+
+  visible(entries: readonly SlowEntry[]): SlowEntry[] {
+    return visibleEntries(entries, this.#principal as Principal)
   }
 
   /** Counts a command's `count` keys against the rate limit, and returns whether the command may run now. */
@@ -104,6 +120,7 @@ export class Access {
     }
     this.#stopWatching()
     this.#stopWatching = this.#authorizer.whenRevoked(credentials, this.#onRevoked)
+    this.#onAccessToken(accessTokenNameOf(this.#principal))
     return true
   }
 }

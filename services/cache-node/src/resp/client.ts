@@ -17,31 +17,38 @@ import { CommandError, HttpRequestError } from './wire/errors.ts'
 import type { Protocol } from './wire/reply.ts'
 import type { Request } from './wire/request.ts'
 
-export interface ClientOptions extends Pick<ClientState, 'id' | 'backend' | 'facts' | 'unreadiness' | 'listingMemory'> {
+export interface ClientOptions
+  extends Pick<ClientState, 'record' | 'backend' | 'facts' | 'unreadiness' | 'listingMemory'> {
   readonly access: Access
 }
 
 export class Client implements ClientState {
-  readonly id: number
+  readonly record: ClientState['record']
   readonly backend: Backend
   readonly access: Access
   readonly facts: ClientState['facts']
   readonly unreadiness: ClientState['unreadiness']
   readonly listingMemory: ClientState['listingMemory']
   cache = databases[0] as string
-  name: string | undefined = undefined
+  libraryName = ''
+  libraryVersion = ''
   protocol: Protocol = 2
   transaction: Transaction | undefined = undefined
   isQuitting = false
   hasUsedCache = false
 
-  constructor({ id, backend, access, facts, unreadiness, listingMemory }: ClientOptions) {
-    this.id = id
+  constructor({ record, backend, access, facts, unreadiness, listingMemory }: ClientOptions) {
+    this.record = record
+    record.redis = this
     this.backend = backend
     this.access = access
     this.facts = facts
     this.unreadiness = unreadiness
     this.listingMemory = listingMemory
+  }
+
+  get queuedCommands(): number {
+    return this.transaction === undefined ? -1 : (this.transaction.calls?.length ?? 0)
   }
 
   /**
@@ -53,6 +60,7 @@ export class Client implements ClientState {
     let command: Command | undefined
     try {
       command = commandOf(request)
+      this.record.lastCommand = command.name
       checkArity(command, request)
       if (!command.isOpen) this.access.checkAuthenticated()
       const call = new Call(command, request, this, transaction?.cache ?? this.cache)

@@ -150,12 +150,20 @@ export class Connection implements Caller, InputHolder, Watched {
   /** Whether the connection executes nothing more. The socket may still be open, to deliver the last replies. */
   #isClosed = false
 
-  constructor(socket: Socket, id: number, shared: Shared) {
+  constructor(socket: Socket, shared: Shared) {
     const { backend, authorizer, pools, fallback, largeReplies, arrivals, budget, loop, facts, unreadiness } = shared
     const { now } = backend
     const transport = new SocketTransport(socket, now)
     const workSoon = this.onBudget
-    const access = new Access(authorizer, socket, { onRevoked: () => this.#revoke(), onAdmitted: workSoon })
+    const record = backend.clients.of(socket, 'redis')
+    const onAccessToken = (name: string | undefined): void => {
+      record.accessToken = name
+    }
+    const access = new Access(authorizer, socket, {
+      onRevoked: () => this.#revoke(),
+      onAdmitted: workSoon,
+      onAccessToken,
+    })
     const user = { onAvailable: workSoon, evicted: () => this.#evict(), mustNotWait: () => budget.hasTurn(this) }
     const listingMemory = {
       grow: (bytes: number) => this.#growListing(bytes),
@@ -167,10 +175,10 @@ export class Connection implements Caller, InputHolder, Watched {
     this.#socket = socket
     this.#transport = transport
     this.#authenticatedAt = now()
-    this.#client = new Client({ id, backend, access, facts, unreadiness, listingMemory })
+    this.#client = new Client({ record, backend, access, facts, unreadiness, listingMemory })
     this.#output = new Output({ transport, pools, user, onError: (error) => this.#countError(error) })
     this.#presence = new Presence(arrivals, this, now)
-    const parts = { output: this.#output, presence: this.#presence }
+    const parts = { output: this.#output, presence: this.#presence, record }
     this.#pipeline = new Pipeline({ ...parts, backend, fallback, largeReplies, caller: this, onChange: workSoon })
     this.#slice = new TimeSlice({ loop, now })
     const receive = (chunk: Uint8Array): void => this.#receive(chunk)
@@ -280,7 +288,8 @@ export class Connection implements Caller, InputHolder, Watched {
   }
 
   #countError(error: CommandError): void {
-    const { name, access } = this.#client
+    const { record, access } = this.#client
+    const { name } = record
     this.#shared.counters.errors++
     if (access.isAuthenticated) this.#shared.refusals.record(error, { name, address: this.#socket.remoteAddress })
   }
@@ -391,7 +400,10 @@ export class Connection implements Caller, InputHolder, Watched {
       this.#isMidRequest = request?.count === 0
       if (request === undefined) return false
       if (this.#isMidRequest) return true
-      if (this.#throttled === undefined) this.#shared.counters.commands++
+      if (this.#throttled === undefined) {
+        this.#shared.counters.commands++
+        client.record.commands++
+      }
       const { transaction } = client
       const work = client.dispatch(request)
       this.#throttled = work === undefined ? request : undefined

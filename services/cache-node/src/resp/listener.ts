@@ -187,7 +187,8 @@ export class RespListener {
       socket.resume().end('-ERR max number of clients reached\r\n')
       return
     }
-    const connection = new Connection(socket, ++this.#counters.acceptedConnections, this.#shared)
+    this.#counters.acceptedConnections++
+    const connection = new Connection(socket, this.#shared)
     this.#connections.add(connection)
     socket.once('close', () => this.#connections.delete(connection))
     if (this.#isLeaving) connection.leave()

@@ -132,7 +132,7 @@ export class CommandStream extends SocketTransport {
   constructor({ socket, handler, loop, now }: CommandStreamOptions, head: Uint8Array) {
     super(socket, now)
     this.handler = handler
-    this.session = new Session({ handler, transport: this, loop, now })
+    this.session = new Session({ handler, transport: this, loop, now, record: handler.recordOf?.(socket) })
     this.listen(this.session)
     this.session.sendHello()
     if (head.length > 0) this.session.receive(head)

@@ -64,7 +64,8 @@ export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, 
       onSent: () => session.drained(),
     })
     const now = () => performance.now()
-    const session = new Session({ handler, transport, loop, now, commandsMax: batchCommandsMax })
+    const record = handler.recordOf?.(request.socket)
+    const session = new Session({ handler, record, transport, loop, now, commandsMax: batchCommandsMax })
     whenClosed(raw, () => {
       session.abort()
       transport.closed()

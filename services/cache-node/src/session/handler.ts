@@ -1,5 +1,6 @@
 import type { ByteCommand, Limits } from '@ringhold/sdk/protocol'
 import type { BufferPools } from '../net/buffer-pools.ts'
+import type { ClientRecord, ClientSocket } from '../observability/client-list.ts'
 import type { DeferredResult } from '../replication/commands/command-result.ts'
 import type { CommandPrefetcher, CommandResult } from '../replication/commands/executor.ts'
 import type { HitSink } from '../replication/hit-sink.ts'
@@ -21,7 +22,10 @@ export interface SessionHandler {
     origin: Origin,
     sink: HitSink,
     receivedAt: number,
+    sender?: ClientRecord,
   ) => CommandResult | DeferredResult | undefined
+  /** Returns the entry of a session's connection in the client list. Default: the session is not listed. */
+  readonly recordOf?: (socket: ClientSocket) => ClientRecord
   /** Loads the store's index entries for the next few keys into the CPU cache, before their commands are executed. */
   readonly ahead: CommandPrefetcher
   /** The clients' subscriptions to key invalidations. */

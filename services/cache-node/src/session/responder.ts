@@ -8,6 +8,7 @@
  * A failed command gets an error reply, and affects only later commands on its key (refused-keys.ts). A malformed frame
  * throws.
  */
+
 import {
   type CommandView,
   capabilities,
@@ -21,6 +22,7 @@ import {
   writeError,
   writeOutcome,
 } from '@ringhold/sdk/protocol'
+import type { ClientRecord } from '../observability/client-list.ts'
 import { type CommandCallback, type CommandResult, DeferredResult } from '../replication/commands/command-result.ts'
 import { tooLarge } from '../replication/commands/derive.ts'
 import type { Watch } from '../watches/watches.ts'
@@ -30,6 +32,7 @@ import { RefusedKeys } from './refused-keys.ts'
 
 export interface ResponderOptions {
   readonly handler: SessionHandler
+  readonly record?: ClientRecord | undefined
   /** The reader that commands are decoded from. `names` decodes the cache names in them. */
   readonly reader: FrameReader
   readonly names: Names
@@ -58,6 +61,7 @@ export class Responder {
   /** The number of unanswered commands that count towards backpressure: all but lease requests, which only wait. */
   inFlight = 0
   #handler: SessionHandler
+  readonly #record: ClientRecord | undefined
   readonly #reader: FrameReader
   readonly #names: Names
   readonly #writer: FrameWriter
@@ -77,8 +81,9 @@ export class Responder {
   blocked: CommandView | undefined
   #isClosed = false
 
-  constructor({ handler, reader, names, writer, onReply, hasRoom, mayWait }: ResponderOptions) {
+  constructor({ handler, record, reader, names, writer, onReply, hasRoom, mayWait }: ResponderOptions) {
     this.#handler = handler
+    this.#record = record
     this.#reader = reader
     this.#names = names
     this.#writer = writer
@@ -88,8 +93,9 @@ export class Responder {
     this.#hit = new HitFrame(writer)
   }
 
-  /** Records the client's ID, its capabilities and the largest value that it accepts, from its hello frame. */
-  onHello({ client, limits, knows }: Hello): void {
+  /** Records the client's ID and name, its capabilities and the largest value that it accepts, from its hello frame. */
+  onHello({ client, limits, knows, name }: Hello): void {
+    if (this.#record !== undefined) this.#record.name = name || undefined
     this.#acceptsTags = (knows & capabilities.tagWatches) !== 0
     this.#client = client === 0 ? --lastAnonymousId : client
     this.#hit.valueBytesMax = limits.valueBytesMax
@@ -107,6 +113,7 @@ export class Responder {
    */
   respond(view: CommandView, receivedAt: number): void {
     const command = view.read(this.#reader, this.#names)
+    if (this.#record !== undefined) this.#record.commands++
     if (!this.#mayWait) command.waitMs = 0
     command.isBorrowed = true
     command.client = this.#client
@@ -180,7 +187,7 @@ export class Responder {
     this.#hit.command = command
     if (command.isWatching && this.#mayWait) this.#hit.watch ??= this.#openWatch()
     try {
-      const executed = this.#handler.execute(command, origin, this.#hit, receivedAt)
+      const executed = this.#handler.execute(command, origin, this.#hit, receivedAt, this.#record)
       if (executed === undefined) {
         if (this.#hit.isDeferred) this.blocked = command.kept()
       } else if (executed instanceof DeferredResult) this.#wait(id, executed, command.type)

@@ -8,6 +8,7 @@
  * its replies or too many commands are in flight. A malformed frame ends only this session, with an error frame. The
  * session uses only the clock that it is given, and no sockets.
  */
+
 import {
   type CommandView,
   FrameReader,
@@ -31,6 +32,7 @@ import {
 import { acceptBurst } from '../net/accept-burst.ts'
 import { type BufferPools, CommandBuffers, ReplyBuffers } from '../net/buffer-pools.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
+import type { ClientRecord } from '../observability/client-list.ts'
 import { FrameBuffer } from './frame-buffer.ts'
 import type { SessionHandler } from './handler.ts'
 import { codedError, Responder } from './responder.ts'
@@ -41,6 +43,8 @@ export interface SessionOptions {
   readonly loop: LoopCounter
   /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
+  /** The connection's entry in the client list. */
+  readonly record?: ClientRecord | undefined
   /** The most commands that the session accepts in total. Default: unlimited. */
   readonly commandsMax?: number
 }
@@ -94,7 +98,7 @@ export class Session {
 
   constructor(options: SessionOptions) {
     this.#options = options
-    const { handler, transport } = options
+    const { handler, transport, record } = options
     const { pools } = handler
     const user = { onAvailable: () => this.#workSoon(), evicted: () => transport.destroy() }
     this.#commandBuffers = new CommandBuffers(pools, user)
@@ -113,7 +117,7 @@ export class Session {
     const mayWait = options.commandsMax === undefined
     const onReply = () => this.#workSoon()
     const hasRoom = () => writer.length < outputBytes && !transport.isFull(outputBytes)
-    this.#responder = new Responder({ handler, reader, names, writer, mayWait, onReply, hasRoom })
+    this.#responder = new Responder({ handler, record, reader, names, writer, mayWait, onReply, hasRoom })
     this.#names = names
   }
 

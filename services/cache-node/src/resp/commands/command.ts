@@ -1,6 +1,9 @@
 /** The definition of a Redis command, and the client state and arguments that it runs with. */
+
 import type { AccessRequest } from '../../auth/principal.ts'
 import type { Unreadiness } from '../../http/admin/health-routes.ts'
+import type { ClientRecord } from '../../observability/client-list.ts'
+import type { SlowEntry } from '../../observability/slow-log.ts'
 import type { Backend } from '../execution/backend.ts'
 import { Key } from '../execution/key.ts'
 import type { Step, Work } from '../execution/steps.ts'
@@ -83,11 +86,13 @@ export interface ServerInfo {
 
 /** The state of a connection, which commands read and change. */
 export interface ClientState {
-  readonly id: number
+  /** The connection's entry in the client list, which has its id and its name. */
+  readonly record: ClientRecord
   readonly backend: Backend
   /** The selected cache. */
   cache: string
-  name: string | undefined
+  libraryName: string
+  libraryVersion: string
   protocol: Protocol
   /** The commands that have been queued since `MULTI`, or undefined outside of it. */
   transaction: Transaction | undefined
@@ -106,6 +111,10 @@ export interface ClientState {
     allows(access: AccessRequest): boolean
     /** Throws RINGHOLD_FORBIDDEN unless the client has the permission for an operation. */
     check(access: AccessRequest): void
+    /** Throws RINGHOLD_FORBIDDEN unless the client has the admin permission for the whole node. */
+    checkAdmin(action: string): void
+    /** Returns the part of the slow log that the client may see. */
+    visible(entries: readonly SlowEntry[]): SlowEntry[]
     /** Writes the clearing of a cache to the audit log. */
     auditClear(cache: string): void
   }

@@ -1,8 +1,10 @@
 /** The commands that set up and check a connection. */
+
 import { DeferredReply, type Work } from '../execution/steps.ts'
 import { CommandError, syntaxError, wrongArity } from '../wire/errors.ts'
 import { ok, type Protocol, type Reply, status } from '../wire/reply.ts'
 import { latin1Of, type Request } from '../wire/request.ts'
+import { clientListCommands } from './client-list.ts'
 import type { Call, ClientState, Command } from './command.ts'
 import { databases } from './databases.ts'
 import { withUnreadiness } from './health.ts'
@@ -11,6 +13,8 @@ import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 import { withSubcommands } from './subcommands.ts'
 
 export const clientNameBytesMax = 1_024
+/** The most characters that are kept of the name or version of a client library. */
+export const libraryCharsMax = 128
 /** The longest password that is checked. An access token must fit into an HTTP header, so it cannot be longer. */
 const tokenBytes = 16_384
 
@@ -46,30 +50,31 @@ export const connectionCommands: readonly Command[] = [
     summary: 'Returns the connection to its initial state.',
     run: ({ client }) => {
       client.cache = databases[0] as string
-      client.name = undefined
+      client.record.name = undefined
       client.transaction = undefined
       client.access.reset()
       return inProtocol(client, 2, status('RESET'))
     },
   },
-  withSubcommands({ name: 'client', summary: 'Identifies the connection.' }, [
-    { name: 'id', arity: 2, summary: 'Returns the number of the connection.', run: ({ client }) => client.id },
+  withSubcommands({ name: 'client', summary: 'Identifies and lists connections.' }, [
+    { name: 'id', arity: 2, summary: 'Returns the number of the connection.', run: ({ client }) => client.record.id },
     {
       name: 'getname',
       arity: 2,
       summary: 'Returns the name of the connection.',
-      run: ({ client }) => client.name ?? null,
+      run: ({ client }) => client.record.name ?? null,
     },
     {
       name: 'setname',
       arity: 3,
       summary: 'Names the connection.',
       run: ({ client, request }) => {
-        client.name = nameOf(request, 2)
+        client.record.name = nameOf(request, 2)
         return ok
       },
     },
-    { name: 'setinfo', arity: 4, summary: 'Accepts the name or version of the client library.', run: setInfo },
+    { name: 'setinfo', arity: 4, summary: 'Sets the name or version of the client library.', run: setInfo },
+    ...clientListCommands,
   ]),
 ]
 
@@ -90,7 +95,7 @@ function* hello({ request, client }: Call): Sliced<Work> {
   const version = request.count > 1 ? request.integer(1) : BigInt(client.protocol)
   if (version === undefined) throw new CommandError('ERR Protocol version is not an integer or out of range')
   if (version !== 2n && version !== 3n) throw new CommandError('NOPROTO unsupported protocol version')
-  let { name } = client
+  let { name } = client.record
   let tokenAt = 0
   for (let index = 2, options = 1; index < request.count; index++, options++) {
     if (options % argumentsPerYield === 0) yield
@@ -107,9 +112,16 @@ function* hello({ request, client }: Call): Sliced<Work> {
         '<pass> option can be used to authenticate the client and select the RESP protocol version at the same time',
     )
   }
-  client.name = name
+  client.record.name = name
   const proto = version === 2n ? 2 : 3
-  const fields = { server: 'redis', version: redisVersion, proto, id: client.id, mode: 'standalone', role: 'master' }
+  const fields = {
+    server: 'redis',
+    version: redisVersion,
+    proto,
+    id: client.record.id,
+    mode: 'standalone',
+    role: 'master',
+  }
   return inProtocol(client, proto, new Map<string, Reply>([...Object.entries(fields), ['modules', []]]))
 }
 
@@ -149,11 +161,12 @@ function nameOf(request: Request, index: number): string | undefined {
   return request.text(index, bytes) || undefined
 }
 
-function setInfo({ request }: Call): Reply {
+function setInfo({ request, client }: Call): Reply {
   const attribute = request.text(2)
   if (!request.is(2, 'lib-name') && !request.is(2, 'lib-ver'))
     throw new CommandError(`ERR Unrecognized option '${attribute}'`)
   checkVisible(request.view(3), attribute)
+  client[request.is(2, 'lib-name') ? 'libraryName' : 'libraryVersion'] = request.text(3, libraryCharsMax)
   return ok
 }
 

@@ -1,6 +1,8 @@
 /** The commands that describe the node, which presents itself as a standalone Redis. */
+
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import type { Unreadiness } from '../../http/admin/health-routes.ts'
+import { slowEntriesMax } from '../../observability/slow-log.ts'
 import type { Work } from '../execution/steps.ts'
 import { type Reply, Verbatim } from '../wire/reply.ts'
 import type { Call, Command, ServerInfo } from './command.ts'
@@ -8,6 +10,7 @@ import { databases } from './databases.ts'
 import { Glob } from './glob.ts'
 import { withUnreadiness } from './health.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
+import { slowLogCommand } from './slow-log.ts'
 import { withSubcommands } from './subcommands.ts'
 
 /** The Redis version whose behaviour the commands follow. Clients choose commands and options by it. */
@@ -26,6 +29,7 @@ export const serverCommands: readonly Command[] = [
     summary: 'Returns the Unix time of this node, in seconds and microseconds.',
     run: () => timeReplyOf(Date.now()),
   },
+  slowLogCommand,
   withSubcommands({ name: 'config', summary: 'Reads settings.' }, [
     { name: 'get', arity: -3, summary: 'Returns the settings whose names match a pattern.', run: sliced(configGet) },
   ]),
@@ -129,6 +133,8 @@ function* configGet({ request, client, cache }: Call): Sliced<Work> {
     port,
     'proto-max-bulk-len': valueBytesMaxOf(client.backend.caches, cache),
     save: '',
+    'slowlog-log-slower-than': 1_000 * client.backend.slowLog.thresholdMs,
+    'slowlog-max-len': slowEntriesMax,
     timeout: 0,
   }
   const unmatched = new Map(Object.keys(settings).map((name) => [name, Buffer.from(name)]))

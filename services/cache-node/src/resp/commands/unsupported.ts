@@ -34,8 +34,8 @@ export const unsupportedNames: ReadonlySet<string> = namesOf(`
   unwatch wait waitaof watch fcall fcall_ro function script|debug script|kill
 
   acl bgrewriteaof bgsave debug failover lastsave latency memory monitor psync replconf replicaof save shutdown slaveof
-  slowlog swapdb sync command|getkeys config|resetstat config|rewrite config|set client|caching client|info client|kill
-  client|list client|pause client|reply client|tracking client|trackinginfo client|unblock client|unpause
+  swapdb sync command|getkeys config|resetstat config|rewrite config|set client|caching client|kill
+  client|pause client|reply client|tracking client|trackinginfo client|unblock client|unpause
 
   bf.add bf.exists ft.create ft.info ft.search json.get json.set ts.add
 `)

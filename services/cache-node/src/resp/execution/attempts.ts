@@ -5,8 +5,10 @@
  * again with the idempotency key and the reserved version of its first attempt, so it takes effect at most once. Any
  * other write with an unknown outcome fails.
  */
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { type CommandView, type Outcome, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
+import type { Sender } from '../../observability/slow-log.ts'
 import { type CommandCallback, type CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Backend, Caller } from './backend.ts'
@@ -23,7 +25,7 @@ const firstBackoffMs = 10
 const lastBackoffMs = 200
 
 /** Receives the result of a command. */
-export interface Receiver {
+export interface Receiver extends Sender {
   readonly caller: Caller
   /** The monotonic time at which the Redis command was accepted. */
   readonly acceptedAt: number
@@ -49,7 +51,7 @@ export function submit(
   let result: ReturnType<Backend['begin']>
   command.caller = receiver.caller
   try {
-    result = backend.begin(command, sink, now)
+    result = backend.begin(command, sink, now, receiver)
   } catch (error) {
     new Attempts(backend, command, receiver).fail(error)
     return false
@@ -128,7 +130,7 @@ class Attempts implements CommandCallback {
     }
     let result: CommandResult | DeferredResult
     try {
-      result = this.#backend.begin(command) as CommandResult | DeferredResult
+      result = this.#backend.begin(command, undefined, undefined, this.#receiver) as CommandResult | DeferredResult
     } catch (error) {
       this.fail(error)
       return

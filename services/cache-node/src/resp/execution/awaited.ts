@@ -10,10 +10,11 @@ import type { Barrier } from './steps.ts'
  * written since.
  */
 export function outcomeOf(barrier: Barrier, command: CommandView): Promise<Outcome> {
-  const { host, caller, acceptedAt } = barrier
+  const { host, caller, acceptedAt, client, commandName } = barrier
   return new Promise((resolve, reject) => {
-    if (command.guard === undefined) submit(host.backend, command, { caller, acceptedAt, resolve, reject })
-    else Object.assign(new AwaitedWrite(command, resolve, reject), { host, acceptedAt }).start()
+    if (command.guard === undefined)
+      submit(host.backend, command, { caller, acceptedAt, client, commandName, resolve, reject })
+    else Object.assign(new AwaitedWrite(command, resolve, reject), { host, acceptedAt, commandName }).start()
   })
 }
 

@@ -1,5 +1,7 @@
 import type { CommandView, Version } from '@ringhold/sdk/protocol'
 import type { Caches } from '../../config/caches.ts'
+import type { ClientList } from '../../observability/client-list.ts'
+import type { Sender, SlowLog } from '../../observability/slow-log.ts'
 import type { CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
 import type { Operate } from '../../replication/commands/operation.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
@@ -30,12 +32,15 @@ export interface Backend {
     command: CommandView,
     sink?: HitSink,
     receivedAt?: number,
+    sender?: Sender,
   ) => CommandResult | DeferredResult | undefined
   /** Returns the ring token of the key in `bytes`. */
   readonly tokenOf: (key: { readonly bytes: Uint8Array; readonly from: number; readonly to: number }) => number
   /** Runs an encoded batch of Redis commands on a given entry locally, as the key's coordinator would. */
   readonly operate: Operate
   readonly scripts: Scripts
+  readonly slowLog: SlowLog
+  readonly clients: ClientList
   /** Returns a version that is at least as high as that of every write that this node has seen. */
   readonly version: () => Version
   /** Returns the node's monotonic time in milliseconds. */

@@ -159,7 +159,10 @@ export class CasFallback {
       checkHangUp: () => {},
     }
     const acceptedAt = this.#backend.now()
-    return new Promise((resolve, reject) => submit(this.#backend, command, { caller, acceptedAt, resolve, reject }))
+    const { client, commandName } = (batch[0] as Waiting).receiver
+    return new Promise((resolve, reject) =>
+      submit(this.#backend, command, { caller, acceptedAt, client, commandName, resolve, reject }),
+    )
   }
 }
 

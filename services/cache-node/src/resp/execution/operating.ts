@@ -84,6 +84,10 @@ export class Operating extends GuardedStep {
     if (key === undefined) this.state = 'deferred'
   }
 
+  get isCostly(): boolean {
+    return this.#scriptFlags !== 0
+  }
+
   hasCapacityFor({ memoryBytes }: Request): boolean {
     const { length } = this.#commands
     return length === 0 || (length < operationCommandsMax && this.#bytes + memoryBytes <= operationBytesMax)
@@ -165,11 +169,13 @@ export class Operating extends GuardedStep {
   }
 
   #runHere(program: Uint8Array): void {
+    const startedAt = this.host.backend.now()
     try {
       this.#receive(this.host.backend.operate(program, undefined, { now: 0, wallMs: Date.now() }).reply)
     } catch (error) {
       this.reject(error)
     }
+    this.logIfSlow(startedAt)
   }
 
   override reject(error: unknown): void {

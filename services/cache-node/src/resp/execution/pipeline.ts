@@ -27,7 +27,7 @@ const smallValueBytes = 4_096
 const valueSizeDecay = 7 / 8
 
 export interface PipelineOptions
-  extends Pick<StepHost, 'backend' | 'fallback' | 'largeReplies' | 'presence' | 'caller' | 'output'> {
+  extends Pick<StepHost, 'backend' | 'fallback' | 'largeReplies' | 'presence' | 'caller' | 'output' | 'record'> {
   /**
    * Called when a command finishes or is deferred asynchronously. It must schedule `advance()`, not call it directly.
    */
@@ -41,6 +41,7 @@ export class Pipeline implements StepHost {
   readonly presence: StepHost['presence']
   readonly caller: StepHost['caller']
   readonly output: StepHost['output']
+  readonly record: StepHost['record']
   now = 0
   /** The total size of the complete replies that wait for an earlier reply. */
   heldBytes = 0
@@ -67,6 +68,7 @@ export class Pipeline implements StepHost {
     this.presence = options.presence
     this.caller = options.caller
     this.output = options.output
+    this.record = options.record
     this.#onChange = options.onChange
   }
 
@@ -189,6 +191,7 @@ export class Pipeline implements StepHost {
   #accept(step: Step, position: number): void {
     step.host = this
     step.acceptedAt = this.now
+    step.commandName = this.record.lastCommand
     step.position = position
     if (step.stage !== undefined) step.stage.unfinished++
     this.#steps.push(step)

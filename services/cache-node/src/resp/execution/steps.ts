@@ -2,7 +2,9 @@
  * Steps are the units that a connection executes and answers in order (pipeline.ts). Most commands are one step. A
  * command with several keys, and `EXEC`, are a sequence of steps.
  */
+
 import { RingholdError } from '@ringhold/sdk/protocol'
+import type { ClientRecord } from '../../observability/client-list.ts'
 import { CommandError, commandErrorOf } from '../wire/errors.ts'
 import { arrayOf, noReply, type Reply } from '../wire/reply.ts'
 import type { Backend, Caller } from './backend.ts'
@@ -19,6 +21,7 @@ export interface StepHost {
   readonly presence: Presence
   readonly caller: Caller
   readonly output: Output
+  readonly record: ClientRecord
   /** The monotonic time in milliseconds, read after the current requests arrived. */
   readonly now: number
   /** Returns whether all replies before the step's own have been written. */
@@ -52,6 +55,7 @@ export abstract class Step {
   /** The pipeline sets the remaining fields when it accepts the step. */
   host!: StepHost
   acceptedAt = 0
+  commandName: string | undefined = undefined
   /**
    * The position of the step's request in the connection's input, in bytes. It shows how much input is still held for
    * unanswered steps.
@@ -71,6 +75,10 @@ export abstract class Step {
     return this.host.caller
   }
 
+  get client(): ClientRecord {
+    return this.host.record
+  }
+
   abstract start(): void
 
   finish(reply: Reply): void {
@@ -82,6 +90,14 @@ export abstract class Step {
 
   reject(error: unknown): void {
     this.finish(errorReplyOf(error, this.host.backend))
+  }
+
+  /** Adds a step without a key to the slow log, if it has been running for long. */
+  protected logIfSlow(startedAt: number): void {
+    const { host, client, commandName: command = '' } = this
+    const durationMs = host.backend.now() - startedAt
+    const cache = client.redis?.cache ?? ''
+    host.backend.slowLog.addIfSlow({ durationMs, command, cache, bytes: 0, waitedFor: 'execution', client })
   }
 }
 
@@ -141,6 +157,11 @@ export class Barrier extends Step {
       (reply) => this.finish(reply),
       (error: unknown) => this.reject(error),
     )
+  }
+
+  override finish(reply: Reply): void {
+    this.logIfSlow(this.acceptedAt)
+    super.finish(reply)
   }
 }
 

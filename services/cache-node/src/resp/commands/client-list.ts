@@ -1,0 +1,120 @@
+/** `CLIENT LIST` and `CLIENT INFO`, which show this node's connections of all interfaces in the format of Redis. */
+import { setImmediate as nextIteration } from 'node:timers/promises'
+import type { ClientRecord } from '../../observability/client-list.ts'
+import { Barrier, type Part, Sequence, type Work } from '../execution/steps.ts'
+import { CommandError, syntaxError } from '../wire/errors.ts'
+import { noReply, Raw, Verbatim } from '../wire/reply.ts'
+import type { Call, ClientState, Command } from './command.ts'
+import { databases } from './databases.ts'
+import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
+
+/** The largest reply of `CLIENT LIST`. */
+export const clientListBytesMax = 8_388_608
+/** The reply is built and written in chunks of about this size, with one event-loop iteration for each. */
+const chunkBytes = 32_768
+/** The client types of Redis that a node never has. */
+const absentTypes = ['master', 'replica', 'slave', 'pubsub']
+
+export const clientListCommands: readonly Command[] = [
+  {
+    name: 'info',
+    arity: 2,
+    summary: 'Describes this connection.',
+    run: ({ client }) => new Verbatim(lineOf(client.record, client)),
+  },
+  { name: 'list', arity: -2, summary: 'Describes the connections of this node.', run: sliced(list) },
+]
+
+/** Replaces the characters that would break a line of `name=value` fields. */
+export function fieldOf(text = ''): string {
+  return text.replace(/[^!-~]/g, '_')
+}
+
+function* list({ request, client }: Call): Sliced<Work> {
+  client.access.checkAdmin('list the clients')
+  const { clients } = client.backend
+  let ids: Set<number> | undefined
+  if (request.count === 4 && request.is(2, 'type')) {
+    if (absentTypes.some((type) => request.is(3, type))) return new Verbatim('')
+    if (!request.is(3, 'normal')) throw new CommandError(`ERR Unknown client type '${request.text(3)}'`)
+  } else if (request.count > 3 && request.is(2, 'id')) {
+    const open = new Set(Array.from(clients.values(), ({ id }) => id))
+    ids = new Set()
+    for (let index = 3; index < request.count; index++) {
+      const id = request.integer(index)
+      if (id === undefined) throw new CommandError('ERR Invalid client ID')
+      if (open.has(Number(id))) ids.add(Number(id))
+      if (index % argumentsPerYield === 0) yield
+    }
+  } else if (request.count > 2) throw syntaxError()
+  return new Sequence(partsOf(client, ids))
+}
+
+/** The reply begins with its length, so all lines are held first. They count against the memory budget of the port. */
+function* partsOf(client: ClientState, ids: ReadonlySet<number> | undefined): Generator<Part> {
+  const { listingMemory, protocol } = client
+  const chunks: string[] = []
+  let bytes = 0
+  let isComplete = false
+  yield new Barrier(async ({ caller }) => {
+    await listingMemory.grow(2 * chunkBytes)
+    for (const chunk of chunksOf(client, ids)) {
+      chunks.push(chunk)
+      bytes += chunk.length
+      if (bytes > clientListBytesMax)
+        throw new CommandError(
+          `ERR the list exceeds the reply limit of ${clientListBytesMax} bytes; use CLIENT LIST ID, or ringhold clients`,
+        )
+      await listingMemory.grow(bytes + 2 * chunkBytes)
+      await nextIteration()
+      if (caller.destroyed) return noReply
+    }
+    isComplete = true
+    return noReply
+  })
+  if (isComplete) {
+    yield new Raw(protocol === 3 ? `=${bytes + 4}\r\ntxt:` : `$${bytes}\r\n`)
+    for (let chunk = chunks.shift(); chunk !== undefined; chunk = chunks.shift()) {
+      listingMemory.shrink(bytes)
+      bytes -= chunk.length
+      yield new Raw(chunk)
+    }
+    yield new Raw('\r\n')
+  }
+  listingMemory.shrink(0)
+}
+
+function* chunksOf(viewer: ClientState, ids: ReadonlySet<number> | undefined): Generator<string> {
+  const { clients } = viewer.backend
+  const { lastId } = clients
+  const lines: string[] = []
+  let bytes = 0
+  for (const record of clients.values()) {
+    if (record.id > lastId) break
+    if (ids?.has(record.id) === false) continue
+    const line = lineOf(record, viewer)
+    lines.push(line)
+    bytes += line.length
+    if (bytes < chunkBytes) continue
+    yield lines.splice(0).join('')
+    bytes = 0
+  }
+  yield lines.join('')
+}
+
+/** Returns the fields of Redis 7.2 and then Ringhold's own. Parsers require even those that are always 0 here. */
+function lineOf(record: ClientRecord, viewer: ClientState): string {
+  const { id, address, localAddress, name, accessToken = 'default', lastCommand = 'NULL', unreadBytes, redis } = record
+  const { cache = '', protocol = 2, queuedCommands = -1, libraryName = '', libraryVersion = '' } = redis ?? {}
+  const now = viewer.backend.now()
+  const shownCache = record === viewer.record || viewer.access.allows({ type: 'get', cache }) ? cache : ''
+  return (
+    `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${fieldOf(name)} ` +
+    `age=${Math.floor((now - record.openedAt) / 1_000)} idle=${Math.floor(record.idleMs(now) / 1_000)} ` +
+    `flags=${queuedCommands < 0 ? 'N' : 'x'} db=${Math.max(0, databases.indexOf(shownCache))} sub=0 psub=0 ssub=0 ` +
+    `multi=${queuedCommands} qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=${unreadBytes} ` +
+    `tot-mem=${unreadBytes} events=${unreadBytes > 0 ? 'rw' : 'r'} cmd=${lastCommand} user=${accessToken} redir=-1 ` +
+    `resp=${protocol} lib-name=${libraryName} lib-ver=${libraryVersion} tot-cmds=${record.commands} ` +
+    `interface=${record.interface} cache=${shownCache} cmds-per-sec=${record.commandsPerSecond(now)}\n`
+  )
+}
