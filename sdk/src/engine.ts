@@ -262,10 +262,10 @@ export class Engine implements CallDependencies {
   }
 
   #open(url: string): Connection {
-    const { transport, streams, connectionsMax, connectTimeoutMs, tls } = this.settings
+    const { transport, streams, connectionsMax, connectTimeoutMs, tls, clientName } = this.settings
     const onRing = (ring: string) => this.#refresher.noteRing(ring, url)
     const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.#clientId }
-    const access = { credentials: this.#credentials, tls }
+    const access = { credentials: this.#credentials, tls, clientName }
     return openConnection({ url, transport, ...limits, ...access, near: this.near, inFlight: this.admission, onRing })
   }
 

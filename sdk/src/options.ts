@@ -83,6 +83,8 @@ export interface RingholdOptions {
    * a machine with one CPU. Set 0 to disable it. Default: 100.
    */
   readonly awakeUs?: number | undefined
+  /** The name that `ringhold clients` and the slow log show: 1 to 255 visible ASCII characters. Default: none. */
+  readonly clientName?: string | undefined
   /**
    * The largest value in bytes that the client sends or reads. The cache's own limit of 1 to 8 MiB also applies.
    * Default: 1,048,576 (1 MiB).
@@ -128,6 +130,7 @@ export interface Settings {
   readonly inFlightMax: number
   readonly inFlightBytesMax: number
   readonly awakeUs: number
+  readonly clientName: string | undefined
   readonly valueBytesMax: number
   readonly failOpen: boolean
   readonly ttlMs: number | undefined
@@ -171,6 +174,7 @@ export const clientOptionNames = new Set<string>([
   'token',
   'tls',
   'transport',
+  'clientName',
   ...Object.keys(numbers),
 ])
 
@@ -184,7 +188,7 @@ export function settingsOf(options: RingholdOptions): Settings {
     if (!clientOptionNames.has(name))
       throw badOption(`unknown client option \`${name}\`; valid options are ${[...clientOptionNames].join(', ')}`)
   }
-  const { addressMap = {}, failOpen = false, transport = 'stream', ttlMs } = options
+  const { addressMap = {}, failOpen = false, transport = 'stream', ttlMs, clientName } = options
   if (typeof addressMap !== 'function' && (typeof addressMap !== 'object' || addressMap === null)) {
     throw badOption('`addressMap` must be a function, or an object that maps node names or URLs to URLs')
   }
@@ -195,6 +199,8 @@ export function settingsOf(options: RingholdOptions): Settings {
   if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
   checkCodec(options.codec)
   if (transport !== 'stream' && transport !== 'post') throw badOption("`transport` must be 'stream' or 'post'")
+  if (clientName !== undefined && (typeof clientName !== 'string' || !/^[!-~]{1,255}$/.test(clientName)))
+    throw badOption("`clientName` must have 1 to 255 ASCII characters and no spaces, such as 'checkout'")
   const tls = tlsOf(options.tls)
   return {
     token: tokenOf(options.token),
@@ -207,6 +213,7 @@ export function settingsOf(options: RingholdOptions): Settings {
     connectTimeoutMs: numberOf(options, 'connectTimeoutMs'),
     checkIntervalMs: numberOf(options, 'checkIntervalMs'),
     transport,
+    clientName,
     streams: numberOf(options, 'streams'),
     connectionsMax: numberOf(options, 'connectionsMax'),
     inFlightMax: numberOf(options, 'inFlightMax'),

@@ -85,6 +85,8 @@ export interface TransportOptions {
   readonly tls?: TlsOptions | undefined
   /** The client id that is sent in the hello frame. */
   readonly client?: number | undefined
+  /** The name that the client announces in its hello frame. */
+  readonly clientName?: string | undefined
   /** The near caches that receive invalidation messages from streams. Default: none. */
   readonly near?: InvalidationListener | undefined
   /**

@@ -130,7 +130,7 @@ export class PostTransport implements Transport {
 
   /** Sends one request with the queued commands that may be sent now. Returns false if there were none. */
   #post(): boolean {
-    const { limits, client } = this.#options
+    const { limits, client, clientName = '' } = this.#options
     const writer = new FrameWriter()
     const pool = this.#pool
     const keys = this.#keys
@@ -151,7 +151,7 @@ export class PostTransport implements Transport {
       },
     })
     const { pending } = post
-    writeHello(writer, { limits, name: '', ring: '', client })
+    writeHello(writer, { limits, name: clientName, ring: '', client })
     if (((this.capabilities ?? 0) & capabilities.orderedRefusals) !== 0) writeResume(writer, 0)
     let taken = 0
     const deferred: Attempt[] = []

@@ -127,7 +127,12 @@ export class Stream {
         resolve()
       })
     })
-    writeHello(this.#writer, { limits: options.limits, name: '', ring: '', client: options.client })
+    writeHello(this.#writer, {
+      limits: options.limits,
+      name: options.clientName ?? '',
+      ring: '',
+      client: options.client,
+    })
     this.#write()
   }
 
