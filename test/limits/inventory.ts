@@ -440,6 +440,20 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'cli/diagnosis/key-sizes': {
     'too many keys and invalid selections are refused': ['key-sizes/biggest-keys#biggestKeysMax'],
   },
+  'node/observability/slow-log': {
+    'the log keeps the newest entries, and a burst of one cause does not hide another': [
+      'observability/slow-log#slowEntriesMax',
+      'observability/slow-log#slowEntriesPerTickMax',
+    ],
+  },
+  'node/observability/client-list': {
+    'the lists of 10,000 connections, and the names in them, stay within their limits': [
+      'http/admin/clients-route#listedClientsMax',
+      'http/http-clients#userAgentCharsMax',
+      'resp/commands/connection#libraryCharsMax',
+      'resp/commands/client-list#clientListBytesMax',
+    ],
+  },
   'node/scans/scans': {
     'pages beyond the limit wait, and many scans of one cache do not starve another cache': [
       'scans/scans#activePagesMax',

@@ -12,6 +12,7 @@ export const schedule: Schedule = {
     'cli/console/console-server',
     'cli/console/entries',
     'cli/diagnosis/misses',
+    'cli/diagnosis/slow-commands',
     'cli/endings',
     'cli/local-fleet/local-fleet',
     'cli/local-fleet/parent-guard',

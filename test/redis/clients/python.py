@@ -28,6 +28,9 @@ def redis_py():
         equal(client.mset({name: name for name in names}), True)
         equal(sorted(key.decode() for key in client.scan_iter("item:*")), names)
         equal(client.info()["role"], "master")
+        equal(client.client_info()["name"], "shop")
+        assert str(client.client_id()) in [each["id"] for each in client.client_list()]
+        assert len(client.slowlog_get(-1)) <= client.slowlog_len()
         equal(client.delete(*names), len(names))
         client.close()
 
