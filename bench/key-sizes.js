@@ -62,11 +62,7 @@ async function fill(cache) {
   let next = 0
   const work = async () => {
     for (let index = next++; index < keys; index = next++)
-      await cache.set(
-        keyOf(index),
-        'x'.repeat(valueBytesOf(index) - '""'.length),
-        hasTtl(index) ? { ttlMs: 3_600_000 } : {},
-      )
+      await cache.set(keyOf(index), Buffer.alloc(valueBytesOf(index)), hasTtl(index) ? { ttlMs: 3_600_000 } : {})
   }
   await Promise.all(Array.from({ length: 512 }, work))
 }

@@ -101,11 +101,12 @@ test('requests take turns in short slices, a page ends in time, and too many req
   const visitSizes = (): void => {
     now++
     longestMs = Math.max(longestMs, ++blockedMs)
-    setImmediate(() => {
-      blockedMs = 0
-    })
   }
-  const scans = new SizeScans({ store: { visitSizes }, isReady: () => true, now: () => now })
+  const pause = async (): Promise<void> => {
+    await new Promise(setImmediate)
+    blockedMs = 0
+  }
+  const scans = new SizeScans({ store: { visitSizes }, isReady: () => true, now: () => now, pause })
   const pages = Array.from({ length: sizeRequestsMax }, () => scans.page(everything))
   await t.rejects(scans.page(everything), { code: 'RINGHOLD_OVERLOADED' })
   t.ok((await Promise.all(pages)).every(({ tokens }) => tokens.size === sizePageMsMax))

@@ -5,7 +5,7 @@
  * names the tokens that it covers, so a client can count each token once even if tokens move between nodes meanwhile.
  * The node works on one page at a time, so neither its memory nor the delay of other clients grows with the requests.
  */
-import { setImmediate as nextIteration } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { TokenSet } from '../replication/token-set.ts'
 import type { ByteStore } from '../store/byte-store.ts'
@@ -15,6 +15,7 @@ import { type KeySelection, PageBuilder, type SizeSummary } from './page.ts'
 export const sizeRequestsMax = 16
 /** A page ends after this time, so that a request never waits long, however many keys the node holds. */
 export const sizePageMsMax = 100
+/** A scan pauses for as long as it works, so that it takes at most about half of a CPU core. */
 const sliceMs = 2
 
 export interface SizeScansOptions {
@@ -23,6 +24,8 @@ export interface SizeScansOptions {
   readonly isReady: (token: number) => boolean
   /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
+  /** Waits between two slices. Default: a timer. */
+  readonly pause?: (ms: number) => Promise<unknown>
 }
 
 export interface SizeRequest extends KeySelection {
@@ -60,14 +63,14 @@ export class SizeScans {
   }
 
   async #measure(request: SizeRequest): Promise<MeasuredTokens> {
-    const { store, isReady, now } = this.#options
+    const { store, isReady, now, pause = sleep } = this.#options
     const builder = new PageBuilder(request)
     const tokens = new TokenSet()
     const pageEndsAt = now() + sizePageMsMax
     let sliceEndsAt = Number.NEGATIVE_INFINITY
     for (const token of request.tokens) {
       if (now() >= sliceEndsAt) {
-        await nextIteration()
+        await pause(sliceMs)
         if (request.caller.destroyed || (tokens.size > 0 && now() >= pageEndsAt)) break
         sliceEndsAt = now() + sliceMs
       }
