@@ -16,7 +16,7 @@ const scopes = ['none', 'read', 'write', 'admin'] as const
 const uses = {
   none: 'PING,ECHO a,SELECT 0,TIME,INFO,CLIENT ID,COMMAND COUNT,CONFIG GET save,MULTI,DISCARD,EXEC,SCRIPT HELP',
   read:
-    'EVAL return 0,EVALSHA 0 0,EVAL_RO return 0,EVALSHA_RO 0 0,' +
+    'EVAL return 0,EVALSHA 0 0,EVAL_RO return 0,EVALSHA_RO 0 0,MEMORY USAGE k,' +
     'HGET h f,HMGET h f,HGETALL h,HEXISTS h f,HLEN h,HSTRLEN h f,HKEYS h,HVALS h,HSCAN h 0,GETRANGE k 0 1,' +
     'GET k,MGET k,STRLEN k,EXISTS k,TOUCH k,TYPE k,TTL k,PTTL k,EXPIRETIME k,PEXPIRETIME k,SCAN 0,KEYS *,DBSIZE',
   write:

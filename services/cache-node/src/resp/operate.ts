@@ -5,6 +5,7 @@
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { OperationEntry, OperationResult, OperationTime } from '../replication/commands/operation.ts'
 import { KeyState } from './commands/key-state.ts'
+import { usageOperation } from './commands/memory.ts'
 import { checkArity, commandOf } from './commands/table.ts'
 import type { ScriptHost } from './eval/script-host.ts'
 import { operationBytesMax } from './execution/operating.ts'
@@ -43,7 +44,7 @@ export function operate(
     ;({ entry, isWritten, hits, misses } = state)
   }
   if (replyBytes > program.replyBytesMax) return unchanged(stored, encodeTooLarge(replyBytes))
-  return { isWritten, entry, reply: encodeResult(replies, replyBytes), hits, misses }
+  return { isWritten, entry, reply: encodeResult(replies, replyBytes), hits, misses, isPeek: state.isPeek }
 }
 
 function unchanged(entry: OperationEntry | undefined, reply: Uint8Array): OperationResult {
@@ -64,8 +65,9 @@ function applyNext(
   try {
     const request = program.next()
     if (request === undefined) return undefined
-    const command = commandOf(request)
+    const command = request.is(0, usageOperation.name) ? usageOperation : commandOf(request)
     checkArity(command, request)
+    if (!command.isPeek) state.isPeek = false
     if (command.script !== undefined && scripts !== undefined) {
       const reply = scripts.run(request, state, program, admitsSlow)
       return reply instanceof Unexecuted ? reply : flatten(reply, program.protocol, state)

@@ -29,7 +29,7 @@ export class StoreReader {
   }
 
   readInto(token: number, key: KeyRange, readTarget: ReadTarget): 'hit' | AbsenceReason {
-    const address = this.#access(token, key)
+    const address = readTarget.isPeek ? this.#peek(token, key) : this.#access(token, key)
     if (address === 0) return this.#absence
     const head = this.#head
     readTarget.version = head.version
@@ -122,6 +122,18 @@ export class StoreReader {
       tuner.hit(hash, fields.size(address), engine.ownBytesMax)
     }
     return address
+  }
+
+  /** Works like `#access`, but counts nothing. */
+  #peek(token: number, key: KeyRange): number {
+    const engine = this.#engine
+    const cache = engine.entryTable.names.find(key.cache)
+    this.#absence = 'never'
+    if (cache === undefined) return 0
+    const address = engine.findLive(token, key, cache, this.#head)
+    if (address !== 0 && this.#head.log !== tombstones) return address
+    this.#absence = address === 0 ? (engine.evictionHistory.reasonOf(this.#head.hash) ?? 'never') : 'deleted'
+    return 0
   }
 
   #miss(reason: AbsenceReason): 0 {

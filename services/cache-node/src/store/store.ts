@@ -199,6 +199,8 @@ export interface ReadTarget {
    * available only during the call of `onFound`.
    */
   isWhole?: boolean
+  /** Whether the lookup counts neither as an access for eviction nor in the store's statistics. It needs `isWhole`. */
+  isPeek?: boolean
   tags?: Uint8Array | undefined
   /**
    * Called after the entry's metadata is filled in and before its value is copied. The callback may still set `target`

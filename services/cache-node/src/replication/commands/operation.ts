@@ -40,6 +40,8 @@ export interface OperationResult {
   /** The numbers of cache hits and misses to add to the node's statistics. */
   readonly hits: number
   readonly misses: number
+  /** Whether the commands only inspected the key's type or size, which does not count as an access for eviction. */
+  readonly isPeek?: boolean
 }
 
 /**
@@ -68,7 +70,8 @@ export interface OperationsOptions {
 export class Operations {
   readonly #options: OperationsOptions
   readonly #context: ReplicationContext
-  readonly #head = new EntryHead()
+  readonly #head = new EntryHead({ isPeek: false })
+  readonly #peekedHead = new EntryHead({ isPeek: true })
   /** The reason for the misses of the running operation. If the key was present, the operation has deleted it. */
   #absence: AbsenceReason = 'never'
 
@@ -79,7 +82,9 @@ export class Operations {
 
   /** Runs an operation that only reads. */
   read(command: CommandView): Outcome {
-    const result = this.#run(command, this.#stored(command))
+    const result = this.#run(command, this.#stored(command, this.#peekedHead))
+    // Only the result shows whether the commands have used the entry, so a second lookup counts the access.
+    if (!result.isPeek) this.#context.store.readInto(command.token, command, this.#context.now, this.#head)
     this.#count(command, result)
     return outcomeOf(result.reply, 0)
   }
@@ -92,7 +97,7 @@ export class Operations {
   derive(command: CommandView, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
     const fresh = pending && freshOf(pending, this.#context.now)
     if (pending !== undefined) this.#absence = fresh === undefined ? absenceOf(pending) : 'deleted'
-    const before = pending === undefined ? this.#stored(command) : fresh && entryOf(fresh)
+    const before = pending === undefined ? this.#stored(command, this.#head) : fresh && entryOf(fresh)
     const result = this.#run(command, before)
     const { isWritten, entry, reply } = result
     if (!isWritten && pending !== undefined) return 'must-wait'
@@ -118,10 +123,9 @@ export class Operations {
    * Returns the key's stored entry. For a write, an entry that a running clear or tag invalidation is about to delete
    * counts as absent, because rewriting it with a new version would let it survive (see open-rounds.ts).
    */
-  #stored(command: CommandView): OperationEntry | undefined {
+  #stored(command: CommandView, head: EntryHead): OperationEntry | undefined {
     const { store, now } = this.#context
     const { ownership, openRounds } = this.#options
-    const head = this.#head
     const found = store.readInto(command.token, command, now, head)
     this.#absence = found === 'hit' ? 'deleted' : found
     if (found !== 'hit') return undefined
@@ -150,6 +154,7 @@ export class Operations {
 /** A read target that receives everything about an entry except its value. */
 class EntryHead implements ReadTarget {
   readonly isWhole = true
+  readonly isPeek: boolean
   target = nowhere
   at = 0
   length = 0
@@ -159,6 +164,10 @@ class EntryHead implements ReadTarget {
   tags: Uint8Array | undefined = undefined
   /** The entry's tags. The store sets `tags` only during `onFound`. */
   foundTags: Uint8Array | undefined = undefined
+
+  constructor({ isPeek }: { readonly isPeek: boolean }) {
+    this.isPeek = isPeek
+  }
 
   onFound(): void {
     this.foundTags = this.tags

@@ -57,6 +57,8 @@ export interface Command {
   readonly isList?: boolean
   /** Whether the command adds to a value, like `INCR` or `APPEND`, and so cannot overwrite a newer write if delayed. */
   readonly isCumulative?: boolean
+  /** Whether the command does not count as an access for eviction, because tools run it on every key. */
+  readonly isPeek?: boolean
 }
 
 /** A command and its arguments. */

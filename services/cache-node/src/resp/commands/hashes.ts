@@ -81,7 +81,14 @@ export const hashCommands: readonly Command[] = [
     summary: "Returns the size of a field's value in bytes.",
     apply: (key, call) => get(key, call)?.length ?? 0,
   },
-  { name: 'hlen', arity: 2, ...reading, summary: 'Counts the fields of a hash.', apply: (key) => read(key).size },
+  {
+    name: 'hlen',
+    arity: 2,
+    isPeek: true,
+    ...reading,
+    summary: 'Counts the fields of a hash.',
+    apply: (key) => read(key).size,
+  },
   { name: 'hgetall', arity: 2, ...reading, summary: 'Reads all fields of a hash.', apply: (key) => list(key, 'both') },
   {
     name: 'hkeys',

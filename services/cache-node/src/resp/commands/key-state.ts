@@ -30,6 +30,8 @@ export class KeyState {
   /** The key's entry, or undefined if the key does not exist. A write replaces the object, and never changes it. */
   entry: OperationEntry | undefined
   isWritten = false
+  /** Whether all commands so far have only inspected the key's type or size. */
+  isPeek = true
   hits = 0
   misses = 0
   /** The estimated CPU cost of the commands so far. One unit is about a nanosecond, or the copying of one byte. */

@@ -27,6 +27,7 @@ export const keyCommands: readonly Command[] = [
   {
     name: 'type',
     arity: 2,
+    isPeek: true,
     access: 'get',
     keys: 'first',
     summary: 'Returns "string" or "hash" if the key exists, and "none" otherwise.',

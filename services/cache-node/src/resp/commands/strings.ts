@@ -41,6 +41,7 @@ export const stringCommands: readonly Command[] = [
   {
     name: 'strlen',
     arity: 2,
+    isPeek: true,
     access: 'get',
     keys: 'first',
     summary: 'Returns the size of a value in bytes.',

@@ -8,6 +8,7 @@ import { counterCommands } from './counters.ts'
 import { databaseCommands } from './databases.ts'
 import { hashCommands } from './hashes.ts'
 import { keyCommands } from './keys.ts'
+import { memoryCommand } from './memory.ts'
 import { scriptCommands } from './scripts.ts'
 import { serverCommands } from './server.ts'
 import { stringCommands } from './strings.ts'
@@ -45,7 +46,7 @@ const groups: Readonly<Record<string, readonly Command[]>> = {
   transactions: transactionCommands,
   scripting: scriptCommands,
   connection: connectionCommands,
-  server: [...serverCommands, commandCommand],
+  server: [...serverCommands, memoryCommand, commandCommand],
 }
 
 export const commands: readonly Command[] = Object.values(groups).flat()

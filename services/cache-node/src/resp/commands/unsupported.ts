@@ -33,9 +33,10 @@ export const unsupportedNames: ReadonlySet<string> = namesOf(`
   copy delex delifeq dump lcs migrate move msetex msetnx object randomkey renamenx restore setrange sort sort_ro substr
   unwatch wait waitaof watch fcall fcall_ro function script|debug script|kill
 
-  acl bgrewriteaof bgsave debug failover lastsave latency memory monitor psync replconf replicaof save shutdown slaveof
+  acl bgrewriteaof bgsave debug failover lastsave latency monitor psync replconf replicaof save shutdown slaveof
   swapdb sync command|getkeys config|resetstat config|rewrite config|set client|caching client|kill
   client|pause client|reply client|tracking client|trackinginfo client|unblock client|unpause
+  memory|doctor memory|malloc-stats memory|purge memory|stats
 
   bf.add bf.exists ft.create ft.info ft.search json.get json.set ts.add
 `)
