@@ -9,6 +9,8 @@ test('redis-cli --memkeys and --bigkeys find the largest keys of the fleet throu
   await replicated(nodes)
   const strings = Array.from({ length: 300 }, (_, at) => ['SET', `k${at}`, 'x'.repeat(4 * at)])
   await new RedisClient(t, nodes[0]?.port).all(...strings, 'HSET cart a 1 b 2')
+  const readOnly = await new RedisClient(t, nodes[0]?.port).one('READONLY')
+  t.equal(readOnly, '-ERR This instance has cluster support disabled', 'newer versions of the tool need this reply')
   for (const { port } of nodes) {
     const run = async (flag: string) => (await promisify(execFile)('redis-cli', ['-p', `${port}`, flag])).stdout
     const [memory, lengths] = [await run('--memkeys'), await run('--bigkeys')]

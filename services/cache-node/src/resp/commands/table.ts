@@ -84,6 +84,8 @@ function hashOf(bytes: Uint8Array, from: number, to: number): number {
 
 function unknownCommand(request: Request): Error {
   if (request.is(0, 'post') || request.is(0, 'host:')) return new HttpRequestError()
+  // Newer versions of `redis-cli --memkeys` and `--bigkeys` send `READONLY`, and continue only after this exact error.
+  if (request.is(0, 'readonly')) return new CommandError('ERR This instance has cluster support disabled')
   let quoted = ''
   for (let index = 1; index < request.count && quoted.length < quotedChars; index++)
     quoted += `'${request.text(index, quotedChars - quoted.length)}' `
