@@ -20,6 +20,7 @@ import { addMembers } from './commands/members.ts'
 import { addMisses } from './commands/misses.ts'
 import { addOwner } from './commands/owner.ts'
 import { addPing } from './commands/ping.ts'
+import { addRestart } from './commands/restart.ts'
 import { addRestore } from './commands/restore.ts'
 import { addRing } from './commands/ring.ts'
 import { addSet } from './commands/set.ts'
@@ -41,7 +42,7 @@ import { OutputEnded } from './output/terminal.ts'
 
 const timeoutMsMax = 3_600_000
 
-const localCommands = [addUp, addAdd, addKill, addStart, addStop]
+const localCommands = [addUp, addAdd, addKill, addStart, addStop, addRestart]
 const fleetCommands = [
   addPing,
   addWait,

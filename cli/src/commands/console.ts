@@ -3,8 +3,7 @@ import type { Command } from 'commander'
 import { examples, integerInRange } from '../arguments.ts'
 import { ConsoleServer, firstPort } from '../console/console-server.ts'
 import type { Context, Shell } from '../context.ts'
-import { askSupervisor, isSupervised } from '../local-fleet/control-client.ts'
-import type { ControlRequest } from '../local-fleet/control-protocol.ts'
+import { askForConsole, isSupervised } from '../local-fleet/control-client.ts'
 import { StopSignals } from '../local-fleet/stop-signals.ts'
 import { jsonLine, type Report } from '../output/report.ts'
 
@@ -69,5 +68,5 @@ export async function serveConsole(context: Context, { host, port }: ConsoleComm
 async function supervisorOf({ stateFolder }: Context, seeds: readonly string[]) {
   const urls = stateFolder.read()?.nodes.map(({ url }) => url) ?? []
   if (!urls.some((url) => seeds.includes(url)) || !(await isSupervised(stateFolder))) return undefined
-  return (request: unknown) => askSupervisor(stateFolder, request as ControlRequest)
+  return (request: unknown) => askForConsole(stateFolder, request)
 }

@@ -12,15 +12,28 @@ const replyWithinMs = 45_000
 
 /**
  * Sends one request to the supervisor and returns the result. Rejects with RINGHOLD_NO_LOCAL_FLEET if no supervisor is
- * listening, or with the error that the supervisor returns.
+ * listening, or with the error that the supervisor returns. `extraMs` extends the timeout for a slow request.
  */
 export async function askSupervisor<R extends ControlRequest>(
   folder: StateFolder,
   request: R,
+  extraMs = 0,
 ): Promise<ControlResult[R['action']]> {
-  const reply = JSON.parse(await exchange(folder, `${JSON.stringify(request)}\n`)) as ControlReply
+  const reply = JSON.parse(
+    await exchange(folder, `${JSON.stringify(request)}\n`, replyWithinMs + extraMs),
+  ) as ControlReply
   if (reply.ok) return reply.result as ControlResult[R['action']]
   throw new RingholdError(reply.code, { detail: reply.detail })
+}
+
+/** Forwards a request of the web console, which may start and stop nodes, but not read or change their settings. */
+export async function askForConsole(folder: StateFolder, request: unknown): Promise<unknown> {
+  const { action, node, name, signal } = request as Record<string, unknown>
+  if (action === 'status' || action === 'add' || action === 'start' || action === 'kill')
+    return askSupervisor(folder, { action, node, name, signal } as ControlRequest)
+  throw new RingholdError('RINGHOLD_BAD_OPTION', {
+    detail: `invalid request: the console has no action ${JSON.stringify(action)}`,
+  })
 }
 
 /** Returns true if a supervisor is listening on the state directory's control socket. */
@@ -35,7 +48,7 @@ export function isSupervised(folder: StateFolder): Promise<boolean> {
   })
 }
 
-function exchange(folder: StateFolder, line: string): Promise<string> {
+function exchange(folder: StateFolder, line: string, timeoutMs: number): Promise<string> {
   return new Promise((resolve, reject) => {
     let text = ''
     const socket = createConnection(folder.socketPath, () => socket.write(line))
@@ -44,10 +57,10 @@ function exchange(folder: StateFolder, line: string): Promise<string> {
       reject(error)
     }
     socket.setEncoding('utf8')
-    socket.setTimeout(replyWithinMs, () =>
+    socket.setTimeout(timeoutMs, () =>
       fail(
         new RingholdError('RINGHOLD_TIMEOUT', {
-          detail: `the local fleet's supervisor did not respond within ${replyWithinMs / 1000} s`,
+          detail: `the local fleet's supervisor did not respond within ${timeoutMs / 1000} s`,
         }),
       ),
     )

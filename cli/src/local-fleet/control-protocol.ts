@@ -4,6 +4,7 @@
  * (mode 0700).
  */
 import type { ErrorCode } from '@ringhold/sdk/protocol'
+import type { SettingsChange } from './node-process.ts'
 import type { NodeRecord } from './state-folder.ts'
 import type { Change, KillSignal } from './supervised-node.ts'
 
@@ -12,8 +13,11 @@ export const messageBytesMax = 256 * 1024
 
 export type ControlRequest =
   | { readonly action: 'status' }
-  | { readonly action: 'add'; readonly name?: string }
-  | { readonly action: 'start'; readonly node: string }
+  | { readonly action: 'add'; readonly name?: string; readonly settings?: SettingsChange | undefined }
+  | { readonly action: 'start'; readonly node: string; readonly settings?: SettingsChange | undefined }
+  | { readonly action: 'check' | 'configure'; readonly settings: SettingsChange }
+  | { readonly action: 'remove'; readonly node: string }
+  | { readonly action: 'variables' }
   | { readonly action: 'kill'; readonly node: string; readonly signal: KillSignal }
 
 /** The result type of each control action. */
@@ -22,6 +26,10 @@ export interface ControlResult {
   readonly add: Change
   readonly start: Change
   readonly kill: Change
+  readonly check: undefined
+  readonly configure: undefined
+  readonly remove: undefined
+  readonly variables: NodeJS.ProcessEnv
 }
 
 export type ControlReply =

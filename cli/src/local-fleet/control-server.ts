@@ -4,6 +4,7 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { errorCodeOf } from '../exit-code.ts'
 import { type ControlReply, type ControlRequest, messageBytesMax } from './control-protocol.ts'
+import type { SettingsChange } from './node-process.ts'
 import { killSignals } from './supervised-node.ts'
 import type { Supervisor } from './supervisor.ts'
 
@@ -61,10 +62,25 @@ export class ControlServer {
   }
 
   #perform(request: ControlRequest): unknown {
-    if (request.action === 'status') return this.#supervisor.nodes
-    if (request.action === 'add') return this.#supervisor.add(request.name)
-    if (request.action === 'start') return this.#supervisor.start(request.node)
-    return this.#supervisor.kill(request.node, request.signal)
+    const supervisor = this.#supervisor
+    switch (request.action) {
+      case 'status':
+        return supervisor.nodes
+      case 'variables':
+        return supervisor.variables
+      case 'add':
+        return supervisor.add(request.name, request.settings)
+      case 'start':
+        return supervisor.start(request.node, request.settings)
+      case 'kill':
+        return supervisor.kill(request.node, request.signal)
+      case 'remove':
+        return supervisor.remove(request.node)
+      case 'check':
+        return supervisor.check(request.settings)
+      case 'configure':
+        return supervisor.configure(request.settings)
+    }
   }
 }
 
@@ -72,12 +88,22 @@ function parse(line: string): ControlRequest {
   const request = JSON.parse(line) as Partial<Record<string, unknown>>
   const { action, node, signal, name } = request
   const isNode = typeof node === 'string'
-  if (action === 'status') return { action }
-  if (action === 'add') return typeof name === 'string' ? { action, name } : { action }
-  if (action === 'start' && isNode) return { action, node }
+  const settings = settingsOf(request.settings)
+  if (action === 'status' || action === 'variables') return { action }
+  if (action === 'add') return typeof name === 'string' ? { action, name, settings } : { action, settings }
+  if (action === 'start' && isNode) return { action, node, settings }
+  if (action === 'remove' && isNode) return { action, node }
+  if ((action === 'check' || action === 'configure') && settings) return { action, settings }
   const known = killSignals.find((candidate) => candidate === signal)
   if (action === 'kill' && isNode && known !== undefined) return { action, node, signal: known }
   throw new RingholdError('RINGHOLD_BAD_OPTION', {
     detail: `the supervisor received an invalid request: ${line.trim()}`,
   })
+}
+
+function settingsOf(given: unknown): SettingsChange | undefined {
+  if (typeof given !== 'object' || given === null) return undefined
+  const isSetting = ([name, value]: [string, unknown]) =>
+    ['memory', 'caches', 'weight'].includes(name) && typeof value === 'string'
+  return Object.fromEntries(Object.entries(given).filter(isSetting))
 }

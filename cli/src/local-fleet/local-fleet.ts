@@ -14,8 +14,7 @@ import { ConsoleServer } from '../console/console-server.ts'
 import { errorCodeOf } from '../exit-code.ts'
 import { waitForConvergence, waitUntil } from '../fleet/convergence.ts'
 import { tlsFilesOf } from '../fleet/tls.ts'
-import { askSupervisor, isSupervised } from './control-client.ts'
-import type { ControlRequest } from './control-protocol.ts'
+import { askForConsole, isSupervised } from './control-client.ts'
 import { ControlServer } from './control-server.ts'
 import { checkToken } from './fleet-security.ts'
 import { clientUrlOf, type NodePlan, type PortRange, planFleet, portsOf } from './node-plan.ts'
@@ -156,7 +155,7 @@ async function openConsole(folder: StateFolder, plans: readonly NodePlan[], opti
       seeds: () =>
         folder.read()?.nodes.map(({ url }) => url) ?? plans.map((plan) => clientUrlOf(plan, schemeOf(settings.env))),
       token: settings.env.RINGHOLD_TOKEN || undefined,
-      askSupervisor: (request) => askSupervisor(folder, request as ControlRequest),
+      askSupervisor: (request) => askForConsole(folder, request),
     })
   } catch (error) {
     if (errorCodeOf(error) === 'RINGHOLD_PORT_IN_USE') return undefined

@@ -43,10 +43,18 @@ const closesWithinMs = 10_000
 
 const guard = new URL('dist/local-fleet/parent-guard.js', home).href
 
-export interface NodeSettings {
-  readonly fleet: string
+/** The settings that can differ from the environment of `ringhold up`. */
+export interface SettingsChange {
   /** The value for RINGHOLD_MEMORY. If undefined, the node uses the inherited value or its default. */
   readonly memory?: string | undefined
+  /** The value for RINGHOLD_CACHES. If undefined, the node uses the inherited value. */
+  readonly caches?: string | undefined
+  /** The value for RINGHOLD_WEIGHT. */
+  readonly weight?: string | undefined
+}
+
+export interface NodeSettings extends SettingsChange {
+  readonly fleet: string
   /** The web console's URL, to which a node redirects browsers. */
   readonly consoleUrl?: string | undefined
   readonly env: NodeJS.ProcessEnv
@@ -140,8 +148,16 @@ export function envOf(plan: NodePlan, seeds: readonly NodePlan[], settings: Node
     ...(plan.respPort !== undefined && { RINGHOLD_RESP_PORT: String(plan.respPort) }),
     RINGHOLD_SEEDS: seeds.map((seed) => peerUrlOf(seed, schemeOf(settings.env))).join(','),
     ...(settings.memory !== undefined && { RINGHOLD_MEMORY: settings.memory }),
+    ...(settings.caches !== undefined && { RINGHOLD_CACHES: settings.caches }),
+    ...(settings.weight !== undefined && { RINGHOLD_WEIGHT: settings.weight }),
     ...(settings.consoleUrl !== undefined && { RINGHOLD_CONSOLE_URL: settings.consoleUrl }),
   }
+}
+
+/** Returns the fleet-wide variables that are set, except the secret and the TLS files, which the CLI also uses itself. */
+export function plainVariablesOf(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const names = sharedVariables.filter((name) => env[name] && !/^RINGHOLD_(SECRET|TLS_(CA|CERT|KEY))$/.test(name))
+  return Object.fromEntries(names.map((name) => [name, env[name]]))
 }
 
 /** Returns the scheme of the URLs that nodes with this environment advertise. */
@@ -150,9 +166,14 @@ export function schemeOf({ RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_OPTIONAL: isOpt
 }
 
 /** Returns how long a node with this environment may take to exit after SIGTERM, in milliseconds. */
-export function endsWithinMs({ RINGHOLD_LEAVE_TIMEOUT_MS: leaveMs }: NodeJS.ProcessEnv): number {
+export function endsWithinMs(env: NodeJS.ProcessEnv): number {
+  return leaveMsOf(env) + closesWithinMs
+}
+
+/** Returns how long a stopping node with this environment may take to hand over its entries, in milliseconds. */
+export function leaveMsOf({ RINGHOLD_LEAVE_TIMEOUT_MS: leaveMs }: NodeJS.ProcessEnv): number {
   const chosen = Number.parseInt(leaveMs ?? '', 10)
-  return (Number.isNaN(chosen) ? defaultLeaveMs : chosen) + closesWithinMs
+  return Number.isNaN(chosen) ? defaultLeaveMs : chosen
 }
 
 /** Returns the last `count` lines of a log file, or an empty array if the file cannot be read. */

@@ -5,6 +5,7 @@
  *        control.sock                                    the supervisor's socket; exists while it runs
  *        fleet.json                                      the list of nodes, replaced atomically on every change
  *        token                                           the access token of `up`, if the fleet requires one
+ *        restart.pid                                     the process ID of a running `ringhold restart`
  *        logs/node-1.log                                 stdout and stderr of each node; kept until the next `up`
  *
  * A killed supervisor leaves control.sock and fleet.json behind. The process ID in fleet.json shows that they are
@@ -126,6 +127,25 @@ export class StateFolder {
   /** Returns the access token with which the local fleet was started, or undefined if there is none. */
   readToken(): string | undefined {
     return existsSync(this.tokenPath) ? readFileSync(this.tokenPath, 'utf8') : undefined
+  }
+
+  /**
+   * Takes the lock that keeps two rolling restarts from stopping two nodes at once, and returns a function that releases
+   * it. Throws RINGHOLD_RING_UNSETTLED if a running process holds it.
+   */
+  lockRestart(): () => void {
+    const path = join(this.path, 'restart.pid')
+    const unlock = () => rmSync(path, { force: true })
+    if (existsSync(path) && !isAlive(Number(readFileSync(path, 'utf8')))) unlock()
+    try {
+      writeFileSync(path, String(process.pid), { flag: 'wx', mode: 0o600 })
+    } catch (cause) {
+      if ((cause as NodeJS.ErrnoException).code !== 'EEXIST') throw cause
+      throw new RingholdError('RINGHOLD_RING_UNSETTLED', {
+        detail: `another \`ringhold restart\` is running; its process ID is in ${path}`,
+      })
+    }
+    return unlock
   }
 
   /** Removes fleet.json, the access token and the control socket. The logs are kept for troubleshooting. */

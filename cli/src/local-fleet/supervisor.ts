@@ -4,8 +4,9 @@
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type NodePlan, type PortRange, planNext, resolveName } from './node-plan.ts'
-import { envOf, type NodeSettings, schemeOf } from './node-process.ts'
+import { envOf, type NodeSettings, plainVariablesOf, type SettingsChange, schemeOf } from './node-process.ts'
 import { isFree, withFreeRespPort } from './port-check.ts'
+import { checkSettings } from './settings-check.ts'
 import type { SignalHold } from './signal-hold.ts'
 import type { NodeRecord } from './state-folder.ts'
 import { type Change, type KillSignal, type NodeEvent, SupervisedNode } from './supervised-node.ts'
@@ -31,13 +32,24 @@ export interface SupervisorOptions {
 export class Supervisor {
   readonly #options: SupervisorOptions
   readonly #nodes = new Map<string, SupervisedNode>()
+  /** The settings with which nodes start from now on. */
+  #settings: NodeSettings
+  /** The settings of single nodes, by node name. They take precedence over those of the fleet. */
+  readonly #ownSettings = new Map<string, SettingsChange>()
+  #isClosed = false
 
   constructor(options: SupervisorOptions) {
     this.#options = options
+    this.#settings = options.settings
   }
 
   get nodes(): NodeRecord[] {
     return [...this.#nodes.values()].map(({ record }) => record)
+  }
+
+  /** The fleet-wide variables with which nodes start, without credentials. */
+  get variables(): NodeJS.ProcessEnv {
+    return plainVariablesOf(this.#envWith({}))
   }
 
   get #plans(): NodePlan[] {
@@ -55,13 +67,15 @@ export class Supervisor {
   }
 
   /** Starts an additional node on the next free pair of ports. */
-  async add(name: string | undefined): Promise<Change> {
+  async add(name: string | undefined, settings?: SettingsChange): Promise<Change> {
+    if (settings) await this.check(settings)
     for (let skip = 0; skip < portTriesMax; skip++) {
       const next = planNext(this.#plans, this.#options.range, name === undefined ? { skip } : { name, skip })
       if (!(await isFree(next.port)) || !(await isFree(next.peerPort))) continue
       const plan = await withFreeRespPort(next, this.#plans)
       // A concurrent request may have added a node with the same name while the ports were being checked.
       if (this.#nodes.has(plan.name)) continue
+      if (settings) this.#ownSettings.set(plan.name, settings)
       const node = this.#supervise(plan)
       node.run()
       return { node: node.record, changed: true }
@@ -71,9 +85,36 @@ export class Supervisor {
     })
   }
 
-  /** Restarts a node that is down, or resumes one that is frozen. */
-  async start(name: string): Promise<Change> {
-    return this.#nodeOf(name).start()
+  /** Restarts a node that is down, or resumes one that is frozen. `settings` apply only to a new process. */
+  async start(name: string, settings?: SettingsChange): Promise<Change> {
+    const node = this.#nodeOf(name)
+    if (settings && node.phase !== 'running' && node.phase !== 'frozen') {
+      await this.check(settings)
+      this.#ownSettings.set(node.plan.name, settings)
+    }
+    return node.start()
+  }
+
+  /** Rejects with RINGHOLD_BAD_OPTION if a node could not start with these settings. */
+  async check(settings: SettingsChange): Promise<void> {
+    await checkSettings(this.#options.entry, this.#envWith(settings))
+    // The fleet may have been stopped during the check, and must not get another process.
+    if (this.#isClosed) throw new RingholdError('RINGHOLD_NO_LOCAL_FLEET', { detail: 'the local fleet is stopping' })
+  }
+
+  /** Checks the settings, and gives them to every node at its next start. */
+  async configure(settings: SettingsChange): Promise<void> {
+    await this.check(settings)
+    this.#settings = { ...this.#settings, ...settings }
+    for (const [name, own] of this.#ownSettings) this.#ownSettings.set(name, { ...own, ...settings })
+  }
+
+  /** Stops the node with this name, if there is one, and forgets it. */
+  async remove(name: string): Promise<void> {
+    await this.#nodes.get(name)?.close()
+    this.#nodes.delete(name)
+    this.#ownSettings.delete(name)
+    this.#options.onChange(this.nodes)
   }
 
   /** Sends a signal to a node, which then stays down. */
@@ -83,12 +124,17 @@ export class Supervisor {
 
   /** Stops all nodes gracefully, and kills those that do not exit in time. */
   async close(): Promise<void> {
+    this.#isClosed = true
     await Promise.all([...this.#nodes.values()].map((node) => node.close()))
   }
 
   /** Kills all nodes immediately. */
   killAll(): void {
     for (const node of this.#nodes.values()) node.killForGood()
+  }
+
+  #envWith(settings: SettingsChange): NodeJS.ProcessEnv {
+    return envOf({ name: 'check', port: 0, peerPort: 0 }, [], { ...this.#settings, ...settings })
   }
 
   #supervise(plan: NodePlan): SupervisedNode {
@@ -98,7 +144,8 @@ export class Supervisor {
       scheme: schemeOf(settings.env),
       entry,
       log: logPathOf(plan.name),
-      env: (current) => envOf(current, this.#seedsOf(current), settings),
+      env: (current) =>
+        envOf(current, this.#seedsOf(current), { ...this.#settings, ...this.#ownSettings.get(plan.name) }),
       withFreeRespPort: (current) => withFreeRespPort(current, this.#plans),
       onEvent,
       onChange: () => onChange(this.nodes),

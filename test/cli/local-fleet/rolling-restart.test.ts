@@ -1,0 +1,75 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'tap'
+import { askForConsole } from '#cli/local-fleet/control-client.js'
+import { needsSpare, overfullNode } from '#cli/local-fleet/restart-capacity.js'
+import { StateFolder } from '#cli/local-fleet/state-folder.js'
+import { until } from '#support/until.js'
+import { called, startFleet } from '../ringhold.ts'
+
+const mebibyte = 2 ** 20
+
+test('a spare node is needed only if the other nodes cannot hold the entries of one that stops', async (t) => {
+  const nodes = (count: number, bytes: number) => Array(count).fill({ node: 'n', bytes, memoryBytesMax: 100 })
+  t.equal(needsSpare(nodes(3, 50), 2, undefined), false)
+  t.equal(needsSpare(nodes(3, 70), 2, 1_000), true)
+  t.equal(needsSpare(nodes(3, 50), 2, 60), true)
+  t.equal(needsSpare(nodes(2, 100), 2, undefined), false)
+  t.equal(needsSpare(nodes(2, 50), 1, undefined), true)
+  t.equal(overfullNode(nodes(3, 100), 100), undefined)
+})
+
+test('the settings of a local fleet change while it keeps its entries', async (t) => {
+  const fleet = await startFleet(t, ['--nodes', '1', '--memory', '24mb', '--no-console'])
+  const call = (line: string, env = {}) => called(line.split(' '), { RINGHOLD_STATE_DIR: fleet.folder, ...env })
+  const folder = new StateFolder({ RINGHOLD_STATE_DIR: fleet.folder })
+  const file = join(fleet.folder, 'caches.json')
+  await fleet.json(['fill', '180', '--value-bytes', '100000', '--timeout', '60s'])
+
+  await t.test('a restart that cannot succeed stops no node', async (t) => {
+    const { pids } = fleet
+    t.match(await call('restart --memory 64'), { code: 2, stderr: /nothing was changed.*64 is too small/ })
+    t.match(await call('restart --memory 16mb'), { code: 2, stderr: /node-1 holds 17.* --allow-eviction/ })
+    t.match(await call(`restart --seeds ${fleet.node('node-1').url}`), { code: 2, stderr: /only the local fleet/ })
+    const unlock = folder.lockRestart()
+    t.match(await call('restart'), { code: 1, stderr: /another `ringhold restart` is running/ })
+    unlock()
+    await t.rejects(askForConsole(folder, { action: 'configure', settings: {} }), { code: 'RINGHOLD_BAD_OPTION' })
+    t.strictSame(fleet.pids, pids)
+  })
+
+  await t.test('restart resizes even the only node without a loss', async (t) => {
+    writeFileSync(file, '{}')
+    t.hasStrict(await fleet.json(['restart', '--memory', '32mb', '--caches', file]), {
+      complete: true,
+      restarted: [{ node: 'node-1', memoryBytesMax: 32 * mebibyte }],
+      usedSpare: true,
+      keysBefore: 180,
+      keysAfter: 180,
+      evictions: 0,
+    })
+    t.equal((await call('count')).stdout, '180\n')
+    t.equal(fleet.nodes.length, 1)
+  })
+
+  await t.test('caches, doctor and restart say why the caches file was refused', async (t) => {
+    writeFileSync(file, '{"pages":{"copies":3}}')
+    const reason = /pages\.copies cannot be set here/
+    t.match(await call('restart'), { code: 2, stderr: reason })
+    await until(async () => reason.test((await call('caches')).stderr), 'the refusal', { everyMs: 100 })
+    t.match(await fleet.json(['caches']), { settings: { nodes: [{ cachesFile: 'refused' }] } })
+    t.match((await call('doctor --json')).stdout, /"code":"caches-refused","level":"notice"/)
+    writeFileSync(file, '{}')
+  })
+
+  await t.test(
+    'start applies RINGHOLD_MEMORY to a stopped node, and names the variables that it ignores',
+    async (t) => {
+      const env = { RINGHOLD_MEMORY: '64mb', RINGHOLD_COPIES: '3' }
+      t.match(await call('start 1', env), { code: 0, stderr: /32\.0 MiB.*COPIES was ignored.*restart --memory 64mb/s })
+      await call('kill 1')
+      t.match(await call('restart'), { code: 4, stderr: /no node is running/ })
+      t.match(await call('start 1', env), { code: 0, stdout: /with 64\.0 MiB/ })
+    },
+  )
+})
