@@ -16,6 +16,7 @@ export const schedule: Schedule = {
     'cli/endings',
     'cli/local-fleet/local-fleet',
     'cli/local-fleet/parent-guard',
+    'cli/local-fleet/rolling-restart',
     'cli/local-fleet/secured-up',
     'cli/local-fleet/supervision',
     'cli/local-fleet/up-data',
