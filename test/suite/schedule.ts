@@ -11,6 +11,7 @@ export const schedule: Schedule = {
     'cli/commands/values',
     'cli/console/console-server',
     'cli/console/entries',
+    'cli/diagnosis/key-sizes',
     'cli/diagnosis/misses',
     'cli/diagnosis/slow-commands',
     'cli/endings',
