@@ -1,11 +1,11 @@
 /** The names of Redis commands that a node does not have. A subcommand's name has the form `config|set`. */
 
 /**
- * The commands that clients try while they connect, to discover the topology or an optional feature. They expect that a
- * server may refuse them.
+ * The commands that clients try while they connect, to discover the topology or an optional feature, and that
+ * redis_exporter tries on every scrape. They expect that a server may refuse them.
  */
 export const probeNames: ReadonlySet<string> = namesOf(`
-  cluster sentinel readonly readwrite role module
+  cluster sentinel readonly readwrite role module latency
   client|capa client|maint_notifications client|no-evict client|no-touch
 `)
 
@@ -33,7 +33,7 @@ export const unsupportedNames: ReadonlySet<string> = namesOf(`
   copy delex delifeq dump lcs migrate move msetex msetnx object randomkey renamenx restore setrange sort sort_ro substr
   unwatch wait waitaof watch fcall fcall_ro function script|debug script|kill
 
-  acl bgrewriteaof bgsave debug failover lastsave latency monitor psync replconf replicaof save shutdown slaveof
+  acl bgrewriteaof bgsave debug failover lastsave monitor psync replconf replicaof save shutdown slaveof
   swapdb sync command|getkeys config|resetstat config|rewrite config|set client|caching client|kill
   client|pause client|reply client|tracking client|trackinginfo client|unblock client|unpause
   memory|doctor memory|malloc-stats memory|purge memory|stats
