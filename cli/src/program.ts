@@ -6,6 +6,7 @@ import { addBackup } from './commands/backup.ts'
 import { addCaches } from './commands/caches.ts'
 import { addCerts } from './commands/certs.ts'
 import { addClear } from './commands/clear.ts'
+import { addClients } from './commands/clients.ts'
 import { addConsole } from './commands/console.ts'
 import { addDel } from './commands/del.ts'
 import { addDoctor } from './commands/doctor.ts'
@@ -24,6 +25,7 @@ import { addRestart } from './commands/restart.ts'
 import { addRestore } from './commands/restore.ts'
 import { addRing } from './commands/ring.ts'
 import { addSet } from './commands/set.ts'
+import { addSlowlog } from './commands/slowlog.ts'
 import { addAdd, addStart } from './commands/start.ts'
 import { addStats } from './commands/stats.ts'
 import { addToken } from './commands/token.ts'
@@ -50,6 +52,8 @@ const fleetCommands = [
   addDoctor,
   addStats,
   addTop,
+  addSlowlog,
+  addClients,
   addRing,
   addOwner,
   addFill,

@@ -66,6 +66,8 @@ const table: Readonly<Record<string, Row>> = {
   incr: { words: 'NAME', proof: ['get NAME', /^1$/] },
   ttl: { words: 'k', before: ['set k v'], prints: /none/ },
   touch: { words: 'k --ttl 2h', before: ['set k v'], proof: ['ttl k', /^\dh/] },
+  slowlog: { prints: /No slow commands|WAITED FOR/ },
+  clients: { prints: /connections?: / },
   caches: { before: ['set k v'], prints: /default/ },
   misses: { before: ['set k v', 'get k'], prints: /default/ },
   keys: { before: ['fill 50'], prints: /key:50\n/ },

@@ -34,6 +34,7 @@ export const sharedVariables = [
   'RINGHOLD_JOIN_TIMEOUT_MS',
   'RINGHOLD_LEAVE_TIMEOUT_MS',
   'RINGHOLD_HEDGE_AFTER_MS',
+  'RINGHOLD_SLOW_MS',
 ]
 
 /** The node's default for RINGHOLD_LEAVE_TIMEOUT_MS. */

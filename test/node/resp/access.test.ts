@@ -14,7 +14,7 @@ import { encoded, listenerOn, RedisClient } from './redis-client.ts'
 const scopes = ['none', 'read', 'write', 'admin'] as const
 /** One use of every command that needs authentication, by the scope that it needs. */
 const uses = {
-  none: 'PING,ECHO a,SELECT 0,TIME,INFO,CLIENT ID,COMMAND COUNT,CONFIG GET save,MULTI,DISCARD,EXEC,SCRIPT HELP',
+  none: 'PING,ECHO a,SELECT 0,TIME,SLOWLOG LEN,INFO,CLIENT ID,COMMAND COUNT,CONFIG GET save,MULTI,DISCARD,EXEC,SCRIPT HELP',
   read:
     'EVAL return 0,EVALSHA 0 0,EVAL_RO return 0,EVALSHA_RO 0 0,MEMORY USAGE k,' +
     'HGET h f,HMGET h f,HGETALL h,HEXISTS h f,HLEN h,HSTRLEN h f,HKEYS h,HVALS h,HSCAN h 0,GETRANGE k 0 1,' +
