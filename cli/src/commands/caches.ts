@@ -5,10 +5,12 @@ import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { type CacheTotal, cacheTotalsOf, settingsText } from '../fleet/cache-totals.ts'
 import { addressOf, fetchStats } from '../fleet/node-api.ts'
+import { fleetSettingsOf } from '../fleet/node-settings.ts'
 import { surveyFleet } from '../fleet/survey.ts'
 import { bytesText, countText, percentText } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
 import { tableOf } from '../output/table.ts'
+import { printable } from '../output/terminal.ts'
 
 export function addCaches(program: Command, shell: Shell): void {
   program
@@ -37,7 +39,9 @@ async function listCaches({ seeds, requestOptions: options }: Context): Promise<
   )
   const { caches, truncated } = cacheTotalsOf(stats.filter((each) => each !== undefined))
   const unreachable = present.filter((_, at) => stats[at] === undefined).map(({ name }) => name)
+  const settings = fleetSettingsOf(stats.filter((each) => each !== undefined))
   const notes = [
+    ...settings.refusals.map(({ text, advice }) => `warning: ${printable(text)}. ${advice}`),
     ...(unreachable.length > 0 ? [`The totals leave out ${unreachable.join(', ')}, which did not respond.`] : []),
     ...(truncated
       ? [
@@ -46,7 +50,7 @@ async function listCaches({ seeds, requestOptions: options }: Context): Promise<
       : []),
   ]
   return {
-    document: { fleet, caches, truncated, unreachable },
+    document: { fleet, caches, truncated, unreachable, settings },
     text: caches.length === 0 ? 'No cache has entries, settings or reads.' : tableOf(columns, caches.map(cellsOf)),
     ...(notes.length > 0 && { note: notes.join('\n') }),
     exitCode: unreachable.length === 0 ? exitCodes.ok : exitCodes.degraded,

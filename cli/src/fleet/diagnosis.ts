@@ -4,6 +4,7 @@ import { bytesText, countText, percentText, plural, secondsText } from '../outpu
 import { printable } from '../output/terminal.ts'
 import { agreementOf } from './agreement.ts'
 import type { NodeHealth, NodeNotice, NodeStats } from './node-api.ts'
+import { fleetSettingsOf } from './node-settings.ts'
 import { refusedCommandsOf } from './refused-commands.ts'
 import { type Survey, shownStatus, viewsOf } from './survey.ts'
 
@@ -29,6 +30,7 @@ export type FindingCode =
   | 'memory-full'
   | 'releases-differ'
   | 'caches-differ'
+  | 'caches-refused'
   | 'too-slow'
   | 'commands-refused'
   | 'script-limit'
@@ -38,6 +40,7 @@ export type FindingCode =
 /** Findings that may disappear once the fleet has converged. `doctor` rechecks them before it reports them. */
 export const transientCodes: ReadonlySet<FindingCode> = new Set([
   'rings-differ',
+  'caches-differ',
   'copies-missing',
   'not-ready',
   'unreachable',
@@ -74,6 +77,7 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...ownNotices(evidence.health.values()),
     ...clocks(evidence),
     ...differences(evidence),
+    ...refusedSettings(evidence),
     ...load(evidence),
     ...refusals(evidence),
     ...scriptLimits(evidence),
@@ -188,10 +192,15 @@ function differences({ stats }: Evidence): Finding[] {
   if (settings.size > 1) {
     const text = `RINGHOLD_CACHES differs between nodes: ${[...settings.values()].map((names) => `(${names.join(', ')})`).join(' vs. ')}`
     const advice =
-      "Set the same value on all nodes and restart them one at a time. Until then, a key's TTL depends on which node coordinates it."
+      "Give all nodes the same settings: a file reloads by itself, and inline JSON needs a rolling restart. Until then, a key's TTL depends on which node receives the write."
     found.push(problem('caches-differ', [...stats.keys()], text, advice))
   }
   return found
+}
+
+function refusedSettings({ stats }: Evidence): Finding[] {
+  const { refusals } = fleetSettingsOf([...stats.values()])
+  return refusals.map(({ nodes, text, advice }) => notice('caches-refused', nodes, printable(text), advice))
 }
 
 function load({ stats }: Evidence): Finding[] {
