@@ -149,7 +149,7 @@ function withCauseNamed(error: unknown, context: Context): unknown {
       context.token === undefined
         ? 'the command has no access token, but the fleet requires one; set RINGHOLD_TOKEN or pass --token'
         : 'the fleet does not accept this access token; check the value of --token or RINGHOLD_TOKEN'
-    return new RingholdError(code, { detail, cause: error })
+    return new RingholdError(code, { detail, advice: '`ringhold token` creates access tokens.', cause: error })
   }
   if (
     code === 'RINGHOLD_NO_NODES' &&
@@ -157,11 +157,6 @@ function withCauseNamed(error: unknown, context: Context): unknown {
     context.seeds.every((url) => url.startsWith('http:'))
   ) {
     const detail = `${(error as RingholdError).facts.detail}. If the nodes use TLS, write their addresses with https://`
-    return new RingholdError(code, { detail, cause: error })
-  }
-  // A port that requires a client certificate may close the connection without a TLS alert, so the cause is a guess.
-  if (code === 'RINGHOLD_NO_NODES' && context.seeds.some((url) => url.startsWith('https:')) && !context.tls?.cert) {
-    const detail = `${(error as RingholdError).facts.detail}. If a node closed the connection, the address is a peer port, or the node requires a client certificate in RINGHOLD_TLS_CERT and RINGHOLD_TLS_KEY`
     return new RingholdError(code, { detail, cause: error })
   }
   return error

@@ -376,7 +376,10 @@ function isVersion(value: unknown): value is Version {
 }
 
 function badCondition(detail: string): RingholdError {
-  return new RingholdError('RINGHOLD_BAD_CONDITION', { detail })
+  return new RingholdError('RINGHOLD_BAD_CONDITION', {
+    detail,
+    advice: 'Use one of `ifAbsent`, `ifPresent` and `ifVersion`, and take the version from an earlier read or write.',
+  })
 }
 
 /**

@@ -2,15 +2,17 @@
  * Operations on a whole cache: listing keys, counting, clearing and tag invalidation. The client sends a plain HTTP
  * request to a random node, and that node runs the operation across the fleet.
  */
+
 import { type CallOptions, type CallSettings, strictSettingsOf } from './call-options.ts'
 import { storedPrefixesOf } from './commands.ts'
 import type { Engine } from './engine.ts'
 import { badOption } from './fleet/fleet.ts'
-import { encodeTag, errorOf, RingholdError, withUnknownOutcome } from './protocol/index.ts'
+import { encodeTag, RingholdError, withUnknownOutcome } from './protocol/index.ts'
 import { offAbort, onAbort } from './time/aborts.ts'
 import { clearInterval, now, setInterval, setTimeout } from './time/timers.ts'
 import { type CommandTrace, tracedHttp } from './tracing/channels.ts'
 import type { Connection } from './transport/connection.ts'
+import { replyErrorOf } from './transport/credentials.ts'
 
 /** The options of `keys`, `entries`, `count` and `clear`. */
 export interface ListOptions extends CallOptions {
@@ -161,7 +163,7 @@ async function sendToAnyNode(engine: Engine, request: ListingRequest, signal: Ab
       if (answer.type === 'aborted') continue
       if (answer.type !== 'answered') failure = answer.error
       else if (answer.reply.status < 300) return answer.reply.status === 204 ? undefined : jsonOf(answer.reply.body)
-      else failure = translateError(errorOf(answer.reply))
+      else failure = translateError(replyErrorOf(answer.reply))
       if (answer.type === 'answered' && !failure.retryable) throw failure
     }
     if (request.settings.failOpen && !signal.aborted) throw failure

@@ -7,8 +7,9 @@ import type { ResultDecoder } from './call/result-decoder.ts'
 import type { CallSettings } from './call-options.ts'
 import type { Engine } from './engine.ts'
 import { badOption } from './fleet/fleet.ts'
-import { errorOf, type GetCommand, type Hit, headerNames, keyPath, RingholdError } from './protocol/index.ts'
+import { type GetCommand, type Hit, headerNames, keyPath, RingholdError } from './protocol/index.ts'
 import { tracedHttp } from './tracing/channels.ts'
+import { replyErrorOf } from './transport/credentials.ts'
 
 /** A node's role for a key. 'stray' means that the node no longer owns the key and will drop its copy. */
 export type CopyRole = 'coordinator' | 'replica' | 'stray'
@@ -37,7 +38,8 @@ export async function ownCopy<T extends object>(
       const answer = await endpoint.connection.exchange({ method: 'GET', path, headers }, signal)
       if (answer.type === 'aborted') throw new RingholdError('RINGHOLD_TIMEOUT', { node, executed: 'no' })
       if (answer.type !== 'answered') throw answer.error
-      if (answer.reply.status !== 200 && answer.reply.status !== 404) throw translateError(errorOf(answer.reply), node)
+      if (answer.reply.status !== 200 && answer.reply.status !== 404)
+        throw translateError(replyErrorOf(answer.reply), node)
       return answer.reply
     }),
   )

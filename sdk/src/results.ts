@@ -262,9 +262,10 @@ export class RingholdPartialError extends RingholdError {
   readonly values: readonly unknown[]
 
   constructor(failures: ReadonlyMap<string, RingholdError>, values: readonly unknown[]) {
-    const [first] = failures as Map<string, RingholdError>
-    const detail = `${failures.size} of ${values.length} keys failed; first error: ${first?.[1].message}`
-    super('RINGHOLD_PARTIAL', { detail, cause: first?.[1] })
+    const [cause] = failures.values()
+    const detail = `${failures.size} of ${values.length} keys failed; first error: ${cause?.facts.detail ?? cause?.code}`
+    const advice = cause && `${cause.advice} \`failures\` lists the keys that failed.`
+    super('RINGHOLD_PARTIAL', { detail, advice, cause })
     this.failures = failures
     this.values = values
     // Make these properties non-enumerable. Otherwise Node.js would print the stack trace of every failed key if the

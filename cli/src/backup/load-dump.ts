@@ -1,4 +1,5 @@
 /** Stores the lines of a dump in one cache. Unlike a backup file, a dump has no header or checksum to verify. */
+
 import type { Cache } from '@ringhold/sdk'
 import { checkCacheName, highestLimits, RingholdError } from '@ringhold/sdk/protocol'
 import type { Context } from '../context.ts'
@@ -6,6 +7,7 @@ import { exitCodes } from '../exit-code.ts'
 import { badLine, type DumpEntry, entryOf } from '../fleet/entry-document.ts'
 import { type TextLine, textLinesOf } from '../fleet/text-lines.ts'
 import { withCache } from '../fleet/with-cache.ts'
+import { messageOf } from '../output/advice.ts'
 import { plural } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
 import { fieldsOf, formatName, isGzip } from './backup-format.ts'
@@ -29,7 +31,7 @@ export async function loadDump(context: Context, cache: string, input: AsyncIter
   const counts = { stored: 0, expired: 0 }
   const refuse = (line: number, error: unknown) => {
     if (!isRefusal(error)) throw error
-    wrong.add({ line, code: error.code, detail: error.message })
+    wrong.add({ line, code: error.code, detail: messageOf(error) })
   }
   await withCache(context, cache, async (target) => {
     const pipeline = new Pipeline(context.convergenceTimeoutMs)
@@ -81,7 +83,11 @@ export async function loadDump(context: Context, cache: string, input: AsyncIter
 }
 
 function parse({ text, isMalformed }: TextLine, cache: string): DumpEntry {
-  if (isMalformed) throw badLine('the line is not valid UTF-8 or UTF-16')
+  if (isMalformed)
+    throw badLine(
+      'the line is not valid UTF-8 or UTF-16',
+      'Convert the file to UTF-8, for example with: iconv -f latin1 -t utf-8 FILE',
+    )
   if (text !== undefined) return entryOf(text, cache)
   const detail = `the line is longer than the limit of ${lineCharsMax} characters`
   throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })

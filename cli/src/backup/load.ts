@@ -1,9 +1,11 @@
 /** Stores the entries of a verified backup file in a fleet. */
+
 import type { Ringhold } from '@ringhold/sdk'
 import { isOnRing, RingholdError } from '@ringhold/sdk/protocol'
 import type { Context } from '../context.ts'
 import { addressOf, fetchStats } from '../fleet/node-api.ts'
 import { type FleetAccess, withClient } from '../fleet/with-cache.ts'
+import { messageOf } from '../output/advice.ts'
 import { countText, durationText, plural, secondsText } from '../output/format.ts'
 import { printable, withProgress } from '../output/terminal.ts'
 import type { BackupEntry } from './backup-format.ts'
@@ -139,7 +141,7 @@ function storeWith(client: Ringhold, pipeline: Pipeline, counts: Counts, options
     } catch (error) {
       if (!isRefusal(error)) throw error
       if (++counts.failed > reportedMax) return
-      counts.failures.push({ cache: entry.cache, key: entry.key, code: error.code, detail: error.message })
+      counts.failures.push({ cache: entry.cache, key: entry.key, code: error.code, detail: messageOf(error) })
     }
   }
 }

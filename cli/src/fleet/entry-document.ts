@@ -97,19 +97,22 @@ export function contentOf(fields: Record<string, unknown>): EntryContent {
 
 /** Parses a line as a JSON object. Throws a RingholdError if it is anything else. */
 export function objectOf(line: string): Record<string, unknown> {
+  if (line.trimStart().startsWith('['))
+    throw badLine('the line is not a JSON object', "Convert a JSON array to one object per line with: jq -c '.[]' FILE")
   let parsed: unknown
   try {
     parsed = JSON.parse(line)
   } catch (error) {
     throw badLine(`the line is not valid JSON: ${(error as Error).message}`)
   }
-  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
-    throw badLine('the line is not a JSON object')
+  if (typeof parsed !== 'object' || parsed === null) throw badLine('the line is not a JSON object')
   return parsed as Record<string, unknown>
 }
 
-export function badLine(detail: string): RingholdError {
-  return new RingholdError('RINGHOLD_BAD_VALUE', { detail })
+const lineAdvice = 'Write one JSON object per line, such as {"key":"a","text":"b"}.'
+
+export function badLine(detail: string, advice = lineAdvice): RingholdError {
+  return new RingholdError('RINGHOLD_BAD_VALUE', { detail, advice })
 }
 
 function asText(bytes: Uint8Array): string | undefined {

@@ -7,7 +7,7 @@
  * them.
  */
 import { type Status, statuses } from '@ringhold/sdk/membership'
-import { isOnRing, RingholdError, type Topology, type TopologyMember } from '@ringhold/sdk/protocol'
+import { addressAdviceOf, isOnRing, RingholdError, type Topology, type TopologyMember } from '@ringhold/sdk/protocol'
 import { addressOf, failureReasonOf, fetchTopology, type RequestOptions } from './node-api.ts'
 
 /**
@@ -103,13 +103,20 @@ export function areAllMembersUp(survey: Survey): boolean {
 interface Answer extends Pick<SurveyedMember, 'view' | 'silence'> {
   /** The error with which the server replied. Undefined if the request succeeded or got no reply. */
   readonly error?: RingholdError
+  /** What to do, if the failure points to a mistake in the address or the TLS settings. */
+  readonly advice?: string | undefined
 }
 
 async function tryFetchView(url: string, options: RequestOptions): Promise<Answer> {
   try {
     return { view: await fetchTopology(url, options), silence: undefined }
   } catch (error) {
-    return { view: undefined, silence: failureReasonOf(error), ...(error instanceof RingholdError && { error }) }
+    return {
+      view: undefined,
+      silence: failureReasonOf(error),
+      advice: addressAdviceOf(error, url),
+      ...(error instanceof RingholdError && { error }),
+    }
   }
 }
 
@@ -119,8 +126,10 @@ function compare(a: TopologyMember, b: TopologyMember): number {
 
 function noNodes(answers: readonly (Answer & { url: string })[]): RingholdError {
   const reasons = answers.slice(0, 5).map(({ url, silence }) => `${url}: ${silence}`)
-  const advice = answers.some(({ error }) => error) ? '' : '. To start a local fleet, run: npx ringhold up'
+  const isAbsent = answers.every(({ silence }) => silence === 'connection refused')
+  const hint = isAbsent ? '. To start a local fleet, run: npx ringhold up' : ''
   return new RingholdError('RINGHOLD_NO_NODES', {
-    detail: `no node responded (${reasons.join('; ')}${answers.length > 5 ? '; …' : ''})${advice}`,
+    detail: `no node responded (${reasons.join('; ')}${answers.length > 5 ? '; …' : ''})${hint}`,
+    advice: answers.find(({ advice }) => advice)?.advice,
   })
 }

@@ -23,7 +23,7 @@ export async function askSupervisor<R extends ControlRequest>(
     await exchange(folder, `${JSON.stringify(request)}\n`, replyWithinMs + extraMs),
   ) as ControlReply
   if (reply.ok) return reply.result as ControlResult[R['action']]
-  throw new RingholdError(reply.code, { detail: reply.detail })
+  throw new RingholdError(reply.code, { detail: reply.detail, advice: reply.advice })
 }
 
 /** Forwards a request of the web console, which may start and stop nodes, but not read or change their settings. */
@@ -61,6 +61,7 @@ function exchange(folder: StateFolder, line: string, timeoutMs: number): Promise
       fail(
         new RingholdError('RINGHOLD_TIMEOUT', {
           detail: `the local fleet's supervisor did not respond within ${timeoutMs / 1000} s`,
+          advice: 'Check that `ringhold up` is not suspended in its terminal.',
         }),
       ),
     )

@@ -34,4 +34,4 @@ export interface ControlResult {
 
 export type ControlReply =
   | { readonly ok: true; readonly result: unknown }
-  | { readonly ok: false; readonly code: ErrorCode; readonly detail: string }
+  | { readonly ok: false; readonly code: ErrorCode; readonly detail: string; readonly advice?: string | undefined }

@@ -56,8 +56,8 @@ export class ControlServer {
     try {
       return { ok: true, result: await this.#perform(parse(line)) }
     } catch (error) {
-      const detail = error instanceof RingholdError ? error.facts.detail : undefined
-      return { ok: false, code: errorCodeOf(error) ?? 'RINGHOLD_INTERNAL', detail: detail ?? String(error) }
+      const { detail, advice } = error instanceof RingholdError ? error.facts : {}
+      return { ok: false, code: errorCodeOf(error) ?? 'RINGHOLD_INTERNAL', detail: detail ?? String(error), advice }
     }
   }
 

@@ -204,7 +204,8 @@ export class SupervisedNode {
     const withinMs = endsWithinMs(this.#options.env(this.#plan))
     if ((await withDeadline(process.exited, withinMs)) !== undefined) return
     throw new RingholdError('RINGHOLD_TIMEOUT', {
-      detail: `${this.plan.name} is still running ${withinMs / 1000} s after the signal; use SIGKILL to terminate it`,
+      detail: `${this.plan.name} is still running ${withinMs / 1000} s after the signal`,
+      advice: `To terminate it with SIGKILL, run: ringhold kill ${this.plan.name}`,
     })
   }
 }

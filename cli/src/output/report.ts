@@ -3,8 +3,9 @@
  * stdout. Status messages and errors go to stderr, so that pipes carry only data.
  */
 import type { Writable } from 'node:stream'
-import { errorTable, RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/protocol'
 import { type ExitCode, errorCodeOf, exitCodes } from '../exit-code.ts'
+import { messageOf } from './advice.ts'
 import { escapedValue, isTerminal } from './escaping.ts'
 
 export interface Report {
@@ -54,16 +55,13 @@ export function jsonLine(document: unknown): string {
   return `${JSON.stringify(document)}\n`
 }
 
-/** Replaces the SDK's advice for RINGHOLD_NO_NODES, which names a client option. */
-const noNodesAdvice = 'Check the addresses in --seeds or RINGHOLD_NODES, and that the fleet is running.'
-
 /**
  * Formats an error for stderr: one line for an error with a Ringhold code, or the stack trace for an unexpected error.
  */
 export function errorLine(error: unknown): string {
   const code = errorCodeOf(error)
   if (code !== undefined) {
-    const message = (error as Error).message.replace(errorTable.RINGHOLD_NO_NODES.advice, noNodesAdvice)
+    const message = messageOf(error as Error)
     return `ringhold: ${code}: ${message.replace(/\s*[\r\n]+\s*/g, ' ')}\n`
   }
   return `ringhold: unexpected error: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`
@@ -74,6 +72,7 @@ export function notFoundReport(document: { readonly cache: string; readonly key:
   const { cache, key } = document
   const absent = new RingholdError('RINGHOLD_KEY_NOT_FOUND', {
     detail: `key ${JSON.stringify(key)} was not found in cache "${cache}"`,
+    advice: 'Check the key and --cache; the entry may also have expired or been evicted.',
   })
   return { document, note: errorLine(absent).trimEnd(), exitCode: exitCodes.keyNotFound }
 }

@@ -28,6 +28,7 @@ import {
   capabilityOf,
   conditionOf,
   RingholdError,
+  tlsAdviceOf,
   withUnknownOutcome,
 } from '../protocol/index.ts'
 import { now, soon } from '../time/timers.ts'
@@ -242,7 +243,13 @@ export class Recovery {
     const node = endpoint?.name ?? endpoint?.url ?? cause?.facts.node ?? 'any node'
     const before = cause ? `; previous error: ${cause.facts.detail ?? cause.code}` : ''
     const detail = `no response from ${node} within ${settings.timeoutMs} ms${before}`
-    return new RingholdError('RINGHOLD_TIMEOUT', { detail, node, executed: isSent ? 'unknown' : 'no', cause })
+    return new RingholdError('RINGHOLD_TIMEOUT', {
+      detail,
+      advice: tlsAdviceOf(cause),
+      node,
+      executed: isSent ? 'unknown' : 'no',
+      cause,
+    })
   }
 
   /** Updates the node's circuit breaker and the fleet's availability after a failed attempt. */
@@ -375,6 +382,7 @@ export class Recovery {
     }
     return new RingholdError('RINGHOLD_NO_NODES', {
       detail: `no node could be reached: ${reports.join(', ')}`,
+      advice: tlsAdviceOf(call.lastError),
       cause: call.lastError,
       executed: call.mayHaveRun ? 'unknown' : 'no',
     })

@@ -173,6 +173,7 @@ function decodeStored(stored: Stored, codec: Codec | undefined): unknown {
   } catch (cause) {
     throw new RingholdError('RINGHOLD_BAD_REPLY', {
       detail: `the stored value cannot be decoded as ${contentType}`,
+      advice: 'Overwrite or delete the key, and check the content type and codec of the client that wrote it.',
       cause,
       executed: 'no',
     })

@@ -10,7 +10,7 @@
  * seeds.
  */
 
-import { RingholdError } from '../protocol/index.ts'
+import { addressAdviceOf, RingholdError } from '../protocol/index.ts'
 import { onAbort } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import { clearTimeout, now, setTimeout, Waiters } from '../time/timers.ts'
@@ -239,11 +239,13 @@ export async function fetchTopology(urls: readonly string[], options: FetchOptio
   const reasons = new Map<string, string>()
   let fetched: FetchedTopology | undefined
   let refusal: RingholdError | undefined
+  let advice: string | undefined
   const tryAddress = async (url: string) => {
     const result = await fetchFrom(url, options)
     if (typeof result === 'string') reasons.set(url, result)
     else if (result instanceof RingholdError) {
-      refusal = result
+      if (result.code === 'RINGHOLD_UNAUTHORIZED') refusal = result
+      advice ??= addressAdviceOf(result, url)
       reasons.set(url, result.facts.detail ?? result.code)
     } else fetched ??= result
     progress.notify()
@@ -258,7 +260,7 @@ export async function fetchTopology(urls: readonly string[], options: FetchOptio
   if (fetched) return fetched
   if (refusal !== undefined) throw refusal
   const reports = urls.map((url) => `${url} (${reasons.get(url) ?? `no response within ${timeoutMs} ms`})`)
-  throw new RingholdError('RINGHOLD_NO_NODES', { detail: `no node could be reached: ${reports.join(', ')}` })
+  throw new RingholdError('RINGHOLD_NO_NODES', { detail: `no node could be reached: ${reports.join(', ')}`, advice })
 }
 
 /**
@@ -279,7 +281,7 @@ async function fetchFrom(
     // port.
     if (error.code === 'RINGHOLD_ROUTE_NOT_FOUND' && error.facts.node !== undefined)
       return `this is the peer port of ${error.facts.node}; use its client port, 7001 by default`
-    return error.code === 'RINGHOLD_UNAUTHORIZED' ? error : (error.facts.detail ?? error.code)
+    return error
   }
   if (signal.aborted) return 'responded too late'
   breaker.succeeded()

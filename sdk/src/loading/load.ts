@@ -185,7 +185,8 @@ function callLoader(
     return `the load did not finish within \`loadTimeoutMs\` (${timeoutMs} ms)`
   }
   const work = (signal: AbortSignal) => task.run(() => load(keys, signal), signal)
-  return withTimeout(context.engine, work, { timeoutMs, executed: 'no', timeoutDetail })
+  const advice = 'Find out why the loader is slow, or raise `loadTimeoutMs`.'
+  return withTimeout(context.engine, work, { timeoutMs, executed: 'no', timeoutDetail, advice })
 }
 
 /**

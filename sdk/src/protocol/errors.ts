@@ -290,6 +290,8 @@ export interface ErrorFacts {
    * A specific description of the problem, with names and values. It replaces the generic title in the error message.
    */
   readonly detail?: string
+  /** What to do in this case. It replaces the error code's general advice in the error message. */
+  readonly advice?: string | undefined
   readonly cause?: unknown
   /** Name or address of the node that the error relates to. */
   readonly node?: string
@@ -331,7 +333,9 @@ export class RingholdError extends Error {
   readonly facts: ErrorFacts
 
   constructor(code: ErrorCode, facts: ErrorFacts = {}) {
-    super(`${facts.detail ?? errorTable[code].title}. ${errorTable[code].advice}`, { cause: facts.cause })
+    super(`${facts.detail ?? errorTable[code].title}. ${facts.advice ?? errorTable[code].advice}`, {
+      cause: facts.cause,
+    })
     this.code = code
     this.facts = facts
   }
@@ -339,6 +343,11 @@ export class RingholdError extends Error {
   /** HTTP status of a response with this error. It is 500 for codes that are never sent over the network. */
   get status(): number {
     return (errorTable[this.code] as ErrorEntry).status ?? 500
+  }
+
+  /** What the caller can do to resolve the error. The message ends with it. */
+  get advice(): string {
+    return this.facts.advice ?? errorTable[this.code].advice
   }
 
   /** Whether the same call may succeed a moment later. */
@@ -403,14 +412,14 @@ export interface Problem {
 
 /** Converts an error to the body of an HTTP error response. */
 export function problemOf(error: RingholdError, node?: string): Problem {
-  const { title, advice } = errorTable[error.code]
+  const { title } = errorTable[error.code]
   const { ring, owner, reason, outcomeForgotten } = error.facts
   return {
     type: `urn:ringhold:error:${error.code}`,
     title,
     status: error.status,
     detail: error.facts.detail ?? title,
-    advice,
+    advice: error.advice,
     code: error.code,
     retryable: error.retryable,
     executed: error.executed,

@@ -93,5 +93,5 @@ function quoted(name: string): string {
 }
 
 function bad(detail: string): RingholdError {
-  return new RingholdError('RINGHOLD_BAD_VALUE', { detail })
+  return new RingholdError('RINGHOLD_BAD_VALUE', { detail, advice: 'Correct the fields of the hash.' })
 }

@@ -68,7 +68,10 @@ export function checkTtlMs(ttlMs: unknown, wallMs?: () => number): asserts ttlMs
  */
 export function checkContentType(type: unknown, limits: Limits = defaultLimits): asserts type is string {
   if (typeof type !== 'string' || type.length > limits.contentTypeCharsMax || !contentTypePattern.test(type)) {
-    throw new RingholdError('RINGHOLD_BAD_CONTENT', { detail: `the content type ${quote(type)} is invalid` })
+    throw new RingholdError('RINGHOLD_BAD_CONTENT', {
+      detail: `the content type ${quote(type)} is invalid`,
+      advice: `Use a media type such as application/json or text/plain, of at most ${limits.contentTypeCharsMax} characters.`,
+    })
   }
 }
 

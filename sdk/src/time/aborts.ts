@@ -41,6 +41,8 @@ export interface TimeLimit {
   readonly signal?: AbortSignal | undefined
   /** Returns the detail message for the RINGHOLD_TIMEOUT error. */
   readonly timeoutDetail: () => string
+  /** The error's advice, if the limit is not the `timeoutMs` option. */
+  readonly advice?: string
   readonly executed: 'no' | 'unknown'
 }
 
@@ -50,11 +52,12 @@ export interface TimeLimit {
 export async function withTimeout<T>(
   client: { readonly deadlines: Deadlines; readonly isDestroyed: boolean },
   work: (signal: AbortSignal) => Promise<T>,
-  { timeoutMs, signal, timeoutDetail, executed }: TimeLimit,
+  { timeoutMs, signal, timeoutDetail, advice, executed }: TimeLimit,
 ): Promise<T> {
   const abort = new AbortController()
   const alarm = new Alarm(() => {
-    if (!client.isDestroyed) abort.abort(new RingholdError('RINGHOLD_TIMEOUT', { detail: timeoutDetail(), executed }))
+    if (!client.isDestroyed)
+      abort.abort(new RingholdError('RINGHOLD_TIMEOUT', { detail: timeoutDetail(), advice, executed }))
   })
   const leave = () => abort.abort(signal?.reason)
   client.deadlines.add(alarm, timeoutMs, now())

@@ -16,6 +16,7 @@ import {
   type Outcome,
   RingholdError,
   type Sending,
+  tlsAdviceOf,
   writeCommand,
   writeTrace,
 } from '../protocol/index.ts'
@@ -169,6 +170,8 @@ export function connectionFailure(
   const reason = reasonOf(cause)
   const error = new RingholdError('RINGHOLD_CONNECTION_LOST', {
     detail: isSent ? `connection lost before the response arrived: ${reason}` : `could not connect: ${reason}`,
+    advice:
+      tlsAdviceOf(cause) ?? (isSent ? undefined : 'Check that the node is running, and reachable at this address.'),
     node: url,
     cause,
     ...(!isSent && { executed: 'no' }),
@@ -192,6 +195,8 @@ export function protocolFailure(url: string, error: RingholdError): AttemptFailu
  */
 function reasonOf(error: (Error & { readonly code?: unknown }) | undefined): string {
   if (error === undefined) return 'closed by the remote side'
+  // The message of an OpenSSL error has memory addresses and source paths, so its code is clearer.
+  if (String(error.code).startsWith('ERR_SSL_')) return String(error.code)
   const first = error instanceof AggregateError ? (error.errors[0] as Error | undefined) : undefined
   if (error.message === '' && first) return first.message
   return error.message || String(error.code ?? error.name)

@@ -12,7 +12,6 @@
 import {
   capabilityOf,
   defaultLimits,
-  errorOf,
   FrameReader,
   framesContentType,
   frameTypes,
@@ -27,7 +26,7 @@ import { offAbort, onAbort } from '../time/aborts.ts'
 import { now, setImmediate, soon, Waiters } from '../time/timers.ts'
 import type { Attempt, AttemptFailure, TransportOptions } from './attempt.ts'
 import { connectionFailure } from './attempt.ts'
-import { Credentials } from './credentials.ts'
+import { Credentials, replyErrorOf } from './credentials.ts'
 import { type Exchanged, type ExchangeRequest, HttpExchange, HttpPool } from './http.ts'
 import { PostTransport } from './post-transport.ts'
 import { StreamTransport } from './stream-transport.ts'
@@ -353,7 +352,7 @@ class NodeConnection implements Connection {
 }
 
 function helloOf(reply: HttpReply): Hello {
-  if (reply.status !== 200) throw errorOf(reply)
+  if (reply.status !== 200) throw replyErrorOf(reply)
   const reader = new FrameReader({ frameBytesMax: replyBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
   reader.feed(reply.body)
   if (reader.next() && reader.type === frameTypes.hello) return readHello(reader)
@@ -372,7 +371,7 @@ function topologyAnswerOf(exchanged: Exchanged): TopologyAnswer {
 
 function topologyReplyOf(reply: HttpReply): TopologyReply {
   if (reply.status === 304) return undefined
-  if (reply.status !== 200) throw errorOf(reply)
+  if (reply.status !== 200) throw replyErrorOf(reply)
   const { etag } = reply.headers
   return { topology: readTopology(reply.body), etag: typeof etag === 'string' ? etag : undefined }
 }

@@ -1,5 +1,5 @@
 /** Client authentication: supplies the Authorization header for HTTP requests, including those that open streams. */
-import { RingholdError } from '../protocol/index.ts'
+import { errorOf, type HttpReply, RingholdError } from '../protocol/index.ts'
 import { now } from '../time/timers.ts'
 
 /** An access token, or a function that returns the current one. */
@@ -51,7 +51,11 @@ export class Credentials {
       return this.#headers
     } catch (cause) {
       const detail = `the \`token\` function failed: ${cause instanceof Error ? cause.message : String(cause)}`
-      throw new RingholdError('RINGHOLD_UNAUTHORIZED', { detail, cause })
+      throw new RingholdError('RINGHOLD_UNAUTHORIZED', {
+        detail,
+        advice: 'Make it return the access token as a string.',
+        cause,
+      })
     }
   }
 
@@ -76,6 +80,17 @@ export class Credentials {
     if (typeof this.#token !== 'function' || now() - this.#fetchedMs < tokenMs) send(this.#headers)
     else this.fresh().then(send, fail)
   }
+}
+
+/** Returns the error of a node's reply. A node explains a failed authentication in HTTP's terms, so this rewords it. */
+export function replyErrorOf(reply: HttpReply): RingholdError {
+  const error = errorOf(reply)
+  if (error.code !== 'RINGHOLD_UNAUTHORIZED') return error
+  const detail = error.facts.detail?.includes('has no access token')
+    ? 'the client has no access token, but the node requires one'
+    : "the node does not accept the client's access token"
+  const advice = 'Set the `token` option to an access token that `ringhold token` has created for this fleet.'
+  return new RingholdError(error.code, { ...error.facts, detail, advice })
 }
 
 function headersOf(token: string): TokenHeaders {

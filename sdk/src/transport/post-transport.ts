@@ -12,7 +12,6 @@ import {
   allCapabilities,
   batchCommandsMax,
   capabilities,
-  errorOf,
   FrameWriter,
   framesContentType,
   type HttpReply,
@@ -34,7 +33,7 @@ import {
   type TransportOptions,
   writeAttempt,
 } from './attempt.ts'
-import { Credentials } from './credentials.ts'
+import { Credentials, replyErrorOf } from './credentials.ts'
 import { type Exchanged, HttpExchange, HttpPool, type HttpTarget } from './http.ts'
 import { PendingRequests, type PendingRequestsOptions, pendingMax } from './pending-requests.ts'
 
@@ -251,7 +250,7 @@ class Post implements Carrier {
       const cause = new Error('the response ended before all commands were answered')
       return connectionFailure(this.#options.url, { isSent: true, cause })
     }
-    const error = errorOf(exchanged.reply)
+    const error = replyErrorOf(exchanged.reply)
     return { type: 'reply', error, ring: error.facts.ring }
   }
 

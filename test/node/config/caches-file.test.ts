@@ -66,6 +66,8 @@ test('a node reloads its caches file', async (t) => {
       [{ pages: { ttlMs: 5 }, memory: '1gb' }, /memory cannot be set here.*RINGHOLD_MEMORY.*restart/],
       [{ RINGHOLD_PORT: 1 }, /RINGHOLD_PORT cannot be set here.*restart/],
       ['{"pages":', /invalid JSON/],
+      ['{\n"pages": {},\n}', /at line 3;.*trailing commas/],
+      [{ pages: { ttlMs: '5s' } }, /without quotes or a unit/],
       ['', /is empty; write \{\}/],
     ]
     for (const [settings, refusal] of mistakes) {

@@ -78,12 +78,16 @@ export function readCaches(json: string, wallMs: number): Caches {
   try {
     parsed = JSON.parse(json)
   } catch (error) {
-    throw invalidCaches(`invalid JSON: ${(error as Error).message}; write an object like {"pages":{"ttlMs":60000}}`)
+    throw invalidCaches(
+      `invalid JSON: ${syntaxProblemOf(json, error as Error)}; write an object like {"pages":{"ttlMs":60000}}, without comments or trailing commas`,
+    )
   }
   if (!isObject(parsed)) throw invalidCaches('must be an object like {"pages":{"ttlMs":60000}}')
   let shares = 0
   for (const [name, settings] of Object.entries(parsed)) {
     if (!isObject(settings)) refuseNodeSetting(name, name)
+    if (Object.hasOwn(fields, name))
+      throw invalidCaches(`${name} must be inside a cache's object, as in {"default":{"${name}":…}}`)
     if (!cacheName.test(name))
       throw invalidCaches(
         `${JSON.stringify(name)} is not a valid cache name; use 1 to 64 lowercase letters, digits, "_" or "-", starting with a letter or digit`,
@@ -97,7 +101,9 @@ export function readCaches(json: string, wallMs: number): Caches {
           `${name}.${field} is not a known setting; valid settings are ${Object.keys(fields).join(', ')}`,
         )
       if (!rule.isValid(value, wallMs))
-        throw invalidCaches(`${name}.${field} is ${JSON.stringify(value)}, but must be ${rule.expected}`)
+        throw invalidCaches(
+          `${name}.${field} is ${JSON.stringify(value)}, but must be ${rule.expected}${typeof value === 'string' ? ', without quotes or a unit' : ''}`,
+        )
     }
     shares += (settings as CacheSettings).memoryShare ?? 0
     // Allow for rounding errors: 0.2 + 0.4 + 0.3 is slightly more than 0.9.
@@ -107,6 +113,13 @@ export function readCaches(json: string, wallMs: number): Caches {
       )
   }
   return new Map(Object.entries(parsed as Record<string, CacheSettings>))
+}
+
+/** Returns the message of a JSON syntax error on one line, with a line number instead of an offset. */
+function syntaxProblemOf(json: string, { message }: Error): string {
+  const lineAt = (_match: string, offset: string): string =>
+    `at line ${json.slice(0, Number(offset)).split('\n').length}`
+  return message.replace(/at position (\d+).*/, lineAt).replace(/\s+/g, ' ')
 }
 
 function refuseNodeSetting(name: string, path: string): void {

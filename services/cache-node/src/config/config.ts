@@ -322,12 +322,21 @@ function nodeVariables(environment: NodeJS.ProcessEnv): Record<string, string> {
   for (const [name, value] of Object.entries(environment)) {
     if (!name.startsWith('RINGHOLD_') || otherProgramsVariables.has(name)) continue
     if (isServiceVariable(name, value)) continue
-    if (!Object.hasOwn(variables.properties, name)) throw badConfig(`unknown variable ${name}`)
+    if (!Object.hasOwn(variables.properties, name)) throw badConfig(`unknown variable ${name}${suggestionFor(name)}`)
     if (!value) continue
     refuseCredentialAsPath(name, value)
     own[name] = value
   }
   return own
+}
+
+/** Suggests a variable whose name contains the unknown one or is a part of it, such as RINGHOLD_SEEDS for RINGHOLD_SEED. */
+function suggestionFor(unknown: string): string {
+  const stem = (name: string): string => name.slice('RINGHOLD_'.length).toUpperCase()
+  const similar = Object.keys(variables.properties).filter(
+    (name) => stem(name).includes(stem(unknown)) || stem(unknown).endsWith(stem(name)),
+  )
+  return similar.length === 1 ? ` (did you mean ${similar[0]}?)` : ''
 }
 
 /**
@@ -423,8 +432,9 @@ function memoryOf(text: string): number {
   const bytes = bytesOf(text)
   if (bytes === undefined)
     throw badConfig(`RINGHOLD_MEMORY=${text} is not a size; use a number and a unit, such as 512mb, 512MiB or 1.5GiB`)
+  const unitHint = /^\d{2,5}$/.test(text) && bytes >= 16 ? `, so add a unit, as in ${text}mb` : ''
   if (bytes < bytesMaxMin)
-    throw badConfig(`RINGHOLD_MEMORY=${text} is too small (${bytes} bytes); the minimum is 16MiB`)
+    throw badConfig(`RINGHOLD_MEMORY=${text} is too small (${bytes} bytes); the minimum is 16MiB${unitHint}`)
   const present = machineBytes()
   if (bytes <= present) return bytes
   const mebibytes = Math.floor(present / 2 ** 20)

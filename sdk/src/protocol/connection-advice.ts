@@ -1,0 +1,40 @@
+/** Recognizes the mistakes in a client's settings that are behind a failed connection. */
+
+/** The advice for a failed TLS handshake, by the error code of Node.js. */
+const tlsAdvice: readonly (readonly [code: RegExp, advice: string])[] = [
+  [
+    /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER_CERT|VERIFY_LEAF_SIGNATURE)|^CERT_SIGNATURE_FAILURE$/,
+    "Set `tls.ca` to the certificate authority (CA) that signed the nodes' certificates.",
+  ],
+  [/CERT_ALTNAME_INVALID$/, "Use a host name that the node's certificate lists, or add this one to the certificate."],
+  [/^CERT_(HAS_EXPIRED|NOT_YET_VALID)$/, "Renew the node's certificate, or correct this machine's clock."],
+  [
+    /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/,
+    'This port does not use TLS; write its address with http://.',
+  ],
+  [
+    /_ALERT_(CERTIFICATE_REQUIRED|UNKNOWN_CA|BAD_CERTIFICATE)$/,
+    'Either the address is a peer port, or the node requires a client certificate from its CA in `tls.cert` and `tls.key`.',
+  ],
+]
+
+/** Returns advice if a TLS handshake has caused the error, and otherwise undefined. */
+export function tlsAdviceOf(error: unknown): string | undefined {
+  const code = socketCodeOf(error)
+  return tlsAdvice.find(([pattern]) => pattern.test(code))?.[1]
+}
+
+/** Returns advice on a failed request for the topology at `url`, or undefined if the node is probably just down. */
+export function addressAdviceOf(error: unknown, url: string): string | undefined {
+  if (!/^(UND_ERR_SOCKET|ECONNRESET|EPIPE|HPE_\w+)$/.test(socketCodeOf(error))) return tlsAdviceOf(error)
+  // These ports close the connection without a reason, as does a node that stops, so the cause is a guess.
+  return url.startsWith('https:')
+    ? 'If the node is running, the address is a peer port, or the node requires a client certificate in `tls.cert` and `tls.key`.'
+    : 'Check the addresses in `nodes`: each must be the client port of a running node (7001 by default), not a Redis port.'
+}
+
+/** Returns the code of the error's cause, or else its own. */
+function socketCodeOf(error: unknown): string {
+  const { cause, code } = (error ?? {}) as { cause?: { code?: unknown }; code?: unknown }
+  return String(cause?.code ?? code)
+}
