@@ -25,6 +25,7 @@ test('every option has its documented default', async (t) => {
     checkIntervalMs: 5000,
     token: undefined,
     tls: undefined,
+    clientName: undefined,
     transport: 'stream',
     streams: 1,
     connectionsMax: 16,
