@@ -67,6 +67,8 @@ export class SlowLog {
   readonly stalls = new Stalls()
   /** The monotonic time of the event that the replication engine is handling. It saves a clock read per command. */
   now = 0
+  /** The time from which every command is slow, because it may have waited that long for the event loop. */
+  lateAt: number
   /** The number of slow commands that were left out because of `slowEntriesPerTickMax`. */
   skipped = 0
   readonly #wallMs: () => number
@@ -80,6 +82,7 @@ export class SlowLog {
   constructor({ thresholdMs, wallMs }: SlowLogOptions = { thresholdMs: Number.POSITIVE_INFINITY, wallMs: () => 0 }) {
     this.thresholdMs = thresholdMs
     this.#wallMs = wallMs
+    this.lateAt = thresholdMs === 0 ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY
   }
 
   /** A copy of the entries, newest first. */
@@ -119,6 +122,12 @@ export class SlowLog {
 
   tick(): void {
     this.#addedInTick.fill(0)
+  }
+
+  /** Notes that the sockets have been read since the last tick. */
+  polled(): void {
+    this.stalls.polled()
+    if (this.thresholdMs > 0) this.lateAt = this.stalls.unreadSince + this.thresholdMs
   }
 
   /** Notes that a replica has replied to the writes that were sent at `sentAt`, or has timed out. */

@@ -8,13 +8,13 @@ export function tickSlowLog(
   timer: Pick<SharedTimer, 'every'>,
   clock: Pick<NodeClock, 'now'>,
 ): () => void {
-  const polled = (): void => log.stalls.polled()
+  const polled = (): void => log.polled()
   return timer.every(tickMs, () => {
     const now = clock.now()
     log.tick()
     log.stalls.ticked(now, now + tickMs, log.thresholdMs)
     // After a stall, the timer fires before the commands that arrived meanwhile are read.
-    if (now - log.stalls.unreadSince >= log.thresholdMs) setImmediate(polled)
+    if (now >= log.lateAt) setImmediate(polled)
     else polled()
   })
 }

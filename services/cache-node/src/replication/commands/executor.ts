@@ -15,7 +15,7 @@ import type { Store } from '../../store/store.ts'
 import type { Moment, ReplicationEngine } from '../engine.ts'
 import type { HitSink } from '../hit-sink.ts'
 import type { Origin } from '../ownership/decide.ts'
-import { type CommandResult, DeferredResult, HIT_IN_SINK } from './command-result.ts'
+import { type CommandResult, DeferredResult } from './command-result.ts'
 
 export type { CommandResult } from './command-result.ts'
 
@@ -147,38 +147,47 @@ export class Executor implements CommandPrefetcher {
   ): CommandResult | DeferredResult | undefined {
     const { engine, caches, onEffects } = this.#options
     const view = CommandView.of(input)
-    const command = view.type === 'get' ? view : applyCacheSettings(caches ?? noCaches, view)
-    this.#readClocks(command.type === 'get' ? receivedAt : undefined)
+    const isRead = view.type === 'get'
+    const command = isRead ? view : applyCacheSettings(caches ?? noCaches, view)
+    this.#readClocks(isRead ? receivedAt : undefined)
     this.#deferred.resetTimer()
     const result = engine.execute(command, origin, this.#moment, this.#deferred, sink)
     if (engine.hasEffects) onEffects(result === undefined || !engine.canDeferFlush ? 'awaited' : 'unawaited')
-    if (sender !== undefined) {
-      const { stalls, thresholdMs } = this.#slowLog
-      if (result === undefined) this.#deferred.startTimer(this.#slowLog, command, sender)
-      const bytes =
-        result === HIT_IN_SINK
-          ? (sink as HitSink).length
-          : Math.max(sentBytesOf(command), returnedBytesOf(result?.outcome))
-      const isLate = Math.max(0, this.#moment.now - stalls.unreadSince) >= thresholdMs
-      const isCostly = bytes >= timedBytes || (command.operation !== undefined && sender.isCostly === true)
-      if (isLate || isCostly) this.#timeExecution(command, sender, bytes, isCostly, result === undefined)
-    }
-    if (result === HIT_IN_SINK) return undefined
-    if (result !== undefined) return result
+    if (result === undefined) return this.#defer(command, sender)
+    // `typeof` is cheaper than comparing an object with the string HIT_IN_SINK.
+    const executed = typeof result === 'string' ? undefined : result
+    const bytes = executed === undefined ? (sink as HitSink).length : command.value.length
+    if (this.#mayBeSlow(command, bytes) && sender !== undefined)
+      this.#timeExecution(command, sender, executed === undefined ? bytes : returnedBytesOf(executed.outcome))
+    return executed
+  }
+
+  #defer(command: CommandView, sender: Sender | undefined): DeferredResult {
     const deferred = this.#deferred
     this.#deferred = new DeferredResult()
+    if (sender === undefined) return deferred
+    deferred.startTimer(this.#slowLog, command, sender)
+    if (this.#mayBeSlow(command, command.value.length)) this.#timeExecution(command, sender, 0, deferred)
     return deferred
   }
 
+  /** Rules out most commands with three comparisons. */
+  #mayBeSlow(command: CommandView, bytes: number): boolean {
+    return bytes >= timedBytes || command.operation !== undefined || this.#moment.now >= this.#slowLog.lateAt
+  }
+
   /** Measures how long a command has taken on this node so far, including its wait for the event loop. */
-  #timeExecution(command: CommandView, sender: Sender, bytes: number, isCostly: boolean, isDeferred: boolean): void {
+  #timeExecution(command: CommandView, sender: Sender, returnedBytes: number, deferred?: DeferredResult): void {
     const log = this.#slowLog
     const begunAt = this.#moment.now
+    const bytes = Math.max(sentBytesOf(command), returnedBytes)
+    const isCostly = bytes >= timedBytes || sender.isCostly === true
+    if (!isCostly && begunAt < log.lateAt) return
     const arrivedAt = Math.min(begunAt, log.stalls.unreadSince)
     const now = isCostly ? this.#options.now() : begunAt
     const durationMs = now - arrivedAt
     const waitedFor = begunAt - arrivedAt > now - begunAt ? 'event-loop' : 'execution'
-    if (isDeferred) this.#deferred.precededBy(waitedFor, arrivedAt, now)
+    if (deferred !== undefined) deferred.precededBy(waitedFor, arrivedAt, now)
     else if (durationMs >= log.thresholdMs && log.admits(waitedFor)) {
       const { client, commandName = command.type } = sender
       const { cache } = command
