@@ -1,54 +1,37 @@
 /**
  * Limits a group of processes to a fraction of one CPU core, like a container's CPU quota. All of them are paused when
  * the quota is used up. Requires /proc.
+ *
+ * A worker thread enforces the limit. On the thread that generates the load, it would react late and then pause the
+ * nodes for so long that they fence themselves, which a real quota does not do.
  */
-import { setTimeout as pause } from 'node:timers/promises'
+import { once } from 'node:events'
+import { Worker } from 'node:worker_threads'
 import type { NodeProcess } from '#support/node-process.js'
-import { tickMs, ticksOf } from './cpu-sampler.ts'
-
-const pollMs = 10
-/** Unused CPU quota accumulates for at most this long. */
-const periodMs = 100
+import type { CpuQuota } from './cpu-limit-worker.ts'
 
 export class CpuLimit {
-  /** Total CPU time of all the processes since they started. */
-  usedMs = 0
-  readonly #nodes: readonly NodeProcess[]
-  readonly #enforcing: Promise<void>
-  #isLifted = false
+  readonly #quota: CpuQuota
+  readonly #enforcing: Promise<unknown>
 
   constructor(nodes: readonly NodeProcess[], share: number) {
-    this.#nodes = nodes
-    this.#enforcing = this.#enforce(share)
+    const pids = nodes.map(({ child }) => child.pid as number)
+    this.#quota = { pids, share, usedMs: sharedInteger(), isLifted: sharedInteger() }
+    const worker = new Worker(new URL('./cpu-limit-worker.js', import.meta.url), { workerData: this.#quota })
+    this.#enforcing = once(worker, 'exit')
   }
 
-  lift(): Promise<void> {
-    this.#isLifted = true
-    return this.#enforcing
+  /** Total CPU time of all the processes since the limit took effect. */
+  get usedMs(): number {
+    return Atomics.load(this.#quota.usedMs, 0)
   }
 
-  async #enforce(share: number): Promise<void> {
-    let [creditMs, polledAt, isStopped] = [0, performance.now(), false]
-    this.usedMs = await this.#used()
-    while (!this.#isLifted) {
-      await pause(pollMs)
-      const [usedMs, now] = [await this.#used(), performance.now()]
-      creditMs = Math.min(creditMs + share * (now - polledAt) - (usedMs - this.usedMs), share * periodMs)
-      this.usedMs = usedMs
-      polledAt = now
-      const isInDebt = creditMs < 0
-      if (isInDebt !== isStopped) this.#signal(isInDebt ? 'SIGSTOP' : 'SIGCONT')
-      isStopped = isInDebt
-    }
-    this.#signal('SIGCONT')
+  async lift(): Promise<void> {
+    Atomics.store(this.#quota.isLifted, 0, 1)
+    await this.#enforcing
   }
+}
 
-  async #used(): Promise<number> {
-    const ticks = await Promise.all(this.#nodes.map(({ child }) => ticksOf(child.pid as number)))
-    return tickMs * ticks.reduce<number>((sum, each) => sum + (each ?? 0), 0)
-  }
-
-  #signal(signal: NodeJS.Signals): void {
-    for (const node of this.#nodes) node.signal(signal)
-  }
+function sharedInteger(): Int32Array {
+  return new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
 }

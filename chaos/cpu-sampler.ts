@@ -90,8 +90,13 @@ async function busyTime(): Promise<number | undefined> {
 /** Returns the CPU time that a process has used, in clock ticks, or undefined if it is not available. */
 export async function ticksOf(pid: number): Promise<number | undefined> {
   const text = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => undefined)
-  const fields = text?.slice(text.lastIndexOf(')') + 2).split(' ')
-  return fields === undefined ? undefined : Number(fields[userField]) + Number(fields[userField + 1])
+  return text === undefined ? undefined : ticksIn(text)
+}
+
+/** Returns the CPU time in the text of /proc/PID/stat, in clock ticks. */
+export function ticksIn(stat: string): number {
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  return Number(fields[userField]) + Number(fields[userField + 1])
 }
 
 function rounded(cores: number): number {

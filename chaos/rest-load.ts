@@ -13,6 +13,9 @@ import { keyPath } from '@ringhold/sdk/protocol'
  */
 export type RequestCounts = Record<'served' | 'refused' | 'unanswered' | 'unsent', number>
 
+/** The result of an open-loop run. `medianMs` is the median latency of the served requests. */
+export type OfferResult = RequestCounts & { readonly medianMs: number }
+
 interface Connection {
   readonly socket: Socket
   received: string
@@ -55,36 +58,40 @@ export class RestLoad {
    * Starts requests at a fixed rate (open loop). Resolves once the last request has started. The promise in the result
    * resolves once all requests have completed.
    */
-  async offer(perSecond: number, seconds: number): Promise<{ readonly tally: Promise<RequestCounts> }> {
+  async offer(perSecond: number, seconds: number): Promise<{ readonly tally: Promise<OfferResult> }> {
     const tally = newCounts()
+    const latenciesMs: number[] = []
     const [begunMs, all] = [performance.now(), Math.ceil(perSecond * seconds)]
     const asked: Promise<unknown>[] = []
     for (let count = 0; count < all; ) {
       await pause(tickMs)
       const due = Math.min(all, Math.floor(((performance.now() - begunMs) * perSecond) / 1_000))
-      asked.push(Promise.all(Array.from({ length: due - count }, () => this.#request(tally))))
+      asked.push(Promise.all(Array.from({ length: due - count }, () => this.#request(tally, latenciesMs))))
       count = due
     }
-    return { tally: Promise.all(asked).then(() => tally) }
+    const medianMs = () => Math.round(Float64Array.from(latenciesMs).sort()[latenciesMs.length >> 1] ?? timeoutMs)
+    return { tally: Promise.all(asked).then(() => ({ ...tally, medianMs: medianMs() })) }
   }
 
   close(): void {
     for (const { all } of this.#pools) for (const { socket } of all) socket.destroy()
   }
 
-  async #request(tally: RequestCounts): Promise<void> {
+  async #request(tally: RequestCounts, latenciesMs?: number[]): Promise<void> {
     const pool = oneOf(this.#pools)
     const connection = pool.idle.pop() ?? (pool.all.size < connectionsMax ? open(pool) : undefined)
     if (connection === undefined) return void tally.unsent++
     const head = `${oneOf(this.#paths)} HTTP/1.1\r\nHost: ${pool.url.host}\r\n`
     const body = `Content-Type: text/plain\r\nContent-Length: ${value.length}\r\n\r\n${value}`
     connection.socket.write(Math.random() < 0.8 ? `GET ${head}\r\n` : `PUT ${head}${body}`)
+    const sentAt = performance.now()
     const timer = setTimeout(() => connection.socket.destroy(), timeoutMs)
     const outcome = await new Promise<keyof RequestCounts>((resolve) => {
       connection.end = resolve
     })
     clearTimeout(timer)
     tally[outcome]++
+    if (outcome === 'served') latenciesMs?.push(performance.now() - sentAt)
   }
 }
 
