@@ -155,8 +155,14 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/auth/audit': {
     'kinds of audit lines beyond the limit are counted as one kind': ['auth/audit#kindsMax'],
   },
-  'node/auth/overload': {
-    'requests are shed once the event loop stays behind, not for one pause': ['net/load-shedding#lateMsMax'],
+  'node/net/admission': {
+    'under overload the newest requests start first, and late ones are refused': ['net/admission#queuedMsMax'],
+    'a full queue starts its oldest request, or refuses it under overload': ['net/admission#queuedBytesMax'],
+  },
+  'node/net/backlog': {
+    'a backlog of abandoned connections is closed unread, and then clients can connect again': [
+      'net/accept-backlog#abandonedMax',
+    ],
   },
   'node/net/accept-burst': {
     'open connections keep half of the time, however many connections arrive': ['net/accept-burst#burstMsMax'],
@@ -511,7 +517,6 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
 /** Constants named `...Max` that divide work into batches, pace it, or describe an internal format. */
 export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'auth/authorizer': ['knownHostsMax'],
-  'net/load-shedding': ['acceptingMsMax'],
   'http/keys/batch': ['concurrencyMax'],
   'http/keys/value-sink': ['unpooledBytesMax'],
   'membership/name-conflict': ['attemptsMax'],

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { highestLimits, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, CommandView, highestLimits, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import type { Authorizer } from './auth/authorizer.ts'
 import { listableCaches } from './auth/listable-caches.ts'
@@ -34,11 +34,12 @@ import { UnsentReplies } from './http/keys/unsent-replies.ts'
 import { KeyWrites } from './http/keys/write.ts'
 import type { PeerMessage } from './membership/membership.ts'
 import type { RingOfView } from './membership/ring-of-view.ts'
+import { AcceptBacklog } from './net/accept-backlog.ts'
+import { Admission } from './net/admission.ts'
 import type { BufferPools } from './net/buffer-pools.ts'
 import { detectHangUp } from './net/connection-end.ts'
 import { ConnectionLimit } from './net/connection-limit.ts'
 import { type ListenerOptions, newListener } from './net/listener.ts'
-import { AcceptBacklog } from './net/load-shedding.ts'
 import type { OpenFiles } from './net/open-files.ts'
 import { commandLog, traceOf } from './net/traces.ts'
 import type { ClientList } from './observability/client-list.ts'
@@ -139,9 +140,17 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   const refusal = authorizer.refusal.bind(authorizer)
   const upgradeRefusal = (request: IncomingMessage) => connectionLimit.refuse(request.socket) ?? refusal(request)
   const offers = [commandsOffer({ streams, refusal: upgradeRefusal, handlerOf })]
+  const backlog = new AcceptBacklog(() => performance.now())
+  const admission = new Admission({ backlog, now: () => performance.now() })
+  const withRetryLimit = (command: ByteCommand, { socket }: IncomingMessage): ByteCommand => {
+    if (!admission.isOverloaded) return command
+    const view = CommandView.of(command)
+    view.caller = admission.impatientCaller(socket)
+    return view as ByteCommand
+  }
   const execute: RestExecute = (request, command, origin, sink) => {
     authorizer.authorize(request, command)
-    return executor.execute(command, origin, sink, httpClients.countCommand(request))
+    return executor.execute(withRetryLimit(command, request), origin, sink, httpClients.countCommand(request))
   }
   const keys = {
     self,
@@ -150,7 +159,6 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     order: new KeyOrder(),
   }
   const writes = new KeyWrites(keys)
-  const backlog = new AcceptBacklog(() => performance.now())
   const fastPath = new KeyReads({
     ...keys,
     backlog,
@@ -163,12 +171,20 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   })
   const whenRevoked = authorizer.whenRevoked.bind(authorizer)
   const { config } = node
-  const app = newListener({ self, logger, fastPath, refusal, connectionLimit, ...clientConnectionOptionsOf(node) })
+  const app = newListener({
+    self,
+    logger,
+    fastPath,
+    refusal,
+    admission,
+    connectionLimit,
+    ...clientConnectionOptionsOf(node),
+  })
   app.addHook('preClose', (done) => {
     streams.sendGoodbye()
     done()
   })
-  app.server.on('connection', () => backlog.accepted())
+  backlog.watch(app.server)
   // A write must not take effect after its client has abandoned it. If the request may have waited for a long time,
   // first check whether the client has closed the connection.
   app.addHook('preHandler', (request, _reply, done) => {
@@ -197,7 +213,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   })
   const executeAuthorized: BatchRouteOptions['execute'] = (request, command, origin) => {
     authorizer.authorize(request, command)
-    return executor.execute(command, origin, undefined, httpClients.countCommand(request))
+    return executor.execute(withRetryLimit(command, request), origin, undefined, httpClients.countCommand(request))
   }
   app.register(batchRoute, { self, execute: executeAuthorized, pool: pools.commands })
   app.register(fieldsRoute, { execute: executeAuthorized, order: keys.order })

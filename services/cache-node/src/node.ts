@@ -417,7 +417,6 @@ export class CacheNode {
     this.#stopWatching.push(this.#timer.every(clientTickMs, () => this.clients.tick()))
     this.#stopWatching.push(tickSlowLog(this.slowLog, this.#timer, this.clock))
     this.#stopWatching.push(this.#timer.every(sharingTickMs, () => this.scripts.sharing.tick()))
-    this.#stopWatching.push(this.authorizer.watch(this.#timer))
     for (const files of [this.certificates?.files, this.authorizer.files, this.#secretFile, this.cachesFile?.files])
       if (files !== undefined) this.#stopWatching.push(files.watch(this.#timer, logger))
     this.replicator.start()

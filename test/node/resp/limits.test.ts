@@ -102,10 +102,10 @@ test('PING and INFO show that a node cannot serve, unless it is fenced only brie
   t.strictSame(await client.all('GET none', 'PING'), [null, '+PONG'], 'a leaving node keeps serving its applications')
 })
 
-test('connections beyond the limits are refused, an overloaded node refuses no command, and INFO counts both', async (t) => {
+test('connections beyond the limits are refused, and INFO counts them', async (t) => {
   const logger = { warn: () => {} }
   const connectionLimit = new ConnectionLimit({ port: 'Redis', openFiles: node.openFiles, logger, connectionsMax: 1 })
-  const { port } = await listenerOn(t, node, { connectionLimit, overload: { tick: () => {}, sheds: () => true } })
+  const { port } = await listenerOn(t, node, { connectionLimit })
   const client = new RedisClient(t, port)
   t.match(await client.all('SET slowed 1', 'LPUSH a b'), [/OK/, /^-ERR unknown/])
   t.strictSame(await new RedisClient(t, port).raw(''), ['-ERR max number of clients reached'])

@@ -10,11 +10,8 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import { WatchedFiles } from '../config/watched-files.ts'
 import type { Notice } from '../http/admin/health-routes.ts'
-import { Overload, overloadTickMs } from '../net/load-shedding.ts'
 import { AccessTokenError } from '../net/problems.ts'
-import { LoopCounter } from '../net/time-slice.ts'
 import { quoted } from '../net/validation-errors.ts'
-import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { Audit } from './audit.ts'
 import { isForeign, isServed } from './hosts.ts'
 import { type AccessRequest, allowed, forbidden, type Principal, RateLimits, unrestricted } from './principal.ts'
@@ -45,11 +42,6 @@ interface CachedAuthentication {
 
 /** The most Host header values that are remembered as accepted, so that most requests skip the full check. */
 const knownHostsMax = 64
-/**
- * The error for requests that are shed under overload. One instance is shared, because an overloaded node rejects many
- * requests.
- */
-const overloaded = new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 1_000 })
 
 const noAccessNotice: Notice = {
   code: 'no-access-tokens',
@@ -64,7 +56,6 @@ export class Authorizer {
   readonly #names: Set<string>
   readonly #knownHosts = new Set<string>()
   readonly #known = new WeakMap<Socket, CachedAuthentication>()
-  readonly #overload = new Overload({ loop: new LoopCounter(), now: () => performance.now() })
   /** The callbacks to run when a principal is revoked. */
   readonly #revocationCallbacks = new Map<() => void, Principal>()
   #list: TokenList | undefined
@@ -96,12 +87,6 @@ export class Authorizer {
     return this.#list?.grantsNothing ? [noAccessNotice] : []
   }
 
-  /** Starts monitoring the event loop for overload. Returns a function that stops it. */
-  watch(timer: Pick<SharedTimer, 'every'>): () => void {
-    this.#overload.tick()
-    return timer.every(overloadTickMs, () => this.#overload.tick())
-  }
-
   /** Adds the host name of an advertised URL to the accepted names. */
   allowHostOf(url: string): void {
     this.#names.add(new URL(url).hostname.toLowerCase())
@@ -117,10 +102,9 @@ export class Authorizer {
     return () => this.#revocationCallbacks.delete(end)
   }
 
-  /** Returns the error that rejects a request before routing (overload, Host, Origin or access token), or undefined. */
+  /** Returns the error that rejects a request before routing (Host, Origin or access token), or undefined. */
   refusal(request: IncomingMessage): RingholdError | undefined {
     try {
-      if (isCacheRequest(request) && this.#overload.sheds()) throw overloaded
       this.#checkNames(request)
       this.principalOf(request)
       return undefined
@@ -192,14 +176,6 @@ export class Authorizer {
     if (!isServed(host, this.#names)) throw new RingholdError('RINGHOLD_WRONG_HOST')
     if (this.#knownHosts.size < knownHostsMax) this.#knownHosts.add(host)
   }
-}
-
-/**
- * Returns whether an overloaded node may reject this HTTP request. Binary protocol connections are exempt, because
- * backpressure already limits them.
- */
-function isCacheRequest({ url = '' }: IncomingMessage): boolean {
-  return url.startsWith('/v1/caches/')
 }
 
 function authenticate(list: TokenList, authorization: string | undefined): Principal | undefined {

@@ -8,6 +8,7 @@ import type { Socket, Server as TcpServer } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import Fastify, { type FastifyBaseLogger, type FastifyInstance, LogController } from 'fastify'
 import { acceptBurst } from './accept-burst.ts'
+import type { Admission, RequestHandler } from './admission.ts'
 import { beginReply, hasNewReply, lastReplyOf, repliesSent } from './connection-end.ts'
 import type { ConnectionLimit } from './connection-limit.ts'
 import {
@@ -41,6 +42,8 @@ export interface ListenerOptions {
    * Returns the error with which to reject a request before routing, or undefined to accept it. Default: accept all.
    */
   readonly refusal?: (request: IncomingMessage) => RingholdError | undefined
+  /** Queues cache requests under load. Default: every request starts at once. */
+  readonly admission?: Admission
   /** Limits the connections of the port. Default: no limit. */
   readonly connectionLimit?: ConnectionLimit
   /** Limits the connections per IP address. Default: no limit. */
@@ -83,6 +86,8 @@ const monitoringUrl = /^\/(livez|readyz|metrics)(\?|$)/
  * line and headers, so the router never rejects a key that Node.js has accepted.
  */
 const paramCharsMax = 16_384
+
+const overloadWarningEveryMs = 60_000
 
 /** Creates a Fastify instance with Ringhold's parsing rules, timeouts and error handling, but no routes. */
 export function newListener(options: ListenerOptions): FastifyInstance {
@@ -139,6 +144,7 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
     tls,
     self,
     refusal,
+    admission,
     connectionLimit,
     addressLimit,
     logger,
@@ -152,6 +158,10 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
     // Leave the check for a missing Host header to `checkHead`, because Node's own rejection has no JSON error body.
     requireHostHeader: false,
   }
+  const handler: RequestHandler = {
+    start: (response) => fastPath?.take(response.req, response) || routes(response.req, response),
+    refuse: overloadRefusal(options),
+  }
   const listener: RequestListener = (request, response) => {
     beginReply(response)
     log?.(request, response)
@@ -164,7 +174,8 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
     if (error !== undefined) {
       const { status, headers, body } = problemReply(error, self)
       response.writeHead(status, headers).end(body)
-    } else if (!fastPath?.take(request, response)) routes(request, response)
+    } else if (admission === undefined) handler.start(response)
+    else admission.enter(response, handler)
   }
   const server =
     tls === undefined
@@ -180,6 +191,24 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
   // Treat a request with an unknown Expect header like any other, so that `checkHead` rejects it with problem details.
   server.on('checkExpectation', (request, response) => server.emit('request', request, response))
   return server
+}
+
+/**
+ * Returns a function that answers a request with 503 and keeps its connection open. The reply is built only once,
+ * because an overloaded node sends it often.
+ */
+function overloadRefusal({ self, logger }: ListenerOptions): RequestHandler['refuse'] {
+  const detail = 'HTTP requests arrive faster than the node can serve them; send fewer, or add nodes or CPU'
+  const error = new RingholdError('RINGHOLD_OVERLOADED', { detail, retryAfterMs: 1_000 })
+  const { status, headers, body } = problemReply(error, self)
+  let [refusedTotal, warnAt] = [0, 0]
+  return (response) => {
+    response.writeHead(status, headers).end(body)
+    refusedTotal++
+    if (performance.now() < warnAt) return
+    warnAt = performance.now() + overloadWarningEveryMs
+    logger.warn({ refusedTotal }, detail)
+  }
 }
 
 /**

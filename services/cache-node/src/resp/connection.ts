@@ -11,7 +11,6 @@ import type { Authorizer } from '../auth/authorizer.ts'
 import type { Unreadiness } from '../http/admin/health-routes.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
-import type { Overload } from '../net/load-shedding.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
 import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
 import { free } from '../runtime/tuning/free.ts'
@@ -90,7 +89,6 @@ export interface Shared {
   readonly largeReplies: LargeReplies
   readonly arrivals: Arrivals
   readonly budget: InputBudget
-  readonly overload: Pick<Overload, 'sheds'>
   readonly loop: LoopCounter
   readonly timeouts: RespTimeouts
   readonly counters: { commands: number; errors: number }
@@ -356,17 +354,16 @@ export class Connection implements Caller, InputHolder, Watched {
   /** Executes requests until the input, the pipeline's capacity or the time slice runs out. */
   #run(): void {
     const pipeline = this.#pipeline
-    const { backend, overload } = this.#shared
+    const { backend, loop } = this.#shared
     const { now } = backend
     pipeline.now = now()
     this.#presence.observe(pipeline.now, !this.#isPaused && !this.hasGone)
     pipeline.advance()
     for (let parts = 1; (pipeline.hasCapacity() && this.#addPart()) || pipeline.advance(); parts++) {
-      // An overloaded node yields after each command or key, so that every connection still makes progress.
-      const isOverloaded = overload.sheds()
       const isLarge = this.#isMidRequest || this.#parsedBytes - this.#position >= largeRequestBytes
-      if (parts % partsBetweenChecks !== 0 && !isLarge && !isOverloaded) continue
-      this.#isSliceExhausted = isOverloaded || this.#slice.isExhausted(pipeline.now)
+      // A shortened time slice is checked after every command or key, because a few slow ones can use it up.
+      if (parts % partsBetweenChecks !== 0 && !isLarge && !loop.isCrowded) continue
+      this.#isSliceExhausted = this.#slice.isExhausted(pipeline.now)
       if (this.#isSliceExhausted) break
       pipeline.now = now()
     }

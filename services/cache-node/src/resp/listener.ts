@@ -9,7 +9,6 @@ import { acceptBurst } from '../net/accept-burst.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
 import type { ConnectionLimit } from '../net/connection-limit.ts'
 import { type AddressLimit, limitAddresses } from '../net/listener.ts'
-import { Overload, overloadTickMs } from '../net/load-shedding.ts'
 import { LoopCounter } from '../net/time-slice.ts'
 import type { TlsOptions } from '../net/tls-server.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
@@ -39,9 +38,8 @@ export interface RespListenerOptions {
   readonly connectionLimit: ConnectionLimit
   /** Limits the connections per IP address. Default: no limit. */
   readonly addressLimit?: AddressLimit | undefined
-  /** Only tests override the remaining options. */
+  /** Only tests override the timeouts. */
   readonly timeouts?: RespTimeouts
-  readonly overload?: Pick<Overload, 'tick' | 'sheds'>
 }
 
 /** The number of open connections, and counters since the start. */
@@ -59,12 +57,12 @@ export interface RespStats {
  * would otherwise stay open forever.
  */
 const keepAliveMs = 60_000
+const arrivalsTickMs = 100
 
 export class RespListener {
   readonly #options: RespListenerOptions
   readonly #server: Server
   readonly #shared: Shared
-  readonly #overload: Pick<Overload, 'tick' | 'sheds'>
   /** All accepted sockets, including those that have not finished the TLS handshake. */
   readonly #sockets = new Set<Socket>()
   readonly #connections = new Set<Connection>()
@@ -78,7 +76,6 @@ export class RespListener {
     const loop = new LoopCounter()
     const runId = randomBytes(20).toString('hex')
     this.#options = options
-    this.#overload = options.overload ?? new Overload({ loop, now: backend.now })
     this.#shared = {
       backend,
       authorizer,
@@ -89,7 +86,6 @@ export class RespListener {
       largeReplies: new LargeReplies(pools),
       arrivals: new Arrivals(backend),
       budget: new InputBudget(pools.commands.bytes / 2),
-      overload: this.#overload,
       counters: this.#counters,
       refusals: new Refusals(options.logger),
       unreadiness: options.unreadiness,
@@ -135,12 +131,8 @@ export class RespListener {
     await once(this.#server.listen(address), 'listening')
     // Accepting can fail, for example when the process runs out of file descriptors. The listener keeps working.
     this.#server.on('error', backend.onFault)
-    this.#overload.tick()
     this.#stopTasks = [
-      timer.every(overloadTickMs, () => {
-        this.#overload.tick()
-        this.#shared.arrivals.tick(backend.now())
-      }),
+      timer.every(arrivalsTickMs, () => this.#shared.arrivals.tick(backend.now())),
       // `setImmediate` lets pending input be read first, so that clients do not time out because this process was
       // paused.
       timer.every(this.#shared.timeouts.checkMs, () => setImmediate(() => this.#checkTimeouts())),

@@ -1,0 +1,179 @@
+import { once } from 'node:events'
+import type { ServerResponse } from 'node:http'
+import { type AddressInfo, connect } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { setImmediate as nextIteration } from 'node:timers/promises'
+import { pino } from 'pino'
+import { test } from 'tap'
+import {
+  Admission,
+  overloadedRetryMs,
+  queuedBytesMax,
+  queuedMsMax,
+  startsPerIteration,
+  startsWhileAccepting,
+} from '#node/net/admission.js'
+import { newListener } from '#node/net/listener.js'
+import { sliceMs } from '#node/net/time-slice.js'
+
+/** Numbers fake requests and records their fate in virtual time. No request ever finishes. */
+class Requests {
+  now = 0
+  startMs = sliceMs / 16
+  readonly backlog = { isLong: false }
+  readonly admission = new Admission({ backlog: this.backlog, now: () => this.now })
+  readonly started: number[] = []
+  readonly refused: number[] = []
+  #sent = 0
+
+  send(count: number, request: object = {}, response: object = {}): void {
+    for (const id of range(this.#sent, count)) {
+      const req = { url: '/v1/caches/a', headers: {}, rawHeaders: [], socket: { writable: true }, ...request }
+      this.admission.enter({ req, ...response } as unknown as ServerResponse, {
+        start: () => {
+          this.now += this.startMs
+          this.started.push(id)
+        },
+        refuse: () => this.refused.push(id),
+      })
+    }
+    this.#sent += count
+  }
+
+  /** Returns the requests that start at the end of this event-loop iteration. */
+  async next(): Promise<number[]> {
+    const { length } = this.started
+    await nextIteration()
+    return this.started.slice(length)
+  }
+
+  async drain(): Promise<void> {
+    while ((await this.next()).length > 0);
+  }
+}
+
+function range(from: number, length: number): number[] {
+  return Array.from({ length }, (_, at) => from + at)
+}
+
+async function overloaded(): Promise<Requests> {
+  const requests = new Requests()
+  requests.send(1_000)
+  requests.now += 200
+  await requests.next()
+  return requests
+}
+
+test('an iteration starts a limited number of requests, oldest first, and unfinished ones hold up nothing', async (t) => {
+  const requests = new Requests()
+  requests.send(200)
+  t.equal(requests.started.length, startsPerIteration)
+  await requests.next()
+  t.equal((await requests.next()).length, startsPerIteration)
+  requests.backlog.isLong = true
+  t.equal((await requests.next()).length, startsWhileAccepting)
+  requests.backlog.isLong = false
+  requests.startMs = 0
+  await requests.next()
+  t.strictSame(requests.started, range(0, 200), 'cheap requests may use a whole time slice')
+})
+
+test('under overload the newest requests start first, and late ones are refused', async (t) => {
+  const requests = await overloaded()
+  requests.send(2)
+  t.strictSame((await requests.next()).slice(0, 2), [1_001, 1_000])
+  t.strictSame(requests.refused, [])
+  requests.now += queuedMsMax
+  requests.send(1)
+  t.strictSame(await requests.next(), [1_002])
+  t.strictSame(
+    [...requests.started, ...requests.refused].sort((a, b) => a - b),
+    range(0, 1_003),
+  )
+  t.notOk(requests.admission.isOverloaded)
+})
+
+test('a standing queue that the node can serve in time starves no request, even after a pause', async (t) => {
+  const requests = new Requests()
+  requests.send(500)
+  for (let iteration = 0; iteration < 400; iteration++) {
+    if (iteration === 200) requests.now += 300
+    requests.send((await requests.next()).length)
+  }
+  await requests.drain()
+  t.strictSame(requests.refused, [])
+})
+
+test('deletes overtake other requests, but take only half of the starts', async (t) => {
+  const requests = await overloaded()
+  requests.send(100, { method: 'DELETE' })
+  requests.send(100)
+  const deletes = (await requests.next()).filter((id) => id >= 1_000 && id < 1_100)
+  t.equal(deletes.length, startsPerIteration / 2)
+  await requests.drain()
+})
+
+test('other routes and pipelined requests bypass the queue, and requests of gone clients are dropped', async (t) => {
+  const requests = await overloaded()
+  const [socket, gone] = [{ writable: true }, { writable: true }]
+  requests.send(1, { socket })
+  requests.send(1, { socket: gone })
+  for (const url of ['/readyz', '/v1/topology']) requests.send(1, { url })
+  requests.send(2, { socket }, { socket: null })
+  gone.writable = false
+  await requests.drain()
+  t.strictSame(
+    requests.started.filter((id) => id >= 1_000),
+    [1_002, 1_003, 1_000, 1_004, 1_005],
+  )
+})
+
+test('a full queue starts its oldest request, or refuses it under overload', async (t) => {
+  const bytes = 16_000
+  const fitting = Math.floor(queuedBytesMax / bytes)
+  for (const large of [
+    { headers: { 'content-length': String(bytes) } },
+    { headers: { 'transfer-encoding': 'chunked' } },
+    { rawHeaders: ['cookie', 'x'.repeat(bytes)] },
+  ]) {
+    const calm = new Requests()
+    calm.send(2 * fitting, large)
+    t.strictSame([calm.started.slice(0, fitting), calm.refused], [range(0, fitting), []])
+    const busy = await overloaded()
+    busy.send(2 * fitting, large)
+    t.ok(busy.refused.includes(1_000 + fitting))
+    await Promise.all([calm.drain(), busy.drain()])
+  }
+})
+
+test('the retries of a command end early only while the node is overloaded', async (t) => {
+  const requests = await overloaded()
+  const caller = requests.admission.impatientCaller({ destroyed: false })
+  t.notOk(caller.destroyed)
+  t.ok(requests.admission.impatientCaller({ destroyed: true }).destroyed)
+  requests.now += overloadedRetryMs
+  t.ok(caller.destroyed)
+  await requests.drain()
+  t.notOk(caller.destroyed)
+})
+
+test('a refused upload gets 503, is logged, and leaves its connection usable', async (t) => {
+  const requests = new Requests()
+  const log: string[] = []
+  const logger = pino({ level: 'warn' }, { write: (line) => log.push(line) })
+  const app = newListener({ self: 'n1', logger, admission: requests.admission })
+  app.get('/*', async () => 'served')
+  await app.listen({ host: '127.0.0.1', port: 0 })
+  t.teardown(() => app.close())
+  app.server.prependOnceListener('request', () => requests.send(startsPerIteration))
+  app.server.once('request', () => {
+    requests.now += queuedMsMax
+  })
+  const socket = connect((app.server.address() as AddressInfo).port, '127.0.0.1')
+  const body = 'x'.repeat(2 ** 20)
+  socket.write(`PUT /v1/caches/a HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n${body}`)
+  await once(socket, 'readable')
+  socket.write('GET /v1/caches/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')
+  t.match(await text(socket), /^HTTP\/1\.1 503 .*retry-after: 1.*RINGHOLD_OVERLOADED.*HTTP\/1\.1 200 .*served$/s)
+  t.match(log, [/"refusedTotal":1,.*faster than the node can serve/])
+})
