@@ -22,12 +22,13 @@ test('the everyday commands work on a fleet', async (t) => {
       const { caches } = await fleet.json<CacheTotals>(['caches'])
       t.strictSame(
         caches.map(({ name }) => name),
-        ['constructor', 'pages', 'sessions'],
+        ['constructor', 'pages', 'sessions', 'unknown'],
       )
       t.match(caches, [
         { keys: 1, hits: 1, misses: 3, hitRatio: 0.25 },
         { keys: 30 },
         { keys: 0, settings: settings.sessions },
+        { keys: 0, misses: 1, hitRatio: 0 },
       ])
       t.ok(Number(caches[1]?.bytes) >= 2 * 30 * 100, 'the bytes include replicas')
       t.match(await call('caches'), {
