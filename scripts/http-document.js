@@ -269,8 +269,14 @@ function valuesOf({ enum: values }) {
 function bodyOf(title, content = {}) {
   const [type, { schema } = {}] = Object.entries(content)[0] ?? []
   if (type === undefined) return ''
-  const text = type.endsWith('json') ? JSON.stringify(schema, withoutFormat, 1) : Object.keys(content).join(', ')
+  const text = type.endsWith('json') ? schemaTextOf(schema) : Object.keys(content).join(', ')
   return `<p>${title}</p><pre>${textOf(text)}</pre>`
+}
+
+/** Formats a schema as indented JSON, with each innermost object and array on one line. */
+function schemaTextOf(schema) {
+  const text = JSON.stringify(schema, withoutFormat, 1)
+  return text.replace(/\{[^{}]*\}|\[[^[\]{}]*\]/g, (leaf) => leaf.replace(/,\n */g, ', ').replace(/\n */g, ''))
 }
 
 function withoutFormat(name, value) {
