@@ -56,11 +56,13 @@ function range(from: number, length: number): number[] {
   return Array.from({ length }, (_, at) => from + at)
 }
 
+/** Sends 1,000 requests, which overload the node and use up the starts of the current iteration. */
 async function overloaded(): Promise<Requests> {
   const requests = new Requests()
-  requests.send(1_000)
+  requests.send(1_000 - startsPerIteration)
   requests.now += 200
   await requests.next()
+  requests.send(startsPerIteration)
   return requests
 }
 
@@ -80,12 +82,14 @@ test('an iteration starts a limited number of requests, oldest first, and unfini
 
 test('under overload the newest requests start first, and late ones are refused', async (t) => {
   const requests = await overloaded()
+  t.equal(requests.started.at(-1), 999)
   requests.send(2)
   t.strictSame((await requests.next()).slice(0, 2), [1_001, 1_000])
   t.strictSame(requests.refused, [])
   requests.now += queuedMsMax
   requests.send(1)
-  t.strictSame(await requests.next(), [1_002])
+  t.strictSame(await requests.next(), [])
+  t.equal(requests.started.at(-1), 1_002)
   t.strictSame(
     [...requests.started, ...requests.refused].sort((a, b) => a - b),
     range(0, 1_003),
@@ -107,6 +111,8 @@ test('a standing queue that the node can serve in time starves no request, even 
 test('deletes overtake other requests, but take only half of the starts', async (t) => {
   const requests = await overloaded()
   requests.send(100, { method: 'DELETE' })
+  requests.send(100)
+  await requests.next()
   requests.send(100)
   const deletes = (await requests.next()).filter((id) => id >= 1_000 && id < 1_100)
   t.equal(deletes.length, startsPerIteration / 2)

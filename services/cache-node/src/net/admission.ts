@@ -86,7 +86,7 @@ export class Admission {
     const isPipelined = response.socket === null
     if (isPipelined) this.#startQueuedOf(request.socket)
     if (isPipelined || !request.url?.startsWith('/v1/caches/')) handler.start(response)
-    else if (this.#queued.size > 0 || this.#started >= this.#startsAllowed) this.#add(response, handler)
+    else if (!this.#isNewestNext || this.#started >= this.#startsAllowed) this.#add(response, handler)
     else {
       this.#schedule()
       this.#started++
@@ -107,6 +107,11 @@ export class Admission {
         return socket.destroyed || isLate()
       },
     }
+  }
+
+  /** Whether a request that arrives now would be the next to leave the queue. */
+  get #isNewestNext(): boolean {
+    return this.isOverloaded ? this.#deletes.length === 0 : this.#queued.size === 0
   }
 
   get #startsAllowed(): number {
