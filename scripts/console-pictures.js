@@ -19,7 +19,7 @@ const useMs = 120_000
 const people = 3_000
 const bytesMax = 150_000
 /** The height of each picture in pixels. A picture is named after its view, except for the editor of the Keys view. */
-const heights = { overview: 880, ring: 880, caches: 420, keys: 880, editor: 830 }
+const heights = { overview: 880, ring: 880, caches: 460, misses: 880, memory: 880, keys: 800, editor: 830 }
 const caches = { sessions: { ttlMs: 1_800_000, memoryShare: 0.2 }, pages: { ttlMs: 30_000, valueBytesMax: 262_144 } }
 
 const state = mkdtempSync(join(tmpdir(), 'ringhold-pictures-'))
@@ -75,7 +75,10 @@ async function visit(cache, id) {
       { ttlMs: 3_600_000, tags: [`team:${id % 7}`] },
     )
   if (id % 10 === 0) await cache.cache('sessions').getOrSet(`session:${id}`, () => `signed in as ${key}`)
-  if (id % 10 === 1) await cache.cache('pages').getOrSet(`/profile/${id}`, () => '<p>Profile</p>'.repeat(300))
+  // A mistyped cache name gives the diagnosis something to find.
+  if (id % 100 === 20) await cache.cache('sesions').get(`session:${id}`)
+  if (id % 10 === 1)
+    await cache.cache('pages').getOrSet(`/profile/${id}`, () => '<p>Profile</p>'.repeat(200 + (id % 307)))
 }
 
 async function takePictures(url) {
@@ -89,6 +92,7 @@ async function takePictures(url) {
   for (const [name, height] of Object.entries(heights)) {
     const view = name === 'editor' ? 'keys' : name
     await page.evaluate(`location.hash = '${view}'`)
+    if (view === 'memory') await page.getByRole('button', { name: 'Scan' }).click()
     await page.waitForSelector('main tbody tr')
     await page.waitForSelector('#condition[data-level="good"]')
     if (view === 'ring') await page.fill('#ring-key', 'user:42')

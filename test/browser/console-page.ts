@@ -14,7 +14,7 @@ export function consoleOf(fleet: FleetUnderTest): string {
 
 export async function openView(page: Page, view: string): Promise<void> {
   await page.evaluate(`location.hash = '${view}'`)
-  await page.waitForSelector(`nav a[href="#${view}"][aria-current]`)
+  await page.waitForSelector(`nav a[href="#${view}"][aria-current=page]`)
 }
 
 export async function checkView(t: Test, page: Page, view: string): Promise<void> {

@@ -57,6 +57,7 @@ export function installFakeFeed({ nodes, everyMs }: { readonly nodes: number; re
           ring: `${updates}`,
           nodes: pictures,
           hotKeys: [],
+          notices: [],
           refusedCommands: [],
           condition,
         })

@@ -5,6 +5,7 @@
  *      GET /feed                   fleet status as server-sent events          fleet-feed.ts
  *      /v1/caches…, /v1/events     proxied to a node                           proxy.ts
  *      POST /entries/…             lists, reads and saves entries              entries.ts
+ *      POST /answers/…             misses, key sizes, slow log and clients     answers.ts
  *      POST /supervisor            forwarded to the supervisor (local fleets only)
  *      POST /token                 sets the access token that the console sends to the nodes
  */
@@ -19,8 +20,10 @@ import {
   RingholdError,
 } from '@ringhold/sdk/protocol'
 import { errorCodeOf } from '../exit-code.ts'
+import type { RequestOptions } from '../fleet/node-api.ts'
 import { currentTls } from '../fleet/tls.ts'
 import { withClient } from '../fleet/with-cache.ts'
+import { answers, type Question } from './answers.ts'
 import { type EntryEdit, listEntries, readEntry, saveEntry } from './entries.ts'
 import { type FeedOptions, FleetFeed } from './fleet-feed.ts'
 import { withoutContents } from './fleet-snapshot.ts'
@@ -42,8 +45,8 @@ const reconnectMs = 5_000
 const triesMax = 100
 /** Maximum size of a request that saves an entry. It fits the largest value in base64 or as escaped text. */
 const editBytesMax = 3 * highestLimits.valueBytesMax
-/** Timeout for reading or writing one entry. */
-const entryTimeoutMs = 10_000
+/** Timeout for reading or writing one entry, and for each node's part of an answer. */
+const requestTimeoutMs = 10_000
 
 export interface ConsoleOptions extends FeedOptions {
   /**
@@ -151,7 +154,7 @@ export class ConsoleServer {
         this.#keep(response)
         return handler === 'feed' ? this.#feedTo(response, hasKey) : await proxyEvents(request, response, this.#feed)
       }
-      reply = await this.#replyTo(request, route, hasKey)
+      reply = await (handler === 'answer' ? this.#gather(url, response) : this.#replyTo(request, route, hasKey))
     } catch (error) {
       reply = problemReply(error)
     }
@@ -209,6 +212,18 @@ export class ConsoleServer {
     throw noRoute(method, url.pathname)
   }
 
+  /** Gathers the fleet's answer to a question. It stops if the page disconnects, which ends an abandoned scan. */
+  async #gather({ pathname, searchParams }: URL, response: ServerResponse): Promise<Reply> {
+    const waiting = new AbortController()
+    response.on('close', () => waiting.abort())
+    const gather = answers[pathname.slice('/answers/'.length) as Question]
+    return jsonReply(await gather(this.#feed.urls, { ...this.#requestOptions, signal: waiting.signal }, searchParams))
+  }
+
+  get #requestOptions(): RequestOptions {
+    return { timeoutMs: requestTimeoutMs, token: this.#feed.token, addressMap: this.#options.addressMap }
+  }
+
   async #proxy(method: string, { pathname, search }: URL, body: Buffer): Promise<Reply> {
     const { token, urls } = this.#feed
     const answer = await proxyRequest({ method, path: pathname + search, body, token }, urls)
@@ -218,9 +233,7 @@ export class ConsoleServer {
   /** Connects a client for one request, so that it always has the current nodes and access token. */
   async #withCache(cache: unknown, use: (cache: Cache) => Promise<unknown>): Promise<Reply> {
     checkCacheName(cache)
-    const { token, urls } = this.#feed
-    const requestOptions = { timeoutMs: entryTimeoutMs, token, addressMap: this.#options.addressMap }
-    const access = { seeds: [...urls], requestOptions, tls: currentTls() }
+    const access = { seeds: [...this.#feed.urls], requestOptions: this.#requestOptions, tls: currentTls() }
     return jsonReply(await withClient(access, (client) => use(client.cache(cache))))
   }
 

@@ -19,6 +19,7 @@ import {
 } from '../fleet/node-api.ts'
 import { type Rates, ratesOf } from '../fleet/rates.ts'
 import { type Survey, surveyFleet } from '../fleet/survey.ts'
+import { EvictionWatch } from './eviction-watch.ts'
 import { type FleetSnapshot, metricsOf, type NodeMetrics, snapshotOf } from './fleet-snapshot.ts'
 import { type Latency, latencyOf, recordedBetween } from './latency.ts'
 
@@ -102,6 +103,7 @@ export class FleetFeed {
   #readings = new Map<string, readonly Reading[]>()
   #token: string | undefined
   #views = new Map<string, { readonly at: number; readonly view: Topology }>()
+  #evictions = new EvictionWatch()
   #last: FeedEvent | undefined
   #urls: readonly string[] = []
   #timer: NodeJS.Timeout | undefined
@@ -128,6 +130,7 @@ export class FleetFeed {
 
   set token(token: string | undefined) {
     this.#token = token
+    this.#evictions = new EvictionWatch()
     if (!this.#isWorking) this.#schedule(0)
   }
 
@@ -178,6 +181,9 @@ export class FleetFeed {
   async #fetchSnapshot(): Promise<FleetSnapshot> {
     const seeds = [...new Set([...this.#urls, ...this.#seeds()])].slice(0, seedsMax)
     const survey = this.#withRecentViews(await surveyFleet(seeds, this.#requestOptions))
+    // The snapshot does not wait for the misses. Without an open page, they are requested only to clear a notice.
+    if (this.#listeners.size > 0 || this.#evictions.caches.length > 0)
+      void this.#evictions.poll(seeds, this.#requestOptions)
     const measured = await this.#measure(survey)
     this.#urls = survey.members.flatMap((member) => (member.view ? addressOf(member, this.#requestOptions) : []))
     this.#sample(measured)
@@ -186,6 +192,7 @@ export class FleetFeed {
       survey,
       figures,
       [...measured.values()].map(({ stats }) => stats),
+      this.#evictions.caches,
     )
   }
 

@@ -5,6 +5,7 @@ import { agreementOf } from '../fleet/agreement.ts'
 import { type CacheTotals, cacheTotalsOf } from '../fleet/cache-totals.ts'
 import { type HotKey, hotKeysOf } from '../fleet/hot-keys.ts'
 import type { NodeStats } from '../fleet/node-api.ts'
+import { type FleetSettings, fleetSettingsOf } from '../fleet/node-settings.ts'
 import type { Rates } from '../fleet/rates.ts'
 import { type RefusedCommand, refusedCommandsOf } from '../fleet/refused-commands.ts'
 import { mergeMembers, type Survey, shownStatus, viewsOf } from '../fleet/survey.ts'
@@ -46,11 +47,20 @@ export interface FleetSnapshot {
   /** All nodes, sorted by name. */
   readonly nodes: readonly NodeSnapshot[]
   readonly condition: Condition
+  readonly notices: readonly Notice[]
   readonly refusedCommands: readonly RefusedCommand[]
   /** The most requested keys of the fleet. Empty for a page that may not see the names of caches and keys. */
   readonly hotKeys: readonly HotKey[]
   /** The totals of each cache. Absent for a page that may not see the names of caches and keys. */
   readonly contents?: CacheTotals
+  /** The state of the nodes' settings. Absent whenever `contents` is, because a refusal quotes the caches file. */
+  readonly settings?: FleetSettings
+}
+
+/** A finding for the headline, with the view that has its details. */
+export interface Notice {
+  readonly view: 'misses' | 'settings'
+  readonly text: string
 }
 
 /** The fleet's overall health, as a severity level and a one-line summary. */
@@ -76,11 +86,15 @@ export function metricsOf(
   }
 }
 
-/** Builds a fleet snapshot from the topology, the metrics and the latest statistics of each node. */
+/**
+ * Builds a fleet snapshot from the topology, the metrics and the latest statistics of each node, and the names of the
+ * caches that are short of memory.
+ */
 export function snapshotOf(
   survey: Survey,
   figures: ReadonlyMap<string, NodeMetrics>,
   stats: readonly NodeStats[],
+  shortOfMemory: readonly string[],
 ): FleetSnapshot {
   const views = viewsOf(survey)
   const { ringSeed, copies } = views[0] as Topology
@@ -98,7 +112,8 @@ export function snapshotOf(
   })
   const condition = conditionOf(nodes, copies, differences)
   const refusedCommands = refusedCommandsOf(stats)
-  const names = { hotKeys: hotKeysOf(stats), contents: cacheTotalsOf(stats) }
+  const settings = fleetSettingsOf(stats)
+  const names = { settings, hotKeys: hotKeysOf(stats), contents: cacheTotalsOf(stats) }
   return {
     fleet: survey.fleet,
     ringSeed,
@@ -106,17 +121,37 @@ export function snapshotOf(
     ...(ring !== undefined && { ring }),
     nodes,
     condition,
+    notices: noticesOf(shortOfMemory, settings),
     refusedCommands,
     ...names,
   }
 }
 
 /** Returns a snapshot without the names of caches and keys, which can be secrets such as session IDs. */
-export function withoutContents({ contents: _contents, ...snapshot }: FleetSnapshot): FleetSnapshot {
+export function withoutContents({
+  contents: _contents,
+  settings: _settings,
+  ...snapshot
+}: FleetSnapshot): FleetSnapshot {
   const nodes = snapshot.nodes.map((node) =>
     node.figures ? { ...node, figures: { ...node.figures, hotKeys: [] } } : node,
   )
-  return { ...snapshot, nodes, hotKeys: [] }
+  const notices = snapshot.notices.map((notice) => (notice.view === 'misses' ? evictionNotice('a cache') : notice))
+  return { ...snapshot, nodes, notices, hotKeys: [] }
+}
+
+/** Returns the notices about caches that are short of memory, and about a refused caches file. */
+export function noticesOf(shortOfMemory: readonly string[], { refusals }: FleetSettings): Notice[] {
+  const notices: Notice[] = []
+  const caches = shortOfMemory.map((name) => `“${name}”`)
+  if (caches.length > 0) notices.push(evictionNotice(`${caches.length === 1 ? 'cache' : 'caches'} ${listText(caches)}`))
+  const nodes = refusals.flatMap((refusal) => refusal.nodes)
+  if (nodes.length > 0) notices.push({ view: 'settings', text: `${listText(nodes)} refused the changed caches file.` })
+  return notices
+}
+
+function evictionNotice(caches: string): Notice {
+  return { view: 'misses', text: `Evictions cause at least a third of the recent misses in ${caches}.` }
 }
 
 /**
@@ -154,12 +189,16 @@ export function conditionOf(nodes: readonly NodeSnapshot[], copies: number, diff
   }
 }
 
-/** Maximum number of node names in the health summary. Further nodes are only counted. */
+/** Maximum number of names in a sentence of the headline. Further nodes or caches are only counted. */
 const namesMax = 3
 
 function subject(nodes: readonly NodeSnapshot[], one: string, many: string): string {
-  const names = nodes.slice(0, namesMax).map(({ name }) => name)
-  if (nodes.length > namesMax) names.push(`${nodes.length - namesMax} more`)
+  return `${listText(nodes.map(({ name }) => name))} ${nodes.length === 1 ? one : many}`
+}
+
+function listText(all: readonly string[]): string {
+  const names = all.slice(0, namesMax)
+  if (all.length > namesMax) names.push(`${all.length - namesMax} more`)
   const last = names.pop()
-  return `${names.length > 0 ? `${names.join(', ')} and ` : ''}${last} ${nodes.length === 1 ? one : many}`
+  return `${names.length > 0 ? `${names.join(', ')} and ` : ''}${last}`
 }

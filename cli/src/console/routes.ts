@@ -12,7 +12,18 @@ import { RingholdError } from '@ringhold/sdk/protocol'
  */
 export type Access = 'public' | 'read' | 'change'
 
-export type Handler = 'feed' | 'events' | 'proxy' | 'batch' | 'list' | 'read' | 'save' | 'token' | 'supervisor' | 'file'
+export type Handler =
+  | 'feed'
+  | 'events'
+  | 'proxy'
+  | 'batch'
+  | 'list'
+  | 'read'
+  | 'save'
+  | 'answer'
+  | 'token'
+  | 'supervisor'
+  | 'file'
 
 /** The proxied routes all return JSON and never a raw stored value, which a browser might render as HTML. */
 const routes: readonly (readonly [method: string, path: RegExp, Handler, Access])[] = [
@@ -26,6 +37,8 @@ const routes: readonly (readonly [method: string, path: RegExp, Handler, Access]
   ['POST', /^\/entries\/list$/, 'list', 'read'],
   ['POST', /^\/entries\/read$/, 'read', 'read'],
   ['POST', /^\/entries\/save$/, 'save', 'change'],
+  // With POST, browsers always send the Origin header, so that another site cannot start a scan.
+  ['POST', /^\/answers\/(misses|memory|slowlog|clients)$/, 'answer', 'read'],
   ['POST', /^\/token$/, 'token', 'change'],
   ['POST', /^\/supervisor$/, 'supervisor', 'change'],
   ['GET', /^\/(?!v1\/)/, 'file', 'public'],

@@ -134,6 +134,11 @@ test('changes require the console key and the same origin; reads need no key', a
     ['POST', '/supervisor', { body: { action: 'kill' }, headers: key }, 200],
     ['POST', '/supervisor', { body: null, headers: key }, 400],
     ['POST', '/supervisor', { body: { action: 'variables' }, headers: key }, 400],
+    ['POST', '/answers/memory', {}, 200],
+    ['GET', '/answers/memory', {}, 404],
+    ['POST', '/answers/constructor', {}, 404],
+    ['POST', '/answers/misses?cache=a%20b', {}, 400],
+    ['POST', '/answers/clients?sort=name', {}, 400],
     ['POST', '/token', { body: 'a token', headers: key }, 400],
     ['GET', '/v1/caches/default/keys/a', {}, 404],
   ]
@@ -201,7 +206,10 @@ test('if the nodes require an access token, the console asks for one, and reads 
   t.equal((await send('POST', batch, { body: get, headers: key })).status, 200)
   for (const path of ['/v1/events', '/v1/caches', '/v1/caches/default/keys', '/v1/caches/default/count?key=wrong'])
     t.equal((await send('GET', path)).status, 403, path)
-  for (const path of ['/entries/list', '/entries/read'])
+  const answers = ['misses', 'memory', 'slowlog', 'clients'].map((question) => `/answers/${question}`)
+  for (const path of answers)
+    t.equal((await send('POST', path, { headers: key })).status, path.endsWith('clients') ? 403 : 200, path)
+  for (const path of ['/entries/list', '/entries/read', ...answers])
     t.equal((await send('POST', path, { body: {} })).status, 403, path)
 
   const client = await Ringhold.connect({ nodes: [nodeUrl], token, cache: 'private-cache', timeoutMs: 20_000 })

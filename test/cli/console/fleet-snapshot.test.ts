@@ -1,5 +1,6 @@
 import { test } from 'tap'
-import { conditionOf, type NodeSnapshot } from '#cli/console/fleet-snapshot.js'
+import { conditionOf, type NodeSnapshot, noticesOf, withoutContents } from '#cli/console/fleet-snapshot.js'
+import { fleetSettingsOf } from '#cli/fleet/node-settings.js'
 
 const idle = {
   hits: 0,
@@ -55,4 +56,15 @@ test('the health summary describes the most severe condition', async (t) => {
   ]
   for (const [nodes, level, text] of rows) t.match(conditionOf(nodes, 2, []), { level, text })
   t.match(conditionOf([a, b], 2, ['the rings differ: 1 at a; 2 at b']), { level: 'busy', text: /the rings differ/ })
+})
+
+test('the headline names at most three caches, and none for a page that may not see them', async (t) => {
+  const settings = fleetSettingsOf([{ node: 'a', memoryBytesMax: 1, cachesFile: { refusal: 'private text' } }])
+  const notices = noticesOf(['private', 'b', 'c', 'd', 'e'], settings)
+  t.match(notices, [{ text: /in caches “private”, “b”, “c” and 2 more\.$/ }, { text: /^a refused/ }])
+  const rest = { fleet: 'f', ringSeed: 0, copies: 2, nodes: [], refusedCommands: [], hotKeys: [] }
+  const shown = withoutContents({ ...rest, condition: conditionOf([], 2, []), notices, settings })
+  t.match(shown.notices, [{ text: /in a cache\.$/ }, { text: /^a refused/ }])
+  t.notMatch(JSON.stringify(shown), 'private')
+  t.strictSame(noticesOf([], fleetSettingsOf([])), [])
 })

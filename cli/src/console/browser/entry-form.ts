@@ -6,9 +6,9 @@ import { el, field } from './elements.ts'
 import type { Live } from './live.ts'
 import { StatusLine } from './status-line.ts'
 
-/** Formats an entry's remaining TTL. */
+/** Formats a duration roughly, such as an entry's remaining TTL. */
 export function timeText(ms: number | undefined): string {
-  if (ms === undefined) return 'none'
+  if (ms === undefined || ms === Number.POSITIVE_INFINITY) return 'none'
   for (const [unit, size] of units) if (ms >= 2 * size) return `${Math.round(ms / size)} ${unit}`
   return `${Math.ceil(ms / 1000)} s`
 }

@@ -70,9 +70,7 @@ export function events(): Component<FleetSnapshot> {
   }
   return {
     element: el('section', {}, el('h2', {}, 'Events, newest first'), status.element, lines),
-    update: ({ contents }) => {
-      if (contents === undefined)
-        return status.show('To see the events, open the full URL that was printed when the console started.')
+    update: () => {
       const isClosed = feed === undefined || feed.readyState === EventSource.CLOSED
       if (isClosed && performance.now() - openedAt > retryMs) open()
     },

@@ -15,9 +15,9 @@ export function keyButton(name: string, click: () => void): HTMLElement {
   return el('button', { type: 'button', class: 'plain key', title: text, click }, text)
 }
 
-/** Creates a button that opens a cache, a prefix or a key in the Keys view. */
+/** Creates a button that opens a cache or a key in the Keys view. */
 export function keysLink(live: Live, wanted: Wanted): HTMLElement {
-  return keyButton(wanted.key ?? wanted.prefix ?? wanted.cache, () => {
+  return keyButton(wanted.key ?? wanted.cache, () => {
     live.wanted = wanted
     location.hash = 'keys'
   })

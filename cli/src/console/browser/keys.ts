@@ -125,7 +125,7 @@ export function keys(live: Live): Component<FleetSnapshot> {
       if (wanted) {
         live.wanted = undefined
         cache.value = wanted.cache
-        pattern.value = searchTextOf(wanted.key ?? wanted.prefix ?? '')
+        pattern.value = searchTextOf(wanted.key ?? '')
         if (wanted.key !== undefined) void form.open(wanted.cache, wanted.key)
       }
       find()
@@ -135,7 +135,6 @@ export function keys(live: Live): Component<FleetSnapshot> {
 }
 
 function entryTable(live: Live, form: EntryForm): Table<Row> {
-  const forever = Number.POSITIVE_INFINITY
   return new Table<Row>({
     label: 'Keys',
     class: 'entries',
@@ -151,8 +150,8 @@ function entryTable(live: Live, form: EntryForm): Table<Row> {
       numberColumn('Size', ({ bytes }) => bytes, bytesText, 'slim'),
       numberColumn(
         'TTL',
-        ({ ttlMs = forever, problem }) => (problem === undefined ? ttlMs : undefined),
-        (ms) => timeText(ms === forever ? undefined : ms),
+        ({ ttlMs = Number.POSITIVE_INFINITY, problem }) => (problem === undefined ? ttlMs : undefined),
+        timeText,
         'slim optional',
       ),
       textColumn('Tags', ({ tags = [] }) => visibleText(tags.join(', ')), 'optional'),

@@ -13,11 +13,10 @@ const keyName = 'ringhold-console-key'
 
 type DataOf<Type extends FeedEvent['type']> = Extract<FeedEvent, { type: Type }>['data']
 
-/** A cache to open in the Keys view, optionally with a key or a prefix. */
+/** A cache to open in the Keys view, optionally with a key. */
 export interface Wanted {
   readonly cache: string
   readonly key?: string
-  readonly prefix?: string
 }
 
 export class Live {
@@ -89,7 +88,8 @@ export class Live {
     signal?.throwIfAborted()
     const answer = text === '' ? undefined : JSON.parse(text)
     if (response.ok) return answer as T
-    throw new Error((answer as { detail?: string } | undefined)?.detail ?? response.statusText)
+    const { title, detail = response.statusText } = (answer ?? {}) as { title?: string; detail?: string }
+    throw new Error(title === undefined || title === detail ? detail : `${title}: ${detail}`)
   }
 
   /** Deletes keys in one batch. Rejects with the first failure. */

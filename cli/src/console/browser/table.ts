@@ -1,5 +1,5 @@
 /** The console's tables. A click on a column's title sorts by it, and only the first rows of a long list are drawn. */
-import { countText } from '../../output/format.ts'
+import { countText, percentText } from '../../output/format.ts'
 import { type Component, el, KeyedList, setText } from './elements.ts'
 
 /** The number of rows that a table draws at first, and that its button adds. */
@@ -36,6 +36,16 @@ export function numberColumn<T>(
     setText(cell, number === undefined ? '–' : format(number))
   }
   return { title, class: `number ${classes}`, value, isDescending: true, update }
+}
+
+/** Returns a column that shows a fraction as a percentage with a bar. */
+export function shareColumn<T>(title: string, value: (item: T) => number | undefined, classes = ''): Column<T> {
+  const column = numberColumn(title, value, percentText, `share ${classes}`)
+  const update = (cell: HTMLElement, item: T) => {
+    column.update?.(cell, item)
+    cell.style.setProperty('--share', `${100 * (value(item) ?? 0)}%`)
+  }
+  return { ...column, update }
 }
 
 export interface TableOptions<T> {
