@@ -47,6 +47,7 @@ const isAbsent = ['get k', /KEY_NOT_FOUND/] as const
 const table: Readonly<Record<string, Row>> = {
   up: { words: '--nodes 1 --no-console --no-resp --data FILE', writes: 'file', failing: '--data FILE/absent' },
   console: { prints: /Console: http/, failing: '--port 0' },
+  restart: { before: ['set k NAME'], prints: /Restarted 1 node/, proof: ['get k', /^NAME$/] },
   add: { words: '--name NAME', proof: ['members', /NAME +alive/] },
   kill: { words: '1', before: ['start 1'], proof: ['members', /node-1 +dead/] },
   stop: { words: '1', before: ['start 1'], proof: ['members', /node-1 +left/] },
@@ -127,7 +128,7 @@ export async function checkFailsClosed(t: Test, command: string, closed: Stream)
   const scene = new Scene(t, command)
   const { port } = await fleetPorts()
   if (command === 'restore') scene.writeBackup()
-  const run = await scene.start(command, `${failing} --seeds 127.0.0.1:${port} --timeout 100ms`)
+  const run = await scene.start(command, `${failing} ${seedsOption(command, `127.0.0.1:${port}`)} --timeout 100ms`)
   run.child[closed]?.destroy()
   const { code } = await run.ended
   t.ok([1, 2, 4].includes(code), `a failing ${command} with ${closed} closed`, { code })
@@ -140,18 +141,29 @@ export async function checkFailsClosed(t: Test, command: string, closed: Stream)
 export async function checkSignal(t: Test, command: string, signal: Signal, isProcess1 = false): Promise<void> {
   const scene = new Scene(t, command)
   const { seed, isWaiting } = await scene.stall(command)
-  const words = `${table[command]?.words ?? ''} --seeds ${seed} --timeout 1h`
+  const words = `${table[command]?.words ?? ''} ${seedsOption(command, seed)} --timeout 1h`
   const run = await scene.start(command, words, undefined, isProcess1 ? asProcess1 : [])
   const isEndless = command === 'up' || command === 'console'
   await until(() => (isEndless ? /Press Ctrl-C/.test(run.output.stdout) : isWaiting()), `${command} is at work`)
   const { pid } = run.child
-  process.kill(Number(isProcess1 ? readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8') : pid), signal)
+  const target = Number(isProcess1 ? readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8') : pid)
+  process.kill(target, signal)
+  // `restart` finishes its current step unless it gets a second signal. One that comes too soon counts as a duplicate.
+  if (command === 'restart') {
+    await until(() => /again to exit/.test(run.output.stderr), 'restart has noticed the signal')
+    await until(() => run.child.exitCode !== null || !process.kill(target, 'SIGINT'), 'restart has exited')
+  }
   const { code, stderr } = await run.ended
-  const expected = isEndless || command === 'top' ? 0 : command === 'backup' ? 1 : 128 + constants.signals[signal]
+  const expected = isEndless ? 0 : ({ top: 0, backup: 1, restart: 4 }[command] ?? 128 + constants.signals[signal])
   t.equal(code, expected, `${command} with ${signal}${isProcess1 ? ' as process 1' : ''}`, { stderr })
   const files = readdirSync(scene.folder).filter((name) => name.startsWith('file'))
   if (command === 'up') t.strictSame(files, ['file'], 'up has saved its entries')
   if (command === 'backup') t.strictSame(files, [], 'backup leaves no file')
+}
+
+/** Returns the option that names a node. `restart` takes none, because it manages only the local fleet. */
+function seedsOption(command: string, seed: string): string {
+  return command === 'restart' ? '' : `--seeds ${seed}`
 }
 
 /** The working directory and the ports of one run. */
@@ -204,7 +216,7 @@ class Scene {
     const node = silent().listen(0, '127.0.0.1')
     const servers = [node]
     await once(node, 'listening')
-    if (['add', 'kill', 'start', 'stop'].includes(command))
+    if (['add', 'kill', 'restart', 'start', 'stop'].includes(command))
       servers.push(silent().listen(new StateFolder(this.#env).socketPath))
     this.#t.teardown(() => {
       for (const socket of sockets) socket.destroy()
