@@ -79,3 +79,13 @@ test('a client that does not read is first by unread bytes, and CLIENT LIST show
     '-ERR syntax error',
   ])
 })
+
+test('CLIENT INFO has exactly the fields of Redis 7.2, because some clients reject any others', async (t) => {
+  const node = await addNode(t, [], 'n1', { respPort: 0 })
+  const info = String(await new RedisClient(t, node.respPort).one('CLIENT INFO'))
+  t.equal(
+    info.replace(/=\S*/g, ''),
+    'id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem multi-mem rbs rbp obl oll ' +
+      'omem tot-mem events cmd user redir resp lib-name lib-ver\n',
+  )
+})

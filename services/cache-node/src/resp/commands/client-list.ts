@@ -20,7 +20,8 @@ export const clientListCommands: readonly Command[] = [
     name: 'info',
     arity: 2,
     summary: 'Describes this connection.',
-    run: ({ client }) => new Verbatim(lineOf(client.record, client)),
+    // Ringhold's own fields are left out, because go-redis 9.7 rejects this reply if it has an unknown field.
+    run: ({ client }) => new Verbatim(`${redisFieldsOf(client.record, client)}\n`),
   },
   { name: 'list', arity: -2, summary: 'Describes the connections of this node.', run: sliced(list) },
 ]
@@ -92,7 +93,7 @@ function* chunksOf(viewer: ClientState, ids: ReadonlySet<number> | undefined): G
   for (const record of clients.values()) {
     if (record.id > lastId) break
     if (ids?.has(record.id) === false) continue
-    const line = lineOf(record, viewer)
+    const line = `${redisFieldsOf(record, viewer)} ${addedFieldsOf(record, viewer)}\n`
     lines.push(line)
     bytes += line.length
     if (bytes < chunkBytes) continue
@@ -102,19 +103,32 @@ function* chunksOf(viewer: ClientState, ids: ReadonlySet<number> | undefined): G
   yield lines.join('')
 }
 
-/** Returns the fields of Redis 7.2 and then Ringhold's own. Parsers require even those that are always 0 here. */
-function lineOf(record: ClientRecord, viewer: ClientState): string {
+/** Returns the fields of Redis 7.2. Parsers require even those that are always 0 here. */
+function redisFieldsOf(record: ClientRecord, viewer: ClientState): string {
   const { id, address, localAddress, name, accessToken = 'default', lastCommand = 'NULL', unreadBytes, redis } = record
-  const { cache = '', protocol = 2, queuedCommands = -1, libraryName = '', libraryVersion = '' } = redis ?? {}
+  const { protocol = 2, queuedCommands = -1, libraryName = '', libraryVersion = '' } = redis ?? {}
   const now = viewer.backend.now()
-  const shownCache = record === viewer.record || viewer.access.allows({ type: 'get', cache }) ? cache : ''
+  const shownCache = shownCacheOf(record, viewer)
   return (
     `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${fieldOf(name)} ` +
     `age=${Math.floor((now - record.openedAt) / 1_000)} idle=${Math.floor(record.idleMs(now) / 1_000)} ` +
     `flags=${queuedCommands < 0 ? 'N' : 'x'} db=${Math.max(0, databases.indexOf(shownCache))} sub=0 psub=0 ssub=0 ` +
     `multi=${queuedCommands} qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=${unreadBytes} ` +
     `tot-mem=${unreadBytes} events=${unreadBytes > 0 ? 'rw' : 'r'} cmd=${lastCommand} user=${accessToken} redir=-1 ` +
-    `resp=${protocol} lib-name=${libraryName} lib-ver=${libraryVersion} tot-cmds=${record.commands} ` +
-    `interface=${record.interface} cache=${shownCache} cmds-per-sec=${record.commandsPerSecond(now)}\n`
+    `resp=${protocol} lib-name=${libraryName} lib-ver=${libraryVersion}`
   )
+}
+
+/** Returns the fields that Redis 7.2 does not have. */
+function addedFieldsOf(record: ClientRecord, viewer: ClientState): string {
+  return (
+    `tot-cmds=${record.commands} interface=${record.interface} cache=${shownCacheOf(record, viewer)} ` +
+    `cmds-per-sec=${record.commandsPerSecond(viewer.backend.now())}`
+  )
+}
+
+/** Returns the connection's selected cache, or an empty string if the viewer may not see it. */
+function shownCacheOf(record: ClientRecord, viewer: ClientState): string {
+  const cache = record.redis?.cache ?? ''
+  return record === viewer.record || viewer.access.allows({ type: 'get', cache }) ? cache : ''
 }
