@@ -12,6 +12,7 @@ import { fileURLToPath } from 'node:url'
 import type { Test } from 'tap'
 import { BackupWriter } from '#cli/backup/backup-writer.js'
 import { StateFolder } from '#cli/local-fleet/state-folder.js'
+import { freePorts } from '#support/free-ports.js'
 import { plainNode } from '#support/plain-node.js'
 import { until } from '#support/until.js'
 import { called, type FleetUnderTest, fleetPorts, stateFolder } from './ringhold.ts'
@@ -126,7 +127,7 @@ export async function checkClosed(t: Test, fleet: FleetUnderTest, command: strin
 export async function checkFailsClosed(t: Test, command: string, closed: Stream): Promise<void> {
   const { words = '', failing = words } = table[command] as Row
   const scene = new Scene(t, command)
-  const { port } = await fleetPorts()
+  const [port] = await freePorts(1)
   if (command === 'restore') scene.writeBackup()
   const run = await scene.start(command, `${failing} ${seedsOption(command, `127.0.0.1:${port}`)} --timeout 100ms`)
   run.child[closed]?.destroy()
@@ -187,7 +188,8 @@ class Scene {
   }
 
   async start(command: string, line: string, state = this.folder, wrapper: readonly string[] = []) {
-    const { port, peerPort } = await fleetPorts()
+    // Ports stay reserved until the process exits, and there are too few for every run of the table.
+    const { port, peerPort } = command === 'up' || command === 'console' ? await fleetPorts() : { port: 0, peerPort: 0 }
     this.#port = port
     const ports = { up: `--port ${port} --peer-port ${peerPort}`, console: `--port ${port}` }[command] ?? ''
     const [program = '', ...words] = [...wrapper, ...cli, ...this.words(`${command} ${ports} ${line}`)]
