@@ -56,7 +56,7 @@ export const capabilities = {
   orderedRefusals: 16_384,
   /**
    * Peers accept batches of forwarded commands, and programs that run atomically on one key. They can also reject a
-   * delayed write whose key has changed meanwhile.
+   * delayed write whose key has changed meanwhile, and fill a joining node before it enters the ring.
    */
   operations: 32_768,
 } as const

@@ -342,7 +342,7 @@ export function peerListener(node: PeerPortParts, logger: FastifyBaseLogger): Li
 
 function healthOf(node: HealthParts): HealthOptions {
   return {
-    unreadiness: () => unreadinessOf(node),
+    unreadiness: () => unreadinessOf(node) ?? (node.isReplicated ? undefined : 'joining'),
     warnings: () => node.warnings,
     notices: () => node.authorizer.notices.map((notice) => ({ ...notice, node: node.config.name })),
   }

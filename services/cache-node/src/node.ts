@@ -1,7 +1,7 @@
 /**
  * One cache node. This file wires the store, membership, replication and listeners together, and runs the lifecycle:
  *
- *      start   listen on all ports ─► join ─► claim tokens ─► ready
+ *      start   listen on all ports ─► find the fleet ─► fill ─► enter the ring ─► claim tokens ─► ready
  *      stop    leave ─► hand over ─► drain ─► depart ─► closed
  *
  * The node listens before it joins, so nodes that start at the same time find each other in any order.
@@ -200,7 +200,11 @@ export class CacheNode {
       memory: this.#pool,
       operate: (program, entry, { now, wallMs }) =>
         operate(program, entry, { now, wallMs, peers: this.replicator }, this.scripts),
-      settings: { dedupWritesMax: dedupWritesFor(config.memoryBytesMax), hedgeAfterMs: config.hedgeAfterMs },
+      settings: {
+        dedupWritesMax: dedupWritesFor(config.memoryBytesMax),
+        hedgeAfterMs: config.hedgeAfterMs,
+        leaveTimeoutMs: config.leaveTimeoutMs,
+      },
     })
     this.#secretFile = watchSecretFile(config.secretFile, this.#keyring)
     this.replicator = new Replicator({
@@ -217,6 +221,7 @@ export class CacheNode {
       view: () => this.view,
       onRingSuspect: (peerUrl) => this.#gossiper?.suspectRing(peerUrl),
       onSilent: (member) => this.#gossiper?.probeSilent(member),
+      onFilled: () => this.#gossiper?.enterRing(),
       onInvalidated: (cache, isOfTag) => this.#observer.invalidated(cache, isOfTag),
     })
     this.executor = new Executor({
@@ -323,6 +328,16 @@ export class CacheNode {
     return this.#hasClaimed
   }
 
+  /** Whether the node answers commands without delay. While it is being filled, it forwards them. */
+  get isServing(): boolean {
+    return this.#engine.hasFollowed || this.hasClaimed
+  }
+
+  /** Whether the node's ring tokens have been fully replicated since it started, so that another node may restart. */
+  get isReplicated(): boolean {
+    return this.hasClaimed && this.#engine.hasFirstCopies
+  }
+
   /** The HTTP server on the client port. */
   get clientServer(): Server {
     return this.#clients.app.server
@@ -389,6 +404,7 @@ export class CacheNode {
       fleet: { name: fleet, copies },
       seeds: config.seeds.filter((seed) => seed !== urls.peer),
       joinTimeoutMs,
+      defersEntry: true,
       random: Math.random,
       settings: { outageMsMax: defaultReplicationSettings.tombstoneGraceMs / 2, ...membershipSettings },
     })
@@ -404,6 +420,7 @@ export class CacheNode {
       clock: this.clock,
       events: {
         onView: () => this.#viewChanged(),
+        onFleetFound: () => this.replicator.fill(() => this.rings.including(this.view, name)),
         onWake: () => this.replicator.woke(),
         onUnresponsive: (member, since) => this.replicator.unresponsive(member, since),
         onDropEntries: (why) => this.#dropEntries(why),

@@ -52,7 +52,8 @@ export interface StatsSource extends StoreSource {
 export interface ReadinessSource {
   readonly self: Member | undefined
   readonly clock: NodeClock
-  readonly hasClaimed: boolean
+  readonly isServing: boolean
+  readonly isReplicated: boolean
   readiness(now: number): Readiness
 }
 
@@ -206,5 +207,5 @@ export function unreadinessOf(node: ReadinessSource): Unreadiness {
   if (readiness !== 'yes') return readiness
   const status = node.self?.status
   if (status === 'leaving' || status === 'left') return 'leaving'
-  return node.hasClaimed ? undefined : 'joining'
+  return node.isServing ? undefined : 'joining'
 }

@@ -39,6 +39,7 @@ function replicatorOf(t: Test) {
     settings: { tickIntervalMs: 20, idleTickIntervalMs: 100 },
     view: () => new Map(),
     onSilent: () => {},
+    onFilled: () => {},
     onRingSuspect: () => {},
     onInvalidated: () => {},
   })

@@ -63,8 +63,8 @@ test('when too many writes wait for replicas, sets are refused and deletes still
 })
 
 test('an old value does not return during a sync when the table of fetched keys is full', async (t) => {
-  const settings = { fetchedBytesMax: 0, pullBytesPerSecond: 1_000, pageBytesMax: 1_000 }
-  const peers = new Peers({ names: ['a'], copies: 1, settings })
+  const settings = { fetchedBytesMax: 0, pageBytesMax: 250 }
+  const peers = new Peers({ names: ['a'], copies: 1, pageLatencyMs: 80, settings })
   const keys = Array.from({ length: 400 }, (_, at) => `key-${at}`)
   peers.claim()
   for (const key of keys) peers.put('a', key, { version: 10 })

@@ -44,6 +44,8 @@ export interface Node {
 }
 
 export interface PeersOptions {
+  /** The one-way latency of requests for pages of entries. A high value keeps a sync in progress. */
+  readonly pageLatencyMs?: number
   readonly names: readonly string[]
   readonly copies?: number
   readonly settings?: Partial<ReplicationSettings>
@@ -61,7 +63,8 @@ export interface Sent {
 export class Peers {
   now = 1_000
   /** Returns the one-way latency of a request and of its reply. */
-  latencyMsOf: (request: PeerRequest) => number = () => 1
+  latencyMsOf: (request: PeerRequest) => number = ({ type }) =>
+    type === 'pull' ? (this.#options.pageLatencyMs ?? 1) : 1
   /** Every request delivered so far, with its reply. */
   readonly sent: Sent[] = []
   readonly nodes = new Map<string, Node>()

@@ -16,15 +16,6 @@ test('a timeout grows after a late reply, up to a maximum factor, and later retu
   t.equal(roundTrips.stretched(1_000, 4, 60_000), 1_000, 'a minute later')
 })
 
-test('whether a reply counts as quick depends on the round-trip time of writes', async (t) => {
-  const roundTrips = new RoundTrips()
-  t.equal(roundTrips.isQuick(10), true)
-  t.equal(roundTrips.isQuick(200), false)
-  for (let count = 0; count < 50; count++) roundTrips.noteWrite(100)
-  t.equal(roundTrips.isQuick(200), true)
-  t.equal(roundTrips.isQuick(1_000), false)
-})
-
 test("a plain HTTP client's command gets more time while peers reply late, up to a maximum factor", async (t) => {
   const roundTrips = new RoundTrips()
   const context = { now: 0, settings: defaultReplicationSettings }

@@ -8,6 +8,7 @@ import { dataParts, type PartsFactory } from '#node/replication/data-parts.js'
 const nothing = () => {}
 
 export const stubParts: PartsFactory = (dependencies) => ({
+  ...dataParts(dependencies),
   sync: {
     claimed: nothing,
     addFallbackSource: nothing,
@@ -16,6 +17,7 @@ export const stubParts: PartsFactory = (dependencies) => ({
     dropped: nothing,
     ringChanged: nothing,
     tick: nothing,
+    isCopying: false,
     entriesLeft: 0,
     pulledEntries: 0,
     pulledBytesPerSecond: 0,
@@ -29,5 +31,4 @@ export const stubParts: PartsFactory = (dependencies) => ({
   },
   strays: { tick: nothing, tokens: 0, entries: 0 },
   evictions: { tick: nothing, notifyOverwrite: nothing, isQuiet: true, hasEvictedAsReplica: false },
-  peerRequests: dataParts(dependencies).peerRequests,
 })

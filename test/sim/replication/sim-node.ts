@@ -119,6 +119,7 @@ export class SimNode implements Server {
       fleet,
       seeds: world.seeds.filter((url) => url !== this.url),
       joinTimeoutMs: 60_000,
+      defersEntry: true,
       settings: membershipSettings(plan),
       random,
     })
@@ -418,6 +419,7 @@ export class SimNode implements Server {
         this.#gossipAnswers.get(effect.requestId)?.(effect.message)
         this.#gossipAnswers.delete(effect.requestId)
       } else if (effect.type === 'view') this.#viewChanged()
+      else if (effect.type === 'found-fleet') this.#fill()
       else if (effect.type === 'woke') this.#perform(this.engine.woke(this.#moment))
       else if (effect.type === 'unresponsive') this.#unresponsive(effect.member, effect.since)
       else if (effect.type === 'drop-entries') this.#dropEverything()
@@ -453,6 +455,10 @@ export class SimNode implements Server {
     this.#world.viewChanged(this)
   }
 
+  #fill(): void {
+    this.#perform(this.engine.fill(() => this.#rings.including(this.membership.view, this.name), this.#moment))
+  }
+
   #unresponsive(member: string, since: number): void {
     this.#world.count('unresponsive')
     this.#perform(this.engine.unresponsive(member, since, this.#moment))
@@ -473,6 +479,8 @@ export class SimNode implements Server {
       if (effect.type === 'request') this.#ask(effect)
       else if (effect.type === 'reply') this.#answer(effect)
       else if (effect.type === 'probe') this.#gossip(this.membership.probeSilent(effect.member, this.localNow))
+      else if (effect.type === 'filled') this.#gossip(this.membership.enterRing(this.localNow))
+      else if (effect.type === 'rest') this.#rest(effect)
       else if (effect.type === 'drain') this.#later(0.01, () => this.#perform(this.engine.drained(true, this.#moment)))
       else if (effect.type === 'suspect-ring') {
         const url = this.member(effect.member)?.urls.peer
@@ -481,6 +489,11 @@ export class SimNode implements Server {
     }
     this.#isPerforming = false
     if (this.#isIdle && !this.engine.isIdle) this.#tickLater()
+  }
+
+  #rest({ ms, step }: Extract<ReplicationEffect, { type: 'rest' }>): void {
+    this.#world.count('rest')
+    this.#later(ms, () => this.#perform(this.engine.rested(step, this.#moment)))
   }
 
   #ask({ id, to, envelope, request }: Extract<ReplicationEffect, { type: 'request' }>): void {

@@ -50,6 +50,7 @@ export class MembershipCore {
   readonly effects: MembershipEffect[] = []
   /** Counts of suspicions, deaths and refutations that this node has observed since it started. */
   readonly detectorCounts: DetectorCounts = { suspicions: 0, deaths: 0, refutations: 0 }
+  hasFoundFleet = false
   /** This node's own heartbeat counter. */
   heartbeat = 1
   /** The name of the node that sent the message being processed, or an empty string if there is no such message. */
@@ -74,6 +75,11 @@ export class MembershipCore {
 
   get self(): Member {
     return this.memberList.self
+  }
+
+  /** Whether this node is still looking for a fleet through its seeds. */
+  get isSearching(): boolean {
+    return this.self.status === 'joining' && !this.hasFoundFleet
   }
 
   /** The number of members that have neither died nor left, including this node. */

@@ -26,7 +26,7 @@
  * The class does no I/O. Time and randomness are passed in, and the caller (`Gossiper`) performs the returned effects.
  */
 import { AwakeClock, type Member, type View } from '@ringhold/sdk/membership'
-import { type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
+import { type ErrorCode, isOnRing, RingholdError } from '@ringhold/sdk/protocol'
 import { type DetectorCounts, MembershipCore } from './core.ts'
 import { Detector } from './detector.ts'
 import { Disseminator } from './dissemination.ts'
@@ -65,6 +65,8 @@ export interface MembershipOptions {
   readonly seeds: readonly string[]
   /** How long the node looks for other nodes before it starts a fleet by itself, in milliseconds. Default: 15,000. */
   readonly joinTimeoutMs?: number
+  /** Whether a node that finds a running fleet stays off the ring until `enterRing()` is called. Default: false. */
+  readonly defersEntry?: boolean
   readonly settings?: Partial<MembershipSettings>
   /** Returns a random number in [0, 1). */
   readonly random: () => number
@@ -75,6 +77,7 @@ export class Membership {
   readonly #builder: MessageBuilder
   readonly #seedUrls: readonly string[]
   readonly #joinTimeoutMs: number
+  readonly #defersEntry: boolean
   readonly #messages: MessageHandler
   readonly #ownRecord: OwnRecord
   readonly #disseminator: Disseminator
@@ -106,7 +109,15 @@ export class Membership {
    * Throws a TypeError if the settings contradict each other, or if peers would reject the node's name, URLs or fleet
    * as invalid.
    */
-  constructor({ self, fleet, seeds, joinTimeoutMs = 15_000, settings, random }: MembershipOptions) {
+  constructor({
+    self,
+    fleet,
+    seeds,
+    joinTimeoutMs = 15_000,
+    defersEntry = false,
+    settings,
+    random,
+  }: MembershipOptions) {
     const { name, urls, zone, weight, instance } = self
     const record: Member = { name, urls, incarnation: 1, status: 'joining', zone, weight, instance }
     const core = new MembershipCore({ self: record, fleet, settings: settingsOf(settings), random })
@@ -120,6 +131,7 @@ export class Membership {
     this.#builder = builder
     this.#seedUrls = seeds
     this.#joinTimeoutMs = joinTimeoutMs
+    this.#defersEntry = defersEntry
     this.#clock = new AwakeClock(0, awakeTickIntervals * core.settings.tickIntervalMs)
     this.#fence = new Fence(0, core.settings.fenceAfterMs)
     this.#pushPull = new PushPull(core, builder)
@@ -161,7 +173,7 @@ export class Membership {
         this.#stop('RINGHOLD_NAME_TAKEN', `a node named ${name} is already running at ${rival.urls.peer}`),
       won: (rival) => {
         this.#ownRecord.update({ incarnation: Math.max(core.self.incarnation, rival.incarnation + 1) })
-        if (this.#hasSyncedWithSeed) this.#joined()
+        if (this.#hasSyncedWithSeed) this.#endSearch()
       },
     })
   }
@@ -197,7 +209,7 @@ export class Membership {
     return this.#handle(now, () => {
       this.#startedAt = this.#core.awake
       this.#seeds.begin(this.#seedUrls)
-      if (this.#seeds.isEmpty) this.#joined()
+      if (this.#seeds.isEmpty) this.#endSearch()
       else this.#seeds.tick()
     })
   }
@@ -211,7 +223,7 @@ export class Membership {
       core.exchanges.tick(core.awake)
       if (core.self.status === 'left') return
       this.#seeds.tick()
-      if (core.self.status === 'joining') return this.#awaitSeeds()
+      if (core.isSearching) return this.#awaitSeeds()
       this.#disseminator.tick()
       this.#detector.tick()
       this.#pushPull.tick()
@@ -238,7 +250,7 @@ export class Membership {
     return this.#handle(now, () => {
       const outdated = this.#messages.merge(message)
       const { self, effects } = this.#core
-      if (self.status === 'joining' && message.from.name !== self.name) this.#seeds.addExtraSeed(message.from.urls.peer)
+      if (this.#core.isSearching && message.from.name !== self.name) this.#seeds.addExtraSeed(message.from.urls.peer)
       if (message.type === 'probe') return this.#indirectProber.handle(requestId, message)
       const answer = message.page
         ? this.#builder.replyPage(message.from.name, message.page.after)
@@ -311,6 +323,14 @@ export class Membership {
     return this.#handle(now, () => this.#pushPull.hint(peerUrl))
   }
 
+  /** Puts this node on the ring, after a 'found-fleet' effect. Does nothing if the node has begun to leave. */
+  enterRing(now: number): MembershipEffect[] {
+    return this.#handle(now, () => {
+      this.#enterRing()
+      this.#disseminator.broadcastNow()
+    })
+  }
+
   /**
    * Announces a graceful leave: the node is removed from the ring but still serves requests. Call `departed()` before
    * the process exits.
@@ -355,7 +375,7 @@ export class Membership {
   #currentServingState(): 'yes' | 'joining' | 'fenced' | 'fleet' {
     const { self, liveCount } = this.#core
     if (this.#stopped || self.status === 'left') return 'fenced'
-    if (self.status === 'joining') return 'joining'
+    if (this.#core.isSearching) return 'joining'
     // A node with live peers ('fleet') must stop serving after a pause, until a peer has replied. A node without live
     // peers can always serve, because no other node can have declared it dead.
     return liveCount > 1 ? 'fleet' : 'yes'
@@ -390,26 +410,37 @@ export class Membership {
 
   #onSyncedWithSeed(): void {
     this.#hasSyncedWithSeed = true
-    if (!this.#nameConflict.running) this.#joined()
+    if (!this.#nameConflict.running) this.#endSearch()
   }
 
-  #joined(): void {
-    if (this.self.status !== 'joining') return
-    this.#ownRecord.update({ status: 'alive' })
-    this.#core.effects.push({ type: 'joined' })
+  #endSearch(): void {
+    const core = this.#core
+    if (!core.isSearching) return
+    core.hasFoundFleet = true
+    if (this.#defersEntry && [...this.view.values()].some(({ status }) => isOnRing(status))) {
+      this.#noteView()
+      this.#disseminator.broadcastNow()
+      core.effects.push({ type: 'found-fleet' })
+    } else this.#enterRing()
     this.#pushPull.begin()
   }
 
+  #enterRing(): void {
+    if (this.self.status !== 'joining') return
+    this.#ownRecord.update({ status: 'alive' })
+    this.#core.effects.push({ type: 'joined' })
+  }
+
   #awaitSeeds(): void {
-    if (this.#seeds.isEmpty) this.#joined()
-    if (this.#hasSyncedWithSeed || this.self.status !== 'joining') return
+    if (this.#seeds.isEmpty) this.#endSearch()
+    if (this.#hasSyncedWithSeed || !this.#core.isSearching) return
     const { awake, settings } = this.#core
     const waitMs = this.#seeds.leadOnlyToSelf ? settings.aloneAfterMs : this.#joinTimeoutMs
-    if (awake - this.#startedAt >= Math.min(waitMs, this.#joinTimeoutMs)) this.#joined()
+    if (awake - this.#startedAt >= Math.min(waitMs, this.#joinTimeoutMs)) this.#endSearch()
   }
 
   #refusedBySeed(url: string, code: ErrorCode, detail: string): void {
-    if (this.self.status === 'joining' && code === 'RINGHOLD_WRONG_FLEET') this.#stop(code, `${url}: ${detail}`)
+    if (this.#core.isSearching && code === 'RINGHOLD_WRONG_FLEET') this.#stop(code, `${url}: ${detail}`)
     else this.#core.log('warn', `seed ${url} rejected this node: ${detail}`, { seed: url, code })
   }
 

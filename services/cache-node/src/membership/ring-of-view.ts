@@ -31,18 +31,23 @@ export class RingOfView {
 
   /** Updates the ring for a new view of the members, and returns true if the ring changed. */
   update(view: View): boolean {
+    const before = this.ring
+    this.ring = this.including(view)
+    if (this.ring.checksum !== before.checksum) return true
+    this.ring = before
+    return false
+  }
+
+  /** Returns the ring of a view, with a member added that is not on it yet. */
+  including(view: View, joining?: string): Ring {
     const members = [...view.values()]
-      .filter(({ status }) => isOnRing(status))
+      .filter(({ name, status }) => isOnRing(status) || name === joining)
       .map(({ name, zone, weight }) => ({ name, zone, weight }))
       .sort((a, b) => (a.name < b.name ? -1 : 1))
     const basis = JSON.stringify(members)
-    const known = this.#rings.get(basis)
-    if (known !== undefined && known === this.ring) return false
-    const ring = known ?? this.#ringOf({ members, seed: this.#seed, copies: this.#copies })
-    const isNew = ring.checksum !== this.ring.checksum
-    this.ring = ring
+    const ring = this.#rings.get(basis) ?? this.#ringOf({ members, seed: this.#seed, copies: this.#copies })
     this.#remember(basis, ring)
-    return isNew
+    return ring
   }
 
   /** Caches a ring as the most recently used one, and evicts the least recently used ring if the cache is full. */

@@ -163,9 +163,9 @@ export class Seeds {
   }
 
   #tryLater(tried: Pick<SeedAddress, 'dueAt' | 'pauseMs'>): void {
-    const { awake, settings, self, liveCount } = this.#core
+    const { awake, settings, isSearching, liveCount } = this.#core
     tried.dueAt = awake + tried.pauseMs
-    if (self.status === 'joining') return
+    if (isSearching) return
     tried.pauseMs = Math.min(liveCount === 1 ? settings.aloneRetryMs : settings.reconnectMs, 2 * tried.pauseMs)
   }
 
@@ -175,8 +175,8 @@ export class Seeds {
    * group may take it over.
    */
   #canSkip(address: SeedAddress): boolean {
-    const { memberList, self, settings, awake, liveCount } = this.#core
-    if (self.status === 'joining') return false
+    const { memberList, isSearching, settings, awake, liveCount } = this.#core
+    if (isSearching) return false
     const { url, answeredBy, triedAt = awake } = address
     const visitMs = pushPullIntervalMs(settings, liveCount) * this.#addresses.size
     const isKnown = answeredBy !== undefined && memberList.livePeer(answeredBy.name) !== undefined

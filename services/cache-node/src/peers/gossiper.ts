@@ -29,6 +29,8 @@ export interface GossipCounters extends Traffic {
 export interface GossipEvents {
   /** Called when the member list has changed. */
   readonly onView: () => void
+  /** Called when this node has found a running fleet. It stays off the ring until `enterRing()` is called. */
+  readonly onFleetFound: () => void
   /** Called when the process resumes from a pause. Other nodes may have taken over its ring tokens. */
   readonly onWake: () => void
   /** Called when a member has not replied to any of the probes that were sent at the time `since`. */
@@ -100,6 +102,10 @@ export class Gossiper {
     return joined
   }
 
+  enterRing(): void {
+    this.#perform(this.#options.membership.enterRing(this.#now()))
+  }
+
   /** Handles a peer's request. Exactly one response is sent, either immediately or later. */
   receive(requestId: number, message: PeerMessage): void {
     this.#perform(this.#options.membership.receive(requestId, message, this.#now()))
@@ -146,6 +152,7 @@ export class Gossiper {
       else if (effect.type === 'look-up') void this.#lookUp(effect.host)
       else if (effect.type === 'reply') answer(effect.requestId, effect.message)
       else if (effect.type === 'view') events.onView()
+      else if (effect.type === 'found-fleet') events.onFleetFound()
       else if (effect.type === 'woke') events.onWake()
       else if (effect.type === 'unresponsive') events.onUnresponsive(effect.member, effect.since)
       else if (effect.type === 'missed') clock.skip(effect.ms)

@@ -94,7 +94,7 @@ export function replicationProtocol({
 /** Returns the bits of the optional protocol features that a peer must support to understand a request, or 0. */
 function neededCapabilities(request: PeerRequest): number {
   const isOperation = request.type === 'command' && operationOf(request.command) !== undefined
-  return isOperation || request.type === 'commands' ? capabilities.operations : 0
+  return isOperation || request.type === 'commands' || request.type === 'follow' ? capabilities.operations : 0
 }
 
 /** The fleet and the name of the node that a connection is intended for. */

@@ -10,6 +10,7 @@
  */
 import { isGone, type View } from '@ringhold/sdk/membership'
 import type { Limits } from '@ringhold/sdk/protocol'
+import type { Ring } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import type { ReplicationEffect } from '../replication/context.ts'
@@ -46,6 +47,8 @@ export interface ReplicatorOptions {
   readonly onRingSuspect: (peerUrl: string) => void
   /** Called with the name of a member that has left requests unanswered, and should be probed. */
   readonly onSilent: (member: string) => void
+  /** Called when this joining node has been filled, and may enter the ring. */
+  readonly onFilled: () => void
   /** Called when a whole cache, or all entries with a tag, were invalidated. */
   readonly onInvalidated: (cache: string, isOfTag: boolean) => void
 }
@@ -71,6 +74,7 @@ export class Replicator {
   #isScheduled = false
   #batchTimer: NodeJS.Timeout | undefined
   #nextTick: NodeJS.Timeout | undefined
+  #restTimer: NodeJS.Timeout | undefined
   /** True while the replication engine has no work. It is then ticked only every `idleTickIntervalMs`. */
   #isIdle = false
   #stopTicks = () => {}
@@ -151,6 +155,11 @@ export class Replicator {
     return undefined
   }
 
+  /** Starts to fill this joining node with the entries that it will own in the future ring. */
+  fill(futureRing: () => Ring): void {
+    this.#perform(this.#options.engine.fill(futureRing, this.#moment()))
+  }
+
   woke(): void {
     this.#perform(this.#options.engine.woke(this.#moment()))
   }
@@ -173,6 +182,7 @@ export class Replicator {
   close(): void {
     this.#isClosed = true
     clearTimeout(this.#batchTimer)
+    clearTimeout(this.#restTimer)
     clearTimeout(this.#nextTick)
     this.#stopTicks()
     this.#stopLinkTicks()
@@ -236,6 +246,16 @@ export class Replicator {
         // Let the peer requests that are already waiting in sockets be read first. The event loop polls all sockets
         // once between two nested `setImmediate` callbacks.
         setImmediate(() => setImmediate(() => this.#drained()))
+        break
+      case 'rest':
+        clearTimeout(this.#restTimer)
+        this.#restTimer = setTimeout(
+          () => this.#perform(this.#options.engine.rested(effect.step, this.#moment())),
+          effect.ms,
+        )
+        break
+      case 'filled':
+        this.#options.onFilled()
         break
       case 'invalidated':
         onInvalidated(effect.cache, effect.isOfTag)

@@ -5,7 +5,7 @@
 
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
-import { Ring } from '@ringhold/sdk/ring'
+import { Ring, tokenCount } from '@ringhold/sdk/ring'
 import { SlowLog } from '../observability/slow-log.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import { type KeyLocation, type ReadTarget, type ReplicatedStore, rangeOf } from '../store/store.ts'
@@ -56,6 +56,8 @@ export class ReplicationContext {
   /** The time of the input being processed. `now` is monotonic, and `wallMs` is Unix time in milliseconds. */
   now = 0
   wallMs = 0
+  /** Whether clients are sending this node more than a few commands per second (see background-work.ts). */
+  isBusy = false
   #forwardingClient = 0
   #forwardedSequence = 0
 
@@ -83,7 +85,17 @@ export class ReplicationContext {
   }
 
   get envelope(): PeerEnvelope {
-    return { from: this.self, incarnation: this.incarnation, clock: this.clock.last }
+    return { from: this.self, incarnation: this.incarnation, clock: this.clock.last, isBusy: this.isBusy }
+  }
+
+  /** Whether this node has yet to enter the ring. Its entries are then those of a fill, and no peer may rely on them. */
+  get isJoining(): boolean {
+    return this.view.get(this.self)?.status === 'joining'
+  }
+
+  get isStoreEmpty(): boolean {
+    for (let token = 0; token < tokenCount; token++) if (this.store.digest(token).entries > 0) return false
+    return true
   }
 
   /** Advances the hybrid logical clock past a version or timestamp received from another node. */
@@ -159,6 +171,10 @@ export type ReplicationEffect =
   | { readonly type: 'probe'; readonly member: string }
   /** Pass the peer requests that have already reached this machine to `receive()`, and then call `drained()`. */
   | { readonly type: 'drain' }
+  /** Call `rested(step)` after this time, because the next tick could come much later. */
+  | { readonly type: 'rest'; readonly ms: number; readonly step: number }
+  /** Let this joining node enter the ring, because its fill has ended. */
+  | { readonly type: 'filled' }
   /** Report that a whole cache, or all entries with a tag, were invalidated. */
   | { readonly type: 'invalidated'; readonly cache: string; readonly isOfTag: boolean }
   | {

@@ -3,6 +3,10 @@
 import { Differences } from './anti-entropy/differences.ts'
 import { PeerRequestHandler } from './anti-entropy/peer-request-handler.ts'
 import { Repair } from './anti-entropy/repair.ts'
+import { heapMemory, type RecordMemory } from './commands/replica-logs.ts'
+import { Fill } from './joining/fill.ts'
+import { FirstCopies } from './joining/first-copies.ts'
+import { Followers } from './joining/followers.ts'
 import type { Ownership } from './ownership/ownership.ts'
 import { EvictionNotices } from './rebalance/evictions.ts'
 import { FetchedKeys, PullFilter } from './rebalance/pull-filter.ts'
@@ -23,18 +27,29 @@ export interface DataParts {
   readonly strays: Pick<Strays, 'tick' | 'tokens' | 'entries'>
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite' | 'tick' | 'isQuiet' | 'hasEvictedAsReplica'>
   readonly peerRequests: PeerRequestHandler
+  readonly followers: Followers
+  readonly fill: Fill
+  readonly firstCopies: FirstCopies
 }
 
 export type PartsFactory = (
   shared: SharedParts & { readonly ownership: Ownership; readonly progress: ReplicaProgress },
+  memory?: RecordMemory,
 ) => DataParts
 
 /** Creates the rebalancing and anti-entropy components of one node. */
-export const dataParts: PartsFactory = (shared) => {
+export const dataParts: PartsFactory = (shared, memory = heapMemory) => {
   const { settings, store, now } = shared.context
-  const applier = new RecordApplier({ ...shared, onNewerRecord: (token) => repair.receivedRecords(token) })
+  const followers = new Followers({ ...shared, memory })
+  const applier = new RecordApplier({
+    ...shared,
+    onNewerRecord: (token) => {
+      repair.receivedRecords(token)
+      followers.receivedRecord(token)
+    },
+  })
   const differences = new Differences(shared)
-  const evictions = new EvictionNotices({ ...shared, formerOwnersOf: (token) => sync.formerOwnersOf(token) })
+  const evictions = new EvictionNotices({ ...shared, followers, formerOwnersOf: (token) => sync.formerOwnersOf(token) })
   const fetched = new FetchedKeys({ ...settings, storeBytes: store.stats(now).bytesMax })
   const pullFilter = new PullFilter({ ...shared, differences, evictions, fetched })
   const pulls = new Pulls({
@@ -54,5 +69,7 @@ export const dataParts: PartsFactory = (shared) => {
   const repair: Repair = new Repair({ ...shared, pulls, differences })
   const strays = new Strays({ ...shared, applier })
   const peerRequests = new PeerRequestHandler({ ...shared, pulls, repair, differences, pullFilter })
-  return { sync, repair, strays, evictions, peerRequests }
+  const firstCopies = new FirstCopies({ ...shared, pulls, applier })
+  const fill = new Fill({ ...shared, pulls, applier, onEnd: (filled) => filled && firstCopies.begin(filled) })
+  return { sync, repair, strays, evictions, peerRequests, followers, fill, firstCopies }
 }

@@ -8,6 +8,7 @@
  *      receive ─► Claims, PeerRequestHandler, store         requests from peers
  *      requestCompleted ─► PeerRpc                          replies from peers
  *      viewChanged ─► Claims ─► TokenSync ─► Repair, Strays token ownership and rebalancing
+ *      fill ─► Fill ─► Followers on the peers                copying to a node before it enters the ring
  *
  * The engine is a state machine without timers or sockets. Each input carries the current time and returns effects for
  * the I/O layer to perform.
@@ -23,6 +24,7 @@ import { type LocalScanRequest, Scan, type ScanPage, type ScanRequest } from '..
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import type { ReplicatedStore } from '../store/store.ts'
 import type { Watches } from '../watches/watches.ts'
+import type { BackgroundWork } from './background-work.ts'
 import { answerBytesMax, BatchExecution } from './commands/batch-execution.ts'
 import { type CommandCallback, type CommandResult, DeferredResult, HIT_IN_SINK } from './commands/command-result.ts'
 import { ForwardBatches } from './commands/forward-batches.ts'
@@ -57,6 +59,7 @@ import { defaultReplicationSettings, type ReplicationSettings } from './settings
 import { sharedParts } from './shared-parts.ts'
 import { type ReplicationStatus, replicationStatus } from './status.ts'
 import type { TokenSet } from './token-set.ts'
+import { Urgency } from './urgency.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest, RpcResult, TokenDigest } from './wire/messages.ts'
 
 /**
@@ -101,6 +104,8 @@ const bufferedRecordsMax = 64
 export class ReplicationEngine {
   readonly #context: ReplicationContext
   readonly #rpc: PeerRpc
+  readonly #background: BackgroundWork
+  readonly #urgency: Urgency
   readonly #peers: PeerStates
   readonly #completeness: Completeness
   readonly #progress: ReplicaProgress
@@ -144,8 +149,8 @@ export class ReplicationEngine {
     const { context } = base
     const ownership = new Ownership(base)
     const shared = { ...base, ownership, progress: new ReplicaProgress({ context, ownership }), counters, readiness }
-    const data = parts(shared)
-    const { sync, repair, evictions } = data
+    const data = parts(shared, memory)
+    const { sync, repair, evictions, followers } = data
     const waiting = new WaitingCommands(shared)
     const invalidator = new Invalidator(shared)
     const claims = new Claims({ ...shared, sync, invalidator })
@@ -154,13 +159,15 @@ export class ReplicationEngine {
     const replicas = new ReplicaLogs({ ...shared, hints, memory })
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
     const operations = new Operations({ ...shared, operate: options.operate })
-    const writes = new Writes({ ...shared, replicas, operations, evictions, permits, resume })
+    const writes = new Writes({ ...shared, replicas, operations, evictions, followers, permits, resume })
     const retries = new Retries({ ...shared, replicas })
     const execution = new LocalExecution({ ...shared, writes, operations, retries, waiting })
     const replicaReads = new ReplicaReads({ ...shared, execution, evictions })
     const hedges = new HedgedForwards({ ...shared, waiting, replicaReads })
     this.#context = context
     this.#rpc = shared.rpc
+    this.#background = shared.background
+    this.#urgency = new Urgency(context, sync, fleet.copies)
     this.#peers = shared.peers
     this.#completeness = shared.completeness
     this.#progress = shared.progress
@@ -212,6 +219,16 @@ export class ReplicationEngine {
   /** The number of tokens that the ring assigns to this node as their coordinator. */
   get assignedTokens(): number {
     return this.#ownership.coordinated.length
+  }
+
+  /** Whether coordinators have begun to fill this node ahead of its entry into the ring. */
+  get hasFollowed(): boolean {
+    return this.#data.fill.hasFollowed
+  }
+
+  /** Whether the ring tokens that this node was assigned when it entered the ring have had all their copies. */
+  get hasFirstCopies(): boolean {
+    return this.#data.firstCopies.areComplete
   }
 
   /** The ring by which commands are currently routed. */
@@ -307,6 +324,23 @@ export class ReplicationEngine {
     return this.#end()
   }
 
+  /**
+   * Starts to fill this joining node. `futureRing` returns the current ring with this node added. A 'filled' effect
+   * follows.
+   */
+  fill(futureRing: () => Ring, moment: Moment): ReplicationEffect[] {
+    this.#begin(moment)
+    this.#data.fill.start(futureRing)
+    return this.#end()
+  }
+
+  /** Continues the background work after a 'rest' effect. */
+  rested(step: number, moment: Moment): ReplicationEffect[] {
+    this.#begin(moment)
+    this.#background.rested(step)
+    return this.#end()
+  }
+
   /** Handles a client's report that a member does not respond. */
   reportSilent(member: string, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
@@ -335,6 +369,7 @@ export class ReplicationEngine {
     if (outcome.envelope !== undefined) {
       this.#context.observeVersion(outcome.envelope.clock)
       this.#peers.received(outcome.envelope.from, 'reply')
+      if (outcome.envelope.isBusy) this.#background.notePeerBusy()
       this.#hints.replay(outcome.envelope.from)
     }
     this.#rpc.complete(id, outcome, outcome.envelope?.incarnation)
@@ -343,7 +378,8 @@ export class ReplicationEngine {
 
   /** Whether the engine has no work in progress. While it is idle, one tick per `idleTickIntervalMs` is enough. */
   get isIdle(): boolean {
-    const { evictions } = this.#data
+    const { evictions, fill } = this.#data
+    if (fill.isRunning || !this.#background.isQuiet) return false
     const hasNoRequests = this.#rpc.size === 0 && this.#waiting.size === 0 && this.#hints.size === 0
     const hasNoLeases = this.#leases.size === 0
     const isStable = !this.#areRolesStale && !this.#ownership.isClaiming && this.#completeness.syncingTokens === 0
@@ -358,13 +394,14 @@ export class ReplicationEngine {
     this.#begin(moment)
     this.#tickedAt = moment.now
     this.#context.clock.advance(moment.now, moment.wallMs)
-    const { sync, repair, strays, evictions } = this.#data
-    for (const part of [this.#rpc, this.#claims, this.#hints, this.#invalidator]) part.tick()
+    const { sync, repair, strays, evictions, followers, fill, firstCopies } = this.#data
+    this.#background.isUrgent = this.#urgency.update()
+    for (const part of [this.#rpc, this.#background, this.#claims, this.#hints, this.#invalidator]) part.tick()
     this.#replicas.flush()
     this.#leases.tick(moment.now)
     this.#dedup.tick(moment.now)
     if (this.#areRolesStale) this.#updateStoreRoles()
-    for (const part of [sync, repair, strays, evictions, this.#permits]) part.tick()
+    for (const part of [followers, fill, sync, repair, strays, evictions, this.#permits, firstCopies]) part.tick()
     return this.#end()
   }
 
@@ -384,6 +421,9 @@ export class ReplicationEngine {
     const hasMemberReturned = this.#peers.viewChanged(viewBefore)
     this.#completeness.viewChanged(before, hasMemberReturned)
     this.#invalidator.viewChanged()
+    this.#urgency.viewChanged()
+    this.#data.followers.viewChanged()
+    this.#data.fill.viewChanged()
     this.#replicas.ringChanged()
     this.#failovers.ringChanged()
     this.#replicaReads.viewChanged()
@@ -489,6 +529,7 @@ export class ReplicationEngine {
   /** Validates a command and computes its ring token. Throws if it is invalid, or if its client no longer waits. */
   #prepare(command: CommandView): void {
     const { now, self, ring } = this.#context
+    this.#background.noteCommand()
     this.#check.check(command)
     if (command.dueAt <= now || command.caller?.destroyed) throw expiredError(self)
     if (command.token < 0) command.token = ring.tokenOfRange(command)
@@ -547,6 +588,7 @@ export class ReplicationEngine {
       const hasChanged = this.#resumesAll || ownership.changed.size > 0
       if (hasChanged) {
         this.#areRolesStale = true
+        this.#data.followers.ownershipChanged(ownership.changed)
         this.#leases.retainTokens((token) => ownership.holds(token))
         for (const token of ownership.changed) {
           if (ownership.holds(token)) continue
@@ -569,6 +611,7 @@ export class ReplicationEngine {
     if (request.type === 'command') this.#serveCommand(request, clock, forwardedBy(from), reply)
     else if (request.type === 'commands') this.#batchExecution.serve(request, clock, forwardedBy(from), reply)
     else if (request.type === 'claim') this.#serveClaim(request, from, reply)
+    else if (request.type === 'follow') reply(this.#data.followers.serve(request, envelope))
     else if (request.type === 'permit') reply(this.#replicaReads.handlePermit(request, envelope))
     else if (request.type === 'invalidate' || request.type === 'missed-invalidations')
       reply(this.#invalidator.serve(request))
@@ -649,6 +692,7 @@ export class ReplicationEngine {
   /** Tells the store which tokens this node coordinates, because the coordinator decides what to evict. */
   #updateStoreRoles(): void {
     this.#areRolesStale = false
+    if (this.#context.isJoining) return
     const tokens = this.#held()
     tokens.addAll(this.#ownership.coordinatedSet)
     if (this.#roles?.size === tokens.size && tokens.without(this.#roles).size === 0) return

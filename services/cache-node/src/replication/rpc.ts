@@ -103,7 +103,6 @@ export class PeerRpc {
     const { call } = open
     if (outcome.type === 'reply') {
       const tookMs = now - open.sentAt
-      if (outcome.reply.type === 'applied') this.roundTrips.noteWrite(tookMs)
       if (tookMs > call.timeoutMs) this.roundTrips.noteLate(tookMs, now)
     }
     const known = this.#peers.incarnationOf(call.to)
@@ -175,43 +174,20 @@ function isForward({ type }: PeerRequest): boolean {
   return type === 'command' || type === 'commands'
 }
 
-/**
- * A peer's reply counts as quick if it takes at most `quickMs`, or at most `quickRoundTrips` times the mean round trip
- * of a replicated write, whichever is longer.
- */
-const quickMs = 20
-const quickRoundTrips = 3
-/** The weight of the latest sample in the moving average of round-trip times. */
-const latestWeight = 1 / 8
 /** A late reply from a peer lengthens request timeouts. That increase decays exponentially with this half-life. */
 const halfLifeMs = 5_000
 
 /**
- * Estimates how long peers take to reply, so that timeouts and background work adapt to load. With fixed timeouts, a
+ * Estimates how long peers take to reply, so that timeouts adapt to load. With fixed timeouts, a
  * busy fleet would discard replies that are merely late and repeat the requests, which makes it busier (congestion
  * collapse).
  */
 export class RoundTrips {
-  #meanMs = 0
   #slowest = { ms: 0, at: 0 }
-
-  /** Records the round trip of a replicated write. */
-  noteWrite(tookMs: number): void {
-    this.#meanMs += latestWeight * (tookMs - this.#meanMs)
-  }
 
   /** Records a reply that arrived after its request's regular timeout. */
   noteLate(tookMs: number, now: number): void {
     if (tookMs > this.#slowestMs(now)) this.#slowest = { ms: tookMs, at: now }
-  }
-
-  /**
-   * Returns whether a reply was about as fast as is currently normal. Background work slows down when its own requests
-   * are slow. The threshold rises with load, because on a busy node every request is slow and smaller batches would
-   * only add round trips.
-   */
-  isQuick(tookMs: number): boolean {
-    return tookMs <= Math.max(quickMs, quickRoundTrips * this.#meanMs)
   }
 
   /**

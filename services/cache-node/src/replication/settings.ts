@@ -85,13 +85,18 @@ export interface ReplicationSettings {
   /** The maximum total size and age of the hints kept for one unreachable owner. Defaults: 4 MiB and 60,000. */
   readonly hintBytesMax: number
   readonly hintMs: number
-  /**
-   * Rebalancing limits: the size of a page, the concurrent pages per source node, and the bytes pulled per second.
-   * Defaults: 256 KiB, 2 and 256 MiB.
-   */
+  /** Rebalancing limits: the size of a page, and the concurrent pages per source node. Defaults: 256 KiB and 2. */
   readonly pageBytesMax: number
   readonly pullsMax: number
-  readonly pullBytesPerSecond: number
+  /** How long the copying of ring tokens yields to clients. It then runs at full speed. Default: 30,000. */
+  readonly pacedCopyMsMax: number
+  /** How long a leaving node waits for its successors. Each node assumes that its peers use its own value. Default: 10,000. */
+  readonly leaveTimeoutMs: number
+  /**
+   * The maximum size of the writes that were streamed to a joining node and are not confirmed yet. The node must copy
+   * the ring tokens of further writes again. Default: 4 MiB.
+   */
+  readonly followerBytesMax: number
   /**
    * The maximum number of recent writes that the deduplication table remembers in order to recognize retries, rounded
    * down to a power of two. Each write takes 39 bytes, or 64 once clients use increments. A retry of a write that has
@@ -137,7 +142,9 @@ export const defaultReplicationSettings: ReplicationSettings = {
   hintMs: 60_000,
   pageBytesMax: 262_144,
   pullsMax: 2,
-  pullBytesPerSecond: 256 * 1_048_576,
+  pacedCopyMsMax: 30_000,
+  leaveTimeoutMs: 10_000,
+  followerBytesMax: 4 * 1_048_576,
   dedupWritesMax: 262_144,
   dedupWindowMs: 10_000,
   dedupValueBytesMax: 16 * 1_048_576,
@@ -145,10 +152,10 @@ export const defaultReplicationSettings: ReplicationSettings = {
 }
 
 /**
- * A page of entries that a peer pulls may be this many times larger than `pageBytesMax`, because the number of round
- * trips limits the speed of rebalancing.
+ * A step of background work is this many times larger while it is not paced, because the number of round trips then
+ * limits its speed.
  */
-export const pulledPageFactor = 4
+export const unpacedFactor = 4
 
 /**
  * Returns the capacity of the write deduplication table for a node's memory limit: one write per 2 KiB, which uses

@@ -1,6 +1,7 @@
 /** Creates the components that many other components of the replication engine use. */
 import { Leases } from '../leases/leases.ts'
 import { Watches } from '../watches/watches.ts'
+import { BackgroundWork } from './background-work.ts'
 import { Completeness } from './completeness.ts'
 import { ReplicationContext, type ReplicationContextOptions } from './context.ts'
 import { DedupTable } from './dedup/dedup-table.ts'
@@ -14,6 +15,7 @@ export interface SharedParts {
   readonly context: ReplicationContext
   readonly peers: PeerStates
   readonly rpc: PeerRpc
+  readonly background: BackgroundWork
   readonly completeness: Completeness
   readonly floorExchange: FloorExchange
   readonly dedup: DedupTable
@@ -26,10 +28,12 @@ export function sharedParts(options: ReplicationContextOptions): SharedParts {
   const context = new ReplicationContext(options)
   const peers = new PeerStates(context)
   const completeness = new Completeness({ context, peers })
+  const rpc = new PeerRpc({ context, peers })
   return {
     context,
     peers,
-    rpc: new PeerRpc({ context, peers }),
+    rpc,
+    background: new BackgroundWork({ context, rpc }),
     completeness,
     floorExchange: new FloorExchange({ context, peers, completeness }),
     dedup: new DedupTable(options.settings),

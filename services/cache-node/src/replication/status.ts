@@ -78,13 +78,13 @@ export function replicationStatus(sources: StatusSources): ReplicationStatus {
 }
 
 function countEntries({ context, ownership }: StatusSources): ReplicationStatus['entries'] {
-  const { ring, self, store } = context
+  const { isJoining, store } = context
   const count = { coordinated: 0, replicas: 0, strays: 0 }
   for (let token = 0; token < tokenCount; token++) {
     const entries = store.digest(token).entries - store.tombstones(token)
     if (entries === 0) continue
     if (ownership.holds(token)) count.coordinated += entries
-    else if (ring.owners(token).includes(self)) count.replicas += entries
+    else if (isJoining || ownership.isOwner(token)) count.replicas += entries
     else count.strays += entries
   }
   return count

@@ -5,9 +5,12 @@
 import { tokenCount } from '@ringhold/sdk/ring'
 
 const bytes = tokenCount / 8
+const words = tokenCount / 32
 
 export class TokenSet {
   readonly #bits: Uint8Array
+  /** The same memory as `#bits`, for the operations on whole sets. */
+  readonly #words: Int32Array
   /**
    * The cached number of tokens, or −1 if not yet counted. The size of most bitmaps received from peers is never
    * needed.
@@ -23,6 +26,11 @@ export class TokenSet {
     this.#size = bits === undefined ? 0 : -1
     if (this.#bits.length !== bytes)
       throw new TypeError(`a token bitmap must have ${bytes} bytes, but has ${this.#bits.length}`)
+    this.#words = new Int32Array(this.#bits.buffer, this.#bits.byteOffset, words)
+  }
+
+  static all(): TokenSet {
+    return new TokenSet(new Uint8Array(bytes).fill(0xff))
   }
 
   static of(tokens: Iterable<number>): TokenSet {
@@ -33,7 +41,7 @@ export class TokenSet {
 
   /** The number of tokens in the set. */
   get size(): number {
-    if (this.#size < 0) this.#size = ones(this.#bits)
+    if (this.#size < 0) this.#size = ones(this.#words)
     return this.#size
   }
 
@@ -63,17 +71,23 @@ export class TokenSet {
   }
 
   /** Adds all tokens of another set. */
-  addAll({ bits }: TokenSet): void {
-    const own = this.#bits
-    for (let byte = 0; byte < bytes; byte++) own[byte] = (own[byte] as number) | (bits[byte] as number)
+  addAll(others: TokenSet): void {
+    const own = this.#words
+    for (let at = 0; at < words; at++) own[at] = (own[at] as number) | (others.#words[at] as number)
     this.#size = -1
   }
 
   /** Returns a new set with the tokens that are not in `others`. */
-  without({ bits }: TokenSet): TokenSet {
-    const rest = this.#bits.slice()
-    for (let byte = 0; byte < bytes; byte++) rest[byte] = (rest[byte] as number) & ~(bits[byte] as number)
-    return new TokenSet(rest)
+  without(others: TokenSet): TokenSet {
+    const rest = this.copy()
+    const own = rest.#words
+    for (let at = 0; at < words; at++) own[at] = (own[at] as number) & ~(others.#words[at] as number)
+    return rest
+  }
+
+  /** Returns a new set with the tokens that are also in `others`. */
+  within(others: TokenSet): TokenSet {
+    return this.without(this.without(others))
   }
 
   copy(): TokenSet {
@@ -89,16 +103,19 @@ export class TokenSet {
   [Symbol.iterator](): IterableIterator<number> {
     const bits = this.#bits
     const tokens: number[] = []
-    for (let byte = 0; byte < bytes; byte++) {
-      let token = byte * 8
-      for (let rest = bits[byte] as number; rest !== 0; rest >>>= 1, token++) if ((rest & 1) !== 0) tokens.push(token)
+    for (let at = 0; at < words; at++) {
+      if (this.#words[at] === 0) continue
+      for (let byte = 4 * at; byte < 4 * at + 4; byte++) {
+        for (let rest = bits[byte] as number; rest !== 0; rest &= rest - 1)
+          tokens.push(8 * byte + 31 - Math.clz32(rest & -rest))
+      }
     }
     return tokens.values()
   }
 }
 
-function ones(bits: Uint8Array): number {
+function ones(bits: Int32Array): number {
   let count = 0
-  for (let byte = 0; byte < bytes; byte++) for (let rest = bits[byte] as number; rest !== 0; rest &= rest - 1) count++
+  for (let at = 0; at < words; at++) for (let rest = bits[at] as number; rest !== 0; rest &= rest - 1) count++
   return count
 }

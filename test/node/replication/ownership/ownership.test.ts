@@ -117,7 +117,7 @@ test('a node completes the writes in flight for a token before releasing it', as
   t.ok(inFlight > 0)
   const handoff = () => net.node('c').engine.status.tokens.held
   t.ok(net.node('c').engine.status.tokens.claiming > 0, 'c waits for the writes in flight')
-  net.run(200)
+  net.run(1_000)
   t.equal(handoff(), net.node('c').engine.ring.tokensOf().get('c'))
   for (const { answer } of boxes) t.ok(answer !== undefined)
 })

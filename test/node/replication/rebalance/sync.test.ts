@@ -33,14 +33,14 @@ test('during a sync, a key is fetched on demand from every source whose digest d
   const peers = new Peers({
     names: ['a', 'b', 'c'],
     copies: 1,
-    settings: { pullBytesPerSecond: 1, pageBytesMax: 1_000 },
+    pageLatencyMs: 80,
+    settings: { pageBytesMax: 250 },
   })
   const key = keys.find((name) => peers.node('c').core.ring.coordinator(peers.place(name).token) === 'c') as string
   peers.put('a', key, { version: 5 })
   peers.put('b', key, { version: 9 })
   !peers.node('c').parts.completeness.isSyncing(peers.place(key).token)
-  // Add enough other keys to exhaust the rebalancing rate limit, so that the background transfer does not deliver the
-  // test key.
+  // Add enough other keys that the background transfer does not deliver the test key.
   for (const name of keys) peers.put('a', `other-${name}`, { version: 1 })
   peers.claim()
   peers.run(3)
@@ -70,7 +70,7 @@ test('writes and deletes made during a sync win over the pulled entries', async 
 })
 
 test('a key that is written and then expires or is evicted during a sync does not revert to an older version', async (t) => {
-  const peers = new Peers({ names: ['a'], copies: 1, settings: { pullBytesPerSecond: 1_000, pageBytesMax: 1_000 } })
+  const peers = new Peers({ names: ['a'], copies: 1, pageLatencyMs: 80, settings: { pageBytesMax: 250 } })
   for (const key of keys) peers.put('a', key, { version: 10 })
   peers.start('b')
   peers.ring(['b'])
@@ -136,7 +136,8 @@ test('a sync transfers tombstones and entries with their remaining lifetime', as
 test('only one of two identical sources is pulled from, and the other replaces it if it dies', async (t) => {
   const peers = new Peers({
     names: ['a', 'b'],
-    settings: { pullBytesPerSecond: 10_000, pageBytesMax: 4_000, requestTimeoutMs: 200 },
+    pageLatencyMs: 80,
+    settings: { pageBytesMax: 250, requestTimeoutMs: 200 },
   })
   for (const key of keys) for (const name of ['a', 'b']) peers.put(name, key, { version: 3, value: 'x'.repeat(200) })
   peers.start('c')
@@ -153,7 +154,7 @@ test('only one of two identical sources is pulled from, and the other replaces i
 })
 
 test('if the previous holder dies during a sync, the entries are pulled from a replica', async (t) => {
-  const peers = new Peers({ names: ['a', 'b'], settings: { pullBytesPerSecond: 10_000, pageBytesMax: 4_000 } })
+  const peers = new Peers({ names: ['a', 'b'], pageLatencyMs: 80, settings: { pageBytesMax: 250 } })
   for (const [index, key] of keys.entries()) {
     peers.put('a', key, { version: 3, value: 'x'.repeat(200) })
     // Make the two old owners differ slightly, as they would if writes were in flight while the new node took over
@@ -181,7 +182,7 @@ test('if the previous holder dies during a sync, the entries are pulled from a r
 
 test('nodes that sent no digests are queried if the previous holder dies or restarts empty during a sync', async (t) => {
   for (const how of ['dies', 'comes back'] as const) {
-    const peers = new Peers({ names: ['a', 'b'], settings: { pullBytesPerSecond: 10_000, pageBytesMax: 4_000 } })
+    const peers = new Peers({ names: ['a', 'b'], pageLatencyMs: 80, settings: { pageBytesMax: 250 } })
     for (const key of keys) for (const name of ['a', 'b']) peers.put(name, key, { version: 3, value: 'x'.repeat(200) })
     const { parts, holder, core, store } = peers.start('c')
     peers.ring(['c'])
@@ -230,7 +231,7 @@ test('backup sources are not contacted while the previous holder is available', 
 })
 
 test('a sync completes when its only source is declared dead', async (t) => {
-  const peers = new Peers({ names: ['a'], settings: { pullBytesPerSecond: 1_000, pageBytesMax: 2_000 } })
+  const peers = new Peers({ names: ['a'], pageLatencyMs: 80, settings: { pageBytesMax: 250 } })
   for (const key of keys) peers.put('a', key, { version: 3 })
   peers.start('b')
   peers.ring(['b'])
@@ -249,7 +250,7 @@ test('a sync completes when its only source is declared dead', async (t) => {
 })
 
 test('a sync starts again from the beginning when its source restarts', async (t) => {
-  const peers = new Peers({ names: ['a'], copies: 1, settings: { pullBytesPerSecond: 20_000, pageBytesMax: 4_000 } })
+  const peers = new Peers({ names: ['a'], copies: 1, pageLatencyMs: 80, settings: { pageBytesMax: 250 } })
   for (const key of keys) peers.put('a', key, { version: 3, value: 'x'.repeat(200) })
   peers.start('b')
   peers.ring(['b'])
@@ -266,7 +267,7 @@ test('a sync starts again from the beginning when its source restarts', async (t
 })
 
 test('releasing a token cancels its sync', async (t) => {
-  const peers = new Peers({ names: ['a'], copies: 1, settings: { pullBytesPerSecond: 1_000, pageBytesMax: 2_000 } })
+  const peers = new Peers({ names: ['a'], copies: 1, pageLatencyMs: 80, settings: { pageBytesMax: 250 } })
   for (const key of keys) peers.put('a', key, { version: 3 })
   peers.start('b')
   peers.ring(['b'])
@@ -283,17 +284,6 @@ test('releasing a token cancels its sync', async (t) => {
   const sent = peers.recordsSent
   peers.run(200)
   t.ok(peers.recordsSent - sent <= 300, 'only pages already in flight are delivered')
-})
-
-test('a sync does not exceed its rate limit', async (t) => {
-  const peers = new Peers({ names: ['a'], copies: 1, settings: { pullBytesPerSecond: 100_000, pageBytesMax: 10_000 } })
-  for (const key of keys) peers.put('a', key, { version: 1, value: 'x'.repeat(1_000) })
-  peers.start('b')
-  peers.ring(['b'])
-  peers.claim()
-  peers.run(1_000)
-  t.ok(peers.recordsSent > 80 && peers.recordsSent < 180, `${peers.recordsSent} KB in a second`)
-  t.ok(peers.runUntil(isSynced(peers), 10_000))
 })
 
 test('newly acquired tokens are pulled in the order in which key scans visit them', async (t) => {

@@ -32,7 +32,7 @@ export interface HealthOptions {
 
 /**
  * The health probes. GET /livez succeeds while the process responds, and GET /readyz while the node is a serving member
- * of its fleet. Neither contacts a peer.
+ * of its fleet. Its first success waits until the node's ring tokens are fully replicated. Neither contacts a peer.
  */
 export const healthRoutes: FastifyPluginCallbackTypebox<HealthOptions> = (app, options, done) => {
   app.get(

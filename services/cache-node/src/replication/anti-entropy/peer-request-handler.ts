@@ -14,7 +14,7 @@ import type { PullFilter } from '../rebalance/pull-filter.ts'
 import type { Pulls } from '../rebalance/pulls.ts'
 import { expiryMarginMs } from '../rebalance/record-applier.ts'
 import { keyReferenceBytes, recordBytes, recordOf } from '../record.ts'
-import { pulledPageFactor } from '../settings.ts'
+import { unpacedFactor } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'
 import type {
   KeyReference,
@@ -33,6 +33,8 @@ import type { Repair } from './repair.ts'
  * few milliseconds.
  */
 const changesMax = 512
+/** The number of records in a paced page, which a peer requests with a size of at most `pageBytesMax`. */
+const pacedChanges = 256
 /**
  * The maximum number of keys in one reply to a peer's request to list keys and versions. A listed key is much cheaper
  * to process than a full record.
@@ -89,7 +91,10 @@ export class PeerRequestHandler {
   #compare(digests: readonly TokenDigest[], from: string): PeerReply {
     const { ownership, differences, pulls, pullFilter } = this.#options
     if (!digests.every(({ token }) => ownership.isOwner(token)))
-      return { type: 'refused', error: this.#notOwnerError() }
+      return this.#refusal('does not own all of these ring tokens')
+    // A former owner would list all keys only to find them missing, so it must come back later.
+    const isFormerOwner = digests[0] !== undefined && !this.#context.ring.owners(digests[0].token).includes(from)
+    if (isFormerOwner && pulls.isCopying) return this.#refusal('is still copying its ring tokens')
     const differing: TokenDigest[] = []
     const known: TokenDigest[] = []
     for (const theirs of digests) {
@@ -136,10 +141,9 @@ export class PeerRequestHandler {
     return floors.length === 0 ? { cursor } : { cursor, floors }
   }
 
-  #notOwnerError(): RingholdError {
-    return new RingholdError('RINGHOLD_RING_UNSETTLED', {
-      detail: `${this.#context.self} does not own all of these ring tokens`,
-    })
+  #refusal(reason: string): PeerReply {
+    const detail = `${this.#context.self} ${reason}`
+    return { type: 'refused', error: new RingholdError('RINGHOLD_RING_UNSETTLED', { detail }) }
   }
 
   #list({ tokens, cursor, bytesMax }: PageOfTokensRequest, from: string): PeerReply {
@@ -165,7 +169,13 @@ export class PeerRequestHandler {
     const { store, now } = this.#context
     const { omitsTombstones } = this.#floorExchange
     const page = store.page(
-      { tokens: (token) => tokens.has(token), cursor, changesMax, bytesMax, omitsTombstones },
+      {
+        tokens: (token) => tokens.has(token),
+        cursor,
+        changesMax: bytesMax > this.#context.settings.pageBytesMax ? changesMax : pacedChanges,
+        bytesMax,
+        omitsTombstones,
+      },
       now,
     )
     const records: ReplicatedRecord[] = []
@@ -183,7 +193,7 @@ export class PeerRequestHandler {
     const records: ReplicatedRecord[] = []
     let bytes = 0
     for (const [at, reference] of references.entries()) {
-      if (bytes >= pulledPageFactor * settings.pageBytesMax || records.length >= changesMax)
+      if (bytes >= unpacedFactor * settings.pageBytesMax || records.length >= changesMax)
         return { type: 'records', records, cursor: at }
       const location = this.#locationOf(reference)
       const change = store.change(location, now)

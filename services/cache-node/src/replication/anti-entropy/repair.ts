@@ -14,6 +14,7 @@
  */
 import type { View } from '@ringhold/sdk/membership'
 import type { Ring } from '@ringhold/sdk/ring'
+import type { BackgroundWork } from '../background-work.ts'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
 import { type FloorExchange, isWorthPulling } from '../floor-exchange.ts'
@@ -22,18 +23,16 @@ import { type PeerStates, RestartWatcher } from '../peer-states.ts'
 import type { Pull } from '../rebalance/pull-queue.ts'
 import type { PullListener, Pulls } from '../rebalance/pulls.ts'
 import type { PagePosition, ReplicaProgress } from '../replica-progress.ts'
-import type { PeerRpc } from '../rpc.ts'
+import { unpacedFactor } from '../settings.ts'
 import { TokenSet } from '../token-set.ts'
-import type { RpcResult, TokenDigest } from '../wire/messages.ts'
+import type { PeerRequest, RpcResult, TokenDigest } from '../wire/messages.ts'
 import { Comparison } from './comparison.ts'
 import type { Differences } from './differences.ts'
 
-/**
- * The number of ring token digests in one anti-entropy request. It starts at the minimum and doubles while replies are
- * fast.
- */
-const digestsMin = 256
-const digestsMax = 1_024
+/** The number of ring token digests in one paced anti-entropy request. */
+const digestsPerStep = 256
+/** While a replica is pulling pages, comparisons would only find the same gaps again. They wait for this much silence. */
+const afterPullMs = 150
 /** The approximate bytes that one digest and a request's header take on the wire, for the metric of repair traffic. */
 const digestBytes = 14
 const requestBytes = 32
@@ -50,7 +49,7 @@ const jitter = 0.1
 
 export interface RepairOptions {
   readonly context: ReplicationContext
-  readonly rpc: PeerRpc
+  readonly background: BackgroundWork
   readonly peers: PeerStates
   readonly completeness: Completeness
   readonly progress: ReplicaProgress
@@ -76,7 +75,7 @@ export class Repair implements PullListener {
   bytesSent = 0
   readonly #options: RepairOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
+  readonly #background: BackgroundWork
   readonly #peers: PeerStates
   readonly #completeness: Completeness
   readonly #progress: ReplicaProgress
@@ -91,7 +90,7 @@ export class Repair implements PullListener {
   constructor(options: RepairOptions) {
     this.#options = options
     this.#context = options.context
-    this.#rpc = options.rpc
+    this.#background = options.background
     this.#peers = options.peers
     this.#completeness = options.completeness
     this.#progress = options.progress
@@ -155,13 +154,16 @@ export class Repair implements PullListener {
    * last page.
    */
   served(peer: string, tokens: TokenSet, page: PagePosition): void {
-    if (this.#comparisons.has(peer)) this.#progress.pageSent(peer, tokens, page)
+    const comparison = this.#comparisons.get(peer)
+    if (comparison === undefined || this.#peers.isAway(peer)) return
+    this.#progress.pageSent(peer, tokens, page)
+    comparison.pulledAt = this.#context.now
   }
 
   pulled({ source, purpose, startedAt }: Pull & { readonly startedAt: number }, token: number): void {
     this.#options.differences.listed(source, { token, startedAt })
     const wasUpdated = this.#updatedByPull.delete(token)
-    if (purpose === 'sync' || !this.#isMine(token)) return
+    if (purpose !== 'repair' || !this.#isMine(token)) return
     // The other replicas may lack the entries that this coordinator has just pulled from one peer.
     for (const owner of this.#context.ring.owners(token)) {
       if (owner === source || owner === this.#context.self) continue
@@ -191,6 +193,7 @@ export class Repair implements PullListener {
       if (name === self || this.#peers.isAway(name)) continue
       const comparison = this.#comparisonWith(name)
       if (comparison.isInFlight || comparison.dueAt > now) continue
+      if (now - comparison.pulledAt < afterPullMs && now < comparison.periodicAt) continue
       // Start at most one digest comparison per tick, to leave time for client commands. Each one scans all ring
       // tokens, and after a ring change one is due for every replica.
       this.#begin(name, comparison)
@@ -254,24 +257,24 @@ export class Repair implements PullListener {
    * Compares the digests of the ring tokens in `round.tokens` with the replica, from index `at` onward and one request
    * at a time.
    */
-  #compare(round: RepairRound, at: number, size = digestsMin): void {
+  #compare(round: RepairRound, at: number): void {
     const { peer, comparison, tokens, ring } = round
-    const batch = tokens.slice(at, at + size)
-    const requestedAt = this.#context.now
-    comparison.isInFlight = batch.length > 0
-    if (batch.length === 0) {
-      this.#end(round)
-      return
+    comparison.isInFlight = at < tokens.length
+    if (!comparison.isInFlight) return void this.#end(round)
+    const end = at + digestsPerStep * (this.#background.isPaced ? 1 : unpacedFactor)
+    let digests: TokenDigest[] = []
+    const create = (): PeerRequest => {
+      const batch = tokens.slice(at, end).filter((token) => this.#isMine(token))
+      digests = batch.map((token) => this.#floorExchange.digest(token, this.#progress.isLacking(token, peer)))
+      this.bytesSent += requestBytes + digestBytes * digests.length
+      return { type: 'compare', digests }
     }
-    const digests = batch.map((token) => this.#floorExchange.digest(token, this.#progress.isLacking(token, peer)))
-    this.bytesSent += requestBytes + digestBytes * digests.length
-    this.#rpc.request(peer, { type: 'compare', digests }, (result) => {
+    this.#background.request(peer, create, (result) => {
       comparison.isInFlight = false
       const isCompared = result.type === 'reply' && result.reply.type === 'compared'
       if (isCompared && ring === this.#context.ring.checksum) {
-        const isQuick = this.#rpc.roundTrips.isQuick(this.#context.now - requestedAt)
         this.#handleCompared(round, digests, result)
-        this.#compare(round, at + batch.length, isQuick ? Math.min(digestsMax, 2 * size) : digestsMin)
+        this.#compare(round, end)
       } else this.#retry(comparison)
     })
   }

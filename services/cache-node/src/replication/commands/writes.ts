@@ -27,7 +27,7 @@ import { absenceOf } from '../../store/content-types.ts'
 import type { Change, Entry, KeyLocation, KeyRange, WriteRefusal, WriteResult } from '../../store/store.ts'
 import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
-import type { DedupTable } from '../dedup/dedup-table.ts'
+import type { DedupTable, IdempotencyKey } from '../dedup/dedup-table.ts'
 import type { Permits } from '../hedging/permits.ts'
 import type { OpenRounds } from '../invalidation/open-rounds.ts'
 import type { Readiness } from '../ownership/decide.ts'
@@ -68,6 +68,8 @@ export interface WritesOptions {
   readonly replicas: ReplicaLogs
   readonly operations: Operations
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite'>
+  /** Streams applied writes to joining nodes (joining/followers.ts). */
+  readonly followers: { written(location: KeyLocation & KeyRange, change: Change, key?: IdempotencyKey): void }
   readonly permits: Pick<Permits, 'isBlocked' | 'afterReply'>
   readonly counters: Counters
   readonly readiness: (now: number) => Readiness
@@ -296,6 +298,7 @@ export class Writes {
     const { client, sequence, token } = command
     if (isDeduplicated(command)) this.#dedup.add({ client, sequence, savedReply }, token, version, type)
     this.#keyChanged(command)
+    this.#options.followers.written(command, change)
     this.#options.evictions.notifyOverwrite(command, version)
     return command.ack === 'none'
       ? accepted
@@ -432,6 +435,7 @@ export class Writes {
     if (write.isTracked && write.client !== 0) this.#resumeClientReads(write)
     if (write.error !== undefined) return
     this.#keyChanged(location)
+    this.#options.followers.written(location, change, write.idempotencyKey)
     this.#noteApplied(write)
   }
 

@@ -8,7 +8,6 @@
  * missing. This happens, for example, when one side of a network partition has restarted. A node that has entries
  * therefore reads the whole log of each new peer process once. The log of a node that has just joined is short.
  */
-import { tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
 import type { PeerStates } from '../peer-states.ts'
 import type { PeerRpc } from '../rpc.ts'
@@ -76,7 +75,7 @@ export class CatchUp {
     const { view, self } = this.#context
     this.#isDue = true
     const unknown = [...view.keys()].filter((name) => name !== self && this.#peers.hasProcessChanged(name))
-    if (unknown.length === 0 || !this.#hasEntries()) return
+    if (unknown.length === 0 || this.#context.isStoreEmpty) return
     for (const name of unknown) this.#wholeLogs.set(name, { position: 0, retryAt: 0 })
   }
 
@@ -113,12 +112,6 @@ export class CatchUp {
     const free = isWholeLog ? 0 : invalidationsPerPage - 1 - sent.length
     const clears = free > 0 ? this.#clears().slice(-free) : []
     return { type: 'invalidations', invalidations: [...sent, ...clears], position }
-  }
-
-  #hasEntries(): boolean {
-    const { store } = this.#context
-    for (let token = 0; token < tokenCount; token++) if (store.digest(token).entries > 0) return true
-    return false
   }
 
   #readWholeLogs(): void {

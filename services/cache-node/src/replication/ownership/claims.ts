@@ -7,9 +7,8 @@
  *                                        rings differ: exchange views and retry ◄──┘
  *
  * Tokens are claimed in independent batches. Each batch waits for only a few in-flight writes, and is served as soon as
- * its replies arrive. If another node still serves the tokens, only a few batches are claimed at a time. The next batch
- * starts once the entries of the earlier batches have arrived. Commands for unclaimed tokens are forwarded to the
- * holder, because a claimant that has just started is busy and would delay them.
+ * its replies arrive. If another node still serves the tokens, the batches are background work (background-work.ts),
+ * and commands for unclaimed tokens are forwarded to the holder.
  *
  * The claimant acquires a token as soon as the token's single holder replies. Otherwise all peers must reply, with the
  * same ring as the claimant's. Members that are dead or have left need not reply.
@@ -32,6 +31,7 @@
  * the meantime, so only those owners must reply. If the node may have been declared dead, all peers must reply.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
+import type { BackgroundWork } from '../background-work.ts'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
@@ -57,13 +57,6 @@ const otherRingBackoffMsMax = 80
 const claimTimeoutFactor = 5
 /** If taking ownership of ring tokens takes longer than this, the node logs which peers have not replied. */
 const slowClaimMs = 500
-
-/**
- * The maximum number of concurrent claims (requests to take over a batch of ring tokens) for tokens that other nodes
- * still serve. After `nextBatchAfterMs`, the next claim starts even if the earlier ones have not finished.
- */
-const concurrentBatches = 2
-const nextBatchAfterMs = 500
 
 /**
  * The peers that must reply before this node takes ownership of ring tokens: all of them, or only the owners of each
@@ -93,11 +86,14 @@ interface Claim {
   readonly requiredReplies: RequiredReplies
   readonly progressByPeer: Map<string, PeerProgress>
   readonly startedAt: number
+  /** Called when the claim has completed or was abandoned. */
+  readonly onEnd: (() => void) | undefined
 }
 
 export interface ClaimsOptions {
   readonly context: ReplicationContext
   readonly rpc: PeerRpc
+  readonly background: BackgroundWork
   readonly peers: PeerStates
   readonly completeness: Completeness
   readonly floorExchange: FloorExchange
@@ -111,6 +107,7 @@ export interface ClaimsOptions {
 export class Claims {
   readonly #context: ReplicationContext
   readonly #rpc: PeerRpc
+  readonly #background: BackgroundWork
   readonly #peers: PeerStates
   readonly #completeness: Completeness
   readonly #floorExchange: FloorExchange
@@ -122,7 +119,8 @@ export class Claims {
   readonly #open = new Set<Claim>()
   /** The ring tokens that this node is to take over, but has not yet asked its peers to release. */
   readonly #queued = new TokenSet()
-  #startedAt = 0
+  /** Whether the next batch of queued tokens is waiting for its turn as background work. */
+  #isScheduled = false
   /** Whether the warning that taking ownership of ring tokens is slow has been logged. */
   #isSlowLogged = false
   #failbackAt = 0
@@ -135,6 +133,7 @@ export class Claims {
   constructor({
     context,
     rpc,
+    background,
     peers,
     completeness,
     floorExchange,
@@ -148,6 +147,7 @@ export class Claims {
     this.#invalidator = invalidator
     this.#context = context
     this.#rpc = rpc
+    this.#background = background
     this.#peers = peers
     this.#completeness = completeness
     this.#floorExchange = floorExchange
@@ -161,7 +161,7 @@ export class Claims {
    * it does not coordinate yet.
    */
   restart(): void {
-    this.#open.clear()
+    for (const claim of this.#open) this.#close(claim)
     const tokens = new TokenSet()
     const deferred: number[] = []
     const ownership = this.#ownership
@@ -177,7 +177,7 @@ export class Claims {
       this.#queued.add(token)
     }
     this.#claim(tokens, 'all-peers')
-    this.#startQueuedBatches()
+    this.#scheduleQueued()
   }
 
   /**
@@ -225,7 +225,7 @@ export class Claims {
     for (const token of tokens) this.#queued.delete(token)
     for (const claim of this.#open) {
       for (const token of tokens) claim.tokens.delete(token)
-      if (claim.tokens.size === 0) this.#open.delete(claim)
+      if (claim.tokens.size === 0) this.#close(claim)
     }
   }
 
@@ -240,7 +240,7 @@ export class Claims {
     }
     if (isSlow && !this.#isSlowLogged) this.#logSlowClaim()
     this.#isSlowLogged = isSlow
-    this.#startQueuedBatches()
+    this.#scheduleQueued()
     this.#failBack()
   }
 
@@ -303,7 +303,7 @@ export class Claims {
       reply({
         type: 'released',
         held,
-        digests: this.#digests(claim.tokens),
+        digests: this.#context.isJoining ? [] : this.#digests(claim.tokens),
         dedupEntries,
         ...this.#invalidator.forClaim(),
       })
@@ -341,21 +341,27 @@ export class Claims {
     return former !== self && (status === 'alive' || status === 'leaving') ? former : undefined
   }
 
-  #startQueuedBatches(): void {
-    const { now, settings } = this.#context
-    const hasCapacity = () =>
-      this.#open.size < concurrentBatches && this.#completeness.syncingTokens < settings.claimTokensMax
-    while (this.#queued.size > 0 && (hasCapacity() || now - this.#startedAt >= nextBatchAfterMs)) this.#beginQueued(0)
+  #scheduleQueued(): void {
+    if (this.#isScheduled || this.#queued.size === 0) return
+    this.#isScheduled = true
+    this.#background.scheduleFirst((done) => {
+      this.#isScheduled = false
+      if (this.#queued.size === 0) done()
+      else this.#beginQueued(0, done)
+    })
   }
 
-  #beginQueued(from: number): void {
+  #close(claim: Claim): void {
+    if (this.#open.delete(claim)) claim.onEnd?.()
+  }
+
+  #beginQueued(from: number, onEnd?: () => void): void {
     const tokens = new TokenSet()
     for (const token of this.#queued) {
       if (tokens.size === this.#context.settings.claimTokensMax) break
       if (token >= from && this.#queued.delete(token)) tokens.add(token)
     }
-    this.#startedAt = this.#context.now
-    this.#begin(tokens, 'all-peers')
+    this.#begin(tokens, 'all-peers', onEnd)
   }
 
   #logSlowClaim(): void {
@@ -381,8 +387,8 @@ export class Claims {
     }
   }
 
-  #begin(tokens: TokenSet, requiredReplies: RequiredReplies): void {
-    const claim: Claim = { tokens, requiredReplies, progressByPeer: new Map(), startedAt: this.#context.now }
+  #begin(tokens: TokenSet, requiredReplies: RequiredReplies, onEnd?: () => void): void {
+    const claim: Claim = { tokens, requiredReplies, progressByPeer: new Map(), startedAt: this.#context.now, onEnd }
     this.#open.add(claim)
     for (const name of this.#peers.live) this.#send(claim, name)
     this.#completeIfReplied(claim)
@@ -441,7 +447,7 @@ export class Claims {
     const progress = claim.progressByPeer.get(name) as PeerProgress
     progress.hasReplied = true
     progress.digests = reply.digests
-    const held = intersection(claim.tokens, reply.held)
+    const held = claim.tokens.within(reply.held)
     if (held.size > 0) {
       this.#acquire(claim, held, name)
       // Peers that replied earlier also have the previous coordinator's writes. This node pulls the entries from those
@@ -450,11 +456,11 @@ export class Claims {
         if (other !== name) this.#sync.addFallbackSource(other, digests)
     }
     this.#completeIfReplied(claim)
-    this.#startQueuedBatches()
+    if (!this.#open.has(claim)) this.#scheduleQueued()
   }
 
   #completeIfReplied(claim: Claim): void {
-    if (claim.tokens.size === 0) this.#open.delete(claim)
+    if (claim.tokens.size === 0) this.#close(claim)
     if (!this.#open.has(claim)) return
     const pendingPeers = new Set<string>()
     for (const [name, { hasReplied }] of claim.progressByPeer) if (!hasReplied) pendingPeers.add(name)
@@ -465,7 +471,7 @@ export class Claims {
       if (pendingPeers.size === 0 || !ring.owners(token).some((owner) => pendingPeers.has(owner))) granted.add(token)
     }
     if (granted.size > 0) this.#acquire(claim, granted)
-    if (claim.tokens.size === 0) this.#open.delete(claim)
+    if (claim.tokens.size === 0) this.#close(claim)
   }
 
   #acquire(claim: Claim, tokens: TokenSet, holder?: string): void {
@@ -506,8 +512,4 @@ export class Claims {
 
 function newPeerProgress(incarnation: number | undefined, backoffMs: number): PeerProgress {
   return { hasReplied: false, retryAt: 0, backoffMs, requests: 0, lastResult: 'nothing', digests: [], incarnation }
-}
-
-function intersection(a: TokenSet, b: TokenSet): TokenSet {
-  return a.without(a.without(b))
 }

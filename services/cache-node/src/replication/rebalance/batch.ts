@@ -11,13 +11,14 @@
  * again, because the source may have lost its entries and its cursors.
  */
 import type { KeyLocation } from '../../store/store.ts'
+import type { BackgroundWork } from '../background-work.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { FloorExchange } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { PeerStates } from '../peer-states.ts'
 import { keyReferenceBytes, keyReferenceText } from '../record.ts'
 import type { PeerRpc } from '../rpc.ts'
-import { pulledPageFactor } from '../settings.ts'
+import { unpacedFactor } from '../settings.ts'
 import { TokenSet } from '../token-set.ts'
 import type {
   KeyVersion,
@@ -39,29 +40,18 @@ const backoffMsMin = 50
  */
 const timeoutsBeforeGivingUp = 10
 /**
- * The smallest size of a page of entries pulled from a peer. Pages double in size while the peer replies quickly. A
- * slow reply means that the peer is busy, so the next page is halved and is delayed by as long as the reply took.
- */
-const pageBytesMin = 16_384
-/**
  * The byte limit of a page that lists only keys and versions, as a fraction of the limit for a page of full records.
  */
-const listShare = 1 / 4
+const listShare = 1 / 16
 
 export interface BatchHost {
   readonly context: ReplicationContext
   readonly rpc: PeerRpc
+  readonly background: BackgroundWork
   readonly peers: PeerStates
   readonly floorExchange: FloorExchange
   readonly ownership: Pick<Ownership, 'holds'>
   readonly applier: RecordApplier
-  /** The rate limiter that all pull batches share, so that it limits the total bytes per second pulled from peers. */
-  readonly throttle: Throttle
-  /**
-   * The most recent page size, in bytes, for pulling entries from peers. The next batch of tokens starts with this
-   * size.
-   */
-  pageBytes: number | undefined
   /** Returns whether to fetch the record for a key and version that the peer listed. */
   readonly shouldFetch: (location: KeyLocation, keyVersion: KeyVersion, pull: Pull) => boolean
   /** Returns whether a received record may be applied to the store. */
@@ -73,6 +63,8 @@ export class PullBatch implements Pull {
   readonly source: string
   readonly purpose: TokenPull['purpose']
   readonly by: TokenPull['by']
+  /** Whether this node lacks most of the entries, as a new owner does. */
+  readonly isBulk: boolean
   /** The estimated number of entries that remain to be pulled. */
   entriesLeft = 0
   /** When the pull started. The pull delivers all entries that the peer held for these ring tokens at that time. */
@@ -97,8 +89,6 @@ export class PullBatch implements Pull {
   #failingSince: number | undefined
   #backoffMs = 0
   #resumeAt = 0
-  #requestedAt = 0
-  #bytesMax: number
   readonly #host: BatchHost
 
   /**
@@ -116,22 +106,33 @@ export class PullBatch implements Pull {
     this.startedAt = host.context.now
     this.#startClock = host.context.clock.last
     this.#incarnation = this.#host.peers.incarnationOf(this.source)
-    this.#bytesMax = host.pageBytes ?? Math.min(pageBytesMin, host.context.settings.pageBytesMax)
+    const held = tokenPulls.reduce((sum, { digest }) => sum + host.context.store.digest(digest.token).entries, 0)
+    this.isBulk = by === 'pages' || 2 * held < this.entriesLeft
   }
 
   get tokens(): TokenSet {
     return this.#tokens
   }
 
-  /** Sends the next request, unless one is in flight or the batch is backing off or throttled. */
+  /** Schedules the next request, unless one is in flight or the batch is backing off. */
   step(): void {
-    const { context, rpc, peers, throttle } = this.#host
-    if (this.#hasEnded || this.#isInFlight || context.now < this.#resumeAt || !throttle.allows(context.now)) return
-    if (peers.hasRestarted(this.source, this.#incarnation)) this.#restart()
+    const { context, rpc, peers, background } = this.#host
+    if (this.#hasEnded || this.#isInFlight || context.now < this.#resumeAt) return
     this.#isInFlight = true
-    this.#requestedAt = context.now
-    const { request, references } = this.#nextRequest()
-    rpc.request(this.source, request, (result) => this.#onResult(result, references))
+    let references = 0
+    const create = (isPaced: boolean): PeerRequest => {
+      if (peers.hasRestarted(this.source, this.#incarnation)) this.#restart()
+      // After a failure, ask for a small page, because the link may be too slow for a large one.
+      const factor = isPaced || this.#failingSince !== undefined ? 1 : unpacedFactor
+      const request = this.#nextRequest(factor * context.settings.pageBytesMax)
+      references = request.type === 'fetch' ? request.references.length : 0
+      return request
+    }
+    const onResult = (result: RpcResult) => this.#onResult(result, references)
+    // A leaving node may have the only copy of the entries that their new coordinator lacks.
+    const isUrgent = this.purpose === 'sync' && context.view.get(this.source)?.status === 'leaving'
+    if (isUrgent) rpc.request(this.source, create(false), onResult)
+    else background.request(this.source, () => (this.#hasEnded ? undefined : create(background.isPaced)), onResult)
   }
 
   /** Removes the tokens for which `keep` returns false, and ends the batch if none remain. */
@@ -157,18 +158,13 @@ export class PullBatch implements Pull {
     this.#isLast = false
   }
 
-  #nextRequest(): { request: PeerRequest; references: number } {
-    const { pageBytesMax } = this.#host.context.settings
-    if (this.#references.length > 0) {
-      const references = this.#references.slice(
-        0,
-        countWithin(this.#references, Math.min(this.#bytesMax, pageBytesMax) * listShare),
-      )
-      return { request: { type: 'fetch', references }, references: references.length }
-    }
-    const [type, bytesMax] =
-      this.by === 'pages' ? ['pull' as const, this.#bytesMax] : ['list' as const, pageBytesMax * listShare]
-    return { request: { type, tokens: this.#tokens, cursor: this.#cursor, bytesMax }, references: 0 }
+  #nextRequest(bytesMax: number): PeerRequest {
+    const references = this.#references.slice(0, countWithin(this.#references, bytesMax * listShare))
+    if (references.length > 0) return { type: 'fetch', references }
+    const page = { tokens: this.#tokens, cursor: this.#cursor }
+    return this.by === 'pages'
+      ? { type: 'pull', ...page, bytesMax }
+      : { type: 'list', ...page, bytesMax: Math.ceil(bytesMax * listShare) }
   }
 
   #onResult(result: RpcResult, references: number): void {
@@ -180,7 +176,6 @@ export class PullBatch implements Pull {
     }
     this.#failingSince = undefined
     this.#backoffMs = 0
-    this.#adjustPageSize()
     if (!this.#isLast || this.#references.length > 0) {
       this.step()
       return
@@ -194,16 +189,6 @@ export class PullBatch implements Pull {
     this.#end('pulled')
   }
 
-  #adjustPageSize(): void {
-    const { now, settings } = this.#host.context
-    const tookMs = now - this.#requestedAt
-    const isQuick = this.#host.rpc.roundTrips.isQuick(tookMs)
-    if (!isQuick) this.#resumeAt = now + tookMs
-    const bytes = isQuick ? this.#bytesMax * 2 : Math.max(pageBytesMin, this.#bytesMax / 2)
-    this.#bytesMax = Math.min(pulledPageFactor * settings.pageBytesMax, bytes)
-    this.#host.pageBytes = this.#bytesMax
-  }
-
   /**
    * Processes the peer's reply to a list, pull or fetch request. Returns false if the reply does not match the request.
    */
@@ -214,7 +199,6 @@ export class PullBatch implements Pull {
         this.#listed.add(keyReferenceText(keyVersion))
         return this.#host.shouldFetch(location, keyVersion, this)
       })
-      this.#host.throttle.spend(reply.keyVersions.reduce((sum, keyVersion) => sum + keyReferenceBytes(keyVersion), 0))
       this.entriesLeft = Math.max(0, this.entriesLeft - reply.keyVersions.length + this.#references.length)
       this.#advanceCursor(reply)
       if (this.#isLast) this.#addUnlisted()
@@ -228,8 +212,10 @@ export class PullBatch implements Pull {
     } else if (this.by === 'pages') this.#advanceCursor(reply)
     else return false
     this.entriesLeft = Math.max(0, this.entriesLeft - reply.records.length)
-    const { throttle, applier, accepts } = this.#host
-    throttle.spend(applier.apply(reply.records, (location, record) => accepts(location, record, this)))
+    const { applier, accepts } = this.#host
+    // A fill has emptied the tokens that it has cancelled, and they must stay empty.
+    const isWanted = (token: number) => this.purpose !== 'fill' || this.#tokens.has(token)
+    applier.apply(reply.records, (location, record) => isWanted(location.token) && accepts(location, record, this))
     return true
   }
 
@@ -287,36 +273,4 @@ function countWithin(keyVersions: readonly KeyVersion[], bytesMax: number): numb
   while (count < keyVersions.length && (count === 0 || bytes < bytesMax))
     bytes += keyReferenceBytes(keyVersions[count++] as KeyVersion)
   return count
-}
-
-/** The burst capacity of the rate limiter's token bucket, in seconds of traffic. */
-const burstSeconds = 0.1
-const secondMs = 1_000
-
-/**
- * A token-bucket rate limiter for the bytes per second pulled from peers. The size of a reply is known only once it has
- * arrived, so the balance can go negative, which delays the next request.
- */
-export class Throttle {
-  readonly #bytesPerSecond: number
-  #left: number
-  #at: number | undefined
-
-  constructor(bytesPerSecond: number) {
-    this.#bytesPerSecond = bytesPerSecond
-    this.#left = bytesPerSecond * burstSeconds
-  }
-
-  /** Refills the bucket and returns whether another request may be sent. */
-  allows(now: number): boolean {
-    const elapsedMs = now - (this.#at ?? now)
-    const earned = (elapsedMs / secondMs) * this.#bytesPerSecond
-    this.#left = Math.min(this.#bytesPerSecond * burstSeconds, this.#left + Math.max(0, earned))
-    this.#at = now
-    return this.#left > 0
-  }
-
-  spend(bytes: number): void {
-    this.#left -= bytes
-  }
 }

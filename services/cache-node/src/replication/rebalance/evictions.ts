@@ -38,6 +38,8 @@ export interface EvictionNoticesOptions {
   readonly peers: PeerStates
   readonly watches: Watches
   readonly ownership: Ownership
+  /** The joining nodes that follow this node's ring tokens. They are notified of evictions like replicas. */
+  readonly followers: { of(token: number): readonly string[]; has(member: string): boolean }
   /** Returns the former owners that still hold entries of a ring token that is being copied to this node. */
   readonly formerOwnersOf: (token: number) => readonly string[]
 }
@@ -60,9 +62,11 @@ export class EvictionNotices {
   #leaving: readonly string[] = []
   /** The membership view from which the list of leaving nodes was computed. */
   #view: View | undefined
+  readonly #followers: EvictionNoticesOptions['followers']
   readonly #formerOwnersOf: EvictionNoticesOptions['formerOwnersOf']
 
-  constructor({ context, rpc, peers, watches, ownership, formerOwnersOf }: EvictionNoticesOptions) {
+  constructor({ context, rpc, peers, watches, ownership, followers, formerOwnersOf }: EvictionNoticesOptions) {
+    this.#followers = followers
     this.#formerOwnersOf = formerOwnersOf
     this.#context = context
     this.#rpc = rpc
@@ -159,6 +163,7 @@ export class EvictionNotices {
         for (const owner of [...ring.owners(location.token), ...this.#leavingNodes()]) {
           if (owner !== self && !this.#peers.isAway(owner)) this.queueNotice(owner, { ...location, version })
         }
+        for (const follower of this.#followers.of(location.token)) this.queueNotice(follower, { ...location, version })
       }
     }
   }
@@ -175,7 +180,7 @@ export class EvictionNotices {
   }
 
   #send(peer: string, outbox: Outbox): void {
-    if (this.#peers.isAway(peer)) outbox.keyVersions = []
+    if (this.#peers.isAway(peer) && !this.#followers.has(peer)) outbox.keyVersions = []
     const isBackingOff = outbox.retryAt > this.#context.now
     while (!isBackingOff && outbox.keyVersions.length > 0 && outbox.inFlight < inFlightMax) {
       const keyVersions = outbox.keyVersions.splice(0, this.#countForOneRequest(outbox.keyVersions))

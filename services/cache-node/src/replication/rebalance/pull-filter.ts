@@ -86,6 +86,7 @@ export class PullFilter {
     ) {
       this.#requestEviction(source, location, record)
     }
+    if (purpose === 'fill') return !this.#isOverwritten(location, record)
     if (purpose === 'sync') {
       if (this.acceptsFetched(location, record)) return true
       if (this.#ownership.holds(location.token) && this.#isOverwritten(location, record))

@@ -15,9 +15,9 @@ export interface Pull {
   readonly source: string
   /**
    * 'sync' fills a ring token that this node has just taken ownership of. 'repair' is anti-entropy repair, which
-   * restores a missing or outdated copy.
+   * restores a missing or outdated copy. 'fill' copies a ring token to a node that has yet to enter the ring.
    */
-  readonly purpose: 'sync' | 'repair'
+  readonly purpose: 'sync' | 'repair' | 'fill'
 }
 
 /** A request to pull the entries of one ring token from a peer. */
@@ -38,12 +38,10 @@ export interface TokenPull extends Pull {
 const entriesMax = 4_096
 const tokensMax = 1_024
 
-const kinds = ['sync pages', 'sync keys', 'repair pages', 'repair keys'] as const
-
 export class PullQueue {
   /** The number of entries that the peer holds for all ring tokens in this queue. */
   entries = 0
-  readonly #byPriority = kinds.map(() => new Map<number, TokenPull>())
+  readonly #byPriority = Array.from({ length: 4 }, () => new Map<number, TokenPull>())
 
   get size(): number {
     return this.#byPriority.reduce((sum, { size }) => sum + size, 0)
@@ -56,7 +54,8 @@ export class PullQueue {
   add(tokenPull: TokenPull): void {
     const { token } = tokenPull.digest
     const rank = priorityOf(tokenPull)
-    for (const [at, tokenPulls] of this.#byPriority.entries()) {
+    for (let at = 0; at < this.#byPriority.length; at++) {
+      const tokenPulls = this.#byPriority[at] as Map<number, TokenPull>
       const present = tokenPulls.get(token)
       if (present === undefined) continue
       if (at < rank) return
@@ -108,5 +107,5 @@ export class PullQueue {
 }
 
 function priorityOf({ purpose, by }: TokenPull): number {
-  return kinds.indexOf(`${purpose} ${by}`)
+  return (purpose === 'sync' ? 0 : 2) + (by === 'pages' ? 0 : 1)
 }

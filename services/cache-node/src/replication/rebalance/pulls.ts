@@ -1,6 +1,6 @@
 /**
  * Schedules the bulk transfer of entries for rebalancing and anti-entropy repair. The node that lacks the entries
- * always pulls them from a peer (the source). Transfers run in throttled batches, a few per source, and each ring token
+ * always pulls them from a peer (the source). Transfers run in batches, a few per source, and each ring token
  * is pulled from one source at a time.
  *
  *      sync, repair ─ enqueue ► the source's queue ─► batch ─► batch …     ─► pulled(source, token)
@@ -11,14 +11,9 @@ import type { ReplicationContext } from '../context.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { PeerStates } from '../peer-states.ts'
 import { TokenSet } from '../token-set.ts'
-import { type BatchHost, PullBatch, Throttle } from './batch.ts'
+import { type BatchHost, PullBatch } from './batch.ts'
 import { type Pull, PullQueue, type TokenPull } from './pull-queue.ts'
 
-/**
- * The longest time that bulk transfers of entries are deferred while this node is claiming ownership of ring tokens.
- * The claims take priority because client commands are blocked on them.
- */
-const deferForClaimsMsMax = 1_000
 /**
  * The maximum number of batches being pulled from all peers together. It bounds how many pages of entries can arrive
  * ahead of a client command.
@@ -35,47 +30,33 @@ export interface PullListener {
   lost(pull: Pull, token: number): void
 }
 
-export interface PullsOptions extends Pick<BatchHost, 'rpc' | 'floorExchange' | 'applier' | 'accepts'> {
+export interface PullsOptions extends Pick<BatchHost, 'rpc' | 'background' | 'floorExchange' | 'applier' | 'accepts'> {
   readonly context: ReplicationContext
   readonly peers: PeerStates
   readonly shouldFetch: BatchHost['shouldFetch']
-  readonly ownership: Pick<Ownership, 'isClaiming' | 'holds'>
+  readonly ownership: Pick<Ownership, 'holds'>
 }
 
 export class Pulls {
   readonly #context: ReplicationContext
   readonly #peers: PeerStates
-  readonly #ownership: Pick<Ownership, 'isClaiming'>
   readonly #host: BatchHost
   readonly #listeners: PullListener[] = []
   readonly #queues = new Map<string, PullQueue>()
   readonly #batches = new Set<PullBatch>()
   /** The ring tokens whose entries are being pulled by a running batch. */
   readonly #busy = new TokenSet()
-  /**
-   * When this node began to postpone bulk transfers of entries, in order to finish taking ownership of ring tokens
-   * first.
-   */
-  #claimsSince: number | undefined
 
-  constructor({ context, peers, rpc, floorExchange, ownership, applier, shouldFetch, accepts }: PullsOptions) {
-    this.#context = context
-    this.#peers = peers
-    this.#ownership = ownership
-    const throttle = new Throttle(context.settings.pullBytesPerSecond)
-    this.#host = {
-      context,
-      rpc,
-      peers,
-      floorExchange,
-      ownership,
-      applier,
-      shouldFetch,
-      accepts,
-      throttle,
-      pageBytes: undefined,
-      ended: (batch, endReason) => this.#ended(batch, endReason),
-    }
+  constructor(options: PullsOptions) {
+    this.#context = options.context
+    this.#peers = options.peers
+    this.#host = { ...options, ended: (batch, endReason) => this.#ended(batch, endReason) }
+  }
+
+  /** Whether whole ring tokens are being copied to this node, rather than a few differences. */
+  get isCopying(): boolean {
+    for (const { isBulk } of this.#batches) if (isBulk) return true
+    return false
   }
 
   /** The estimated number of entries that remain to be pulled. */
@@ -125,7 +106,6 @@ export class Pulls {
 
   /** Starts as many queued batches as the concurrency limits allow. */
   pump(): void {
-    if (this.#isDeferredForClaims()) return
     for (const [source, queue] of this.#queues) {
       while (this.#batches.size < batchesMax && this.#batchesOf(source) < this.#context.settings.pullsMax) {
         const tokenPulls = queue.take(this.#busy)
@@ -143,13 +123,6 @@ export class Pulls {
     this.#failUnavailableSources()
     for (const batch of [...this.#batches]) batch.step()
     this.pump()
-    if (this.#batches.size === 0 && !this.#ownership.isClaiming) this.#host.pageBytes = undefined
-  }
-
-  #isDeferredForClaims(): boolean {
-    const { now } = this.#context
-    this.#claimsSince = this.#ownership.isClaiming ? (this.#claimsSince ?? now) : undefined
-    return this.#claimsSince !== undefined && now - this.#claimsSince < deferForClaimsMsMax
   }
 
   #failUnavailableSources(): void {

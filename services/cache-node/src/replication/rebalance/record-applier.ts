@@ -44,11 +44,8 @@ export class RecordApplier {
     return { token: this.#context.ring.tokenOfBytes(key), cache, key }
   }
 
-  /**
-   * Applies the records, except those that expired in transit or that `accepts` rejects. Returns their approximate size
-   * on the wire in bytes.
-   */
-  apply(records: readonly ReplicatedRecord[], accepts: RecordFilter): number {
+  /** Applies the records, except those that expired in transit or that `accepts` rejects. */
+  apply(records: readonly ReplicatedRecord[], accepts: RecordFilter): void {
     const { store, now } = this.#context
     let bytes = 0
     let highest = 0
@@ -65,7 +62,6 @@ export class RecordApplier {
     this.#context.observeVersion(highest)
     this.#rate.add(bytes, now)
     this.entries += records.length
-    return bytes
   }
 }
 

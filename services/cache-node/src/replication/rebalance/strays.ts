@@ -10,32 +10,26 @@
  * earlier, B lists only the entries that it still has.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
+import type { BackgroundWork } from '../background-work.ts'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { FloorExchange } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { PeerStates } from '../peer-states.ts'
 import { keyReferenceText } from '../record.ts'
-import type { PeerRpc } from '../rpc.ts'
+import { unpacedFactor } from '../settings.ts'
 import { TokenSet } from '../token-set.ts'
-import type { KeyVersion, PeerReply, RpcResult, TokenDigest } from '../wire/messages.ts'
+import type { KeyVersion, PeerReply, PeerRequest, RpcResult, TokenDigest } from '../wire/messages.ts'
 import type { RecordApplier } from './record-applier.ts'
 
 /**
- * The initial delay before this node tries to drop the entries of ring tokens that it no longer owns. It doubles after
- * each attempt that drops nothing, up to the repair interval. It is long because the new owners are still pulling the
- * entries.
+ * The delay before this node tries to drop the entries of ring tokens that it no longer owns. It doubles after each
+ * attempt that drops nothing, up to the repair interval. A leaving node never waits longer, because it cannot exit yet.
  */
-const backoffMsMin = 2_000
-/**
- * The minimum and maximum delay between cleanup attempts on a leaving node. They are short, because the node cannot
- * exit until it has confirmed that the new owners have all of its entries.
- */
-const leavingBackoffMsMin = 300
-const leavingBackoffMsMax = 600
-/** The maximum numbers of tokens and of entries that are checked against their new owners in one batch. */
-const tokensMax = 1_024
-const entriesMax = 4_096
+const backoffMsMin = 300
+/** The numbers of tokens and of entries that are checked against their new owners in one paced batch. */
+const tokensPerStep = 256
+const entriesPerStep = 1_024
 
 /**
  * A batch of ring tokens that this node no longer owns but still has data for. All tokens of a batch have the same
@@ -55,7 +49,6 @@ export interface StraysOptions extends Omit<StrayRoundOptions, 'tokens' | 'owner
 export class Strays {
   readonly #context: ReplicationContext
   readonly #peers: PeerStates
-  readonly #floorExchange: FloorExchange
   readonly #ownership: Ownership
   readonly #options: StraysOptions
   /** The number of ring changes when the current cleanup started. Another ring change restarts the cleanup. */
@@ -66,12 +59,12 @@ export class Strays {
   /** The batches of formerly owned ring tokens that remain to be checked in the current cleanup pass. */
   #batches: StrayBatch[] = []
   #droppedInPass = 0
+  #ownershipChanges = 0
 
   constructor(options: StraysOptions) {
     const { context, ownership } = options
     this.#context = context
     this.#peers = options.peers
-    this.#floorExchange = options.floorExchange
     this.#ownership = ownership
     this.#options = options
     this.#ringChanges = context.ringChanges
@@ -79,6 +72,7 @@ export class Strays {
 
   get tokens(): number {
     let tokens = 0
+    if (this.#context.isJoining) return 0
     for (let token = 0; token < tokenCount; token++) if (this.#isStray(token)) tokens++
     return tokens
   }
@@ -91,7 +85,13 @@ export class Strays {
 
   tick(): void {
     if (this.#context.ringChanges !== this.#ringChanges) this.#restart()
-    if (this.#currentRound !== undefined || this.#context.now < this.#dueAt) return
+    if (this.#currentRound !== undefined || this.#context.now < this.#dueAt || this.#context.isJoining) return
+    // Wait while ring tokens are changing hands, because their new owners have not begun to copy them.
+    if (this.#ownershipChanges !== this.#ownership.changes) {
+      this.#ownershipChanges = this.#ownership.changes
+      this.#dueAt = this.#context.now + backoffMsMin
+      return
+    }
     this.#batches = this.#plan()
     this.#nextRound()
   }
@@ -99,7 +99,7 @@ export class Strays {
   #restart(): void {
     this.#ringChanges = this.#context.ringChanges
     this.#currentRound = undefined
-    this.#backoffMs = this.#backoffRange.min
+    this.#backoffMs = backoffMsMin
     this.#dueAt = this.#context.now + this.#backoffMs
     this.#batches = []
     this.#droppedInPass = 0
@@ -114,10 +114,14 @@ export class Strays {
     // owner again.
     const tokens = batch.tokens.filter((token) => this.#isStray(token))
     if (tokens.length === 0) return void this.#nextRound()
-    const ended = (dropped: number): void => {
+    const ended = (dropped: number, refusedBy?: string): void => {
       if (this.#currentRound !== round) return
       this.#currentRound = undefined
       this.#droppedInPass += dropped
+      if (refusedBy !== undefined) {
+        this.#batches = this.#batches.filter(({ owners }) => !owners.includes(refusedBy))
+        this.#backoffMs = backoffMsMin
+      }
       this.#nextRound()
     }
     const round = new StrayRound({ ...this.#options, owners, tokens, ended })
@@ -149,36 +153,36 @@ export class Strays {
   #plan(): StrayBatch[] {
     const { ring } = this.#context
     const batches: StrayBatch[] = []
+    const factor = this.#options.background.isPaced ? 1 : unpacedFactor
+    const { table, ownersPerToken } = ring
     const open = new Map<string, StrayBatch>()
-    for (let token = 0; token < tokenCount; token++) {
+    for (let token = 0; token < tokenCount && ownersPerToken > 0; token++) {
       if (!this.#isStray(token)) continue
-      const { entries } = this.#floorExchange.digest(token)
-      const owners = ring.owners(token)
-      if (owners.length === 0 || owners.some((name) => this.#peers.isAway(name))) continue
-      let batch = open.get(owners.join())
-      if (batch === undefined || batch.tokens.length >= tokensMax || batch.entries >= entriesMax) {
-        batch = { tokens: [], owners, entries: 0 }
+      let key = ''
+      for (let rank = 0; rank < ownersPerToken; rank++)
+        key += String.fromCharCode(table[token * ownersPerToken + rank] as number)
+      let batch = open.get(key)
+      if (
+        batch === undefined ||
+        batch.tokens.length >= factor * tokensPerStep ||
+        batch.entries >= factor * entriesPerStep
+      ) {
+        batch = { tokens: [], owners: ring.owners(token), entries: 0 }
         batches.push(batch)
-        open.set(owners.join(), batch)
+        open.set(key, batch)
       }
       batch.tokens.push(token)
-      batch.entries += entries
+      batch.entries += this.#context.store.digest(token).entries
     }
-    return batches
+    return batches.filter(({ owners }) => !owners.some((name) => this.#peers.isAway(name)))
   }
 
   #endPass(): void {
-    const { min, max } = this.#backoffRange
-    this.#backoffMs = this.#droppedInPass > 0 ? min : Math.min(max, this.#backoffMs * 2)
-    this.#dueAt = this.#context.now + this.#backoffMs
+    const { ring, self, settings, now } = this.#context
+    const isPrompt = this.#droppedInPass > 0 || !ring.members.some(({ name }) => name === self)
+    this.#backoffMs = isPrompt ? backoffMsMin : Math.min(settings.compareIntervalMs, this.#backoffMs * 2)
+    this.#dueAt = now + this.#backoffMs
     this.#droppedInPass = 0
-  }
-
-  get #backoffRange(): { readonly min: number; readonly max: number } {
-    const { ring, self, settings } = this.#context
-    const isOnRing = ring.members.some(({ name }) => name === self)
-    if (!isOnRing) return { min: leavingBackoffMsMin, max: leavingBackoffMsMax }
-    return { min: backoffMsMin, max: settings.compareIntervalMs }
   }
 }
 
@@ -205,14 +209,14 @@ interface Candidate {
 
 export interface StrayRoundOptions {
   readonly context: ReplicationContext
-  readonly rpc: PeerRpc
+  readonly background: BackgroundWork
   readonly completeness: Completeness
   readonly floorExchange: FloorExchange
   readonly applier: RecordApplier
   readonly tokens: readonly number[]
   readonly owners: readonly string[]
-  /** Called when the cleanup of this batch ends, with the number of entries that were dropped. */
-  readonly ended: (dropped: number) => void
+  /** Called when the cleanup of this batch ends, with the number of dropped entries and an owner that is not ready. */
+  readonly ended: (dropped: number, refusedBy?: string) => void
 }
 
 /**
@@ -231,7 +235,6 @@ export interface StrayRoundOptions {
 export class StrayRound {
   readonly #options: StrayRoundOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
   readonly #completeness: Completeness
   readonly #floorExchange: FloorExchange
   readonly #digests: TokenDigest[]
@@ -249,11 +252,11 @@ export class StrayRound {
   readonly #ringChanges: number
   /** Whether one of the tokens' owners failed to reply to the request to compare digests. */
   #isReplyMissing = false
+  #refusedBy: string | undefined
 
   constructor(options: StrayRoundOptions) {
     this.#options = options
     this.#context = options.context
-    this.#rpc = options.rpc
     this.#completeness = options.completeness
     this.#floorExchange = options.floorExchange
     this.#ringChanges = options.context.ringChanges
@@ -267,20 +270,25 @@ export class StrayRound {
     this.#compare(0)
   }
 
+  #request(owner: string, request: PeerRequest, onResult: (result: RpcResult) => void): void {
+    this.#options.background.request(owner, () => request, onResult)
+  }
+
   #compare(rank: number): void {
     const owner = this.#options.owners[rank]
     if (owner === undefined) {
-      if (this.#isReplyMissing) this.#options.ended(0)
+      if (this.#isReplyMissing) this.#options.ended(0, this.#refusedBy)
       else this.#dropEqual()
       return
     }
-    this.#rpc.request(owner, { type: 'compare', digests: this.#digests }, (result) => {
+    this.#request(owner, { type: 'compare', digests: this.#digests }, (result) => {
       if (this.#context.ringChanges !== this.#ringChanges) {
         this.#options.ended(0)
         return
       }
       const reply = result.type === 'reply' && result.reply.type === 'compared' ? result.reply : undefined
       if (reply === undefined) this.#isReplyMissing = true
+      if (result.type === 'reply' && result.reply.type === 'refused') this.#refusedBy = owner
       // A token still counts as differing if the owner has given up repairing its digest mismatch. The cause may be an
       // entry that the owner could not store.
       for (const theirs of [...(reply?.differing ?? []), ...(reply?.known ?? [])]) {
@@ -339,7 +347,7 @@ export class StrayRound {
       return
     }
     const bytesMax = this.#context.settings.pageBytesMax * listShare
-    this.#rpc.request(owner, { type: 'list', tokens: this.#differing, cursor, bytesMax }, (result) => {
+    this.#request(owner, { type: 'list', tokens: this.#differing, cursor, bytesMax }, (result) => {
       const reply = this.#replyOf(result, 'keyVersions')
       if (reply === undefined) return
       for (const keyVersion of reply.keyVersions) {
@@ -383,7 +391,7 @@ export class StrayRound {
       return
     }
     const references = unlisted.map(({ keyVersion }) => keyVersion)
-    this.#rpc.request(this.#options.owners[rank] as string, { type: 'fetch', references }, (result) => {
+    this.#request(this.#options.owners[rank] as string, { type: 'fetch', references }, (result) => {
       const reply = this.#replyOf(result, 'records')
       if (reply === undefined) return
       for (const record of reply.records) {
@@ -415,7 +423,7 @@ export class StrayRound {
     const { store } = this.#context
     const owner = this.#options.owners[rank]
     if (owner !== undefined && digests.length > 0) {
-      this.#rpc.request(owner, { type: 'compare', digests }, (result) => {
+      this.#request(owner, { type: 'compare', digests }, (result) => {
         if (this.#replyOf(result, 'compared') !== undefined) this.#handOverFloors(digests, rank + 1, dropped)
       })
       return

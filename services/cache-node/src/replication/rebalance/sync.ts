@@ -115,6 +115,10 @@ export class TokenSync implements PullListener {
     pulls.addListener(this)
   }
 
+  get isCopying(): boolean {
+    return this.#pulls.isCopying
+  }
+
   get entriesLeft(): number {
     return this.#pulls.entriesLeft
   }
@@ -254,6 +258,7 @@ export class TokenSync implements PullListener {
   ringChanged(): void {
     this.#replaceSources(new Set(this.#restarts.takeRestarted(this.#context.view.keys())))
     for (const token of this.#syncing.keys()) if (!this.#ownership.holds(token)) this.#abandon(token)
+    if (this.#context.isJoining) return
     this.#pulls.cancelExcept((token) => this.#ownership.isOwner(token) || this.#ownership.holds(token))
   }
 

@@ -197,11 +197,12 @@ export class FieldReader {
     return this.#reader.at < this.#reader.end
   }
 
-  envelope(): PeerEnvelope {
+  envelope(isBusy = false): PeerEnvelope {
     const chars = this.#reader.u8()
     const incarnation = this.number()
     const clock = this.number()
-    return { from: this.#names.read(this.#reader, chars), incarnation, clock }
+    const from = this.#names.read(this.#reader, chars)
+    return isBusy ? { from, incarnation, clock, isBusy } : { from, incarnation, clock }
   }
 
   number(): number {

@@ -30,6 +30,8 @@
  *      invalidations     position u53 · invalidation …
  *      permit            checksum chars u8 · checksum · incarnation u53 · number u53 · short token set
  *      permitted         accepted u8 · short token set
+ *      follow            number u53 · short token set
+ *      followed          known u8 · empty u8 · entries u53 · short token set
  *
  * The bodies are made of these fields:
  *
@@ -73,6 +75,7 @@ export const peerFrames = {
   'missed-invalidations': 76,
   permit: 77,
   commands: 78,
+  follow: 79,
   answer: 96,
   applied: 97,
   released: 98,
@@ -85,6 +88,7 @@ export const peerFrames = {
   invalidations: 106,
   permitted: 107,
   answers: 108,
+  followed: 109,
 } as const
 
 /** The type of the nested frame that carries encoded Redis commands to their key's coordinator. */
@@ -112,6 +116,8 @@ export const frameFlags = {
    * bit with `ring`, which commands do not have.
    */
   guard: 64,
+  /** On a reply: the sender is busy with commands. It shares its bit with `clearing`, which replies do not have. */
+  busy: 128,
 } as const
 
 /** The flag bits of an encoded record. */

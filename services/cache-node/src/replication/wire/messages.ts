@@ -96,6 +96,8 @@ export interface PeerEnvelope {
   readonly from: string
   readonly incarnation: number
   readonly clock: Version
+  /** Whether the sender is busy with commands, so that background work should yield. Only replies carry it. */
+  readonly isBusy?: boolean
 }
 
 export type PeerRequest =
@@ -164,6 +166,11 @@ export type PeerRequest =
       readonly cursor: number | undefined
       readonly bytesMax: number
     }
+  /**
+   * Asks the receiver to add these ring tokens to its stream of writes for the sender, which is joining, and keeps that
+   * stream open. `number` orders the sender's requests.
+   */
+  | { readonly type: 'follow'; readonly number: number; readonly tokens: TokenSet }
   /** Requests the receiver's records of these keys. */
   | { readonly type: 'fetch'; readonly references: readonly KeyReference[] }
   /**
@@ -275,6 +282,18 @@ export type PeerReply =
   | { readonly type: 'scanned'; readonly keys: readonly Uint8Array[]; readonly to: number }
   /** The reply to 'permit'. `takenOver` lists the requester's ring tokens that the replica has taken over. */
   | { readonly type: 'permitted'; readonly isAccepted: boolean; readonly takenOver: TokenSet }
+  /**
+   * The reply to 'follow'. `tokens` are all ring tokens whose streams are unbroken, and `entries` is the size of those
+   * just added. `isKnown` says that the replying node knows the requester as a joining member, and `isEmpty` that it
+   * stores nothing at all.
+   */
+  | {
+      readonly type: 'followed'
+      readonly isKnown: boolean
+      readonly isEmpty: boolean
+      readonly entries: number
+      readonly tokens: TokenSet
+    }
   /** An acknowledgement without data. */
   | { readonly type: 'noted' }
   | { readonly type: 'refused'; readonly error: RingholdError }

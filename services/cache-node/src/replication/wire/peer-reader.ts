@@ -90,7 +90,7 @@ export class PeerReader extends FrameReader {
   /** Decodes the current frame as a reply. */
   reply(): { readonly envelope: PeerEnvelope; readonly reply: PeerReply } {
     if (!transientReplies.has(this.type)) this.keep()
-    const envelope = this.#fields.envelope()
+    const envelope = this.#fields.envelope(this.#has(frameFlags.busy))
     const reply = this.#reply()
     this.done()
     return { envelope, reply }
@@ -120,6 +120,8 @@ export class PeerReader extends FrameReader {
           tokens: fields.tokenSet(),
           ...(this.#has(frameFlags.missedInvalidations) && { readsInvalidationLog: true }),
         }
+      case peerFrames.follow:
+        return { type: 'follow', number: fields.number(), tokens: fields.shortTokenSet() }
       case peerFrames.announce:
         return { type: 'announce', tokens: fields.tokenSet() }
       case peerFrames.compare:
@@ -174,6 +176,14 @@ export class PeerReader extends FrameReader {
         return this.#scanned()
       case peerFrames.permitted:
         return { type: 'permitted', isAccepted: this.u8() === 1, takenOver: fields.shortTokenSet() }
+      case peerFrames.followed:
+        return {
+          type: 'followed',
+          isKnown: this.u8() === 1,
+          isEmpty: this.u8() === 1,
+          entries: fields.number(),
+          tokens: fields.shortTokenSet(),
+        }
       case peerFrames.noted:
         return { type: 'noted' }
       default:

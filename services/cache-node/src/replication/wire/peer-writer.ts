@@ -74,6 +74,7 @@ export class PeerWriter extends FrameWriter {
   /** The request id and sender header (envelope) of the message being encoded. */
   #id = 0
   #envelope = noEnvelope
+  #envelopeFlags = 0
 
   /** `memory` provides the buffers for output beyond 16 KiB. Default: the writer allocates its own. */
   constructor(memory?: WriterMemory) {
@@ -87,6 +88,7 @@ export class PeerWriter extends FrameWriter {
   ): boolean {
     this.#id = id
     this.#envelope = envelope
+    this.#envelopeFlags = 0
     switch (request.type) {
       case 'apply':
         return this.#bytes('apply', request.records)
@@ -98,6 +100,8 @@ export class PeerWriter extends FrameWriter {
         return this.#permit(request)
       case 'claim':
         return this.#claim(request)
+      case 'follow':
+        return this.#follow(request)
       case 'announce':
         return this.#announce(request.tokens)
       case 'compare':
@@ -125,6 +129,8 @@ export class PeerWriter extends FrameWriter {
   reply(id: number, { envelope, reply }: { readonly envelope: PeerEnvelope; readonly reply: PeerReply }): boolean {
     this.#id = id
     this.#envelope = envelope
+    this.#envelopeFlags =
+      envelope.isBusy && (this.peerCapabilities & capabilities.operations) !== 0 ? frameFlags.busy : 0
     switch (reply.type) {
       case 'applied':
         return this.#applied(reply.results)
@@ -149,6 +155,8 @@ export class PeerWriter extends FrameWriter {
         return this.#scanned(reply)
       case 'permitted':
         return this.#permitted(reply)
+      case 'followed':
+        return this.#followed(reply)
       case 'noted':
         return this.#begin('noted', 0) && this.#end()
     }
@@ -331,6 +339,22 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
+  #follow({ number, tokens }: Extract<PeerRequest, { type: 'follow' }>): boolean {
+    if (!this.#begin('follow', u53Bytes + tokenSetBytes)) return false
+    this.u53(number)
+    writeShortTokenSet(this, tokens)
+    return this.#end()
+  }
+
+  #followed({ isKnown, isEmpty, entries, tokens }: Extract<PeerReply, { type: 'followed' }>): boolean {
+    if (!this.#begin('followed', 2 + u53Bytes + tokenSetBytes)) return false
+    this.u8(Number(isKnown))
+    this.u8(Number(isEmpty))
+    this.u53(entries)
+    writeShortTokenSet(this, tokens)
+    return this.#end()
+  }
+
   #otherRing(ring: string): boolean {
     if (!this.#begin('other-ring', 1 + ring.length)) return false
     this.#text(ring)
@@ -387,7 +411,7 @@ export class PeerWriter extends FrameWriter {
     const whole = envelopeBytes(envelope) + u53Bytes + bytes + (hasFloors ? countBytes + floors.length * floorBytes : 0)
     if (whole > messageBytesMax) return false
     const optional = (cursor === undefined ? 0 : frameFlags.cursor) | (hasFloors ? frameFlags.floors : 0)
-    this.begin(peerFrames[kind], this.#id, flags | optional, whole)
+    this.begin(peerFrames[kind], this.#id, flags | optional | this.#envelopeFlags, whole)
     writeEnvelope(this, envelope)
     if (cursor !== undefined) this.u53(cursor)
     if (hasFloors) writeFloors(this, floors)

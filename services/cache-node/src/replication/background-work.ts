@@ -1,0 +1,131 @@
+/**
+ * One budget for a node's background work: planned claims, copying, anti-entropy repair and the cleanup of strays. The
+ * work comes in steps, and a step is one short request to peers.
+ *
+ *      paced      step ─ rest ─ step ─ rest …    one step at a time; a rest is twice as long as the step took
+ *      unpaced    every step starts at once      while clients are idle, or while the work is urgent (urgency.ts)
+ *
+ * A busy peer replies late, and so slows the work down by itself. Claims come first. The other kinds of work take turns,
+ * so that none starves. Work that a command waits for, such as a key fetch or a claim after a crash, bypasses this class.
+ */
+import type { ReplicationContext } from './context.ts'
+import type { PeerRpc } from './rpc.ts'
+import type { PeerRequest, RpcResult } from './wire/messages.ts'
+
+/** Starts a step, and calls `done` when it has ended. */
+export type Step = (done: () => void) => void
+
+const restFactor = 2
+const longestRestMs = 100
+/** After this time, the next step no longer waits for the current one, whose peer may be down. */
+const stuckAfterMs = 250
+/** A node is busy once it has handled `busyCommands` within `busyWindowMs`. It then counts as busy for `busyForMs`. */
+const busyCommands = 10
+const busyWindowMs = 500
+const busyForMs = 2_000
+
+export class BackgroundWork {
+  /** Whether the work must run at full speed even though clients are active. */
+  isUrgent = false
+  readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
+  readonly #queue: Step[] = []
+  /** The number of paced steps so far, and the earliest time for the next one. */
+  #steps = 0
+  #nextAt = 0
+  #commands = 0
+  #windowEndsAt = 0
+  #busyUntil = Number.NEGATIVE_INFINITY
+  #peersBusyUntil = Number.NEGATIVE_INFINITY
+  #isRunning = false
+
+  constructor({ context, rpc }: { readonly context: ReplicationContext; readonly rpc: PeerRpc }) {
+    this.#context = context
+    this.#rpc = rpc
+  }
+
+  /** Whether steps must be small, and run one at a time. */
+  get isPaced(): boolean {
+    return !this.isUrgent && (this.#context.isBusy || this.#context.now < this.#peersBusyUntil)
+  }
+
+  get isQuiet(): boolean {
+    return this.#queue.length === 0
+  }
+
+  /** Counts a command that this node has received from a client or a peer. */
+  noteCommand(): void {
+    this.#commands++
+  }
+
+  /** Records that a peer has reported being busy with commands. */
+  notePeerBusy(): void {
+    this.#peersBusyUntil = this.#context.now + busyForMs
+  }
+
+  /** Queues a step ahead of all others. */
+  scheduleFirst(step: Step): void {
+    this.#queue.unshift(step)
+    this.#run()
+  }
+
+  /**
+   * Queues a request to a peer. `create` is called when the request's turn has come, so that its contents are current.
+   * It returns undefined if the request is no longer needed, and `onResult` is then not called.
+   */
+  request(to: string, create: () => PeerRequest | undefined, onResult: (result: RpcResult) => void): void {
+    this.#queue.push((done) => {
+      const request = create()
+      if (request === undefined) return done()
+      this.#rpc.request(to, request, (result) => {
+        onResult(result)
+        done()
+      })
+    })
+    this.#run()
+  }
+
+  tick(): void {
+    const { now } = this.#context
+    if (this.#commands >= busyCommands) this.#busyUntil = now + busyForMs
+    if (now >= this.#windowEndsAt) {
+      this.#windowEndsAt = now + busyWindowMs
+      this.#commands = 0
+    }
+    this.#context.isBusy = now < this.#busyUntil
+    this.#run()
+  }
+
+  /** Ends the rest that followed the step with this number. */
+  rested(step: number): void {
+    if (step === this.#steps) this.#nextAt = 0
+    this.#run()
+  }
+
+  #run(): void {
+    if (this.#isRunning) return
+    this.#isRunning = true
+    try {
+      while (this.#queue.length > 0 && (!this.isPaced || this.#context.now >= this.#nextAt)) {
+        const step = this.#queue.shift() as Step
+        step(this.isPaced ? this.#beginPacedStep() : () => {})
+      }
+    } finally {
+      this.#isRunning = false
+    }
+  }
+
+  /** Makes other steps wait, and returns the function that ends the step and starts the rest. */
+  #beginPacedStep(): () => void {
+    const step = ++this.#steps
+    const startedAt = this.#context.now
+    this.#nextAt = startedAt + stuckAfterMs
+    return () => {
+      if (step !== this.#steps) return
+      const { now, effects } = this.#context
+      const ms = Math.min(longestRestMs, restFactor * (now - startedAt))
+      this.#nextAt = now + ms
+      if (!this.#isRunning) effects.push({ type: 'rest', ms, step })
+    }
+  }
+}

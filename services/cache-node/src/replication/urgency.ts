@@ -1,0 +1,66 @@
+/**
+ * Decides when background work (background-work.ts) stops resting, because it would otherwise miss a deadline.
+ *
+ *      a node leaves   It exits after the leave timeout, so its successors must have its entries by then.
+ *      a long copy     Health checks do not wait long for a joining node, and a crash leaves too few copies meanwhile.
+ */
+import type { ReplicationContext } from './context.ts'
+
+/** The share of the leave timeout within which paced work must finish. */
+const pacedShareOfLeave = 0.7
+/** How long the speed of copying is observed before its end is predicted. */
+const sampleMs = 500
+
+/** The progress of a node's pulls. */
+export interface CopyProgress {
+  /** Whether whole ring tokens are being copied to this node. */
+  readonly isCopying: boolean
+  readonly entriesLeft: number
+  readonly pulledEntries: number
+}
+
+export class Urgency {
+  readonly #context: ReplicationContext
+  readonly #progress: CopyProgress
+  readonly #copies: number
+  #leavingMembers = 0
+  #leaveSince = 0
+  #isLeaveLate = false
+  #copy: { readonly since: number; readonly pulledEntries: number } | undefined
+
+  constructor(context: ReplicationContext, progress: CopyProgress, copies: number) {
+    this.#progress = progress
+    this.#copies = copies
+    this.#context = context
+  }
+
+  viewChanged(): void {
+    const { view, now } = this.#context
+    if (this.#leavingMembers === 0) {
+      this.#leaveSince = now
+      this.#isLeaveLate = false
+    }
+    this.#leavingMembers = [...view.values()].filter(({ status }) => status === 'leaving').length
+  }
+
+  /** Returns whether background work is urgent now. Call it on every tick. */
+  update(): boolean {
+    const progress = this.#progress
+    const { now, settings } = this.#context
+    this.#copy = progress.isCopying ? (this.#copy ?? { since: now, pulledEntries: progress.pulledEntries }) : undefined
+    if (this.#copy !== undefined && now - this.#copy.since >= settings.pacedCopyMsMax) return true
+    if (this.#leavingMembers === 0) return false
+    // Some entries exist only on leaving nodes if there are as many of those as there are copies.
+    this.#isLeaveLate ||=
+      this.#leavingMembers >= this.#copies ||
+      now + this.#msLeft(progress) >= this.#leaveSince + pacedShareOfLeave * settings.leaveTimeoutMs
+    return this.#isLeaveLate
+  }
+
+  /** Predicts how much longer the copying takes at its speed so far. Returns 0 if it is too early to tell. */
+  #msLeft({ entriesLeft, pulledEntries }: CopyProgress): number {
+    if (this.#copy === undefined) return 0
+    const elapsedMs = this.#context.now - this.#copy.since
+    return elapsedMs < sampleMs ? 0 : (elapsedMs * entriesLeft) / Math.max(1, pulledEntries - this.#copy.pulledEntries)
+  }
+}
