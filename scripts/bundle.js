@@ -35,6 +35,11 @@ Lua 5.1, Copyright (C) 1994-2012 Lua.org, PUC-Rio
 musl, Copyright (C) 2005-2020 Rich Felker, et al.
 Emscripten, Copyright (C) 2010-2014 Emscripten authors
 `
+/**
+ * Modules that dependencies load at startup for features that Ringhold does not use: Fastify's version check of
+ * third-party plugins, Ajv's JSON Type Definition schemas, and pino's transports in worker threads.
+ */
+const unusedModules = /^(semver|ajv\/dist\/jtd|thread-stream)$/
 
 if (!existsSync(program) || origins.some((origin) => changedAt(origin) >= changedAt(program))) await bundle()
 
@@ -51,6 +56,7 @@ async function bundle() {
     target: 'node20.19',
     // Only tests use Fastify's `inject`, which needs this package.
     external: ['light-my-request'],
+    plugins: [{ name: 'omit-unused-modules', setup: omitUnusedModules }],
     // Bundled CommonJS packages need `require` to load Node.js built-in modules.
     banner: { js: "import { createRequire } from 'node:module'\nconst require = createRequire(import.meta.url)" },
     minifyWhitespace: true,
@@ -79,6 +85,16 @@ async function bundle() {
   }
   replace(join(folder, 'LICENSES.txt'), licencesOf(inputs))
   for (const { path, contents } of outputFiles.toSorted(mapsFirst)) replace(path, contents)
+}
+
+/** Replaces each unused module with one that can be loaded, but that throws an error when it is used. */
+function omitUnusedModules(build) {
+  build.onResolve({ filter: unusedModules }, ({ path }) => ({ path, namespace: 'omitted' }))
+  build.onLoad({ filter: /./, namespace: 'omitted' }, ({ path }) => ({
+    contents: `
+      function fail() { throw new Error('${path} is not bundled. Remove it from unusedModules in scripts/bundle.js.') }
+      module.exports = new Proxy(fail, { get: fail })`,
+  }))
 }
 
 /** Sorts the bundle after its source map, because the bundle's modification time marks the build as complete. */
