@@ -5,6 +5,8 @@ import type { World } from './world.ts'
 
 /** A node whose planned downtime is longer than this is not restarted. */
 const awayForGoodMs = 9_000
+/** How long a rolling restart takes to start a node again. */
+const restartMs = 100
 
 export class Chaos {
   readonly #world: World
@@ -18,7 +20,7 @@ export class Chaos {
 
   begin(): void {
     const { schedule, plan } = this.#world
-    for (const fault of plan.faults) schedule.after(fault.at, () => this.#happen(fault))
+    for (const fault of plan.faults) schedule.after(fault.at, () => this.#arm(fault))
   }
 
   /**
@@ -34,10 +36,27 @@ export class Chaos {
     for (const name of names) if (world.named(name)?.isRunning !== true) world.start(name)
   }
 
+  #arm(fault: Fault): void {
+    const { when } = fault
+    if (when === undefined) return void this.#happen(fault)
+    this.#world.joins.onPhase(nameOf(when.node), when.phase, () => this.#after(when.afterMs, () => this.#happen(fault)))
+  }
+
+  /** Calls `run` after `ms`, unless the fault phase has ended by then. */
+  #after(ms: number, run: () => void): void {
+    this.#world.schedule.after(ms, () => {
+      if (this.#world.isChaos) run()
+    })
+  }
+
   #happen(fault: Fault) {
     const world = this.#world
     world.log(`fault ${JSON.stringify(fault)}`)
+    world.count(fault.type)
+    world.joins.countByPhase(fault.type)
     switch (fault.type) {
+      case 'roll':
+        return this.#roll(world.everStarted, fault.by)
       case 'crash':
       case 'unplug':
         return this.#crash(nameOf(fault.node), fault)
@@ -100,8 +119,20 @@ export class Chaos {
 
   #crash(name: string, { type, ms }: { type: 'crash' | 'unplug'; ms: number }): void {
     const node = this.#world.named(name)
+    if (node?.isLeaving && node.isParticipating) this.#world.count(`${type} while leaving`)
     if (node?.isRunning) node.end(type === 'crash' ? 'down' : 'silent')
     this.#return(name, ms)
+  }
+
+  #roll([name, ...rest]: readonly string[], by: 'leave' | 'crash'): void {
+    const world = this.#world
+    if (name === undefined) return void world.count('finished roll')
+    const node = world.named(name)
+    if (by === 'leave') node?.leave()
+    else if (node?.isRunning) node.end('down')
+    const restart = (): void => (node?.isRunning ? this.#after(restartMs, restart) : world.start(name))
+    this.#after(restartMs, restart)
+    world.joins.onPhase(name, 'ready', () => this.#after(0, () => this.#roll(rest, by)))
   }
 
   #return(name: string, ms: number): void {

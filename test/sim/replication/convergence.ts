@@ -25,6 +25,7 @@ function divergenceOfFleet({ running, coordination, oracle, now }: World): strin
     if (members !== names) return `${node.name} has ${members} on its ring, not ${names}`
     const answers = node.membership.readiness(node.localNow)
     if (answers !== 'yes') return `${node.name} is not serving (${answers})`
+    if (!node.engine.hasFirstCopies) return `${node.name} has never been ready`
     const { tokens, underReplicatedTokens, syncingTokens, strayTokens, entries, waiting } = node.engine.status
     const own = tokensOf(node.ring).get(node.name) ?? 0
     if (tokens.held !== own || tokens.claiming > 0 || tokens.provisional > 0) {

@@ -32,6 +32,13 @@ const sometimes = [
   'batch of several commands',
   'declined in a batch',
   'late write',
+  'rest',
+  'filled node',
+  'repeated fill',
+  'crash while following',
+  'leave while following',
+  'crash while switching',
+  'key checked at readiness',
 ]
 const runsPerReport = 200
 const crowdedEvery = 10

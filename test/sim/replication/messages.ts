@@ -46,6 +46,7 @@ export function copyOfRequest(request: PeerRequest): PeerRequest {
   switch (request.type) {
     case 'claim':
     case 'announce':
+    case 'follow':
     case 'list':
     case 'pull':
       return { ...request, tokens: copyOf(request.tokens) }

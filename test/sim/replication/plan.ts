@@ -7,19 +7,29 @@
  */
 import type { ReplicationSettings } from '#node/replication/settings.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
+import type { Phase } from './joins.ts'
 import { between, integerBetween, oneOf, type Random, type Range, streamOf } from './streams.ts'
+
+/** Delays a fault until `afterMs` after a node has next entered a phase of its join. */
+export interface Trigger {
+  readonly node: number
+  readonly phase: Phase
+  readonly afterMs: number
+}
 
 /**
  * A fault to inject. `at` is its start time within the fault phase, and `ms` is its duration. Nodes are numbered from
  * 1.
  */
-export type Fault = { readonly at: number } & (
+export type Fault = { readonly at: number; readonly when?: Trigger } & (
   | { readonly type: 'crash'; readonly node: number; readonly ms: number }
   /** The host disappears, so connections are neither refused nor answered. */
   | { readonly type: 'unplug'; readonly node: number; readonly ms: number }
   | { readonly type: 'freeze'; readonly node: number; readonly ms: number }
   | { readonly type: 'leave'; readonly node: number; readonly ms: number }
   | { readonly type: 'join'; readonly nodes: readonly number[] }
+  /** A rolling restart, which stops each node as soon as the one before it is ready. */
+  | { readonly type: 'roll'; readonly by: 'leave' | 'crash' }
   /**
    * A network partition: the nodes in `side` cannot reach the others. With `ways: 'one'`, the others can still reach
    * them.
@@ -86,6 +96,12 @@ export interface Plan {
   readonly hedgeAfterMs?: number
   /** Limits so small that a run reaches them many times. If absent, the limits in sim-settings.ts apply. */
   readonly limits?: TinyLimits
+  /** Overrides for the settings in sim-settings.ts. */
+  readonly settings?: Partial<ReplicationSettings>
+  /** A node that has half the memory that `limits` gives the others. */
+  readonly smallNode?: number
+  /** A node that joins like version 0.2.0: it enters the ring at once, and cannot be followed. */
+  readonly oldNode?: number
   readonly chaosMs: number
   readonly faults: readonly Fault[]
 }
@@ -159,6 +175,8 @@ export function planOf(seed: number): Plan {
   // reconnect without a seed node.
   const isSeedGone = nodes > 2 && random() < 0.1
   if (isSeedGone) faults.push(...partitionWithoutSeed(seed, nodes))
+  const joins = streamOf(seed, 'joins')
+  if (joins() < 0.3) faults.push(...disturbedJoin(joins, { allowed, nodes, chaosMs }))
   const isSqueezed = faults.some(({ type }) => type === 'squeeze')
   return {
     seed,
@@ -215,6 +233,7 @@ function tinyLimitsOf(random: Random): TinyLimits {
       ...sometimes({ pullsMax: 1 }),
       ...sometimes({ dedupWritesMax: oneOf(random, [16, 64]), dedupValueBytesMax: oneOf(random, [400, 4_000]) }),
       ...sometimes({ dedupHandoverMax: oneOf(random, [1, 4]) }),
+      ...sometimes({ followerBytesMax: oneOf(random, [0, 300]) }),
     },
   }
 }
@@ -235,6 +254,17 @@ function faultsOf(random: Random, { allowed, nodes, chaosMs }: Frame): Fault[] {
     faults.push(faultOf(random, { type: oneOf(random, chosen), at: Math.round(at), nodes }))
   }
   return faults
+}
+
+/** Generates a join with up to two faults aimed at its phases, which are too short for other faults to hit often. */
+function disturbedJoin(random: Random, { allowed, nodes, chaosMs }: Frame): Fault[] {
+  const node = nodes + 1
+  const aimed = Array.from({ length: integerBetween(random, [1, 2]) }, () => {
+    const phase = oneOf<Phase>(random, ['following', 'following', 'switching', 'ready'])
+    const when = { node, phase, afterMs: integerBetween(random, [0, oneOf(random, [5, 50, 300])]) }
+    return { ...faultOf(random, { type: oneOf(random, [...allowed, 'roll']), at: 0, nodes: node }), when }
+  })
+  return [{ type: 'join', at: Math.round(between(random, [1_000, chaosMs / 2])), nodes: [node] }, ...aimed]
 }
 
 function partitionWithoutSeed(seed: number, nodes: number): Fault[] {
@@ -275,6 +305,8 @@ function faultOf(random: Random, { type, at, nodes }: { type: Fault['type']; at:
       const count = integerBetween(random, [1, Math.min(3, nodesMax - nodes)])
       return { type, at, nodes: Array.from({ length: count }, (_, index) => nodes + 1 + index) }
     }
+    case 'roll':
+      return { type, at, by: oneOf(random, ['leave', 'crash'] as const) }
     case 'split':
       return { type, at, ms, side: sideOf(random, nodes), ways: random() < 0.7 ? 'both' : 'one' }
     case 'bridge':

@@ -71,6 +71,8 @@ export class SimNode implements Server {
   readonly name: string
   readonly url: string
   readonly instance: string
+  /** Whether the node joins like version 0.2.0. */
+  readonly isOld: boolean
   readonly membership: Membership
   readonly store: WatchedStore
   readonly engine: ReplicationEngine
@@ -110,6 +112,8 @@ export class SimNode implements Server {
     this.#clock = clock
     this.name = name
     this.url = urlOf(name)
+    this.isOld = name === `node-${plan.oldNode}`
+    const memoryShare = name === `node-${plan.smallNode}` ? 0.5 : 1
     const random = streamOf(plan.seed, `${name}/${run}`)
     this.instance = `${name}-${run}`
     this.#rings = new RingOfView({ seed: seedOfFleet(fleetName), copies: plan.copies }, ringOf)
@@ -119,7 +123,7 @@ export class SimNode implements Server {
       fleet,
       seeds: world.seeds.filter((url) => url !== this.url),
       joinTimeoutMs: 60_000,
-      defersEntry: true,
+      defersEntry: !this.isOld,
       settings: membershipSettings(plan),
       random,
     })
@@ -131,7 +135,9 @@ export class SimNode implements Server {
     this.store = new WatchedStore(
       {
         changed: (key, change, cause) => {
-          if (index.has(key)) oracle.changed(this, key, change, cause)
+          if (!index.has(key)) return
+          oracle.changed(this, key, change, cause)
+          world.joins.changed(this, oracle.history(key), change, cause)
         },
         held: () => world.heldBy(this, index),
         isForgetful: plan.limits !== undefined,
@@ -141,7 +147,7 @@ export class SimNode implements Server {
         secret: [1, 2],
         now: this.localNow,
         budgets: { ...plan.limits?.budgets, graceMs: plan.tombstoneGraceMs },
-        ...(plan.limits && { bytesMax: plan.limits.bytesMax, segmentBytes: 4_096 }),
+        ...(plan.limits && { bytesMax: memoryShare * plan.limits.bytesMax, segmentBytes: 4_096 }),
       },
     )
     this.engine = new ReplicationEngine({
@@ -320,6 +326,7 @@ export class SimNode implements Server {
   /** Handles a request to clear a cache or to invalidate tags. */
   cut(what: InvalidationRequest, reply: (isDone: boolean) => void): void {
     this.#input(() => {
+      this.#world.joins.countByPhase(what.tags === undefined ? 'clear' : 'tag invalidation')
       this.engine.invalidate(what, this.#moment, (error) => reply(error === undefined))
       this.#perform(this.engine.takeEffects())
     })
@@ -348,10 +355,19 @@ export class SimNode implements Server {
 
   request(envelope: PeerEnvelope, request: PeerRequest, reply: (answered: Replied) => void): void {
     this.#input(() => {
+      if (this.isOld && request.type === 'follow') return reply(this.#refusedFollow())
       const id = ++this.#requests
       this.#answers.set(id, { commands: commandsIn(request), reply })
       withBorrowedBuffers(request, (read) => this.#perform(this.engine.receive(id, envelope, read, this.#moment)))
     })
+  }
+
+  #refusedFollow(): Replied {
+    this.#world.joins.countByPhase('refused follow')
+    return {
+      envelope: { from: this.name, incarnation: this.membership.self.incarnation, clock: this.versions.last },
+      reply: { type: 'refused', error: new RingholdError('RINGHOLD_UNSUPPORTED') },
+    }
   }
 
   reportSilent(member: string): void {
@@ -449,7 +465,10 @@ export class SimNode implements Server {
   }
 
   #viewChanged(): void {
-    if (this.#rings.update(this.membership.view)) this.ringChangedAt = this.#world.now
+    if (this.#rings.update(this.membership.view)) {
+      this.ringChangedAt = this.#world.now
+      this.#world.joins.ringChanged(this)
+    }
     const { view, self } = this.membership
     this.#perform(this.engine.viewChanged({ view, ring: this.ring, incarnation: self.incarnation }, this.#moment))
     this.#world.viewChanged(this)
@@ -480,6 +499,7 @@ export class SimNode implements Server {
       else if (effect.type === 'reply') this.#answer(effect)
       else if (effect.type === 'probe') this.#gossip(this.membership.probeSilent(effect.member, this.localNow))
       else if (effect.type === 'filled') this.#gossip(this.membership.enterRing(this.localNow))
+      else if (effect.type === 'log') this.#world.joins.logged(effect)
       else if (effect.type === 'rest') this.#rest(effect)
       else if (effect.type === 'drain') this.#later(0.01, () => this.#perform(this.engine.drained(true, this.#moment)))
       else if (effect.type === 'suspect-ring') {

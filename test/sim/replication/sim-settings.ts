@@ -14,6 +14,7 @@ export function replicationSettings({
   tombstoneGraceMs,
   seed,
   limits,
+  settings,
   hedgeAfterMs = 0,
 }: Plan): Partial<ReplicationSettings> {
   return {
@@ -29,5 +30,6 @@ export function replicationSettings({
     hintBytesMax: seed % 5 === 0 ? 2_000 : 4 * 1_048_576,
     waitingMax: seed % 7 === 0 ? 20 : 4_096,
     ...limits?.settings,
+    ...settings,
   }
 }

@@ -2,13 +2,14 @@
  * A worker process that runs simulation plans and prints one line of JSON per plan: `node worker.js
  * '{"seeds":[1,2],"times":2}'`. Regression plans from kept-plans.ts are given by name instead of by seed.
  */
+import { joinScenarios } from './join-plans.ts'
 import { keptPlans } from './kept-plans.ts'
 import { planOf } from './plan.ts'
 import { run } from './run.ts'
 import { report, shrink } from './shrink.ts'
 
 export interface Job {
-  /** The plans to run: numeric seeds, or names of regression plans in kept-plans.ts. */
+  /** The plans to run: numeric seeds, or names of plans in kept-plans.ts or join-plans.ts. */
   readonly seeds: readonly (number | string)[]
   /** How many times each plan runs. All runs of a plan must produce the same trace hash. */
   readonly times: number
@@ -29,7 +30,7 @@ process.on('SIGINT', () => {})
 const { seeds, times, isRace } = JSON.parse(process.argv[2] ?? '{}') as Job
 
 for (const seed of seeds) {
-  const plan = typeof seed === 'number' ? planOf(seed) : keptPlans[seed]
+  const plan = typeof seed === 'number' ? planOf(seed) : (keptPlans[seed] ?? joinScenarios(1)[seed]?.plan)
   if (plan === undefined) throw new Error(`there is no plan named ${seed}`)
   const result = run(plan)
   let failure: string | undefined

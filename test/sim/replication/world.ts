@@ -17,6 +17,7 @@ import { Deleting } from './commands/deleting.ts'
 import { Tickets } from './commands/tickets.ts'
 import { Coordination } from './coordination.ts'
 import type { HeldCopy } from './history.ts'
+import { Joins } from './joins.ts'
 import { cacheName, keysOf, type SimKey } from './keys.ts'
 import { LocalClock } from './local-clock.ts'
 import { Network } from './network.ts'
@@ -55,6 +56,7 @@ export class World {
   readonly network: Network
   readonly oracle: Oracle
   readonly coordination: Coordination
+  readonly joins = new Joins(this)
   readonly chaos: Chaos
   readonly traffic: Traffic
   readonly counting: Counting
@@ -172,6 +174,7 @@ export class World {
     const node = new SimNode(this, { name, clock: this.clockOf(name), run })
     this.#byName.set(name, node)
     this.log(`${name} starts`)
+    this.joins.started(node)
     node.start()
   }
 
@@ -201,6 +204,7 @@ export class World {
   /** Called when a node has announced that it left the fleet. */
   departed(node: SimNode): void {
     this.log(`${node.name} has left`)
+    this.joins.ended(node)
     this.oracle.ended(node)
     this.counting.ended(node)
     this.tickets.ended(node)
@@ -208,6 +212,7 @@ export class World {
 
   ended(node: SimNode): void {
     this.log(`${node.name} ends (${node.condition})`)
+    this.joins.ended(node)
     this.oracle.ended(node)
     this.counting.ended(node)
     this.tickets.ended(node)
@@ -224,6 +229,7 @@ export class World {
 
   checkNode(node: SimNode): void {
     this.coordination.check(node)
+    this.joins.check(node)
     if (++this.#nodeEvents % eventsPerStatusCheck > 0) return
     const { waiting } = node.engine.status
     if (waiting > waitingMax)
@@ -255,6 +261,7 @@ export class World {
   asked(node: SimNode, to: string, request: PeerRequest): void {
     this.trace(`${node.name} asks ${to} ${request.type}`, request.type === 'apply' ? request.records.length : 0)
     this.count(request.type)
+    if (request.type === 'evict') this.joins.countByPhase('evict')
     const commands = commandsIn(request)
     if (commands.length > 1) this.count('batch of several commands')
     for (const command of commands) this.oracle.forwarded(command)
