@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import { contestants } from './contestants.js'
 import { closedLoop, openLoop } from './load.js'
-import { keyCount, sampleValues } from './scenarios.js'
+import { sampleValues } from './scenarios.js'
 
 const { contestant, ports, ca, sdk } = JSON.parse(process.argv[2])
 const { connect } = contestants.find(({ name }) => name === contestant)
@@ -20,11 +20,11 @@ process.send('ready')
 
 /** @param {import('./scenarios.js').Scenario & { runMs: number }} scenario */
 async function run(scenario) {
-  const { valueType, valueBytes, keysPerCall, writeShare, rate } = scenario
+  const { valueType, keyCount, valueBytes, keysPerCall, writeShare, rate } = scenario
   const { get, set, getMany } = client[valueType]
   const value = sampleValues[valueType](valueBytes)
   const prefix = `${valueType[0]}${valueBytes}`
-  const keys = keysByPrefix.get(prefix) ?? (await fill(client[valueType], prefix, value))
+  const keys = await filled(client[valueType], prefix, keyCount, value)
   const random = randomNumbers()
   const anyKey = () => keys[Math.floor(random() * keyCount)]
   const call = () => {
@@ -49,7 +49,9 @@ async function run(scenario) {
   }
 }
 
-async function fill({ get, set }, prefix, value) {
+/** Returns at least `keyCount` keys with the prefix, and first writes them if necessary. */
+async function filled({ get, set }, prefix, keyCount, value) {
+  if (keysByPrefix.get(prefix)?.length >= keyCount) return keysByPrefix.get(prefix)
   const keys = Array.from({ length: keyCount }, (_, index) => `${prefix}:${String(index).padStart(6, '0')}`)
   for (let at = 0; at < keyCount; at += 500) await Promise.all(keys.slice(at, at + 500).map((key) => set(key, value)))
   const read = await get(keys[0])

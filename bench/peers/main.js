@@ -12,6 +12,7 @@ import { writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { chartOf } from './chart.js'
 import { compare } from './comparison.js'
+import { countedScenariosOf, countsOf, countsTableOf } from './counts.js'
 import { readOptions } from './options.js'
 import { planOf } from './plan.js'
 import { redisVersion } from './redis-cluster.js'
@@ -24,16 +25,20 @@ const options = readOptions()
 const { serversEach, valueTypes, against, pace } = options
 const plan = planOf(options)
 const measuresHttp = options.parts.includes('http') && options.matches('REST')
-if (plan.length === 0 && !measuresHttp) console.log('no row matches --parts, --scenario and --only together')
+const counted = countedScenariosOf(options)
+if (plan.length + counted.length === 0 && !measuresHttp)
+  console.log('no row matches --parts, --scenario and --only together')
 
 const setup = { node: process.version, cores: availableParallelism(), redis: redisVersion(), against: against?.label }
 console.log(`Node ${setup.node}, ${setup.cores} CPU cores, ${setup.redis ?? 'neither Valkey nor Redis'}\n`)
 const compared = []
 for (const comparison of plan) compared.push(await compare(comparison, options))
+const counts = counted.length > 0 ? await countsOf(counted, options) : []
+if (counts.length > 0) console.log(countsTableOf(counts))
 const rest = measuresHttp ? await restBesideBare(pace.rest) : []
 console.log(restTableOf(rest, median))
 
-const document = { ...setup, at: new Date().toISOString(), serversEach, valueTypes, compared, rest }
+const document = { ...setup, at: new Date().toISOString(), serversEach, valueTypes, compared, counts, rest }
 writeFileSync(options.json, `${JSON.stringify(document, null, 2)}\n`)
 console.log(`written to ${options.json}`)
 if (options.chart !== undefined) {

@@ -25,7 +25,7 @@ const securitySuffixes = {
 
 /**
  * Returns the comparisons that the options select. Security is a comparison of its own, so that its many idle servers
- * do not slow down the other parts. Latency and security are measured at the first replication factor only.
+ * do not slow down the other parts. Latency, CPU time and security are measured at the first replication factor only.
  *
  * @param {import('./options.js').Options} options
  * @returns {Comparison[]}
@@ -36,7 +36,12 @@ export function planOf(options) {
   const scenariosIn = (chosen) =>
     scenariosOf(options).filter((each) => matches(each.name) && each.parts.some((part) => chosen.includes(part)))
   const comparisons = replicationFactors.flatMap((copies, index) => {
-    const left = ['security', ...(index > 0 ? ['latency'] : []), ...(copies === 1 ? ['acks', 'idle'] : [])]
+    const left = [
+      'security',
+      'counts',
+      ...(index > 0 ? ['latency', 'cpu'] : []),
+      ...(copies === 1 ? ['acks', 'idle'] : []),
+    ]
     const mainParts = parts.filter((part) => !left.includes(part))
     const chosen = contestants.filter((each) => each.copies.includes(copies) && clients.includes(each.name))
     const main = {

@@ -1,14 +1,11 @@
 /** Starts and stops the benchmark's child processes, and reads their CPU time. */
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { until } from '../../test/support/dist/until.js'
 
 export const host = '127.0.0.1'
-
-/** Clock ticks per second, in which the kernel reports CPU time. */
-const ticksPerSecond = Number(execFileSync('getconf', ['CLK_TCK']))
 
 /** All running child processes. They are killed when this process exits. */
 const all = new Set()
@@ -53,14 +50,17 @@ export class Servers {
   }
 }
 
-/** Returns the CPU time that a process has used, in milliseconds. */
+/**
+ * Returns the CPU time that the running threads of a process have used, in milliseconds. The process's own total in
+ * /proc/PID/stat advances in steps of 10 ms, which is too coarse for low request rates.
+ */
 export function cpuMsOf(pid) {
-  const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ')
-  return ((Number(fields[11]) + Number(fields[12])) / ticksPerSecond) * 1_000
+  const nsOf = (thread) => Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8'), 10)
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + nsOf(thread), 0) / 1e6
 }
 
-export function start(command, args, env = process.env) {
-  return killOnExit(spawn(command, args, { env, stdio: ['ignore', 'ignore', 'inherit'] }))
+export function start(command, args, env = process.env, { hasIpc = false } = {}) {
+  return killOnExit(spawn(command, args, { env, stdio: ['ignore', 'ignore', 'inherit', ...(hasIpc ? ['ipc'] : [])] }))
 }
 
 /** Registers a child process to be killed when this process exits, and returns it. */

@@ -2,6 +2,7 @@
 
 const ratioTitles = {
   peers: 'ratio to the best other client',
+  wait: 'ratio at an equal guarantee',
   bare: 'ratio to the baseline',
   open: 'ratio to the open fleet',
   against: 'ratio to the other build',
@@ -42,7 +43,8 @@ function ratioRows(kind, ratios) {
   return rows
 }
 
-function aligned(rows) {
+/** Formats rows of strings as columns, with numbers aligned to the right. */
+export function aligned(rows) {
   const widths = rows[0].map((_, column) => Math.max(...rows.map((row) => row[column].length)))
   const cell = (text, column) =>
     /^[\d,.]+( ×)?$/.test(text) ? text.padStart(widths[column]) : text.padEnd(widths[column])

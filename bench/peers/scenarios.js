@@ -1,13 +1,11 @@
 /** The workloads of the benchmark, and the values that they store. */
 
-/** The number of keys in every scenario. */
-export const keyCount = 10_000
-
 /**
  * @typedef {object} Scenario
  * @property {string} name
  * @property {readonly string[]} parts   the values of `--parts` that select the scenario
  * @property {'json' | 'bytes' | 'text'} valueType
+ * @property {number} keyCount
  * @property {number} valueBytes
  * @property {number} keysPerCall
  * @property {number} writeShare
@@ -31,19 +29,20 @@ export const sampleValues = {
  * @returns {Scenario[]}
  */
 export function scenariosOf({ valueTypes: [valueType, ...furtherTypes], rate }) {
-  const mixed = { valueType, valueBytes: 100, keysPerCall: 1, writeShare: 0.2 }
+  const mixed = { valueType, keyCount: 10_000, valueBytes: 100, keysPerCall: 1, writeShare: 0.2 }
   const writes = { ...mixed, writeShare: 1 }
   const large = { ...mixed, valueBytes: 1_024 }
   const closed = (prefix, workload, inFlight, parts) => {
     return { ...workload, name: `${prefix}${inFlight.toLocaleString('en')} in flight`, inFlight, parts }
   }
-  const open = (prefix, workload) => {
-    return { ...workload, name: `${prefix}${rate.toLocaleString('en')} per second`, rate, parts: ['latency'] }
+  const open = (prefix, workload, rate, part) => {
+    return { ...workload, name: `${prefix}${rate.toLocaleString('en')} per second`, rate, parts: [part] }
   }
+  const partsAt = (inFlight) => ['throughput', 'security', ...(inFlight <= 64 ? ['counts'] : [])]
   const concurrencies = [1, 64, 1_024]
   const throughput = [
-    ...concurrencies.map((inFlight) => closed('', mixed, inFlight, ['throughput', 'security'])),
-    ...concurrencies.map((inFlight) => closed('writes, ', writes, inFlight, ['throughput', 'security', 'acks'])),
+    ...concurrencies.map((inFlight) => closed('', mixed, inFlight, partsAt(inFlight))),
+    ...concurrencies.map((inFlight) => closed('writes, ', writes, inFlight, [...partsAt(inFlight), 'acks'])),
   ]
   return [
     ...throughput.flatMap((row) => [
@@ -52,7 +51,8 @@ export function scenariosOf({ valueTypes: [valueType, ...furtherTypes], rate }) 
     ]),
     ...[64, 1_024].map((inFlight) => closed('1 KiB, ', large, inFlight, ['large'])),
     closed('100 keys, ', { ...mixed, keysPerCall: 100 }, 64, ['batch']),
-    open('', mixed),
-    open('writes, ', writes),
+    open('', mixed, rate, 'latency'),
+    open('writes, ', writes, rate, 'latency'),
+    ...[750, 5_000].map((rate) => open('100,000 keys, ', { ...mixed, keyCount: 100_000 }, rate, 'cpu')),
   ]
 }

@@ -53,23 +53,26 @@ async function makeTlsFiles(folder) {
   return { ca, cert: made[0].cert, key: made[0].key }
 }
 
-/** Starts a Ringhold fleet, and waits until all nodes agree on the ring and all replicas are in sync. */
-export async function startNodes(size, { copies = 1, build = thisBuild, hasSecret = false, tls } = {}) {
+/**
+ * Starts a Ringhold fleet, and waits until all nodes agree on the ring and all replicas are in sync. `probe` is the URL
+ * of a module that each node loads first, and that can exchange messages with this process.
+ */
+export async function startNodes(size, { copies = 1, build = thisBuild, hasSecret = false, tls, probe } = {}) {
   const ports = await freePorts(size * 2)
   const seeds = ports.slice(size).map((port) => `${host}:${port}`)
-  const children = seeds.map((_, index) =>
-    start(process.execPath, [build.node], {
-      PATH: process.env.PATH,
-      RINGHOLD_NAME: `node-${index + 1}`,
-      RINGHOLD_PORT: String(ports[index]),
-      RINGHOLD_PEER_PORT: String(ports[size + index]),
-      RINGHOLD_SEEDS: seeds.join(','),
-      RINGHOLD_COPIES: String(copies),
-      RINGHOLD_LOG_LEVEL: 'silent',
-      ...(hasSecret && { RINGHOLD_SECRET: 'secret-of-the-benchmark' }),
-      ...(tls && { RINGHOLD_TLS_CERT: tls.cert, RINGHOLD_TLS_KEY: tls.key, RINGHOLD_TLS_CA: tls.ca }),
-    }),
-  )
+  const envs = seeds.map((_, index) => ({
+    PATH: process.env.PATH,
+    RINGHOLD_NAME: `node-${index + 1}`,
+    RINGHOLD_PORT: String(ports[index]),
+    RINGHOLD_PEER_PORT: String(ports[size + index]),
+    RINGHOLD_SEEDS: seeds.join(','),
+    RINGHOLD_COPIES: String(copies),
+    RINGHOLD_LOG_LEVEL: 'silent',
+    ...(hasSecret && { RINGHOLD_SECRET: 'secret-of-the-benchmark' }),
+    ...(tls && { RINGHOLD_TLS_CERT: tls.cert, RINGHOLD_TLS_KEY: tls.key, RINGHOLD_TLS_CA: tls.ca }),
+  }))
+  const args = probe === undefined ? [build.node] : ['--import', probe, build.node]
+  const children = envs.map((env) => start(process.execPath, args, env, { hasIpc: probe !== undefined }))
   const nodes = new Servers(ports.slice(0, size), children)
   const fromAll = (path) => Promise.all(nodes.ports.map((port) => getJson(port, path, tls)))
   const doAgree = async () =>

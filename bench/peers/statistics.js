@@ -24,6 +24,7 @@ const references = {
     our.server === 'ringhold' &&
     ['redis', 'memcached'].includes(other.server) &&
     (our.security === 'tls') === (other.security === 'tls'),
+  wait: (our, other) => our.contestant.name === 'ringhold' && other.contestant.name === 'ioredis, WAIT 1',
   bare: ({ fleet: our }, { fleet: other }) => our.server === 'ringhold' && other.server === 'bare',
   open: (our, other) =>
     our.contestant === other.contestant &&
@@ -39,15 +40,14 @@ const references = {
 
 /**
  * Returns the ratios of each client to its references. Each is the median of the per-round ratios, so that only
- * measurements taken close together are compared. The best reference has the highest throughput, or the lowest p99 if
- * the request rate is fixed.
+ * measurements taken close together are compared. The best reference has the highest score.
  */
 export function ratiosOf({ scenarios, entrants, summary, results }) {
   return Object.entries(references).flatMap(([kind, isReference]) =>
-    scenarios.flatMap(({ name: scenario, rate }) => {
+    scenarios.flatMap(({ name: scenario, parts }) => {
       const medians = summary[scenario] ?? {}
       const measured = entrants.filter(({ name }) => name in medians)
-      const scoreOf = ({ name }) => (rate === undefined ? medians[name].perSecond : -medians[name].p99Ms)
+      const scoreOf = ({ name }) => scoreIn(parts, medians[name])
       return measured.flatMap((our) => {
         const [best] = measured.filter((other) => isReference(our, other)).sort((a, b) => scoreOf(b) - scoreOf(a))
         if (best === undefined) return []
@@ -57,6 +57,12 @@ export function ratiosOf({ scenarios, entrants, summary, results }) {
       })
     }),
   )
+}
+
+/** Scores a result by the measurement that its part of the benchmark is about. Higher is better. */
+function scoreIn(parts, { perSecond, serverUs, p99Ms }) {
+  if (parts.includes('cpu')) return -serverUs
+  return parts.includes('latency') ? -p99Ms : perSecond
 }
 
 /** Returns the median of the numbers. */
