@@ -42,6 +42,8 @@ export interface UpgradeOptions {
   readonly path?: string
   readonly protocol?: string
   readonly headers?: Readonly<Record<string, string>>
+  /** Returns further headers that depend on the connection. It is called after the TLS handshake, if there is one. */
+  readonly headersOf?: ((socket: Duplex) => Readonly<Record<string, string>>) | undefined
   /** TLS settings for an https URL: CA certificates, client certificate and key. Default: the CAs that Node trusts. */
   readonly tls?: TlsOptions | undefined
   /**
@@ -68,7 +70,7 @@ class ConnectTimeout extends Error {
 
 /** Connects to a node and upgrades the connection. Never rejects; a failure is returned as a result. */
 export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded> {
-  const { connectTimeoutMs, signal, path = '/v1/stream', protocol = upgradeProtocol } = options
+  const { connectTimeoutMs, signal, headersOf, path = '/v1/stream', protocol = upgradeProtocol } = options
   const target = new URL(path, url)
   const isTls = target.protocol === 'https:'
   let wire: ReusedBufferSocket | undefined
@@ -91,6 +93,9 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
       socket.unref()
       socket.once(isTls ? 'secureConnect' : 'connect', () => {
         isConnected = true
+        if (headersOf === undefined) return
+        for (const [name, value] of Object.entries(headersOf(socket))) request.setHeader(name, value)
+        request.end()
       })
     })
     const timer = setTimeout(() => request.destroy(new ConnectTimeout(connectTimeoutMs)), connectTimeoutMs)
@@ -127,6 +132,6 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
       const isClosedByServer = isConnected && (error.code === 'ECONNRESET' || error.code?.startsWith('HPE_') === true)
       settle({ type: isClosedByServer ? 'declined' : 'failed', error })
     })
-    request.end()
+    if (headersOf === undefined) request.end()
   })
 }

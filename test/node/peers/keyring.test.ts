@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { test } from 'tap'
-import type { Keyring, SessionKeys } from '#node/peers/keyring.js'
+import type { Keyring, Macs } from '#node/peers/keyring.js'
 import { readSecrets, secretsMax } from '#node/peers/keyring.js'
 import { headersTo } from '#node/peers/replication-protocol.js'
 import { holds } from '../../property.ts'
@@ -15,15 +15,15 @@ type Changes = (headers: Record<string, string>) => void
 /** Runs a handshake and returns the session keys of both sides. `inTransit` can modify the headers in transit. */
 function handshake(initiator: Keyring, responder: Keyring, inTransit: { request?: Changes; response?: Changes } = {}) {
   const outgoing = initiator.beginHandshake('ringhold-peer/1', head)
-  const request: Record<string, string> = { ...head, ...outgoing?.headers }
+  const request: Record<string, string> = { ...head, ...outgoing?.headersOf() }
   inTransit.request?.(request)
   const accepted = responder.acceptHandshake('ringhold-peer/1', request, capabilityBits)
   const answer: Record<string, string> = { ...accepted?.headers }
   inTransit.response?.(answer)
-  return { initiatorKeys: outgoing?.finish(answer, capabilityBits), responderKeys: accepted?.sessionKeys }
+  return { initiatorKeys: outgoing?.finish(answer, capabilityBits)?.macs, responderKeys: accepted?.sessionKeys.macs }
 }
 
-function talk({ signer }: SessionKeys, { verifier }: SessionKeys): string {
+function talk({ signer }: Macs, { verifier }: Macs): string {
   return Buffer.concat(verifier.verify(new Uint8Array(Buffer.concat(signer.sign(Buffer.from('hello')))))).toString()
 }
 
@@ -40,8 +40,8 @@ test('two nodes that share a secret can communicate, whatever other secrets they
   ]
   for (const [mine, theirs] of rows) {
     const { initiatorKeys, responderKeys } = handshake(keyringOf(mine), keyringOf(theirs))
-    t.equal(talk(initiatorKeys as SessionKeys, responderKeys as SessionKeys), 'hello', `${mine} and ${theirs}`)
-    t.equal(talk(responderKeys as SessionKeys, initiatorKeys as SessionKeys), 'hello')
+    t.equal(talk(initiatorKeys as Macs, responderKeys as Macs), 'hello', `${mine} and ${theirs}`)
+    t.equal(talk(responderKeys as Macs, initiatorKeys as Macs), 'hello')
   }
 })
 
@@ -92,15 +92,15 @@ test('a replayed handshake gets a proof, but the replayed data fails MAC verific
       recorded = { ...headers }
     },
   })
-  const segment = Buffer.concat((initiatorKeys as SessionKeys).signer.sign(Buffer.from('clear everything')))
+  const segment = Buffer.concat((initiatorKeys as Macs).signer.sign(Buffer.from('clear everything')))
   const again = responder.acceptHandshake('ringhold-peer/1', recorded, capabilityBits)
-  t.throws(() => again?.sessionKeys.verifier.verify(new Uint8Array(segment)), { code: 'RINGHOLD_BAD_REQUEST' })
+  t.throws(() => again?.sessionKeys.macs?.verifier.verify(new Uint8Array(segment)), { code: 'RINGHOLD_BAD_REQUEST' })
 })
 
 test('a handshake for another protocol is rejected', async (t) => {
   const outgoing = keyringOf([older]).beginHandshake('ringhold-gossip/1', head)
   t.equal(
-    keyringOf([older]).acceptHandshake('ringhold-peer/1', { ...head, ...outgoing?.headers }, capabilityBits),
+    keyringOf([older]).acceptHandshake('ringhold-peer/1', { ...head, ...outgoing?.headersOf() }, capabilityBits),
     undefined,
   )
 })

@@ -45,13 +45,19 @@ export interface PeerListenerOptions {
   /** The capability bits that the server announces. */
   readonly capabilityBits?: number
   readonly keyring?: Keyring
+  readonly server?: Server
 }
 
 /** Starts a replication server that acts as node `b` of fleet `f`. */
 export async function peerListener(
   t: Test,
   answer: Answer,
-  { port = 0, capabilityBits = protocol.extensions?.supported ?? 0, keyring = keyringOf([]) }: PeerListenerOptions = {},
+  {
+    port = 0,
+    capabilityBits = protocol.extensions?.supported ?? 0,
+    keyring = keyringOf([]),
+    server = createServer(),
+  }: PeerListenerOptions = {},
 ): Promise<PeerListener> {
   const problems: RingholdError[] = []
   const replyEnvelope = { from: 'b', incarnation: 2, clock: 9 }
@@ -66,7 +72,6 @@ export async function peerListener(
     receive: (id, { request }) => answer(request, (reply) => peers.answer(id, { envelope: replyEnvelope, reply })),
     onProblem: (problem) => problems.push(problem),
   })
-  const server = createServer()
   const sockets = new Set<Socket>()
   server.on('connection', (socket) => {
     sockets.add(socket)

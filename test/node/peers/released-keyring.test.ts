@@ -4,7 +4,7 @@
  */
 import { createCipheriv, createHash, createHmac, hkdfSync, randomBytes } from 'node:crypto'
 import { test } from 'tap'
-import type { SessionKeys } from '#node/peers/keyring.js'
+import type { Macs } from '#node/peers/keyring.js'
 import { headersTo } from '#node/peers/replication-protocol.js'
 import { keyringOf } from './peer-listener.ts'
 
@@ -55,7 +55,7 @@ function signed({ long, short }: Keys, sequence: number, bytes: Buffer): Buffer 
 }
 
 /** Returns true if each side can verify consecutive writes from the other, both short and long ones. */
-function understands({ signer, verifier }: SessionKeys, { mine, theirs }: { mine: Keys; theirs: Keys }): boolean {
+function understands({ signer, verifier }: Macs, { mine, theirs }: { mine: Keys; theirs: Keys }): boolean {
   return [5, 2_048, 2_049, 5].every((length, number) => {
     const bytes = Buffer.alloc(length, number)
     const read = Buffer.concat(verifier.verify(new Uint8Array(signed(theirs, number, bytes))))
@@ -71,19 +71,19 @@ test('a node of version 0.1.0 can connect to a current node', async (t) => {
   const otherNonce = Buffer.from(accepted?.headers['ringhold-nonce'] as string, 'base64url')
   const { connecting: theirs, accepting: mine, proof } = keysOf([nonce, otherNonce], claim)
   t.equal(accepted?.headers['ringhold-proof'], text(proof))
-  t.ok(understands(accepted?.sessionKeys as SessionKeys, { mine, theirs }))
+  t.ok(understands(accepted?.sessionKeys.macs as Macs, { mine, theirs }))
 })
 
 test('a current node can connect to a node of version 0.1.0', async (t) => {
   const outgoing = keyring.beginHandshake(protocol, head)
-  const nonce = Buffer.from(outgoing?.headers['ringhold-nonce'] as string, 'base64url')
+  const nonce = Buffer.from(outgoing?.headersOf()['ringhold-nonce'] as string, 'base64url')
   const claim = claimOf(nonce)
-  t.equal(outgoing?.headers['ringhold-proof'], text(claim))
+  t.equal(outgoing?.headersOf()['ringhold-proof'], text(claim))
   const ownNonce = newNonce()
   const { connecting: mine, accepting: theirs, proof } = keysOf([nonce, ownNonce], claim)
   const sessionKeys = outgoing?.finish(
     { 'ringhold-nonce': text(ownNonce), 'ringhold-proof': text(proof) },
     capabilityBits,
   )
-  t.ok(understands(sessionKeys as SessionKeys, { mine, theirs }))
+  t.ok(understands(sessionKeys?.macs as Macs, { mine, theirs }))
 })

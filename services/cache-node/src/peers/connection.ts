@@ -19,7 +19,7 @@ import { sliceMs } from '../net/time-slice.ts'
 import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
 import { freeRead } from '../runtime/tuning/free.ts'
 import { useSharedReadBuffer } from '../runtime/tuning/shared-read-buffer.ts'
-import type { SessionKeys } from './keyring.ts'
+import type { Macs } from './keyring.ts'
 import type { MessageReader, MessageWriter } from './protocol.ts'
 
 export interface ConnectionOptions {
@@ -31,8 +31,8 @@ export interface ConnectionOptions {
   /** The write buffer. It outlives the connection, so that its owner can send any unsent data on the next one. */
   readonly writer: Pick<MessageWriter<never, never>, 'length' | 'bytes' | 'isLent' | 'handOver' | 'take' | 'clear'>
   readonly pool: Pick<PeerBufferPool, 'give'>
-  /** The session keys with which both sides authenticate their writes. Default: writes are not authenticated. */
-  readonly sessionKeys?: SessionKeys | undefined
+  /** The MACs with which both sides authenticate their writes. Default: none. */
+  readonly macs?: Macs | undefined
   /**
    * Whether this end sends requests ('client') or answers them ('server'). Only a server stops reading when its output
    * backs up. If both ends did, they could deadlock.
@@ -127,10 +127,10 @@ export class Connection {
     if (this.#isOver) return
     this.reads++
     countCopiedBytes(bytes.length)
-    const { sessionKeys } = this.#options
+    const { macs } = this.#options
     try {
-      if (sessionKeys === undefined) this.#chunks.push(bytes)
-      else this.#chunks.push(...sessionKeys.verifier.verify(bytes))
+      if (macs === undefined) this.#chunks.push(bytes)
+      else this.#chunks.push(...macs.verifier.verify(bytes))
     } catch (error) {
       this.#fail(error)
     }
@@ -180,13 +180,13 @@ export class Connection {
   }
 
   /**
-   * Writes bytes to the socket, with MAC headers if the connection is authenticated. The socket is corked so that all
+   * Writes bytes to the socket, with MAC headers if the connection has MACs. The socket is corked so that all
    * segments go out in one write.
    */
   #write(bytes: Uint8Array, written?: () => void): void {
-    const { socket, sessionKeys } = this.#options
-    if (sessionKeys === undefined) return void socket.write(bytes, written)
-    const parts = sessionKeys.signer.sign(bytes)
+    const { socket, macs } = this.#options
+    if (macs === undefined) return void socket.write(bytes, written)
+    const parts = macs.signer.sign(bytes)
     if (parts.length === 1) return void socket.write(parts[0], written)
     socket.cork()
     for (const part of parts) socket.write(part, part === parts.at(-1) ? written : undefined)

@@ -11,13 +11,19 @@
  * attacker who replays a handshake request receives a proof but gets no further, because the first request already
  * needs a valid MAC (see mac.ts).
  *
+ * Over TLS 1.3, the connecting node also sends HMACs that cover a value unique to the TLS session (channel binding). If
+ * one matches, it is fresh and no relay has terminated TLS in between. The proof is then derived from that HMAC, and both
+ * nodes omit the MACs, because TLS already protects the connection.
+ *
  * A node can have several secrets, so that a fleet can rotate them one node at a time. Two nodes use the newest secret
  * that they share.
  */
 import { createHmac, createSecretKey, hkdfSync, type KeyObject, randomBytes, timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
+import type { Duplex } from 'node:stream'
+import { TLSSocket } from 'node:tls'
 import type { TlsOptions } from '@ringhold/sdk/lane'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
 import type { Certificates } from '../config/certificates.ts'
 import { type MacKeys, MacSigner, MacVerifier } from './mac.ts'
 
@@ -31,14 +37,21 @@ const keyBytes = 32
 const shortMacMarker = Buffer.from('+short/1')
 const nonceHeader = 'ringhold-nonce'
 const proofHeader = 'ringhold-proof'
+/** Sending this header announces the capability to omit MACs. Version 0.2.0 ignores it. */
+const tlsProofHeader = 'ringhold-tls-proof'
 /** The headers of the upgrade request that the handshake's HMAC covers, so that they cannot be altered in transit. */
 const boundHeaders = ['ringhold-fleet', 'ringhold-to', 'ringhold-knows'] as const
 
 type Headers = Readonly<Record<string, string>>
 
-/** The result of a handshake: the secret that was used, and the MAC signer and verifier for that connection. */
+/** The result of a handshake: the secret that was used, and the MACs for that connection. */
 export interface SessionKeys {
   readonly secret: Secret
+  /** Undefined if the handshake is bound to the TLS session. */
+  readonly macs: Macs | undefined
+}
+
+export interface Macs {
   readonly signer: MacSigner
   readonly verifier: MacVerifier
 }
@@ -48,8 +61,8 @@ type Secret = KeyObject
 
 /** A handshake in progress, on the side of the connecting node. */
 export interface OutgoingHandshake {
-  /** The headers to add to the upgrade request. */
-  readonly headers: Headers
+  /** Returns the headers to add to the upgrade request, once its socket is connected. */
+  readonly headersOf: (socket?: Duplex) => Headers
   /**
    * Verifies the proof in the upgrade response and returns the session keys, or undefined if the proof is invalid.
    * `capabilities` holds the capability bits that the response announced.
@@ -156,19 +169,33 @@ export class Keyring {
     const secrets = this.#secrets
     if (this.isEmpty) return undefined
     const nonce = newNonce()
-    const hmacs = secrets.map((secret) => requestHmacOf(secret, nonce, protocol, headers))
+    const offers: { secret: Secret; hmac: string; isBound: boolean }[] = []
+    const offer = (exported?: Buffer): string => {
+      const hmacs = secrets.map((secret) => {
+        const hmac = textOf(requestHmacOf(secret, { nonce, exported, protocol, headers }))
+        offers.push({ secret, hmac, isBound: exported !== undefined })
+        return hmac
+      })
+      return hmacs.join()
+    }
     return {
-      headers: { [nonceHeader]: textOf(nonce), [proofHeader]: hmacs.map(textOf).join() },
+      headersOf: (socket) => {
+        const exported = channelBindingOf(socket)
+        return {
+          [nonceHeader]: textOf(nonce),
+          [proofHeader]: offer(),
+          ...(exported && { [tlsProofHeader]: offer(exported) }),
+        }
+      },
       finish: (answer, capabilities) => {
         const [otherNonce, proof] = [bytesOf(answer[nonceHeader]), bytesOf(answer[proofHeader])]
-        for (const [at, secret] of secrets.entries()) {
-          const keys = keysOf(secret, [nonce, otherNonce], `${textOf(hmacs[at] as Buffer)} ${capabilities}`)
+        for (const { secret, hmac, isBound } of offers) {
+          const keys = keysOf(secret, [nonce, otherNonce], `${hmac} ${capabilities}`)
           if (!isSame(keys.proof, proof)) continue
-          const [signer, verifier] = [
-            new MacSigner(keys.ofInitiator),
-            new MacVerifier(keys.ofResponder, 'RINGHOLD_BAD_REPLY'),
-          ]
-          return { secret, signer, verifier }
+          return {
+            secret,
+            macs: isBound ? undefined : macsOf(keys.ofInitiator, keys.ofResponder, 'RINGHOLD_BAD_REPLY'),
+          }
         }
         return undefined
       },
@@ -179,31 +206,64 @@ export class Keyring {
    * Verifies a peer's handshake request, and returns undefined if it matches none of this node's secrets.
    * `capabilities` holds the capability bits that the response will announce.
    */
-  acceptHandshake(protocol: string, headers: IncomingHttpHeaders, capabilities: number): AcceptedHandshake | undefined {
+  acceptHandshake(
+    protocol: string,
+    headers: IncomingHttpHeaders,
+    capabilities: number,
+    socket?: Duplex,
+  ): AcceptedHandshake | undefined {
     const nonce = bytesOf(headers[nonceHeader])
     if (nonce.length !== keyBytes) return undefined
-    const hmacs = String(headers[proofHeader]).split(',', secretsMax).map(bytesOf)
+    const exported = channelBindingOf(socket)
     for (const secret of this.#secrets) {
-      const hmac = requestHmacOf(secret, nonce, protocol, headers)
-      if (!hmacs.some((other) => isSame(hmac, other))) continue
+      const hmac = requestHmacOf(secret, { nonce, protocol, headers })
+      if (!isListed(hmac, headers[proofHeader])) continue
+      const boundHmac = exported && requestHmacOf(secret, { nonce, exported, protocol, headers })
+      const isBound = boundHmac !== undefined && isListed(boundHmac, headers[tlsProofHeader])
       const ownNonce = newNonce()
-      const keys = keysOf(secret, [nonce, ownNonce], `${textOf(hmac)} ${capabilities}`)
+      const keys = keysOf(secret, [nonce, ownNonce], `${textOf(isBound ? boundHmac : hmac)} ${capabilities}`)
+      const macs = isBound ? undefined : macsOf(keys.ofResponder, keys.ofInitiator, 'RINGHOLD_BAD_REQUEST')
       return {
         headers: { [nonceHeader]: textOf(ownNonce), [proofHeader]: textOf(keys.proof) },
-        sessionKeys: {
-          secret,
-          signer: new MacSigner(keys.ofResponder),
-          verifier: new MacVerifier(keys.ofInitiator, 'RINGHOLD_BAD_REQUEST'),
-        },
+        sessionKeys: { secret, macs },
       }
     }
     return undefined
   }
 }
 
-function requestHmacOf(secret: Secret, nonce: Buffer, protocol: string, headers: IncomingHttpHeaders): Buffer {
+/**
+ * Returns the `tls-exporter` channel binding of a connection (RFC 9266), or undefined without TLS 1.3. With older
+ * versions of TLS, a relay may be able to give two sessions the same value.
+ */
+function channelBindingOf(socket: Duplex | undefined): Buffer | undefined {
+  if (!(socket instanceof TLSSocket) || socket.getProtocol() !== 'TLSv1.3') return undefined
+  return socket.exportKeyingMaterial(keyBytes, 'EXPORTER-Channel-Binding', Buffer.alloc(0))
+}
+
+interface HandshakeRequest {
+  readonly nonce: Buffer
+  /** The value that was exported from the TLS session, if the HMAC is bound to it. */
+  readonly exported?: Buffer | undefined
+  readonly protocol: string
+  readonly headers: IncomingHttpHeaders
+}
+
+function requestHmacOf(secret: Secret, { nonce, exported, protocol, headers }: HandshakeRequest): Buffer {
   const head = JSON.stringify([protocol, ...boundHeaders.map((name) => headers[name] ?? '')])
-  return createHmac(hash, secret).update(nonce).update(head).digest()
+  const hmac = createHmac(hash, secret).update(nonce).update(head)
+  if (exported !== undefined) hmac.update(exported)
+  return hmac.digest()
+}
+
+/** Returns whether a header's comma-separated list contains the HMAC. */
+function isListed(hmac: Buffer, header: string | string[] | undefined): boolean {
+  const listed = String(header).split(',', secretsMax)
+  return listed.some((text) => isSame(hmac, bytesOf(text)))
+}
+
+function macsOf(own: MacKeys, peer: MacKeys, fault: ErrorCode): Macs {
+  return { signer: new MacSigner(own), verifier: new MacVerifier(peer, fault) }
 }
 
 interface Keys {

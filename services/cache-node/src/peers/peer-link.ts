@@ -278,8 +278,8 @@ export class PeerLink<Request, Reply> {
     const { name, path } = protocol
     const { signal } = this.#abort
     const handshake = keyring.beginHandshake(name, headers)
-    const allHeaders = { ...headers, ...handshake?.headers }
-    const options = { connectTimeoutMs, signal, path, protocol: name, headers: allHeaders, tls: keyring.tls }
+    const headersOf = handshake?.headersOf
+    const options = { connectTimeoutMs, signal, path, protocol: name, headers, headersOf, tls: keyring.tls }
     const upgraded = await upgrade(url, options)
     if (upgraded.type !== 'upgraded') return upgraded
     const sessionKeys = handshake?.finish(upgraded.headers, upgraded.knows)
@@ -324,7 +324,7 @@ export class PeerLink<Request, Reply> {
       reader,
       writer: this.#writer,
       pool,
-      sessionKeys,
+      macs: sessionKeys?.macs,
       side: 'client',
       isUrgent: protocol.isUrgent,
       onMessage: () => this.#takeReply(reader),

@@ -105,7 +105,7 @@ export class PeerServer<Request, Reply> {
       return notANode
     }
     const supported = protocol.extensions?.supported ?? 0
-    const accepted = keyring.acceptHandshake(protocol.name, request.headers, supported)
+    const accepted = keyring.acceptHandshake(protocol.name, request.headers, supported, request.socket)
     if (accepted === undefined && !keyring.acceptsUnauthenticated)
       return keyring.rejectUnauthenticated(request.socket.remoteAddress)
     const peerCapabilities = Number(request.headers['ringhold-knows'] ?? 0)
@@ -134,7 +134,7 @@ export class PeerServer<Request, Reply> {
       reader,
       writer,
       pool,
-      sessionKeys,
+      macs: sessionKeys?.macs,
       side: 'server',
       isUrgent: protocol.isUrgent,
       onMessage: () => {
