@@ -61,6 +61,14 @@ test('the old generation is collected before its garbage exceeds its live size',
   t.ok(mostDeadBytes(['--heap-growing-percent=200']) > 1.5 * bytes, 'more garbage accumulates when the heap may triple')
 })
 
+test('a function that has run a few thousand times is optimized', async (t) => {
+  const calling = `
+    function perMessage(n) { ${'n = (n * 31 + 7) % 1009;'.repeat(20)} return n }
+    Array.from({ length: 6_000 }, (_, n) => n).forEach(perMessage)`
+  const flags = ['--trace-opt', '--import', path, '--eval', calling]
+  t.match(execFileSync(process.execPath, flags, { env: {}, encoding: 'utf8' }), /marking.*perMessage.*TURBOFAN/)
+})
+
 test('V8 recognizes every flag, and the node also loads without them', async (t) => {
   const load = (address: string) => {
     const flags = ['--input-type=module', '--eval', `await import(${JSON.stringify(address)})`]

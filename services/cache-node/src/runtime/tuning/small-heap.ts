@@ -9,6 +9,8 @@
  *   in the old generation.
  * - Scavenges use one thread, because waking more threads takes longer than such a small collection.
  * - The Maglev compiler is off. Its code takes 10 MiB, and hot functions still reach TurboFan.
+ * - TurboFan starts earlier instead. A V8 that started with Maglev waits for 10,000 complete runs of a function, so code
+ *   that runs once per message would stay unoptimized for minutes. Node 20 starts early enough, and lacks the flag.
  *
  * A V8 version that does not know one of these flags prints a warning on stderr and uses more memory.
  */
@@ -20,6 +22,7 @@ import { isMainThread } from 'node:worker_threads'
 if (isMainThread) {
   setFlagsFromString('--semi-space-growth-factor=1')
   setFlagsFromString('--heap-growing-percent=25')
+  if (!process.version.startsWith('v20.')) setFlagsFromString('--invocation-count-for-turbofan=2000')
   setFlagsFromString('--no-maglev')
   setFlagsFromString('--no-allocation-site-pretenuring')
   setFlagsFromString('--no-parallel-scavenge')
