@@ -16,7 +16,8 @@ function load(
     const weight = hotKeys.next()
     if (weight > 0) {
       noted++
-      hotKeys.record('default', keyOf(at), weight)
+      const bytes = Buffer.from(keyOf(at))
+      hotKeys.record('default', { bytes, from: 0, to: bytes.length }, weight)
     }
     if ((at + 1) % (perSecond / 2) === 0) hotKeys.tick(from + ((at + 1) * 1_000) / perSecond)
   }
@@ -69,6 +70,15 @@ test('every command is sampled at low load, and only a few hundred per second at
     20,
     'every command is sampled again once the load drops',
   )
+})
+
+test('the same key is counted separately in each cache', async (t) => {
+  const hotKeys = new HotKeys(randomOf(3), 0)
+  for (const cache of ['a', 'b', 'b']) hotKeys.record(cache, { bytes: Buffer.from('(key)'), from: 1, to: 4 }, 1)
+  t.strictSame(hotKeys.top(1_000), [
+    { cache: 'b', key: 'key', perSecond: 2 },
+    { cache: 'a', key: 'key', perSecond: 1 },
+  ])
 })
 
 test('keys that are no longer hot fade out, and the list has a maximum length', async (t) => {

@@ -7,10 +7,13 @@
  *      new key     ─► takes over the smallest counter, and records the old count as its error bound
  *
  * Every key with more than 1/countersMax of the samples is tracked. Counts are halved periodically, so keys that are no
- * longer hot fade out.
+ * longer hot fade out. Most samples are of keys that never come again, so a key is tracked by its 32-bit fingerprint,
+ * and decoded only when it is hot.
  */
 
-import type { ByteCommand } from '@ringhold/sdk/protocol'
+import type { CommandView } from '@ringhold/sdk/protocol'
+import { type ByteRange, hash32, hash32Range } from '@ringhold/sdk/ring'
+import { keyTextOf } from './command-timer.ts'
 import { Histogram } from './histogram.ts'
 
 /** A hot key, with a lower bound for the number of commands per second that it receives. */
@@ -18,13 +21,6 @@ export interface HotKey {
   readonly cache: string
   readonly key: string
   readonly perSecond: number
-}
-
-interface Counter {
-  readonly cache: string
-  readonly key: string
-  count: number
-  error: number
 }
 
 const countersMax = 256
@@ -38,7 +34,12 @@ export const hotKeysMax = 10
 
 export class HotKeys {
   readonly #random: () => number
-  readonly #counters = new Map<string, Counter>()
+  readonly #seed: number
+  /** The fields of the counters, one array for each. */
+  readonly #fingerprints = new Int32Array(countersMax)
+  readonly #counts = new Float64Array(countersMax)
+  readonly #errors = new Float64Array(countersMax)
+  readonly #names = new Array<Pick<HotKey, 'cache' | 'key'> | undefined>(countersMax).fill(undefined)
   /** The sampling interval: on average, one in this many commands is sampled. */
   #interval = 1
   /** The number of commands until the next sample. */
@@ -47,6 +48,8 @@ export class HotKeys {
   #total = 0
   /** A lower bound for the smallest counter, which lets the search for that counter stop early. */
   #least = 0
+  /** The counter that was last given to a new key. */
+  #reusedAt = 0
   #halvedAt: number
   /**
    * The length of time that the counts from before `#halvedAt` represent. It is halved whenever the counts are halved,
@@ -57,6 +60,7 @@ export class HotKeys {
   /** `random` must return numbers in [0, 1). */
   constructor(random: () => number, now: number) {
     this.#random = random
+    this.#seed = (random() * 2 ** 32) | 0
     this.#halvedAt = now
   }
 
@@ -76,22 +80,21 @@ export class HotKeys {
     return every
   }
 
-  record(cache: string, key: string, weight: number): void {
+  record(cache: string, key: ByteRange, weight: number): void {
     this.#total += weight
-    // Cache names cannot contain a slash, so this ID is unambiguous.
-    const id = `${cache}/${key}`
-    const known = this.#counters.get(id)
-    if (known !== undefined) {
-      known.count += weight
-      return
+    const fingerprint = hash32Range(key, hash32(cache, this.#seed)) | 0
+    let at = this.#fingerprints.indexOf(fingerprint)
+    if (at === -1) {
+      at = this.#smallest()
+      this.#reusedAt = at
+      this.#least = this.#counts[at] as number
+      this.#fingerprints[at] = fingerprint
+      this.#errors[at] = this.#least
+      this.#names[at] = undefined
     }
-    let error = 0
-    if (this.#counters.size === countersMax) {
-      const [smallest, counter] = this.#smallest()
-      error = counter.count
-      this.#counters.delete(smallest)
-    } else this.#least = Math.min(this.#least, weight)
-    this.#counters.set(id, { cache, key, count: error + weight, error })
+    this.#counts[at] = (this.#counts[at] as number) + weight
+    // A key's share of the commands can rise only when it is sampled.
+    if (this.#isHot(at)) this.#names[at] ??= { cache, key: keyTextOf(key) }
   }
 
   /** Adapts the sampling rate and decays the counts. Call it twice per second. */
@@ -105,35 +108,43 @@ export class HotKeys {
     this.#pastMs = (this.#pastMs + now - this.#halvedAt) / 2
     this.#halvedAt = now
     this.#total /= 2
-    this.#least /= 2
-    for (const [id, counter] of this.#counters) {
-      counter.count /= 2
-      counter.error /= 2
-      if (counter.count < 1) this.#counters.delete(id)
+    this.#least = 0
+    for (const [at, count] of this.#counts.entries()) {
+      const factor = count < 2 ? 0 : 0.5
+      this.#counts[at] = factor * count
+      this.#errors[at] = factor * (this.#errors[at] as number)
+      if (factor === 0) this.#names[at] = undefined
     }
   }
 
   /** Returns the hot keys, hottest first. */
   top(now: number): HotKey[] {
     const seconds = Math.max(1, (this.#pastMs + now - this.#halvedAt) / 1_000)
-    return [...this.#counters.values()]
-      .map(({ cache, key, count, error }) => ({ cache, key, count: count - error }))
-      .filter(({ count }) => count >= shareMin * this.#total)
+    return this.#names
+      .flatMap((name, at) => (name !== undefined && this.#isHot(at) ? { ...name, count: this.#certainCount(at) } : []))
       .sort((a, b) => b.count - a.count)
       .slice(0, hotKeysMax)
       .map(({ cache, key, count }) => ({ cache, key, perSecond: Math.round((10 * count) / seconds) / 10 }))
   }
 
-  /** Returns the smallest counter. It is usually the first in the map, because a reused counter moves to the end. */
-  #smallest(): [id: string, counter: Counter] {
-    let smallest: [string, Counter] | undefined
-    for (const each of this.#counters) {
-      if (smallest === undefined || each[1].count < smallest[1].count) smallest = each
-      if (smallest[1].count <= this.#least) break
+  /** Returns a counter's value without the part that it inherited from other keys. */
+  #certainCount(at: number): number {
+    return (this.#counts[at] as number) - (this.#errors[at] as number)
+  }
+
+  #isHot(at: number): boolean {
+    return this.#certainCount(at) >= shareMin * this.#total
+  }
+
+  /** Returns the index of the smallest counter. It usually follows the one that was reused last. */
+  #smallest(): number {
+    const counts = this.#counts
+    let smallest = this.#reusedAt
+    for (let step = 1; step < countersMax && (counts[smallest] as number) > this.#least; step++) {
+      const at = (this.#reusedAt + step) % countersMax
+      if ((counts[at] as number) < (counts[smallest] as number)) smallest = at
     }
-    const [, { count }] = smallest as [string, Counter]
-    this.#least = count
-    return smallest as [string, Counter]
+    return smallest
   }
 }
 
@@ -141,8 +152,6 @@ export class HotKeys {
 const boundsSeconds = [
   0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 2.5,
 ]
-/** `ignoreBOM` keeps a leading U+FEFF, which is a part of the key. */
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
 /** Derives hot keys and latency histograms from a sample of the node's commands. */
 export class CommandSamples {
@@ -158,9 +167,9 @@ export class CommandSamples {
    * Records a sampled command that represents `weight` commands. Returns a callback to call with the command's duration
    * in milliseconds.
    */
-  record({ cache, key, type }: ByteCommand, weight: number): (ms: number) => void {
-    this.hotKeys.record(cache, decoder.decode(key), weight)
-    const histogram = type === 'get' ? this.reads : this.writes
+  record(command: CommandView, weight: number): (ms: number) => void {
+    this.hotKeys.record(command.cache, command, weight)
+    const histogram = command.type === 'get' ? this.reads : this.writes
     return (ms) => histogram.add(ms, weight)
   }
 }

@@ -116,11 +116,12 @@ export class Executor implements CommandPrefetcher {
     sender?: Sender,
   ): CommandResult | DeferredResult | undefined {
     const { samples } = this.#options
+    const view = CommandView.of(input)
     const weight = samples === undefined ? 0 : samples.hotKeys.next()
-    if (samples === undefined || weight === 0) return this.#execute(input, origin, sink, receivedAt, sender)
+    if (samples === undefined || weight === 0) return this.#execute(view, origin, sink, receivedAt, sender)
     const startedAt = receivedAt ?? this.#options.now()
-    const result = this.#execute(input, origin, sink, receivedAt, sender)
-    this.#recordLatency(result, startedAt, samples.record(input, weight))
+    const result = this.#execute(view, origin, sink, receivedAt, sender)
+    this.#recordLatency(result, startedAt, samples.record(view, weight))
     return result
   }
 
@@ -139,14 +140,13 @@ export class Executor implements CommandPrefetcher {
   }
 
   #execute(
-    input: ByteCommand,
+    view: CommandView,
     origin: Origin,
     sink: HitSink | undefined,
     receivedAt: number | undefined,
     sender: Sender | undefined,
   ): CommandResult | DeferredResult | undefined {
     const { engine, caches, onEffects } = this.#options
-    const view = CommandView.of(input)
     const isRead = view.type === 'get'
     const command = isRead ? view : applyCacheSettings(caches ?? noCaches, view)
     this.#readClocks(isRead ? receivedAt : undefined)
