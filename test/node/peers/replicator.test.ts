@@ -53,14 +53,14 @@ test('the engine is ticked often while it is busy, and rarely while it is idle',
   t.strictSame([timer.ms, rest.ms], [20, 100])
   timer.run()
   rest.beat()
-  t.strictSame([copies.ticks, timer.made], [1, 2], 'the shared timer does not tick a busy engine')
+  t.strictSame([copies.ticks, timer.made], [2, 2], 'both timers tick a busy engine')
   copies.isIdle = true
   timer.run()
   rest.beat()
   t.strictSame(
     [copies.ticks, timer.made],
     [3, 2],
-    'an idle engine is ticked by the shared timer, and no timeout is set',
+    'an idle engine is ticked only by the shared timer, and no timeout is set',
   )
 })
 
@@ -80,5 +80,5 @@ test('fast ticks resume as soon as the engine has work, without waiting for the 
   await turn()
   t.equal(timer.made, 1, 'further work does not postpone the next tick')
   rest.beat()
-  t.equal(copies.ticks, 0, 'the shared timer does not tick a busy engine')
+  t.equal(timer.made, 1, 'nor does a tick of the shared timer')
 })

@@ -67,16 +67,14 @@ export class Replicator {
   readonly #options: ReplicatorOptions
   readonly #protocol: ReplicationProtocol
   readonly #links = new Map<string, ReplicationLink>()
-  /** The pending I/O actions that the replication engine has asked for, such as sending a request or a reply. */
-  readonly #effects: ReplicationEffect[] = []
+  /** The replication engine's I/O actions that are being performed, such as sending a request or a reply. */
+  #effects: ReplicationEffect[] | undefined
   #view: View = new Map()
-  #isPerforming = false
   #isScheduled = false
   #batchTimer: NodeJS.Timeout | undefined
-  #nextTick: NodeJS.Timeout | undefined
   #restTimer: NodeJS.Timeout | undefined
-  /** True while the replication engine has no work. It is then ticked only every `idleTickIntervalMs`. */
-  #isIdle = false
+  /** The timer for the additional ticks that the replication engine gets while it has work. */
+  #nextTick: NodeJS.Timeout | undefined
   #stopTicks = () => {}
   #stopLinkTicks = () => {}
   #isClosed = false
@@ -105,9 +103,7 @@ export class Replicator {
   start(): void {
     const { timer, settings } = this.#options
     this.#tickLater()
-    this.#stopTicks = timer.every(settings.idleTickIntervalMs, () => {
-      if (this.#isIdle) this.#tick()
-    })
+    this.#stopTicks = timer.every(settings.idleTickIntervalMs, () => this.#tick())
     this.#stopLinkTicks = timer.every(linkTickMs, () => {
       for (const link of this.#links.values()) link.tick()
     })
@@ -117,10 +113,12 @@ export class Replicator {
   performSoon(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    setImmediate(() => {
-      this.#isScheduled = false
-      this.#perform(this.#options.engine.takeEffects())
-    })
+    setImmediate(this.#performScheduled)
+  }
+
+  readonly #performScheduled = (): void => {
+    this.#isScheduled = false
+    this.#perform(this.#options.engine.takeEffects())
   }
 
   /**
@@ -194,32 +192,35 @@ export class Replicator {
     return { now: this.#options.clock.now(), wallMs: Date.now() }
   }
 
-  /** Schedules the next tick, and cancels any tick that was scheduled earlier. */
+  /** Schedules a tick if the engine has work. Most work is a write that ends long before, and then needs no tick. */
   #tickLater(): void {
     const { engine, settings } = this.#options
-    if (this.#isClosed) return
-    clearTimeout(this.#nextTick)
-    this.#isIdle = engine.isIdle
-    if (!this.#isIdle) this.#nextTick = setTimeout(() => this.#tick(), settings.tickIntervalMs)
+    if (this.#nextTick !== undefined || this.#isClosed || engine.isIdle) return
+    this.#nextTick = setTimeout(this.#tickIfBusy, settings.tickIntervalMs)
+  }
+
+  readonly #tickIfBusy = (): void => {
+    this.#nextTick = undefined
+    if (!this.#options.engine.isIdle) this.#tick()
   }
 
   #tick(): void {
     this.#perform(this.#options.engine.tick(this.#moment()))
-    this.#tickLater()
   }
 
   /** Performs the replication engine's I/O actions in FIFO order, including any that are added along the way. */
-  #perform(effects: readonly ReplicationEffect[]): void {
-    for (const effect of effects) this.#effects.push(effect)
-    if (this.#isPerforming) return
-    this.#isPerforming = true
-    try {
-      for (let at = 0; at < this.#effects.length; at++) this.#performOne(this.#effects[at] as ReplicationEffect)
-    } finally {
-      this.#effects.length = 0
-      this.#isPerforming = false
+  #perform(effects: ReplicationEffect[]): void {
+    if (this.#effects !== undefined) {
+      for (const effect of effects) this.#effects.push(effect)
+      return
     }
-    if (this.#isIdle && !this.#options.engine.isIdle) this.#tickLater()
+    this.#effects = effects
+    try {
+      for (let at = 0; at < effects.length; at++) this.#performOne(effects[at] as ReplicationEffect)
+    } finally {
+      this.#effects = undefined
+    }
+    this.#tickLater()
   }
 
   #performOne(effect: ReplicationEffect): void {

@@ -220,9 +220,8 @@ export class Session {
     let frames = 0
     let taken = 0
     this.#checkedAt = this.#options.now()
-    const mayContinue = () => (left < commandsBetweenChecks && this.#hasCapacity()) || this.#mayContinue()
     while (
-      mayContinue() &&
+      ((left < commandsBetweenChecks && this.#hasCapacity()) || this.#mayContinue()) &&
       (this.#responder.blocked === undefined || this.#retryBlocked()) &&
       this.#frameBuffer.next()
     ) {
@@ -350,11 +349,13 @@ export class Session {
   #workSoon(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    acceptBurst.whenOver(() => {
-      this.#isScheduled = false
-      this.#isSliceExhausted = false
-      this.#work()
-    })
+    acceptBurst.whenOver(this.#workScheduled)
+  }
+
+  readonly #workScheduled = (): void => {
+    this.#isScheduled = false
+    this.#isSliceExhausted = false
+    this.#work()
   }
 
   #finishIfDone(): void {

@@ -69,8 +69,9 @@ export class Prefetcher {
     key.ticket = (this.#batch << keyBits) | at
   }
 
-  /** Loads the index buckets, digests and entries of the batch's keys into the CPU cache. */
+  /** Loads the index buckets, digests and entries of the batch's keys into the CPU cache, unless no key is new. */
   prefetch(): void {
+    if (this.#isFetched) return
     const { index, segments, digests } = this.#entryTable
     const addresses = this.#addresses
     const count = this.#count
