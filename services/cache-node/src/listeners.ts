@@ -239,6 +239,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     durations: node.durations,
     certificates: node.certificates,
     resp: () => node.resp,
+    admission,
   })
   app.register(keySizesRoute, {
     store: node.store,

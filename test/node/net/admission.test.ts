@@ -181,5 +181,6 @@ test('a refused upload gets 503, is logged, and leaves its connection usable', a
   await once(socket, 'readable')
   socket.write('GET /v1/caches/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')
   t.match(await text(socket), /^HTTP\/1\.1 503 .*retry-after: 1.*RINGHOLD_OVERLOADED.*HTTP\/1\.1 200 .*served$/s)
+  t.equal(requests.admission.refused, 1)
   t.match(log, [/"refusedTotal":1,.*faster than the node can serve/])
 })

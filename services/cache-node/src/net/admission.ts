@@ -58,6 +58,8 @@ interface QueuedRequest {
 export class Admission {
   /** Whether requests arrive faster than the node can serve them. */
   isOverloaded = false
+  /** The number of requests that have been refused. */
+  refused = 0
   readonly #options: AdmissionOptions
   /** The queues, oldest first. Deletes have their own, because a refused delete leaves a stale value in the cache. */
   readonly #deletes: QueuedRequest[] = []
@@ -149,6 +151,7 @@ export class Admission {
     this.#bytes -= bytes
     if (!socket.writable) return
     if (action === 'start') this.#started++
+    else this.refused++
     handler[action](response)
   }
 

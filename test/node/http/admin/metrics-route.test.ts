@@ -43,6 +43,7 @@ test('metrics use the Prometheus format, with descriptions and base units, and c
     'ringhold_cache_entries{cache="users"} 1',
     'ringhold_members{status="alive"} 1',
     'ringhold_tokens 16384',
+    'ringhold_http_shed_requests_total 0',
     'ringhold_command_duration_seconds_count{command="read"} 2',
     'ringhold_command_duration_seconds_bucket{command="write",le="+Inf"} 1',
   ]) {
@@ -70,8 +71,10 @@ test('a scrape blocks the event loop for at most 10 ms, even with many entries a
     members: () => membersOf(node),
     process: processStats,
     durations: node.durations,
+    admission: { refused: 7 },
   })
   t.teardown(() => app.close())
+  t.match((await app.inject('/metrics')).body, '\nringhold_http_shed_requests_total 7\n')
   const scrapes: number[] = []
   for (let scrape = 0; scrape < 30; scrape++) {
     const begun = cpuMs()

@@ -32,6 +32,7 @@ export interface MetricsOptions {
   readonly members: () => ReadonlyMap<string, number>
   readonly process: () => ProcessMetrics
   readonly durations: Durations
+  readonly admission: { readonly refused: number }
   /** The node's TLS certificates, if TLS is on. */
   readonly certificates?: Certificates | undefined
   /** Returns the statistics of the listener for Redis clients, or undefined if it is off. */
@@ -60,7 +61,16 @@ export const metricsRoute: FastifyPluginCallbackTypebox<MetricsOptions> = (app, 
   done()
 }
 
-function textOf({ stats, cacheReads, members, process, durations, certificates, resp }: MetricsOptions): string {
+function textOf({
+  stats,
+  cacheReads,
+  members,
+  process,
+  durations,
+  admission,
+  certificates,
+  resp,
+}: MetricsOptions): string {
   const lines: string[] = []
   const add = (name: string, type: Type, help: string, ...samples: Sample[]) => {
     if (samples.length === 0) return
@@ -70,6 +80,9 @@ function textOf({ stats, cacheReads, members, process, durations, certificates, 
   addNode(add, stats(), members())
   addCacheReads(add, cacheReads)
   if (certificates !== undefined) addTls(add, certificates)
+  add('ringhold_http_shed_requests_total', 'counter', 'HTTP requests refused because the node was overloaded.', [
+    admission.refused,
+  ])
   addResp(add, resp?.())
   lines.push(
     ...histogram('ringhold_command_duration_seconds', 'Latency of commands inside this node, measured on a sample.', [
