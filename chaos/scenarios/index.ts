@@ -9,7 +9,7 @@ import { fullMemory } from './full-memory.ts'
 import { killEach, killOne, killTwoOfThree } from './kills.ts'
 import { loss } from './loss.ts'
 import { killMidSync } from './mid-sync.ts'
-import { overload } from './overload.ts'
+import { overload, redisOverload, sdkOverload } from './overload.ts'
 import { join, rollingRestart } from './planned.ts'
 import { split } from './split.ts'
 
@@ -25,6 +25,8 @@ export const scenarios: readonly Scenario[] = [
     loss,
     fullMemory,
     overload,
+    sdkOverload,
+    redisOverload,
     cost,
     syncRate,
   ],

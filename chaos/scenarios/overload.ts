@@ -1,62 +1,111 @@
-/** Checks admission control by sending more HTTP requests than the nodes have CPU time for. */
+/** Sends more requests than the nodes have CPU time for, through each client interface. */
 import { get } from 'node:http'
 import { setTimeout as pause } from 'node:timers/promises'
+import { freePorts } from '#support/free-ports.js'
 import type { Fleet } from '../fleet.ts'
-import { RestLoad } from '../rest-load.ts'
+import { HttpSender } from '../http-sender.ts'
+import { redisSender, sdkSender } from '../pipelined-senders.ts'
+import { RequestLoad, type RequestSender } from '../request-load.ts'
 import type { Scenario } from '../scenario.ts'
+import { Resources } from '../soak/resources.ts'
+import type { Stage } from '../stage.ts'
 import { keysOf } from './steps.ts'
 
-const coreShare = 1 / 3
+interface Plan {
+  readonly connect: (
+    fleet: Fleet,
+    keys: readonly string[],
+    respPorts: readonly number[],
+  ) => RequestSender | Promise<RequestSender>
+  /** The nodes' CPU quota. It is so small that one process can offer several times their capacity. */
+  readonly coreShare: number
+  /** Enough concurrent requests to keep every node busy. */
+  readonly concurrency: number
+  /** V8 has compiled the nodes' hot code after about this many requests, however fast the machine is. */
+  readonly warmUpRequests: number
+  /** The Redis port has no such bound, because the length of the client's queue decides the latency. */
+  readonly medianMsMax?: number
+}
+
 const times = 3
 const servedMin = 0.7
-const medianMsMax = 300
 const normalAfterS = 2
-/** V8 has compiled the nodes' hot code after about this many requests, however fast the machine is. */
-const warmUpRequests = 75_000
 const warmUpSecondsMax = 60
 /** Matches the probe timeout in deploy/kubernetes. */
 const probeTimeoutMs = 3_000
-/** Enough concurrent requests to keep every node busy. */
-const concurrency = 48
 
 export const overload: Scenario = {
   name: 'overload',
-  title: 'three nodes that share a third of a core receive three times their capacity',
-  async play(stage) {
-    const [measureS, overloadS] = stage.isLong ? [15, 60] : [6, 20]
-    const fleet = await stage.fleet({ size: 3 })
-    const keys = keysOf(1_000)
-    await stage.fill(await stage.client(fleet.urls), keys)
-    const load = new RestLoad(fleet.urls, keys)
-    await warmUp(load)
-    const limit = stage.limit(fleet, coreShare)
-    // Do not measure the first second, in which the limit takes effect.
-    await load.saturate(concurrency, 1)
-    const capacity = Math.round((await load.saturate(concurrency, measureS)).served / measureS)
+  title: 'three nodes that share a third of a core receive three times their capacity over HTTP',
+  play: (stage) =>
+    play(stage, {
+      connect: (fleet, keys) => new HttpSender(fleet.urls, keys),
+      coreShare: 1 / 3,
+      concurrency: 48,
+      warmUpRequests: 75_000,
+      medianMsMax: 300,
+    }),
+}
 
-    const usedMs = limit.usedMs
-    const [during, probes] = await Promise.all([load.offer(times * capacity, overloadS), probe(fleet, overloadS)])
-    stage.record('coresOfNodes', Math.round((limit.usedMs - usedMs) / overloadS) / 1_000)
-    await load.offer(capacity / 3, normalAfterS)
-    const after = await (await load.offer(capacity / 3, measureS / 2)).tally
-    await limit.lift()
-    load.close()
+const pipelined = { coreShare: 1 / 4, concurrency: 1_024, warmUpRequests: 500_000 }
 
-    const tally = await during.tally
-    const share = Math.round((100 * tally.served) / overloadS / capacity) / 100
-    stage.check(`at least ${servedMin} × the capacity is served`, share >= servedMin, { share, capacity, ...tally })
-    const { medianMs } = tally
+export const sdkOverload: Scenario = {
+  name: 'overload-sdk',
+  title: 'three nodes that share a quarter of a core receive three times their capacity through the SDK',
+  play: (stage) => play(stage, { ...pipelined, connect: sdkSender, medianMsMax: 1_600 }),
+}
+
+export const redisOverload: Scenario = {
+  name: 'overload-redis',
+  title: 'three nodes that share a quarter of a core receive three times their capacity through the Redis port',
+  play: (stage) => play(stage, { ...pipelined, connect: (_fleet, keys, respPorts) => redisSender(respPorts, keys) }),
+}
+
+async function play(stage: Stage, plan: Plan): Promise<void> {
+  const { coreShare, concurrency, medianMsMax } = plan
+  const [measureS, overloadS] = stage.isLong ? [15, 60] : [6, 20]
+  const respPorts = await freePorts(3)
+  const fleet = await stage.fleet({ size: 3, envOf: (index) => ({ RINGHOLD_RESP_PORT: String(respPorts[index]) }) })
+  const keys = keysOf(1_000)
+  await stage.fill(await stage.client(fleet.urls), keys)
+  const sender = await plan.connect(fleet, keys, respPorts)
+  const load = new RequestLoad(sender)
+  await warmUp(load, plan)
+  const limit = stage.limit(fleet, coreShare)
+  // Do not measure the first second, in which the limit takes effect.
+  await load.saturate(concurrency, 1)
+  const capacity = Math.round((await load.saturate(concurrency, measureS)).served / measureS)
+
+  const [usedMs, servedBefore, begunMs] = [limit.usedMs, load.served, performance.now()]
+  const resources = new Resources(() => fleet.running)
+  const [during, probes] = await Promise.all([load.offer(times * capacity, overloadS), probe(fleet, overloadS)])
+  const servedPerS = (1_000 * (load.served - servedBefore)) / (performance.now() - begunMs)
+  resources.stop()
+  stage.record(
+    'peakRssMiB',
+    [...resources.samples.values()].map((samples) => Math.round(samples.at(-1)?.peakMiB ?? 0)),
+  )
+  stage.record('coresOfNodes', Math.round((limit.usedMs - usedMs) / overloadS) / 1_000)
+  await load.offer(capacity / 3, normalAfterS)
+  const after = await (await load.offer(capacity / 3, measureS / 2)).tally
+  await limit.lift()
+  await sender.close()
+
+  const tally = await during.tally
+  const share = Math.round((100 * servedPerS) / capacity) / 100
+  stage.check(`at least ${servedMin} × the capacity is served`, share >= servedMin, { share, capacity, ...tally })
+  const { medianMs } = tally
+  if (medianMsMax !== undefined)
     stage.check(`served requests take a median of at most ${medianMsMax} ms`, medianMs <= medianMsMax, { medianMs })
-    const failed = after.refused + after.unanswered + after.unsent
-    stage.check(`no request fails ${normalAfterS} s after the overload ends`, failed === 0 && after.served > 0, after)
-    stage.check('every readiness probe succeeds', probes.failed === 0, probes)
-    const deaths = (await fleet.reports()).reduce((sum, { gossip }) => sum + gossip.deaths, 0)
-    stage.check('no member is declared dead', deaths === 0, { deaths })
-  },
+  const failed = after.refused + after.unanswered + after.unsent
+  stage.check(`no request fails ${normalAfterS} s after the overload ends`, failed === 0 && after.served > 0, after)
+  stage.check('every readiness probe succeeds', probes.failed === 0, probes)
+  const deaths = (await fleet.reports()).reduce((sum, { gossip }) => sum + gossip.deaths, 0)
+  stage.check('no member is declared dead', deaths === 0, { deaths })
 }
 
 /** Sends requests until the nodes run compiled code. The capacity of cold nodes is several times lower. */
-async function warmUp(load: RestLoad): Promise<void> {
+async function warmUp(load: RequestLoad, { concurrency, warmUpRequests }: Plan): Promise<void> {
   for (let second = 0, served = 0; served < warmUpRequests && second < warmUpSecondsMax; second++)
     served += (await load.saturate(concurrency, 1)).served
 }
