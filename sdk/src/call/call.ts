@@ -24,6 +24,7 @@ import { type ExecutedWrite, isOverwrite, type KeyOrder, type OrderedCall } from
 import type { KeyQueue } from './key-queue.ts'
 import type { LateDeletes } from './late-deletes.ts'
 import { type RetryBudget, tokensMax } from './retry-budget.ts'
+import { shedCall } from './shed-calls.ts'
 
 /** Cumulative counters since the client was created. */
 export interface Counters {
@@ -216,6 +217,11 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     return true
   }
 
+  shed(): void {
+    const { name, url } = this.endpoint as Endpoint
+    shedCall(this, name ?? url)
+  }
+
   succeed(outcome: Outcome): void {
     // If this read has overtaken an earlier write to its key that is waiting for a retry, it may have returned the old
     // value. Discard the result; `withdraw()` repeats the read after that write.
@@ -332,10 +338,14 @@ const noSettings: CallSettings = { timeoutMs: 0, signal: undefined, failOpen: fa
 
 function noop(): void {}
 
+/** Calls that are refused within this time share one error, which costs more to create than a call. */
+const refusalReuseMs = 10
+
 /** Admission control: limits the number of calls, and the bytes of their values, that a client has in flight. */
 export class Admission {
   /** Callers waiting for all in-flight calls to finish. Created on first use. */
   #idle: Waiters | undefined
+  #refusal: { readonly error: RingholdError; readonly atMs: number } | undefined
   readonly #callsMax: number
   readonly #bytesMax: number
   /** Number of calls in flight. */
@@ -359,7 +369,10 @@ export class Admission {
   /** Returns the error for a call that `hasCapacityFor` does not admit. */
   refusal(): RingholdError {
     const excess = this.calls >= this.#callsMax ? `${this.calls} calls` : `${this.bytes} bytes`
-    return new RingholdError('RINGHOLD_QUEUE_FULL', { detail: `${excess} are already in flight` })
+    const detail = `${excess} are already in flight`
+    if (this.#refusal?.error.facts.detail !== detail || now() - this.#refusal.atMs > refusalReuseMs)
+      this.#refusal = { error: new RingholdError('RINGHOLD_QUEUE_FULL', { detail }), atMs: now() }
+    return this.#refusal.error
   }
 
   /** Counts a call as in flight. */

@@ -234,7 +234,8 @@ export class Recovery {
     // half of the timeout left.
     if (isRateLimit(delay) && (endpoint === undefined || call.leftMs < settings.timeoutMs / 2))
       return isSent ? withUnknownOutcome(delay) : delay
-    if (endpoint !== undefined) {
+    // Failing over from a node that has merely fallen behind would add forwarding to the fleet's load.
+    if (endpoint !== undefined && !endpoint.connection.noteTimeout(settings.timeoutMs)) {
       this.#noteSilence(endpoint, call.sentMs)
       endpoint.connection.distrust(call.sentMs)
     }

@@ -20,6 +20,8 @@ const tickMs = 10
  * is merely busy therefore still time out on schedule.
  */
 const stallMs = 250
+/** The average number of slow items that a tick reports. Under overload, reporting all would use up the client's CPU. */
+export const slowItemsPerTick = 500
 
 /** An item with a deadline. It expires when the deadline passes, unless it is removed first. */
 export interface Timed {
@@ -30,7 +32,7 @@ export interface Timed {
   later: Timed | undefined
   /** Called once when the deadline passes. */
   expire(): void
-  /** Called on each timer tick once the item has been waiting for `slowMs`, or for half of its timeout. */
+  /** Called repeatedly once the item has been waiting for `slowMs`, or for half of its timeout. */
   slow?(): void
 }
 
@@ -43,6 +45,8 @@ class List implements Timed {
   readonly dueMs = Number.POSITIVE_INFINITY
   earlier: Timed = this
   later: Timed = this
+  /** The number of ticks that pass before slow items are reported again. */
+  skippedTicks = 0
 
   constructor(timeoutMs: number) {
     this.timeoutMs = timeoutMs
@@ -142,10 +146,15 @@ export class Deadlines {
    * stall of this process does not make every item look slow.
    */
   #reportSlow(list: List): void {
+    if (list.skippedTicks-- > 0) return
+    let reported = 0
     const slowMs = Math.min(this.#slowMs, list.timeoutMs / 2)
     const dueMs = this.#lastTickMs + Math.min(tickMs, slowMs) - slowMs + list.timeoutMs
-    for (let timed: Timed | undefined = list.later; timed !== undefined && timed.dueMs <= dueMs; timed = timed.later)
+    for (let timed: Timed | undefined = list.later; timed !== undefined && timed.dueMs <= dueMs; timed = timed.later) {
       timed.slow?.()
+      reported++
+    }
+    list.skippedTicks = Math.floor(reported / slowItemsPerTick)
   }
 
   #expireUntil(list: List, clockMs: number): void {

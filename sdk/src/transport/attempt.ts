@@ -51,6 +51,8 @@ export interface Attempt {
    * earlier call on its key. The transport then drops the attempt without reporting a result.
    */
   withdraw?(): boolean
+  /** Called instead of sending the attempt if it has waited too long for an overloaded node. No result follows. */
+  shed?(): void
   /**
    * Receives the node's result for the command. The object for a cache hit, and its value bytes, are reused after this
    * method returns, so copy anything that must live longer.

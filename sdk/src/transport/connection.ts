@@ -69,6 +69,8 @@ export interface Connection {
    * are replaced.
    */
   distrust(sinceMs: number): void
+  /** Reports a call's timeout, and returns whether the reason is that the node responds but has fallen behind. */
+  noteTimeout(timeoutMs: number): boolean
   topology(etag: string | undefined, signal: AbortSignal): Promise<TopologyAnswer>
   /** Sends a plain HTTP request and buffers the response. */
   exchange(request: ExchangeRequest, signal: AbortSignal): Promise<Exchanged | Aborted>
@@ -206,6 +208,10 @@ class NodeConnection implements Connection {
   distrust(sinceMs: number): void {
     this.#streams.distrust(sinceMs)
     this.#posts.distrust(sinceMs)
+  }
+
+  noteTimeout(timeoutMs: number): boolean {
+    return this.#streams.noteTimeout(timeoutMs)
   }
 
   async topology(etag: string | undefined, signal: AbortSignal): Promise<TopologyAnswer> {

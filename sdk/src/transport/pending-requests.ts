@@ -26,6 +26,9 @@ export interface PendingRequestsOptions {
   /** Called with the node's ring checksum after the handshake, and whenever the ring changes. */
   readonly onRing: (ring: string) => void
   readonly onGoodbye?: () => void
+  /** Called when the node reports that a command's deadline has passed, although its call has not timed out. */
+  readonly onExpired?: (attempt: Attempt) => void
+  readonly onPong?: () => void
   /** Called with each invalidation message for the client's near caches. */
   readonly onInvalidation?: (news: News) => void
   /** Called with the node's hello frame. */
@@ -105,9 +108,7 @@ export class PendingRequests {
       }
       if (answer instanceof RingholdError) this.errors++
       if (attempt.isCancelled) continue
-      // The node reports that the command's deadline has passed although the client's timer has not fired, so one of
-      // the two processes was stalled. Reconnect, so that the node measures the offset between their clocks again.
-      if (answer instanceof RingholdError && answer.code === 'RINGHOLD_TIMEOUT') this.#options.onGoodbye?.()
+      if (answer instanceof RingholdError && answer.code === 'RINGHOLD_TIMEOUT') this.#options.onExpired?.(attempt)
       if (answer instanceof RingholdError) attempt.fail({ type: 'reply', error: answer, ring: answer.facts.ring })
       else attempt.succeed(answer)
     }
@@ -122,7 +123,8 @@ export class PendingRequests {
     else if (reader.type === frameTypes.changed || reader.type === frameTypes.cleared)
       this.#options.onInvalidation?.(readNews(reader))
     else if (reader.type === frameTypes.goodbye) this.#options.onGoodbye?.()
-    else if (reader.type !== frameTypes.pong) throw reader.bad('a client does not accept this frame type')
+    else if (reader.type === frameTypes.pong) this.#options.onPong?.()
+    else throw reader.bad('a client does not accept this frame type')
   }
 }
 

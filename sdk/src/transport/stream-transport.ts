@@ -74,6 +74,11 @@ export class StreamTransport implements Transport {
     for (const stream of [...this.#streams]) if (stream.isSilentSince(sinceMs)) void stream.close()
   }
 
+  /** Reports a call's timeout to every stream, and returns whether the node has fallen behind on any of them. */
+  noteTimeout(timeoutMs: number): boolean {
+    return this.#streams.filter((stream) => stream.noteTimeout(timeoutMs)).length > 0
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true
     this.#abort.abort()
@@ -95,9 +100,11 @@ export class StreamTransport implements Transport {
 
   async #connect(): Promise<void> {
     this.#connecting++
+    const begunMs = now()
     const upgraded = await this.#upgrade()
     this.#connecting--
-    if (upgraded.type === 'upgraded') this.#open(upgraded)
+    // Connecting and upgrading take at least two round trips.
+    if (upgraded.type === 'upgraded') this.#open(upgraded, (now() - begunMs) / 2)
     else {
       this.#failed(upgraded.error)
       if ((upgraded.error as NodeJS.ErrnoException).code !== 'ETIMEDOUT') this.#options.onResponse?.()
@@ -128,8 +135,8 @@ export class StreamTransport implements Transport {
     this.#retryMs = now() + Math.random() * Math.min(backoffMaxMs, backoffBaseMs * 2 ** ++this.#failures)
   }
 
-  #open(opened: Opened): void {
-    const stream = new Stream(opened, { ...this.#options, onRetired: (gone) => this.#lose(gone) })
+  #open(opened: Opened, roundTripMs: number): void {
+    const stream = new Stream(opened, { ...this.#options, roundTripMs, onRetired: (gone) => this.#lose(gone) })
     if (this.#isClosed) {
       this.#refuse(closed)
       void stream.destroy()

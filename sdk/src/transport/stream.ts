@@ -39,6 +39,7 @@ import {
 } from './attempt.ts'
 import { InvalidationStream } from './invalidation-stream.ts'
 import { PendingRequests, pendingMax } from './pending-requests.ts'
+import { SendWindow, sheddingWindowMin } from './send-window.ts'
 import type { Opened } from './upgrade.ts'
 
 /** Backpressure threshold: the stream stops writing while the socket has this many bytes buffered. */
@@ -63,6 +64,8 @@ const idleChecksMax = 75
 export interface StreamOptions extends Omit<TransportOptions, 'connectTimeoutMs' | 'credentials' | 'tls'> {
   /** Called once, when the stream stops accepting attempts because the node is leaving or the connection is closing. */
   readonly onRetired: (stream: Stream) => void
+  /** An estimate of the network's round-trip time. Default: 0. */
+  readonly roundTripMs?: number
 }
 
 export class Stream {
@@ -71,6 +74,7 @@ export class Stream {
   readonly #head: Uint8Array
   readonly #writer = new FrameWriter()
   readonly #pending: PendingRequests
+  readonly #window: SendWindow
   readonly #checks: NodeJS.Timeout
   readonly #flushNow = () => {
     this.#isScheduled = false
@@ -102,6 +106,7 @@ export class Stream {
     this.#head = head
     this.#options = options
     this.#invalidations = options.near && new InvalidationStream(options.near, (id) => this.#poll(id))
+    this.#window = new SendWindow(options.roundTripMs ?? 0)
     this.#pending = new PendingRequests({
       valueBytesMax: options.limits.valueBytesMax,
       onRing: options.onRing,
@@ -112,6 +117,12 @@ export class Stream {
         options.onHello?.(hello)
       },
       onGoodbye: () => this.#leave(),
+      // Unless the command really was late, the node has a wrong offset between the two clocks. Reconnect, so that
+      // it measures the offset again.
+      onExpired: ({ sentMs, leftMs }) => {
+        if (!this.#window.isLimited && this.#receivedMs - sentMs < leftMs) this.#leave()
+      },
+      onPong: () => this.#window.ponged(this.#receivedMs),
       onInvalidation: (message) => this.#invalidations?.take(message),
     })
     // Run the check in setImmediate, after pending input was read, so that a stall of this process is not mistaken for
@@ -154,6 +165,14 @@ export class Stream {
     return this.load > 0 && this.#receivedMs < sinceMs
   }
 
+  /** Reports a call's timeout, and returns whether the reason is that the node responds but has fallen behind. */
+  noteTimeout(timeoutMs: number): boolean {
+    const isSilent = this.#isPinged && this.quietMs >= timeoutMs
+    if (!this.#window.isLimited || isSilent) return false
+    this.#window.timedOut(timeoutMs)
+    return true
+  }
+
   submit(attempt: Attempt): void {
     if (this.#canWriteNow()) {
       // Write the command without queueing it. In V8, clearing the queue array would cost as much as encoding the
@@ -182,8 +201,13 @@ export class Stream {
 
   /** Sends a ping, which makes the node respond even if all commands are waiting for other nodes. */
   ping(): void {
-    writeSignal(this.#writer, 'ping')
+    this.#encodePing()
     this.#write()
+  }
+
+  #encodePing(): void {
+    this.#window.pinged(now())
+    writeSignal(this.#writer, 'ping')
   }
 
   /** Tells the node that another node does not respond, at most once per liveness check. */
@@ -232,11 +256,18 @@ export class Stream {
     let sent = 0
     let next = 0
     const pending = this.#pending
-    while (next < queue.length && pending.size < pendingMax && this.#socket.writableLength < outputBytesHigh) {
-      while (next < queue.length && pending.size < pendingMax && this.#writer.length < writeBytes) {
-        if (!this.#encode(queue[next] as Attempt)) queue[next] = undefined
+    const window = this.#window
+    const { isLimited } = window
+    const sizeMax = isLimited ? Math.min(pendingMax, pending.size + window.available) : pendingMax
+    while (next < queue.length && pending.size < sizeMax && this.#socket.writableLength < outputBytesHigh) {
+      const sizeBefore = pending.size
+      while (next < queue.length && pending.size < sizeMax && this.#writer.length < writeBytes) {
+        const attempt = queue[next] as Attempt
+        if ((isLimited && this.#shed(attempt)) || !this.#encode(attempt)) queue[next] = undefined
         next++
       }
+      window.sent(pending.size - sizeBefore)
+      if (isLimited && window.wantsPing) this.#encodePing()
       if (!this.#write()) break
       sent = next
     }
@@ -256,6 +287,13 @@ export class Stream {
   #sweep(): void {
     this.#queue = this.#queue.filter(({ isCancelled }) => !isCancelled)
     this.#sweepAt = Math.max(pendingMax, 2 * this.#queue.length)
+  }
+
+  /** Refuses an attempt that has waited too long for an overloaded node, and returns whether it did so. */
+  #shed(attempt: Attempt): boolean {
+    if (attempt.isCancelled || attempt.shed === undefined || !this.#window.sheds(attempt, now())) return false
+    attempt.shed()
+    return true
   }
 
   /** Registers an attempt and encodes its frame. Returns false if the attempt must not be sent. */
@@ -339,6 +377,10 @@ export class Stream {
   #check(): void {
     this.#silentChecks++
     this.#reported.length = 0
+    const window = this.#window
+    window.check(now())
+    if (window.wantsPing && !this.#socket.writableEnded && (window.isLimited || this.#pending.size > sheddingWindowMin))
+      this.ping()
     if (this.#isPinged) {
       const allowed = silentChecksMax + this.#bytesSinceInput / bytesPerExtraCheck
       if (this.#silentChecks > allowed) this.#break(new Error('the node did not respond to a ping'))

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { MessageChannel } from 'node:worker_threads'
 import fc from 'fast-check'
 import { test } from 'tap'
-import { Alarm, Deadlines } from '#sdk/time/deadlines.js'
+import { Alarm, Deadlines, slowItemsPerTick } from '#sdk/time/deadlines.js'
 import { now } from '#sdk/time/timers.js'
 
 /** Adds a deadline, and resolves with the elapsed milliseconds when it fires. */
@@ -151,4 +151,16 @@ const flags = ['--expose-gc', '--min-semi-space-size=16', '--max-semi-space-size
 test('removed deadlines are collected in the young generation', async (t) => {
   const most = Number(execFileSync(process.execPath, [...flags, littering], { env: {} }))
   t.ok(most < 4_000_000, `${most} bytes of 100 MB were kept`)
+})
+
+test('many slow items are reported less often than few', async (t) => {
+  const deadlines = new Deadlines(1)
+  let reports = 0
+  const add = (timeoutMs: number, slow: () => unknown) =>
+    deadlines.add(Object.assign(new Alarm(() => {}), { slow }), timeoutMs, now())
+  for (let item = 0; item < 10 * slowItemsPerTick; item++) add(60_000, () => reports++)
+  let ticks = 0
+  await new Promise((resolve) => add(60_001, () => ++ticks === 15 && resolve(undefined)))
+  deadlines.expireAll()
+  t.ok(reports >= 10 * slowItemsPerTick && reports <= 30 * slowItemsPerTick, `${reports} reports`)
 })

@@ -1,0 +1,33 @@
+/**
+ * Rejects calls that have waited too long to be sent to an overloaded node. They are not retried, because that would
+ * only add to the load.
+ */
+import { RingholdError, withUnknownOutcome } from '../protocol/index.ts'
+import { soon } from '../time/timers.ts'
+
+interface ShedCall {
+  readonly isCancelled: boolean
+  readonly mayHaveRun: boolean
+  end(error: RingholdError): void
+}
+
+/** The calls that are about to be rejected, by node. They share one error, which costs more to create than a call. */
+const callsByNode = new Map<string, ShedCall[]>()
+
+/** Rejects a call in a microtask. Ending a call can start others, which must not happen while a stream is sending. */
+export function shedCall(call: ShedCall, node: string): void {
+  const known = callsByNode.get(node)
+  if (known !== undefined) {
+    known.push(call)
+    return
+  }
+  const calls = [call]
+  callsByNode.set(node, calls)
+  soon(() => {
+    callsByNode.delete(node)
+    const detail = `calls to ${node} arrive faster than it can serve them`
+    const advice = 'Send fewer calls, or add nodes or CPU.'
+    const error = new RingholdError('RINGHOLD_OVERLOADED', { detail, advice, node })
+    for (const each of calls) if (!each.isCancelled) each.end(each.mayHaveRun ? withUnknownOutcome(error) : error)
+  })
+}
