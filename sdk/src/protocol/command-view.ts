@@ -51,7 +51,7 @@ export class CommandView {
    * client's near cache, or 0 if it has none.
    */
   isWatching = false
-  version = 0
+  version: number
   value: Uint8Array = nothing
   contentType = ''
   /** For a get: whether the response should include the entry's tags. */
@@ -74,22 +74,22 @@ export class CommandView {
   min: bigint | undefined = undefined
   max: bigint | undefined = undefined
   /** The lease id of a lease command. */
-  lease = 0
+  lease: number
   waitMs = 0
   loadMs: number | undefined = undefined
   /** The client id, which together with `sequence` forms a write's idempotency key. Both are 0 if absent. */
   client = 0
-  sequence = 0
+  sequence: number
   /** The send time of a write, on the sender's clock. The write must start within `leftMs` of it. */
   sentMs = 0
-  leftMs = 0
+  leftMs: number
   /** The deadline for starting the command, in milliseconds on the node's monotonic clock. */
   dueAt: number = Number.POSITIVE_INFINITY
   /**
    * The version to use when retrying a forwarded write that may already have been executed, or 0 if there is none. It
    * was chosen before the first attempt, so the retry cannot overwrite newer data.
    */
-  reserved = 0
+  reserved: number
   /**
    * The connection that is waiting for this command's result. It is set only for connections that can close before the
    * response. The node does not start the command if the connection has been destroyed.
@@ -105,6 +105,18 @@ export class CommandView {
    * (monotonic clock), it fails if the key has changed since `version`. Only nodes set and send it.
    */
   guard: { readonly version: number; readonly lateAt: number } | undefined = undefined
+
+  /**
+   * These fields are usually small integers, but not in a forwarded or retried command. With an initializer of 0, V8
+   * would change the layout of all views at the first such command, and discard all compiled code that handles commands.
+   */
+  constructor() {
+    this.version = 0
+    this.lease = 0
+    this.sequence = 0
+    this.leftMs = 0
+    this.reserved = 0
+  }
 
   /** Wraps a plain command object in a view. A command that already is a view is returned unchanged. */
   static of(command: ByteCommand): CommandView {
