@@ -535,7 +535,6 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'replication/wire/fields': ['replyHeadBytesMax'],
   'replication/engine': ['bufferedRecordsMax'],
   'replication/ownership/claims': ['otherRingBackoffMsMax'],
-  'replication/replica-flags': ['ranksMax'],
   'replication/anti-entropy/peer-request-handler': ['changesMax'],
   'replication/rebalance/strays': ['candidatesMax'],
   'scans/scan': ['entriesMax'],

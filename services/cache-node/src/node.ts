@@ -510,6 +510,7 @@ export class CacheNode {
     const { ring } = this
     this.replicator.viewChanged({ view, ring, incarnation: this.self?.incarnation ?? 0 })
     if (hasRingChanged) {
+      this.#maintenance.ringChanged()
       this.#clients.streams.notifyRingChange(ring.checksum)
       const members = ring.members.map((member) => member.name)
       const tokens = this.#engine.assignedTokens

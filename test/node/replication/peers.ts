@@ -24,6 +24,10 @@ const tickMs = 20
 export class Holder extends Ownership {
   readonly tokens = new TokenSet()
 
+  override get holding(): TokenSet {
+    return this.tokens
+  }
+
   override holds(token: number): boolean {
     return this.tokens.has(token)
   }

@@ -5,7 +5,7 @@ import { Peers } from './peers.ts'
 
 test('a replica gets a permit only after its digest has matched, and until it misses a write', async (t) => {
   const { progress, ownership } = new Peers({ names: ['a', 'b'] }).node('a').parts
-  const token = ownership.coordinated[0] as number
+  const token = [...ownership.coordinated][0] as number
   const pull = () => progress.pageSent('b', TokenSet.of([token]), { isFirst: true, isLast: true })
   const differ = () => progress.digestsDiffered(token, 'b')
   const match = () => progress.digestsMatched(token, 'b')

@@ -88,3 +88,28 @@ test('a poll during the idle period does nothing', (t) => {
   t.ok(performance.now() - endedAt >= 3 * sliceMs)
   t.end()
 })
+
+test('maintenance yields to the claims after a ring change, and then returns to its normal rate', async (t) => {
+  let [now, slices, poll] = [0, 0, () => {}]
+  const sweep = () => {
+    now++
+    slices++
+    return 0
+  }
+  const every = (_: number, run: () => void) => {
+    poll = run
+    return () => {}
+  }
+  const store = { sweep, cleanUp: () => false, compact: () => false, isFragmented: false }
+  const maintenance = new Maintenance(store, { every }, { now: () => now })
+  const slicesUntil = (end: number) => {
+    for (slices = 0; now < end; now++) poll()
+    return slices
+  }
+  maintenance.start()
+  const normal = slicesUntil(1_000)
+  maintenance.ringChanged()
+  t.ok(slicesUntil(2_000) < normal / 5)
+  slicesUntil(3_000)
+  t.equal(slicesUntil(4_000), normal)
+})

@@ -303,7 +303,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seed: 1,
     file: '/replication/replica-progress.js',
     find: 'this.#isPermitted.setAmong(this.#ownership.coordinated, replica)',
-    replace: 'this.#ownership.coordinatedSet',
+    replace: 'this.#ownership.coordinated',
   },
   {
     name: 'a coordinator serves again after a stall without asking its replicas',

@@ -58,7 +58,7 @@ import type { PeerRpc } from './rpc.ts'
 import { defaultReplicationSettings, type ReplicationSettings } from './settings.ts'
 import { sharedParts } from './shared-parts.ts'
 import { type ReplicationStatus, replicationStatus } from './status.ts'
-import type { TokenSet } from './token-set.ts'
+import { TokenSet } from './token-set.ts'
 import { Urgency } from './urgency.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest, RpcResult, TokenDigest } from './wire/messages.ts'
 
@@ -218,7 +218,7 @@ export class ReplicationEngine {
 
   /** The number of tokens that the ring assigns to this node as their coordinator. */
   get assignedTokens(): number {
-    return this.#ownership.coordinated.length
+    return this.#ownership.coordinated.size
   }
 
   /** Whether coordinators have begun to fill this node ahead of its entry into the ring. */
@@ -437,10 +437,7 @@ export class ReplicationEngine {
     else this.#claims.peersChanged()
     // Rebalancing and repair come last, because they work on the tokens that this node holds now.
     this.#data.sync.ringChanged()
-    if (hasRingChanged) {
-      this.#data.repair.ringChanged()
-      this.#updateStoreRoles()
-    }
+    if (hasRingChanged) this.#data.repair.ringChanged()
     return this.#end()
   }
 
@@ -590,11 +587,7 @@ export class ReplicationEngine {
         this.#areRolesStale = true
         this.#data.followers.ownershipChanged(ownership.changed)
         this.#leases.retainTokens((token) => ownership.holds(token))
-        for (const token of ownership.changed) {
-          if (ownership.holds(token)) continue
-          this.#watches.lost()
-          break
-        }
+        if (ownership.changed.without(ownership.holding).size > 0) this.#watches.lost()
       }
       const resumable = this.#waiting.take(this.#resumesAll ? 'everything' : ownership.changed)
       this.#resumesAll = false
@@ -694,7 +687,7 @@ export class ReplicationEngine {
     this.#areRolesStale = false
     if (this.#context.isJoining) return
     const tokens = this.#held()
-    tokens.addAll(this.#ownership.coordinatedSet)
+    tokens.addAll(this.#ownership.coordinated)
     if (this.#roles?.size === tokens.size && tokens.without(this.#roles).size === 0) return
     this.#roles = tokens
     this.#context.store.setCoordinatedTokens((token) => tokens.has(token))
@@ -713,6 +706,6 @@ function expiredError(node: string): RingholdError {
   })
 }
 
-function tokensIn(digests: readonly TokenDigest[]): number[] {
-  return digests.map(({ token }) => token)
+function tokensIn(digests: readonly TokenDigest[]): TokenSet {
+  return TokenSet.of(digests.map(({ token }) => token))
 }

@@ -1,19 +1,18 @@
-/**
- * One bit for each ring token and each of its replicas. A bit follows its replica to a new position (rank) among the
- * token's owners when the ring changes.
- */
-import { type Ring, tokenCount } from '@ringhold/sdk/ring'
+/** One bit for each ring token and each of its owners. A bit survives a ring change if the member still owns the token. */
+import type { Ring } from '@ringhold/sdk/ring'
+import { type MemberTokens, tokensOf } from './ring-tokens.ts'
 import { TokenSet } from './token-set.ts'
 
-/** The most owners per ring token that can be tracked, because a token's flags are one 32-bit integer. */
-const ranksMax = 32
+interface MemberFlags {
+  readonly tokens: MemberTokens
+  readonly bits: TokenSet
+}
 
 export class ReplicaFlags {
-  readonly #bits = new Uint32Array(tokenCount)
   #ring: Ring
-  /** The last member looked up and its index in the ring, cached because callers check many tokens in a row. */
-  #name = ''
-  #index = -1
+  #byName = new Map<string, MemberFlags>()
+  /** The same flags in the order of the ring's members. */
+  #byIndex: MemberFlags[] = []
   /** A counter that increases whenever a bit may have been unset. */
   revocations = 0
   /** A counter that increases whenever a bit is set. */
@@ -21,101 +20,80 @@ export class ReplicaFlags {
 
   constructor(ring: Ring) {
     this.#ring = ring
+    this.#adoptRing()
   }
 
   setRing(ring: Ring): void {
-    const before = this.#ring
-    if (before === ring) return
+    if (ring === this.#ring) return
     this.#ring = ring
-    this.#name = ''
     this.revocations++
-    const { table, ownersPerToken } = before
-    const indexes = before.members.map(({ name }) => ring.members.findIndex((member) => member.name === name))
-    for (let token = 0; token < tokenCount; token++) {
-      const bits = this.#bits[token] as number
-      if (bits === 0) continue
-      this.#bits[token] = 0
-      for (let rank = 0; rank < Math.min(ownersPerToken, ranksMax); rank++) {
-        if ((bits & (1 << rank)) === 0) continue
-        const now = this.#rankAt(token, indexes[table[token * ownersPerToken + rank] as number] as number)
-        if (now >= 0) this.#bits[token] = (this.#bits[token] as number) | (1 << now)
-      }
-    }
+    this.#adoptRing()
   }
 
   set(token: number, owner: string): void {
-    const rank = this.#rankOf(token, owner)
-    if (rank < 0 || ((this.#bits[token] as number) & (1 << rank)) !== 0) return
-    this.#bits[token] = (this.#bits[token] as number) | (1 << rank)
-    this.gains++
+    const flags = this.#byName.get(owner)
+    if (flags?.tokens.owned.has(token) && flags.bits.add(token)) this.gains++
   }
 
   unset(token: number, owner: string): void {
-    const rank = this.#rankOf(token, owner)
-    if (rank < 0) return
+    const flags = this.#byName.get(owner)
+    if (!flags?.tokens.owned.has(token)) return
     this.revocations++
-    this.#bits[token] = (this.#bits[token] as number) & ~(1 << rank)
+    flags.bits.delete(token)
   }
 
   unsetMember(owner: string): void {
-    if (this.#indexOf(owner) < 0) return
-    for (let token = 0; token < tokenCount; token++) if (this.#bits[token] !== 0) this.unset(token, owner)
+    this.revocations++
+    this.#byName.get(owner)?.bits.clear()
   }
 
   unsetToken(token: number): void {
     this.revocations++
-    this.#bits[token] = 0
+    for (let rank = 0; rank < this.#ring.ownersPerToken; rank++) this.#bitsAt(token, rank).delete(token)
   }
 
   has(token: number, member: string): boolean {
-    const rank = this.#rankOf(token, member)
-    return rank >= 0 && ((this.#bits[token] as number) & (1 << rank)) !== 0
+    return this.#byName.get(member)?.bits.has(token) === true
   }
 
-  /** Filters `tokens` to those that the member replicates and for which its flag is set. */
-  setAmong(tokens: readonly number[], member: string): TokenSet {
-    const index = this.#indexOf(member)
-    const found = new TokenSet()
-    for (const token of tokens) {
-      const bits = this.#bits[token] as number
-      if (bits !== 0 && (bits & (1 << Math.max(0, this.#rankAt(token, index))) & ~1) !== 0) found.add(token)
-    }
-    return found
+  /** Filters `tokens` to those that the member replicates and for which its bit is set. */
+  setAmong(tokens: TokenSet, member: string): TokenSet {
+    const flags = this.#byName.get(member)
+    return flags === undefined ? new TokenSet() : tokens.within(flags.bits).without(flags.tokens.coordinated)
+  }
+
+  /** Filters `tokens` to those that the member replicates and for which its bit is not set. */
+  unsetAmong(tokens: TokenSet, member: string): TokenSet {
+    const flags = this.#byName.get(member)
+    if (flags === undefined) return new TokenSet()
+    return tokens.within(flags.tokens.owned).without(flags.tokens.coordinated).without(flags.bits)
   }
 
   isReplica(token: number, member: string): boolean {
-    return this.#rankOf(token, member) > 0
+    const tokens = this.#byName.get(member)?.tokens
+    return tokens?.owned.has(token) === true && !tokens.coordinated.has(token)
   }
 
   /** Returns the number of a token's replicas whose bit is not set. */
   countUnset(token: number): number {
-    let count = Math.min(this.#ring.ownersPerToken, ranksMax) - 1
-    for (let rest = (this.#bits[token] as number) & ~1; rest !== 0; rest &= rest - 1) count--
-    return Math.max(0, count)
+    let count = 0
+    for (let rank = 1; rank < this.#ring.ownersPerToken; rank++) if (!this.#bitsAt(token, rank).has(token)) count++
+    return count
   }
 
-  /**
-   * Returns a member's position in the ring token's replica set (0 for the coordinator), or −1 if the member is not
-   * among the first `ranksMax` owners.
-   */
-  #rankOf(token: number, name: string): number {
-    return this.#rankAt(token, this.#indexOf(name))
-  }
-
-  #rankAt(token: number, index: number): number {
-    if (index < 0) return -1
+  /** Returns the bits of the member that has the given position among a token's owners. */
+  #bitsAt(token: number, rank: number): TokenSet {
     const { table, ownersPerToken } = this.#ring
-    for (let rank = 0; rank < Math.min(ownersPerToken, ranksMax); rank++) {
-      if (table[token * ownersPerToken + rank] === index) return rank
-    }
-    return -1
+    return (this.#byIndex[table[token * ownersPerToken + rank] as number] as MemberFlags).bits
   }
 
-  #indexOf(name: string): number {
-    if (name !== this.#name) {
-      this.#name = name
-      this.#index = this.#ring.members.findIndex((member) => member.name === name)
+  #adoptRing(): void {
+    const before = this.#byName
+    this.#byName = new Map()
+    for (const { name } of this.#ring.members) {
+      const tokens = tokensOf(this.#ring, name)
+      this.#byName.set(name, { tokens, bits: before.get(name)?.bits.within(tokens.owned) ?? new TokenSet() })
     }
-    return this.#index
+    this.#byIndex = [...this.#byName.values()]
   }
 }

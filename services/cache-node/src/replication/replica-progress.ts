@@ -18,10 +18,11 @@
  *
  * Repair and hinted handoff report the events. Permits and the statistics read the result.
  */
-import { tokenCount } from '@ringhold/sdk/ring'
+
 import type { ReplicationContext } from './context.ts'
 import type { Ownership } from './ownership/ownership.ts'
 import { ReplicaFlags } from './replica-flags.ts'
+import { tokensOf } from './ring-tokens.ts'
 import { TokenSet } from './token-set.ts'
 
 export type ReplicaState = 'behind' | 'filled' | 'in-sync' | 'differing'
@@ -38,13 +39,8 @@ class Progress {
    * The ring tokens that the replica has begun (`pulling`) or finished (`pulled`) copying from this node. A token is
    * removed if the replica misses a write to it.
    */
-  readonly pulling = new TokenSet()
-  readonly pulled = new TokenSet()
-  /**
-   * The value of the change counter `ReplicaFlags.revocations` when the replica was last found to hold all of its
-   * entries. That finding is valid until the counter changes.
-   */
-  copiesAllAt: number | undefined
+  pulling = new TokenSet()
+  pulled = new TokenSet()
 
   outdatePull(token: number): void {
     this.pulling.delete(token)
@@ -87,20 +83,9 @@ export class ReplicaProgress {
     return this.#isCopy.countUnset(token)
   }
 
-  /** Counts the ring tokens that this node coordinates and in which the replica may lack entries. */
-  countLackingTokens(replica: string): number {
-    if (this.isKnownToLackNothing(replica)) return 0
-    let count = 0
-    for (const token of this.#ownership.coordinated) {
-      if (this.#ownership.holds(token) && this.isLacking(token, replica)) count++
-    }
-    this.#of(replica).copiesAllAt = count === 0 ? this.#isCopy.revocations : undefined
-    return count
-  }
-
-  /** Returns whether the last call of `countLackingTokens` returned 0, and no replica has fallen behind since. */
-  isKnownToLackNothing(replica: string): boolean {
-    return this.#replicas.get(replica)?.copiesAllAt === this.#isCopy.revocations
+  /** Returns the ring tokens that this node coordinates and in which the replica may lack entries. */
+  lackingTokens(replica: string): TokenSet {
+    return this.#isCopy.unsetAmong(this.#ownership.coordinated.within(this.#ownership.holding), replica)
   }
 
   /**
@@ -109,14 +94,12 @@ export class ReplicaProgress {
    */
   countUnderReplicated(hinted?: TokenSet): number {
     const ownership = this.#ownership
-    let count = 0
-    for (let token = 0; token < tokenCount; token++) {
-      if (!ownership.holds(token)) continue
-      // After a failover, the regular coordinator receives none of the token's writes, so one copy is missing.
-      const isLacking = ownership.state(token) === 'provisional' || hinted?.has(token)
-      if (isLacking || (ownership.rank(token) === 0 && this.lackingReplicas(token) > 0)) count++
-    }
-    return count
+    // After a failover, the regular coordinator receives none of the token's writes, so one copy is missing.
+    const lacking = ownership.tokensInState('provisional')
+    if (hinted !== undefined) lacking.addAll(hinted)
+    for (const { name } of this.#context.ring.members)
+      lacking.addAll(this.#isCopy.unsetAmong(ownership.coordinated, name))
+    return lacking.within(ownership.holding).size
   }
 
   /**
@@ -207,9 +190,10 @@ export class ReplicaProgress {
     this.#isCopy.setRing(this.#context.ring)
     this.#isPermitted.setRing(this.#context.ring)
     for (const [replica, progress] of this.#replicas) {
-      for (const token of [...progress.pulling, ...progress.pulled]) {
-        if (!this.#isCopy.isReplica(token, replica)) progress.outdatePull(token)
-      }
+      const { owned, coordinated } = tokensOf(this.#context.ring, replica)
+      const replicated = owned.without(coordinated)
+      progress.pulling = progress.pulling.within(replicated)
+      progress.pulled = progress.pulled.within(replicated)
     }
   }
 

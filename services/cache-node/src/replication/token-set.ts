@@ -87,7 +87,10 @@ export class TokenSet {
 
   /** Returns a new set with the tokens that are also in `others`. */
   within(others: TokenSet): TokenSet {
-    return this.without(this.without(others))
+    const common = this.copy()
+    const own = common.#words
+    for (let at = 0; at < words; at++) own[at] = (own[at] as number) & (others.#words[at] as number)
+    return common
   }
 
   copy(): TokenSet {
@@ -114,8 +117,14 @@ export class TokenSet {
   }
 }
 
+/** Counts the set bits, by adding neighbouring groups of bits within each word (population count). */
 function ones(bits: Int32Array): number {
   let count = 0
-  for (let at = 0; at < words; at++) for (let rest = bits[at] as number; rest !== 0; rest &= rest - 1) count++
+  for (let at = 0; at < words; at++) {
+    const word = bits[at] as number
+    const pairs = (word - ((word >>> 1) & 0x55555555)) | 0
+    const nibbles = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333)
+    count += Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24
+  }
   return count
 }

@@ -16,6 +16,9 @@ const pollIntervalMs = 100
 /** The maximum number of expired entries that one maintenance slice frees. */
 const sweepBudget = 2_000
 const idleFactor = 3
+/** For this long after a ring change, maintenance waits longer between slices, because the claims need the time. */
+const ringChangeMs = 1_500
+const ringChangeIdleFactor = 30
 
 export type MaintainedStore = Pick<ByteStore, 'sweep' | 'cleanUp' | 'compact' | 'isFragmented'>
 
@@ -26,6 +29,7 @@ export class Maintenance {
   #stopPolling = () => {}
   #nextSlice: NodeJS.Timeout | undefined
   #idleUntil = 0
+  #slowUntil = 0
 
   constructor(store: MaintainedStore, timer: Pick<SharedTimer, 'every'>, clock: Pick<NodeClock, 'now'>) {
     this.#store = store
@@ -44,12 +48,16 @@ export class Maintenance {
     clearTimeout(this.#nextSlice)
   }
 
+  ringChanged(): void {
+    this.#slowUntil = this.#clock.now() + ringChangeMs
+  }
+
   #work(): void {
     clearTimeout(this.#nextSlice)
     const begunAt = this.#clock.now()
     const hasMore = this.#slice(begunAt)
     const endedAt = this.#clock.now()
-    const idleMs = idleFactor * (endedAt - begunAt)
+    const idleMs = (endedAt < this.#slowUntil ? ringChangeIdleFactor : idleFactor) * (endedAt - begunAt)
     this.#idleUntil = endedAt + idleMs
     if (hasMore) this.#nextSlice = setTimeout(() => this.#work(), idleMs)
   }

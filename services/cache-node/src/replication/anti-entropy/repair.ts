@@ -23,6 +23,7 @@ import { type PeerStates, RestartWatcher } from '../peer-states.ts'
 import type { Pull } from '../rebalance/pull-queue.ts'
 import type { PullListener, Pulls } from '../rebalance/pulls.ts'
 import type { PagePosition, ReplicaProgress } from '../replica-progress.ts'
+import { tokensOf } from '../ring-tokens.ts'
 import { unpacedFactor } from '../settings.ts'
 import { TokenSet } from '../token-set.ts'
 import type { PeerRequest, RpcResult, TokenDigest } from '../wire/messages.ts'
@@ -207,7 +208,7 @@ export class Repair implements PullListener {
   }
 
   #isMine(token: number): boolean {
-    return this.#options.ownership.rank(token) === 0 && this.#options.ownership.holds(token)
+    return this.#options.ownership.isMine(token) && this.#options.ownership.holds(token)
   }
 
   #comparisonWith(peer: string): Comparison {
@@ -230,13 +231,11 @@ export class Repair implements PullListener {
     if (isPeriodic) comparison.beginPeriodic(now + settings.compareIntervalMs * (1 + jitter * (2 * random() - 1)))
     const tokens: number[] = []
     let lacking = 0
-    // Between periodic comparisons, a replica that is known to be in sync for all ring tokens is asked only about the
-    // tokens whose digests differed last time.
-    const candidates =
-      isPeriodic || !this.#progress.isKnownToLackNothing(peer) ? ownership.coordinated : [...comparison.toRecheck]
-    for (const token of candidates) {
-      // The peer rejects the whole request if it includes a token that the peer does not own.
-      if (this.#progress.stateOf(token, peer) === undefined) continue
+    // Between periodic comparisons, a replica is asked only about the tokens that it may lack or that differed last time.
+    const candidates = isPeriodic ? ownership.coordinated.copy() : this.#progress.lackingTokens(peer)
+    candidates.addAll(comparison.toRecheck)
+    // The peer rejects the whole request if it includes a token that the peer does not own.
+    for (const token of candidates.within(tokensOf(ring, peer).owned)) {
       if (!this.#isMine(token) || this.#completeness.isSyncing(token)) continue
       const isLacking = this.#progress.isLacking(token, peer)
       if (isLacking) lacking++
@@ -349,7 +348,7 @@ export class Repair implements PullListener {
   }
 
   #end({ peer, comparison, lacking }: RepairRound): void {
-    const left = comparison.toRecheck.size + this.#progress.countLackingTokens(peer)
+    const left = comparison.toRecheck.size + this.#progress.lackingTokens(peer).size
     if (left < lacking || left === 0) comparison.backoffMs = 0
     if (left === 0) comparison.dueAt = comparison.periodicAt
     else this.#retry(comparison)

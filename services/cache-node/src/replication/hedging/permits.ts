@@ -12,10 +12,11 @@
  *      the coordinator has stalled    all commands for the permit's tokens wait (fencing), because the replica may have
  *                                     taken them over; its reply says so
  */
-import type { Ring } from '@ringhold/sdk/ring'
+
 import type { ReplicationContext } from '../context.ts'
 import type { PeerStates } from '../peer-states.ts'
 import type { ReplicaProgress } from '../replica-progress.ts'
+import { tokensOf } from '../ring-tokens.ts'
 import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { RpcResult } from '../wire/messages.ts'
@@ -144,7 +145,7 @@ export class Permits {
       // withdrawal.
       if (this.#peers.isAway(replica) || view.get(replica)?.status === 'leaving') this.#grants.delete(replica)
       else if (grant.held.size > 0) {
-        const lost = notOwnedBy(replica, grant.held, ring)
+        const lost = grant.held.without(tokensOf(ring, replica).owned)
         this.#withdraw(replica, grant, lost.size > 0 ? { tokens: lost, isFence: false } : undefined)
       } else grant.changes = -1
     }
@@ -235,17 +236,6 @@ export class Permits {
     this.#waiting = []
     for (const retry of waiting) retry()
   }
-}
-
-/** Returns the tokens that a member does not own under a ring. */
-function notOwnedBy(member: string, tokens: TokenSet, { members, table, ownersPerToken }: Ring): TokenSet {
-  const index = members.findIndex(({ name }) => name === member)
-  const others = tokens.copy()
-  for (const token of tokens) {
-    for (let rank = 0; rank < ownersPerToken; rank++)
-      if (table[token * ownersPerToken + rank] === index) others.delete(token)
-  }
-  return others
 }
 
 function isEqual(tokens: TokenSet, others: TokenSet | undefined): boolean {

@@ -18,6 +18,7 @@ import type { PeerStates } from '../peer-states.ts'
 import type { Pull } from '../rebalance/pull-queue.ts'
 import type { PullListener, Pulls } from '../rebalance/pulls.ts'
 import type { RecordApplier } from '../rebalance/record-applier.ts'
+import { tokensOf } from '../ring-tokens.ts'
 import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { PeerReply } from '../wire/messages.ts'
@@ -149,20 +150,14 @@ export class Fill implements PullListener {
   /** Assigns each of this node's future ring tokens to its current coordinator. */
   #plan(future: Ring): void {
     const { ring, self, store } = this.#context
-    const { table, ownersPerToken } = future
-    const own = future.members.findIndex(({ name }) => name === self)
-    const wanted = ring.members.map(() => new TokenSet())
-    for (let at = table.indexOf(own); at >= 0; at = table.indexOf(own, at + 1)) {
-      const token = Math.floor(at / ownersPerToken)
-      wanted[ring.coordinatorIndex(token)]?.add(token)
-    }
+    const { owned, coordinated } = tokensOf(future, self)
     for (const source of this.#sources.values()) {
-      source.wanted = wanted[ring.members.findIndex(({ name }) => name === source.name)] ?? new TokenSet()
+      source.wanted = owned.within(tokensOf(ring, source.name).coordinated)
       source.dueAt = 0
       this.#drop(source, source.followed.without(source.wanted))
     }
     // Store the entries in the eviction queues of their future roles, so that they need not move later.
-    store.setCoordinatedTokens((token) => future.coordinatorIndex(token) === own)
+    store.setCoordinatedTokens((token) => coordinated.has(token))
     this.#plannedFor = ring
   }
 

@@ -30,7 +30,7 @@
  * A node that was suspected or paused claims its tokens again. Only the other owners can have taken the tokens over in
  * the meantime, so only those owners must reply. If the node may have been declared dead, all peers must reply.
  */
-import { type Ring, tokenCount } from '@ringhold/sdk/ring'
+import { tokenCount } from '@ringhold/sdk/ring'
 import type { BackgroundWork } from '../background-work.ts'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -39,6 +39,7 @@ import type { FloorExchange } from '../floor-exchange.ts'
 import type { Invalidator } from '../invalidation/invalidations.ts'
 import type { PeerStates } from '../peer-states.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
+import { tokensOf } from '../ring-tokens.ts'
 import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { PeerReply, PeerRequest, RpcResult, TokenDigest } from '../wire/messages.ts'
@@ -57,6 +58,8 @@ const otherRingBackoffMsMax = 80
 const claimTimeoutFactor = 5
 /** If taking ownership of ring tokens takes longer than this, the node logs which peers have not replied. */
 const slowClaimMs = 500
+/** With this many claims in flight, claiming single ring tokens for waiting commands costs more than it saves. */
+const crowdedClaims = 8
 
 /**
  * The peers that must reply before this node takes ownership of ring tokens: all of them, or only the owners of each
@@ -118,17 +121,12 @@ export class Claims {
   readonly #readiness: ClaimsOptions['readiness']
   readonly #open = new Set<Claim>()
   /** The ring tokens that this node is to take over, but has not yet asked its peers to release. */
-  readonly #queued = new TokenSet()
+  #queued = new TokenSet()
   /** Whether the next batch of queued tokens is waiting for its turn as background work. */
   #isScheduled = false
   /** Whether the warning that taking ownership of ring tokens is slow has been logged. */
   #isSlowLogged = false
   #failbackAt = 0
-  /**
-   * The ring and the ownership change counter when this node last found no tokens to hand back to their regular
-   * coordinators. The search is skipped until one of the two changes.
-   */
-  #idleScan: { readonly ring: Ring; readonly changes: number } | undefined
 
   constructor({
     context,
@@ -162,21 +160,13 @@ export class Claims {
    */
   restart(): void {
     for (const claim of this.#open) this.#close(claim)
-    const tokens = new TokenSet()
-    const deferred: number[] = []
     const ownership = this.#ownership
-    const mine = ownership.coordinatedSet
+    const mine = ownership.coordinated
     for (const token of ownership.tokensInState('claiming').without(mine)) ownership.set(token, 'none')
-    for (const token of mine.without(ownership.tokensInState('held'))) {
-      if (ownership.state(token) === 'none' && this.#previousCoordinator(token) !== undefined) deferred.push(token)
-      else tokens.add(token)
-    }
-    this.#queued.clear()
-    for (const token of deferred) {
-      this.#ownership.set(token, 'claiming')
-      this.#queued.add(token)
-    }
-    this.#claim(tokens, 'all-peers')
+    const wanted = mine.without(ownership.tokensInState('held'))
+    this.#queued = this.#servedByPeers(wanted.without(ownership.tokensInState('claiming', 'provisional')))
+    ownership.beginClaiming(this.#queued)
+    this.#claim(wanted.without(this.#queued), 'all-peers')
     this.#scheduleQueued()
   }
 
@@ -188,9 +178,14 @@ export class Claims {
     return this.#queued.has(token) ? this.#previousCoordinator(token) : undefined
   }
 
-  /** Starts a queued takeover of a ring token immediately, in one batch with the queued tokens that follow it. */
+  /**
+   * Starts a queued takeover of a ring token immediately, because a command waits for it. If many commands wait, each
+   * claim also takes a batch of the queued tokens that follow.
+   */
   sendQueuedNow(token: number): void {
-    if (this.#queued.has(token)) this.#beginQueued(token)
+    if (!this.#queued.has(token)) return
+    if (this.#open.size >= crowdedClaims) this.#beginQueued(token)
+    else if (this.#queued.delete(token)) this.#begin(TokenSet.of([token]), 'all-peers')
   }
 
   /**
@@ -251,7 +246,7 @@ export class Claims {
   handleAnnouncement(tokens: TokenSet, by: string): void {
     const { ring, now, settings } = this.#context
     const [asOwner, asNonOwner] = [new TokenSet(), new TokenSet()]
-    for (const token of tokens) {
+    for (const token of tokens.without(this.#ownership.tokensInState('claiming'))) {
       const isNew =
         this.#ownership.state(token) === 'held' && now - this.#ownership.heldSince(token) < settings.failbackIntervalMs
       if (!isNew && this.#ownership.isMine(token)) (ring.owners(token).includes(by) ? asOwner : asNonOwner).add(token)
@@ -265,22 +260,12 @@ export class Claims {
    * fleets that started separately, in which both sides held every token.
    */
   #failBack(): void {
-    const { now, settings } = this.#context
+    const { now, settings, ring } = this.#context
     if (now < this.#failbackAt) return
     this.#failbackAt = now + settings.failbackIntervalMs
-    const { ring } = this.#context
-    const { changes } = this.#ownership
-    if (this.#idleScan?.ring === ring && this.#idleScan.changes === changes) return
-    const tokensOf = new Map<string, TokenSet>()
-    for (const token of this.#ownership.tokensInState('held', 'provisional').without(this.#ownership.coordinatedSet)) {
-      const coordinator = ring.coordinator(token)
-      if (coordinator === undefined) continue
-      const tokens = tokensOf.get(coordinator) ?? new TokenSet()
-      tokens.add(token)
-      tokensOf.set(coordinator, tokens)
-    }
-    this.#idleScan = tokensOf.size === 0 ? { ring, changes } : undefined
-    for (const [coordinator, tokens] of tokensOf) this.#rpc.request(coordinator, { type: 'announce', tokens }, () => {})
+    const borrowed = this.#ownership.holding.without(this.#ownership.coordinated)
+    for (const { name } of borrowed.size > 0 ? ring.members : [])
+      this.#announceTo(name, borrowed.within(tokensOf(ring, name).coordinated))
   }
 
   /**
@@ -335,10 +320,24 @@ export class Claims {
    * the token's first replica.
    */
   #previousCoordinator(token: number): string | undefined {
-    const { ring, previousRing: ringBefore, self, view } = this.#context
+    const { ring, previousRing: ringBefore } = this.#context
     const former = ringBefore.members.length > 0 ? ringBefore.coordinator(token) : ring.owners(token)[1]
-    const status = view.get(former ?? self)?.status
-    return former !== self && (status === 'alive' || status === 'leaving') ? former : undefined
+    return former !== undefined && this.#isServingPeer(former) ? former : undefined
+  }
+
+  /** Returns those of the tokens whose previous coordinator is another live node. */
+  #servedByPeers(tokens: TokenSet): TokenSet {
+    const { members } = this.#context.previousRing
+    if (members.length === 0) return TokenSet.of([...tokens].filter((token) => this.#previousCoordinator(token)))
+    const served = new TokenSet()
+    for (const { name } of members)
+      if (this.#isServingPeer(name)) served.addAll(tokensOf(this.#context.previousRing, name).coordinated)
+    return tokens.within(served)
+  }
+
+  #isServingPeer(name: string): boolean {
+    const status = this.#context.view.get(name)?.status
+    return name !== this.#context.self && (status === 'alive' || status === 'leaving')
   }
 
   #scheduleQueued(): void {
@@ -496,17 +495,12 @@ export class Claims {
    */
   #announce(tokens: TokenSet): void {
     const { ring, self } = this.#context
-    const tokensOf = new Map<string, TokenSet>()
-    for (const token of tokens) {
-      for (const owner of ring.owners(token)) {
-        if (owner === self || this.#peers.isAway(owner)) continue
-        const announced = tokensOf.get(owner) ?? new TokenSet()
-        announced.add(token)
-        tokensOf.set(owner, announced)
-      }
-    }
-    for (const [owner, announced] of tokensOf)
-      this.#rpc.request(owner, { type: 'announce', tokens: announced }, () => {})
+    for (const { name } of ring.members)
+      if (name !== self && !this.#peers.isAway(name)) this.#announceTo(name, tokens.within(tokensOf(ring, name).owned))
+  }
+
+  #announceTo(member: string, tokens: TokenSet): void {
+    if (tokens.size > 0) this.#rpc.request(member, { type: 'announce', tokens }, () => {})
   }
 }
 

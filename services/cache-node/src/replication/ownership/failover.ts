@@ -12,6 +12,7 @@
  */
 import type { Ring } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
+import { tokensOf } from '../ring-tokens.ts'
 import { TokenSet } from '../token-set.ts'
 
 export class Failover {
@@ -19,7 +20,7 @@ export class Failover {
   /**
    * The ring tokens that this node replicates and whose coordinator has announced that it has taken ownership of them.
    */
-  readonly #announced = new TokenSet()
+  #announced = new TokenSet()
   #ring: Ring | undefined
 
   constructor(context: ReplicationContext) {
@@ -30,16 +31,9 @@ export class Failover {
    * Records a member's announcement that it coordinates the given ring tokens, which allows this replica to take them
    * over if that member becomes unreachable.
    */
-  announced(tokens: Iterable<number>, member: string): void {
+  announced(tokens: TokenSet, member: string): void {
     const { ring, self } = this.#context
-    const { table, ownersPerToken } = ring
-    const [index, own] = [indexIn(ring, member), indexIn(ring, self)]
-    if (index < 0 || own < 0) return
-    for (const token of tokens) {
-      const at = token * ownersPerToken
-      if (table[at] !== index) continue
-      for (let rank = 1; rank < ownersPerToken; rank++) if (table[at + rank] === own) this.#announced.add(token)
-    }
+    this.#announced.addAll(tokens.within(tokensOf(ring, member).coordinated).within(tokensOf(ring, self).owned))
   }
 
   /**
@@ -48,26 +42,17 @@ export class Failover {
    */
   ringChanged(): void {
     const { ring, self } = this.#context
-    const before = this.#ring
-    if (ring === before) return
+    const before = this.#ring ?? ring
     this.#ring = ring
-    const own = indexIn(ring, self)
-    const { table, ownersPerToken } = ring
-    const indexNow = before?.members.map(({ name }) => indexIn(ring, name)) ?? []
-    for (const token of this.#announced) {
-      const at = token * ownersPerToken
-      let isOwner = false
-      for (let rank = 0; rank < ownersPerToken; rank++) isOwner ||= table[at + rank] === own
-      if (!isOwner || table[at] !== indexNow[before?.coordinatorIndex(token) ?? -1]) this.#announced.delete(token)
-    }
+    if (ring === before) return
+    const unmoved = new TokenSet()
+    for (const { name } of ring.members)
+      unmoved.addAll(tokensOf(ring, name).coordinated.within(tokensOf(before, name).coordinated))
+    this.#announced = this.#announced.within(unmoved).within(tokensOf(ring, self).owned)
   }
 
   /** Returns whether this node may take over a token from its unreachable coordinator. */
   mayFailOver(token: number): boolean {
     return this.#announced.has(token)
   }
-}
-
-function indexIn({ members }: Ring, member: string): number {
-  return members.findIndex(({ name }) => name === member)
 }

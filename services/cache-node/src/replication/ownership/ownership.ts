@@ -12,6 +12,7 @@
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
+import { type MemberTokens, tokensOf } from '../ring-tokens.ts'
 import { TokenSet } from '../token-set.ts'
 
 /**
@@ -21,11 +22,6 @@ import { TokenSet } from '../token-set.ts'
 export type TokenState = 'none' | 'claiming' | 'held' | 'provisional'
 
 type ActiveState = Exclude<TokenState, 'none'>
-
-const noOwner = -1
-const states = ['none', 'claiming', 'held', 'provisional'] as const
-const codes: Record<TokenState, number> = { none: 0, claiming: 1, held: 2, provisional: 3 }
-const heldCode = codes.held
 
 interface Release {
   /** The released tokens that still have writes in flight. */
@@ -41,23 +37,20 @@ export interface OwnershipOptions {
 export class Ownership {
   readonly #context: ReplicationContext
   readonly #completeness: Completeness
-  readonly #states = new Uint8Array(tokenCount)
   /**
    * The ring tokens that this node currently coordinates, including those taken over by failover. Every command checks
    * this set, so it is a bitmap that fits in the CPU cache.
    */
   readonly #holding = new TokenSet()
   readonly #writes = new Uint32Array(tokenCount)
-  /** The tokens in each state other than 'none', so that they can be listed without a pass over all tokens. */
+  /** The tokens in each state other than 'none'. */
   readonly #byState = { claiming: new TokenSet(), held: new TokenSet(), provisional: new TokenSet() }
   readonly #heldSince = new Float64Array(tokenCount)
   readonly #inheritedUpTo = new Float64Array(tokenCount)
   readonly #releases = new Set<Release>()
-  /** The ring from which this node's position in each token's replica set was computed. */
-  #ring: Ring | undefined
-  readonly #ranks = new Int16Array(tokenCount).fill(noOwner)
-  #coordinated: readonly number[] = []
-  #coordinatedSet = new TokenSet()
+  /** This node's tokens, and the ring that assigns them. */
+  #assigned: MemberTokens
+  #ring: Ring
   /**
    * A counter that increases when the node was paused or its store was emptied. Writes that began before the last
    * increase are not acknowledged.
@@ -71,6 +64,8 @@ export class Ownership {
   constructor({ context, completeness }: OwnershipOptions) {
     this.#context = context
     this.#completeness = completeness
+    this.#ring = context.ring
+    this.#assigned = tokensOf(context.ring, context.self)
   }
 
   /**
@@ -81,8 +76,14 @@ export class Ownership {
     return this.#holding.has(token)
   }
 
+  /** The tokens for which `holds` is true. Callers must not change the set. */
+  get holding(): TokenSet {
+    return this.#holding
+  }
+
   state(token: number): TokenState {
-    return states[this.#states[token] as number] as TokenState
+    if (this.#holding.has(token)) return this.#byState.held.has(token) ? 'held' : 'provisional'
+    return this.#byState.claiming.has(token) ? 'claiming' : 'none'
   }
 
   /** Returns the time at which this node last acquired the ring token, that is, when its state became 'held'. */
@@ -111,64 +112,50 @@ export class Ownership {
    * token yet.
    */
   isMine(token: number): boolean {
-    return this.rank(token) === 0
-  }
-
-  /** Returns this node's position among the token's owners: 0 for the coordinator, or −1 if it is not an owner. */
-  rank(token: number): number {
-    if (this.#ring !== this.#context.ring) this.#computeRanks(this.#context.ring)
-    return this.#ranks[token] as number
+    return this.coordinated.has(token)
   }
 
   isOwner(token: number): boolean {
-    return this.rank(token) !== noOwner
+    return this.owned.has(token)
   }
 
-  /** The tokens for which the ring makes this node the coordinator, in ascending order. */
-  get coordinated(): readonly number[] {
-    if (this.#ring !== this.#context.ring) this.#computeRanks(this.#context.ring)
-    return this.#coordinated
+  /** The tokens for which the ring makes this node the coordinator. */
+  get coordinated(): TokenSet {
+    return this.#currentlyAssigned().coordinated
   }
 
-  /** The same tokens as `coordinated`, as a set. */
-  get coordinatedSet(): TokenSet {
-    if (this.#ring !== this.#context.ring) this.#computeRanks(this.#context.ring)
-    return this.#coordinatedSet
+  /** The tokens for which the ring makes this node the coordinator or a replica. */
+  get owned(): TokenSet {
+    return this.#currentlyAssigned().owned
   }
 
-  #computeRanks(ring: Ring): void {
-    this.#ring = ring
-    this.#ranks.fill(noOwner)
-    this.#coordinated = []
-    this.#coordinatedSet = new TokenSet()
-    const self = ring.members.findIndex(({ name }) => name === this.#context.self)
-    if (self < 0) return
-    const { table, ownersPerToken } = ring
-    const coordinated: number[] = []
-    // `indexOf` skips the other members' tokens in native code, which is much faster than a loop that V8 has not
-    // compiled.
-    for (let at = table.indexOf(self); at >= 0; at = table.indexOf(self, at + 1)) {
-      const rank = at % ownersPerToken
-      const token = (at - rank) / ownersPerToken
-      this.#ranks[token] = rank
-      if (rank === 0) coordinated.push(token)
+  #currentlyAssigned(): MemberTokens {
+    const { ring, self } = this.#context
+    if (ring !== this.#ring) {
+      this.#ring = ring
+      this.#assigned = tokensOf(ring, self)
     }
-    this.#coordinated = coordinated
-    this.#coordinatedSet = TokenSet.of(coordinated)
+    return this.#assigned
+  }
+
+  /** Moves many tokens at once from the state 'none' to 'claiming'. */
+  beginClaiming(tokens: TokenSet): void {
+    this.#byState.claiming.addAll(tokens)
+    this.changed.addAll(tokens)
+    this.changes += tokens.size
   }
 
   set(token: number, state: TokenState): void {
-    const before = this.#states[token] as number
-    const code = codes[state]
-    if (before === code) return
-    this.#states[token] = code
-    if (code >= heldCode) this.#holding.add(token)
-    else this.#holding.delete(token)
-    if (code >= heldCode) this.#inheritedUpTo[token] = this.#context.clock.last
+    const before = this.state(token)
+    if (before === state) return
+    if (state === 'held' || state === 'provisional') {
+      this.#holding.add(token)
+      this.#inheritedUpTo[token] = this.#context.clock.last
+    } else this.#holding.delete(token)
     if (state === 'provisional') this.#completeness.failedOver(token)
     else this.#completeness.mayMissWrites(token)
     if (state === 'held') this.#heldSince[token] = this.#context.now
-    if (before !== codes.none) this.#byState[states[before] as ActiveState].delete(token)
+    if (before !== 'none') this.#byState[before].delete(token)
     if (state !== 'none') this.#byState[state].add(token)
     this.changed.add(token)
     this.changes++
