@@ -90,6 +90,14 @@ function jsonIn(bytes: Uint8Array): { readonly value: unknown; readonly text: st
   }
 }
 
+/**
+ * The error for a client that has disconnected. Its 4xx code keeps it from being logged as a bug in the node. It is
+ * created only once, because every request emits 'close', even a complete one.
+ */
+const disconnected = new RingholdError('RINGHOLD_BAD_REQUEST', {
+  detail: 'the connection closed before the request body was complete',
+})
+
 class BodyReader implements PoolUser {
   readonly #request: IncomingMessage
   readonly #pool: BufferPool
@@ -122,14 +130,7 @@ class BodyReader implements PoolUser {
       this.#isEnded = true
       this.#resolveIfComplete()
     })
-    // The client has disconnected and will not see this error. A 4xx error code keeps the disconnect from being logged
-    // as a bug in the node.
-    const onDisconnect = () =>
-      this.#fail(
-        new RingholdError('RINGHOLD_BAD_REQUEST', {
-          detail: 'the connection closed before the request body was complete',
-        }),
-      )
+    const onDisconnect = () => this.#fail(disconnected)
     request.on('error', onDisconnect)
     request.on('close', onDisconnect)
   }
