@@ -12,6 +12,7 @@ import type { CommandView } from '@ringhold/sdk/protocol'
 import type { Entry } from '../../store/store.ts'
 import { isSameKey } from '../record.ts'
 import type { Write } from './in-flight-write.ts'
+import { mapWithout } from './map-without.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 
 /**
@@ -87,9 +88,7 @@ export class GroupCommit {
     if (--run.sent > 0) return
     const { held } = run
     if (held.length === 0) {
-      // Replace the Map instead of emptying it, or V8 would keep its old values alive until a full garbage collection.
-      if (this.#runs.size === 1) this.#runs = new Map()
-      else this.#runs.delete(slot)
+      this.#runs = mapWithout(this.#runs, slot)
       return
     }
     // Send the held writes as the next group. A group must fit into one request, so stop if a replica's buffer fills up

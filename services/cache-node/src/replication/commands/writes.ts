@@ -39,6 +39,7 @@ import { type DerivedWrite, derive, isDeduplicated, isDerived, savedReplyOf } fr
 import { GroupCommit } from './group-commit.ts'
 import { type Applied, conditionHolds, Write } from './in-flight-write.ts'
 import type { Counters } from './local-execution.ts'
+import { mapWithout } from './map-without.ts'
 import type { Operations } from './operation.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 import type { PendingCommand } from './waiting.ts'
@@ -86,18 +87,18 @@ export class Writes {
   readonly #watches: Watches
   /** The number of in-flight writes for each 16-bit key hash (slot). */
   readonly #inFlight = new Uint32Array(slots)
-  readonly #queues = new Map<number, PendingCommand[]>()
+  #queues = new Map<number, PendingCommand[]>()
   /**
    * The number of in-flight writes that are not yet applied to the local store, indexed by a hash of key and client.
    * `#reads` holds the reads that wait for these writes (read-your-writes).
    */
   readonly #unapplied = new Uint32Array(slots)
-  readonly #reads = new Map<number, PendingCommand[]>()
+  #reads = new Map<number, PendingCommand[]>()
   /**
    * For each key hash (slot) with writes in flight, the newest write that was applied to the store. This record stops
    * an older write from being applied after the newer value has been evicted.
    */
-  readonly #applied = new Map<number, Write>()
+  #applied = new Map<number, Write>()
   readonly #groups: GroupCommit
   #size = 0
   #readsWaitUntil = Number.NEGATIVE_INFINITY
@@ -404,10 +405,10 @@ export class Writes {
     this.#inFlight[slot] = (this.#inFlight[slot] as number) - 1
     if (write.isGrouped) this.#groups.ended(write)
     this.#options.ownership.writeEnded(location.token)
-    if (this.#inFlight[slot] === 0 && this.#applied.size > 0) this.#applied.delete(slot)
+    if (this.#inFlight[slot] === 0 && this.#applied.size > 0) this.#applied = mapWithout(this.#applied, slot)
     const queue = this.#inFlight[slot] === 0 && this.#queues.size > 0 ? this.#queues.get(slot) : undefined
     if (queue === undefined) return
-    this.#queues.delete(slot)
+    this.#queues = mapWithout(this.#queues, slot)
     for (const pending of queue) this.#options.resume(pending)
   }
 
@@ -445,7 +446,7 @@ export class Writes {
     this.#unapplied[clientSlot] = (this.#unapplied[clientSlot] as number) - 1
     if (this.#reads.size === 0 || this.#unapplied[clientSlot] !== 0) return
     const reads = this.#reads.get(clientSlot) ?? []
-    this.#reads.delete(clientSlot)
+    this.#reads = mapWithout(this.#reads, clientSlot)
     for (const pending of reads) this.#options.resume(pending)
   }
 
