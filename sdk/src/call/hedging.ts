@@ -50,7 +50,7 @@ export class Hedging {
 
   /**
    * Reacts to a call that has waited longer than `afterMs`: pings its node and, for a read, also asks a replica. It is
-   * called on every timer tick until the call ends.
+   * called repeatedly until the call ends.
    */
   slow(call: Call): void {
     const { fleet } = this.#options
