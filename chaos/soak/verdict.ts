@@ -18,7 +18,8 @@ export interface Row {
  * collection makes RSS fluctuate.
  */
 const growthShareMax = 0.03
-const restartRatioMax = 2
+/** Under load, a leave and a fill each yield to clients for up to 30 s. */
+const restartMsMax = 60_000
 
 /** Returns the table. Requirements on rates, restart times and RSS growth fail only if `isStrict`. */
 export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boolean): Row[] {
@@ -48,7 +49,6 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
   const boundMiB = rssBoundMiB(options.memoryBytes / 2 ** 20, options.largestBytes / 2 ** 20) + luaRuntimeMiB
   const peaks = [...result.peakMiB.values()]
   const growths = steady.map(({ growthMiB }) => growthMiB)
-  const ratio = median(restartsMs.loaded) / median(restartsMs.idle)
   const seconds = (times: readonly number[]): string =>
     listOf(
       times.map((ms) => ms / 1000),
@@ -96,14 +96,13 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
       ),
     },
     { name: 'recovery from the kill, s', value: seconds(restartsMs.killed) },
-    { name: 'planned restarts under load, s', value: seconds(restartsMs.loaded) },
-    { name: 'planned restarts when idle, s', value: seconds(restartsMs.idle) },
     {
-      name: 'ratio of their medians',
-      value: listOf([ratio], 2),
-      requirement: `at most ${restartRatioMax}`,
-      status: ifStrict(ratio <= restartRatioMax),
+      name: 'planned restarts under load, s',
+      value: seconds(restartsMs.loaded),
+      requirement: `median at most ${restartMsMax / 1000}`,
+      status: ifStrict(median(restartsMs.loaded) <= restartMsMax),
     },
+    { name: 'planned restarts when idle, s', value: seconds(restartsMs.idle) },
   ]
 }
 

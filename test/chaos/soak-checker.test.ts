@@ -266,7 +266,7 @@ test('wrong results fail every run, and slowness fails only a strict one', async
   t.strictSame(failedRows({ abortedBy: 'a restart did not end' }), [1, 1])
   t.strictSame(failedRows({ peakMiB: new Map([['node-1', 214]]) }), [1, 1])
   t.strictSame(failedRows({ loadMs: 2_000 }), [0, 1])
-  t.strictSame(failedRows({ restartsMs: { loaded: [3], idle: [1], killed: [1] } }), [0, 1])
+  t.strictSame(failedRows({ restartsMs: { loaded: [60_001], idle: [1], killed: [1] } }), [0, 1])
   const growing = [150, 155, 160].map((rssMiB) => ({ atMs: 0, rssMiB, peakMiB: rssMiB, cpuMs: 0 }))
   t.strictSame(failedRows({ steady: [{ growthMiB: growthMiB(growing), cores: 1 }] }), [0, 1])
 })
