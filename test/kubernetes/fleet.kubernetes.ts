@@ -43,7 +43,7 @@ test('rollouts, scaling and pod deletion cause no failed calls and no lost entri
       const options = { nodes: 'http://ringhold:7001', timeoutMs: Math.round(stretched(defaultTimeoutMs)) }
       const { calls, slowestMs, pauseMs, ...bad } = await underLoad(space, options, change)
       t.comment(`${calls} calls, the slowest took ${slowestMs} ms; the application stalled for up to ${pauseMs} ms`)
-      t.strictSame(bad, { failed: 0, failures: [], lost: 0 })
+      t.strictSame(bad, { failed: 0, failures: [], lost: 0, losses: [] })
     })
   }
 })

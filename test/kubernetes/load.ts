@@ -12,6 +12,8 @@ export interface Report {
   readonly failures: readonly string[]
   /** Number of unexpected misses, plus entries whose final value is not the last acknowledged or failed write. */
   readonly lost: number
+  /** The key, the expected value and the actual value of the first few losses. */
+  readonly losses: readonly string[]
   readonly slowestMs: number
   /** The longest stall of the application's own event loop. A high value means that the machine was overloaded. */
   readonly pauseMs: number
@@ -33,7 +35,7 @@ const failures: string[] = []
 const uncertain = new Map<string, unknown[]>()
 let calls = 0
 let failed = 0
-let lost = 0
+const losses: string[] = []
 let slowestMs = 0
 const keys = [...expected.keys()]
 const running = new Set<Promise<void>>()
@@ -49,10 +51,21 @@ while (!isOver) {
 }
 await Promise.all(running)
 const held = await cache.getMany([...expected.keys()])
-lost += [...expected].filter(([key, value], at) => held[at] !== value && !uncertain.get(key)?.includes(held[at])).length
+for (const [at, [key, value]] of [...expected].entries()) {
+  if (held[at] !== value && !uncertain.get(key)?.includes(held[at]))
+    losses.push(`${key} was ${held[at] ?? 'missing'} instead of ${value} at the end`)
+}
 await cache.close()
-const [slowest, pause] = [slowestMs, pauseMs].map(Math.round) as [number, number]
-console.log(JSON.stringify({ calls, failed, failures, lost, slowestMs: slowest, pauseMs: pause } satisfies Report))
+const report: Report = {
+  calls,
+  failed,
+  failures,
+  lost: losses.length,
+  losses: losses.slice(0, reportedFailuresMax),
+  slowestMs: Math.round(slowestMs),
+  pauseMs: Math.round(pauseMs),
+}
+console.log(JSON.stringify(report))
 
 /**
  * Makes one call, alternating between writes and reads. The key stride of 7 is coprime with the number of entries, so
@@ -66,7 +79,7 @@ async function call(key: string, number: number): Promise<void> {
       expected.set(key, number)
       uncertain.delete(key)
     } else if ((await cache.get(key)) === undefined) {
-      lost++
+      losses.push(`${key} was missing instead of ${expected.get(key)} at ${new Date().toISOString()}`)
     }
   } catch (error) {
     failed++

@@ -77,7 +77,11 @@ test('a fleet with TLS and access tokens serves a client in another namespace', 
     await fleet.run('rollout', 'status', 'statefulset/ringhold', changeWithin)
   })
   t.comment(`${calls} calls, the slowest took ${slowestMs} ms; the application stalled for up to ${pauseMs} ms`)
-  t.strictSame(bad, { failed: 0, failures: [], lost: 0 }, 'a renewal and a rollout fail no call and lose no entry')
+  t.strictSame(
+    bad,
+    { failed: 0, failures: [], lost: 0, losses: [] },
+    'a renewal and a rollout fail no call and lose no entry',
+  )
   await t.resolves(fleet.run('wait', '--for=condition=Ready', 'pod', ...pods, changeWithin), 'all pods are ready')
 
   await t.test('the documented backup carries the entries through a restart of all pods', async (t) => {
