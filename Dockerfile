@@ -46,7 +46,8 @@ STOPSIGNAL SIGTERM
 # The check uses bash because the image has no curl or wget, and starting Node.js costs 250 ms of CPU time. It needs no
 # certificate, because a node with TLS answers probes in plaintext too. Like the node, it ignores quotes and spaces
 # around the settings, and the `tcp://` address that a Docker link puts into RINGHOLD_PORT.
-HEALTHCHECK --interval=2s --timeout=3s --start-period=60s --retries=8 \
+# The start period covers the fill of a large node, and ends with the first success.
+HEALTHCHECK --interval=2s --timeout=3s --start-period=300s --retries=8 \
   CMD ["bash", "-c", "host=${RINGHOLD_HOST//[^[:alnum:].:_%-]} port=${RINGHOLD_PORT##*://*}; port=${port//[^0-9]}; \
     exec 3<>/dev/tcp/${host:-127.0.0.1}/${port:-7001} && \
     printf 'GET /readyz HTTP/1.1\\r\\nHost: localhost\\r\\nConnection: close\\r\\n\\r\\n' >&3 && \

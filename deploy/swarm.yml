@@ -7,6 +7,7 @@
 # In an application's stack file, declare the network `cache_ringhold` as `external`.
 #
 # `docker service update` replaces one node at a time, and each node hands over its entries before it exits.
+# Swarm publishes a task's name only once it is healthy, so `delay` must cover the time in which it gets its copies.
 # `docker service scale` ignores `update_config`: it starts or stops all affected nodes at once. Scale down by one node
 # at a time, and wait until `ringhold doctor` exits with code 0 before the next, or both copies of a key may be lost.
 version: '3.8'

@@ -100,6 +100,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # A new pod is ready when it has its copies, so a rollout waits for them. Only this probe may use /readyz,
+          # because the other two would restart a pod during a long fill.
           readinessProbe:
             httpGet:
               path: /readyz

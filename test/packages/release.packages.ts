@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { test } from 'tap'
+import { freePorts } from '#support/free-ports.js'
 import { startProcess } from '#support/node-process.js'
 import { patienceMs, until } from '#support/until.js'
 
@@ -38,6 +39,8 @@ test('a release', { timeout: 10 * patienceMs }, async (t) => {
   const release = join(prefix, `ringhold-${version}`)
   const pack = (folder: string) => run(`npm --prefix '${root}' run --silent release -- ${folder}`, prefix)
   const install = blockWith('sha256sum', prefix)
+  const unit = blockWith('[Service]', prefix).replaceAll('%H', 'cache-a').replaceAll('%i', '2')
+  const [, program = ''] = /^ExecStart=\S+ (.+)$/m.exec(unit) ?? []
   const printed = await pack(basename(release))
 
   await t.test('has the three packages and their checksums', async (t) => {
@@ -69,14 +72,12 @@ test('a release', { timeout: 10 * patienceMs }, async (t) => {
     )
     rmSync(release, { recursive: true })
     await run('openssl rand -hex 32 > etc/ringhold/secret', prefix)
-    const unit = blockWith('[Service]', prefix).replaceAll('%H', 'cache-a').replaceAll('%i', '2')
     const printedEnv = variablesIn(blockWith('RINGHOLD_SEEDS=', prefix) + unit)
     t.has(printedEnv, { RINGHOLD_PORT: '7002', RINGHOLD_PEER_PORT: '7102', RINGHOLD_RESP_PORT: '7202' })
 
-    const freePorts = { RINGHOLD_PORT: '0', RINGHOLD_PEER_PORT: '0', RINGHOLD_RESP_PORT: '0' }
+    const anyPorts = { RINGHOLD_PORT: '0', RINGHOLD_PEER_PORT: '0', RINGHOLD_RESP_PORT: '0' }
     const alone = { RINGHOLD_HOST: '127.0.0.1', RINGHOLD_SEEDS: '', RINGHOLD_MEMORY: '64MiB', RINGHOLD_COPIES: '1' }
-    const [, program = ''] = /^ExecStart=\S+ (.+)$/m.exec(unit) ?? []
-    const node = startProcess(t, { program, env: { ...printedEnv, ...freePorts, ...alone } })
+    const node = startProcess(t, { program, env: { ...printedEnv, ...anyPorts, ...alone } })
     const { client } = await node.ready()
 
     const redis = connect(await node.respPort(), '127.0.0.1').end('PING\r\n')
@@ -84,5 +85,30 @@ test('a release', { timeout: 10 * patienceMs }, async (t) => {
     const members = await until(() => run(`usr/local/bin/ringhold members --seeds ${client}`, prefix), 'the CLI works')
     t.match(members, 'cache-a-2')
     t.equal(await node.end('SIGTERM'), 0)
+  })
+
+  await t.test('counts as started once the node is ready, also with mutual TLS and access tokens', async (t) => {
+    await run('usr/local/bin/ringhold certs tls node; usr/local/bin/ringhold token ops admin --file tokens', prefix)
+    const [port, absentSeed] = await freePorts(2)
+    const env = {
+      RINGHOLD_PEER_PORT: String(port),
+      // The node answers 503 while it looks for this seed.
+      RINGHOLD_SEEDS: `127.0.0.1:${absentSeed}`,
+      RINGHOLD_JOIN_TIMEOUT_MS: '1000',
+      RINGHOLD_SECRET_FILE: join(prefix, 'etc/ringhold/secret'),
+      RINGHOLD_TOKENS: join(prefix, 'tokens'),
+      RINGHOLD_TLS_CERT: join(prefix, 'tls/node.pem'),
+      RINGHOLD_TLS_KEY: join(prefix, 'tls/node-key.pem'),
+      RINGHOLD_TLS_CA: join(prefix, 'tls/ca.pem'),
+      RINGHOLD_TLS_MUTUAL: '1',
+    }
+    const [, args] = /^ExecStartPost=\S+ (.+)$/m.exec(unit.replaceAll('\\\n', ' ')) ?? []
+    const start = (more = {}) => {
+      const { child } = startProcess(t, { program, env: { ...env, ...more } })
+      return run(`MAINPID=${child.pid} RINGHOLD_PEER_PORT=${port} node ${args}`, prefix)
+    }
+    await t.rejects(start({ RINGHOLD_MEMORY: 'much' }), { code: 1, stderr: /^$/ }, 'the start fails if the node exits')
+    await start()
+    t.equal((await fetch(`http://127.0.0.1:${port}/readyz`)).status, 200)
   })
 })

@@ -51,7 +51,8 @@ export const healthRoutes: FastifyPluginCallbackTypebox<HealthOptions> = (app, o
     {
       schema: {
         operationId: 'checkReadiness',
-        summary: 'Readiness probe: check that the node has joined its fleet and serves requests',
+        summary:
+          'Readiness probe: check that the node has joined its fleet, has received its copies and serves requests',
         response: { 200: Ready },
         replies: { 503: { description: 'The node is joining, leaving or recovering from a network partition.' } },
       },
