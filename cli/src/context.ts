@@ -19,6 +19,8 @@ export const requestTimeoutMs = 5_000
  * take seconds, but can take tens of seconds on a busy machine.
  */
 export const convergenceTimeoutMs = 60_000
+/** Default time that a command waits for a node to join a fleet with entries. Its fill can take more than a minute. */
+export const fillTimeoutMs = 300_000
 
 interface GlobalOptions {
   readonly addressMap?: string

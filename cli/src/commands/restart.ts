@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import { unquoted } from '@ringhold/cache-node/settings'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
-import { type Context, requestTimeoutMs, type Shell } from '../context.ts'
+import { type Context, fillTimeoutMs, requestTimeoutMs, type Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { ignoredVariableWarnings } from '../local-fleet/ignored-variables.ts'
 import type { SettingsChange } from '../local-fleet/node-process.ts'
@@ -11,9 +11,6 @@ import { type RestartResult, RollingRestart } from '../local-fleet/rolling-resta
 import { StopSignals } from '../local-fleet/stop-signals.ts'
 import { bytesText, countText, plural, secondsText } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
-
-/** The default time that the fleet gets to replicate after each step. Under load, a node can need more than a minute. */
-const defaultStepMs = 300_000
 
 interface RestartOptions {
   readonly memory?: string
@@ -61,7 +58,7 @@ async function restartFleet(context: Context, options: RestartOptions): Promise<
       requestOptions: { timeoutMs: requestTimeoutMs, token: context.localToken },
       settings: settingsOf(options, env),
       allowsEviction: options.allowEviction === true,
-      stepMs: context.explicitTimeoutMs ?? defaultStepMs,
+      stepMs: context.explicitTimeoutMs ?? fillTimeoutMs,
       signal: stop.signal,
       onProgress,
     }).run()

@@ -5,7 +5,7 @@
 import { bytesOf } from '@ringhold/cache-node/settings'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
-import type { Context, Shell } from '../context.ts'
+import { type Context, fillTimeoutMs, type Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { convergedViews, waitUntil } from '../fleet/convergence.ts'
 import { fetchStats } from '../fleet/node-api.ts'
@@ -21,7 +21,7 @@ export function addStart(program: Command, shell: Shell): void {
     .command('start')
     .summary('restart or resume a local node')
     .description(
-      'Restarts a stopped node of the local fleet, or resumes a frozen one, then waits until all nodes report it as alive. If RINGHOLD_MEMORY is set, a stopped node starts with that size.',
+      'Restarts a stopped node of the local fleet, or resumes a frozen one, then waits up to --timeout (default: 5m) until it has been filled and all nodes report it as alive. If RINGHOLD_MEMORY is set, a stopped node starts with that size.',
     )
     .argument('<node>', 'node name, or its number (2 means node-2)')
     .addHelpText('before', examples('ringhold start node-2'))
@@ -37,7 +37,7 @@ export function addAdd(program: Command, shell: Shell): void {
     .command('add')
     .summary('add a node to the local fleet')
     .description(
-      'Starts an additional node on the next free ports, then waits until all nodes report it as alive. If RINGHOLD_MEMORY is set, the node gets that size.',
+      'Starts an additional node on the next free ports, then waits up to --timeout (default: 5m) until it has been filled and all nodes report it as alive. If RINGHOLD_MEMORY is set, the node gets that size.',
     )
     .option('--name <name>', 'node name (default: the next node-N)')
     .addHelpText('before', examples('ringhold add', 'ringhold add --name big-one'))
@@ -60,7 +60,7 @@ export async function bringUp(
   const warnings = await ignoredVariableWarnings(context.stateFolder, context.env, ['RINGHOLD_MEMORY'])
   const { node, changed } = await start(memory ? { memory } : undefined)
   const seenBy = await waitUntil(() => convergedNodeCount(context, node.name), {
-    deadlineMs: context.convergenceTimeoutMs,
+    deadlineMs: context.explicitTimeoutMs ?? fillTimeoutMs,
   })
   const ms = Math.round(performance.now() - startedAt)
   // Read the node's record again. If its RESP port was in use, the node has been restarted with another port and

@@ -174,6 +174,11 @@ export function conditionOf(nodes: readonly NodeSnapshot[], copies: number, diff
   }
   if (present.length === 0) return { level: 'busy', text: 'No node is ready yet.' }
   if (differences.length > 0) return { level: 'busy', text: `The nodes have not converged yet: ${differences[0]}.` }
+  const joining = withStatus('joining')
+  if (joining.length > 0) {
+    const text = `${subject(joining, 'is', 'are')} joining and being filled with entries. The other nodes serve all keys.`
+    return { level: 'busy', text }
+  }
   if (having('moving').length > 0) {
     return { level: 'busy', text: 'Rebalancing: entries are moving to their new owners. All keys remain readable.' }
   }

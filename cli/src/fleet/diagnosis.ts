@@ -144,16 +144,24 @@ function copies({ survey, stats }: Evidence): Finding[] {
   return [problem('copies-missing', namesOf(lacking), `${tokens} of 16384 ring tokens may be under-replicated`, advice)]
 }
 
-function ownWarnings({ health }: Evidence): Finding[] {
+function ownWarnings({ health, stats }: Evidence): Finding[] {
   return [...health].flatMap(([name, { unready, warnings }]) => [
-    ...(unready === undefined
-      ? []
-      : [problem('not-ready', [name], `${name} is not ready: ${unready}`, "If this persists, check the node's log.")]),
+    ...(unready === undefined ? [] : [notReady(name, unready, stats.get(name))]),
     ...warnings.map((warning) => {
       const [text = warning, ...advice] = warning.split(': ')
       return problem('advertised-name', [name], `${name}: ${text}`, sentence(advice.join(': ')))
     }),
   ])
+}
+
+function notReady(name: string, reason: string, stats: NodeStats | undefined): Finding {
+  const received = stats?.status === 'joining' ? stats.copies.entries.replicas : 0
+  if (received === 0)
+    return problem('not-ready', [name], `${name} is not ready: ${reason}`, "If this persists, check the node's log.")
+  const text = `${name} is being filled before it enters the ring, and has ${plural(received, 'entry', 'entries')} so far`
+  const advice =
+    'This is normal after a start. Do not stop another node until it is ready; `ringhold wait` waits for that.'
+  return problem('not-ready', [name], text, advice)
 }
 
 function clocks({ health }: Evidence): Finding[] {

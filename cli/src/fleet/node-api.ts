@@ -1,6 +1,8 @@
 /** A client for a node's read-only HTTP endpoints. It does not take part in gossip, so it never affects membership. */
+
 import { Readable } from 'node:stream'
 import type { ReadableStream } from 'node:stream/web'
+import type { Status } from '@ringhold/sdk/membership'
 import { errorOf, RingholdError, readTopology, type Topology } from '@ringhold/sdk/protocol'
 import type { AddressMap } from './address-map.ts'
 import type { HotKey } from './hot-keys.ts'
@@ -11,6 +13,7 @@ import type { Load } from './totals.ts'
 /** The fields of the `GET /v1/stats` response that the CLI uses. */
 export interface NodeStats {
   readonly node: string
+  readonly status: Status
   /** The checksum of the node's ring. */
   readonly ring: string
   readonly uptimeMs: number

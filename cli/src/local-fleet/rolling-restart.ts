@@ -169,7 +169,10 @@ export class RollingRestart {
     )
   }
 
-  /** Waits until every running node is ready and has all of its copies. `started` names a node that must be running. */
+  /**
+   * Waits until every running node is ready and has all of its copies. `started` names a node that must be running.
+   * Its readiness alone would not cover the state before the first restart, the spare's leave, or the others' strays.
+   */
   async #replicated(started?: string): Promise<void> {
     const { stepMs } = this.#options
     const endAt = performance.now() + stepMs

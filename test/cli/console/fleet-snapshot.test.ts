@@ -52,6 +52,7 @@ test('the health summary describes the most severe condition', async (t) => {
     [[a, node('b', 'alive', { moving: 1, missing: 1 })], 'busy', /^Rebalancing/],
     [[a, node('b', 'alive', { missing: 1 })], 'busy', /under-replicated/],
     [[a, node('b', 'alive', { evictions: 1 })], 'busy', /^b is out of memory and evicting/],
+    [[a, b, node('c', 'joining')], 'busy', /^c is joining and being filled/],
     [[node('a', 'joining')], 'busy', /No node is ready/],
   ]
   for (const [nodes, level, text] of rows) t.match(conditionOf(nodes, 2, []), { level, text })

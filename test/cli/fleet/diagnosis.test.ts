@@ -65,6 +65,10 @@ test('the refused commands of all nodes add up to one notice', async (t) => {
 
 test('each kind of problem produces one finding with advice', async (t) => {
   const view = undefined
+  const joiningWith = (replicas: number): Changes => ({
+    health: { unready: 'the node is joining' },
+    stats: { status: 'joining', copies: { entries: { replicas } } },
+  })
   const rows: [Changes, code: string, level: string, text: RegExp][] = [
     [{ member: { status: 'dead', view } }, 'dead', 'problem', /^c is dead$/],
     [
@@ -76,6 +80,8 @@ test('each kind of problem produces one finding with advice', async (t) => {
     [{ member: { view: topologyOf('c', { c: 'alive' }) } }, 'rings-differ', 'problem', /ring checksums differ/],
     [{ stats: { copies: { underReplicatedTokens: 7 } } }, 'copies-missing', 'problem', /^7 of 16384 ring tokens/],
     [{ health: { unready: 'the node is fenced' } }, 'not-ready', 'problem', /c is not ready: the node is fenced/],
+    [joiningWith(0), 'not-ready', 'problem', /^c is not ready: the node is joining$/],
+    [joiningWith(1_200), 'not-ready', 'problem', /^c is being filled .* 1,200 entries so far$/],
     [{ health: { warnings: ['cannot resolve x: set Y'] } }, 'advertised-name', 'problem', /^c: cannot resolve x$/],
     [{ health: { clockLeadMs: 60_000 } }, 'clocks-apart', 'problem', /clock skew: c is 60.00 s ahead of a/],
     [{ stats: { bytes: 95 } }, 'memory-full', 'notice', /^c is using 95.0 %/],

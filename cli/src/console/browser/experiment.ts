@@ -108,7 +108,7 @@ export function experiment(live: Live): Component<FleetSnapshot> {
         title: 'Action',
         class: 'number',
         update: (cell, { name, isOnRing, status }) => {
-          const verb = isOnRing && status !== 'unreachable' ? 'Kill' : 'Start'
+          const verb = status === 'joining' || (isOnRing && status !== 'unreachable') ? 'Kill' : 'Start'
           const task = () => (verb === 'Kill' ? kill(name) : start({ action: 'start', node: name }))
           if (cell.textContent !== verb) cell.replaceChildren(act(verb, task, { 'aria-label': `${verb} ${name}` }))
         },
