@@ -381,6 +381,21 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'store/engine#listedMax',
     ],
   },
+  'node/replication/joining/fill': {
+    'a follower that falls too far behind copies the ring tokens of further writes again': [
+      'replication/settings#followerBytesMax',
+    ],
+    'a node enters the ring without a ring token whose stream keeps breaking, and is ready once it has it': [
+      'replication/joining/fill#fillRoundsMax',
+    ],
+    'both sides end a stream that is not confirmed': ['replication/joining/followers#followLeaseMs'],
+    'a node whose copies make no progress enters the ring, and reports ready in the end': [
+      'replication/joining/fill#joinStallMsMax',
+    ],
+  },
+  'node/replication/urgency': {
+    'a long copy stops yielding to clients, and the next one yields again': ['replication/settings#pacedCopyMsMax'],
+  },
   'node/replication/limits': {
     'a command that would exceed the byte limit for waiting commands is rejected, but smaller ones are not': [
       'replication/settings#waitingBytesMax',

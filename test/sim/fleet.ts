@@ -92,7 +92,7 @@ export class SimFleet {
   /** Creates and starts a process. Its URL is derived from its name unless `url` is given. */
   start(
     name: string,
-    options: { seeds?: readonly string[]; url?: string; fleet?: string; copies?: number } = {},
+    options: { seeds?: readonly string[]; url?: string; fleet?: string; copies?: number; defersEntry?: boolean } = {},
   ): SimProcess {
     const process = this.create(name, options)
     process.perform(process.membership.start(process.clock.now()))
@@ -103,7 +103,13 @@ export class SimFleet {
   /** Creates a process without starting it. */
   create(
     name: string,
-    { seeds = [], url = urlOf(name), fleet = 'sim', copies = 2 }: Parameters<SimFleet['start']>[1] = {},
+    {
+      seeds = [],
+      url = urlOf(name),
+      fleet = 'sim',
+      copies = 2,
+      defersEntry = false,
+    }: Parameters<SimFleet['start']>[1] = {},
   ): SimProcess {
     const instance = Math.floor(this.random() * 2 ** 32).toString(16)
     const membership = new Membership({
@@ -116,6 +122,7 @@ export class SimFleet {
       },
       fleet: { name: fleet, copies },
       seeds,
+      defersEntry,
       random: this.random,
       ...(this.#options.settings && { settings: this.#options.settings }),
     })

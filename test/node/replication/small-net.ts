@@ -128,12 +128,15 @@ export class SmallNode {
   isPaused = false
   /** Whether the node reports unhandled requests from peers when its engine asks it to drain them. */
   hasBacklog = false
+  /** Whether the node's fill has ended. */
+  isFilled = false
   /** The members that the engine has asked to probe. */
   readonly probed: string[] = []
   readonly #net: SmallNet
   readonly #rings: RingOfView
   readonly #replies = new Map<number, (effect: ReplicationEffect & { type: 'reply' }) => void>()
   #requests = 0
+  #view: View = new Map()
 
   constructor(net: SmallNet, name: string) {
     this.#net = net
@@ -162,9 +165,14 @@ export class SmallNode {
 
   view(statuses: Record<string, Status>): void {
     const view: View = new Map(Object.entries(statuses).map(([name, status]) => [name, this.#memberOf(name, status)]))
+    this.#view = view
     this.#rings.update(view)
     const { ring } = this.#rings
     this.perform(this.engine.viewChanged({ view, ring, incarnation: this.incarnation }, this.moment))
+  }
+
+  fill(): void {
+    this.perform(this.engine.fill(() => this.#rings.including(this.#view, this.name), this.moment))
   }
 
   tick(): void {
@@ -226,6 +234,7 @@ export class SmallNode {
     for (const effect of effects) {
       if (effect.type === 'reply') this.#replies.get(effect.requestId)?.(effect)
       else if (effect.type === 'request') this.#ask(effect)
+      else if (effect.type === 'filled') this.isFilled = true
       else if (effect.type === 'probe') this.probed.push(effect.member)
       else if (effect.type === 'drain')
         this.#net.later(0, () => this.perform(this.engine.drained(!this.hasBacklog, this.moment)))

@@ -1,4 +1,5 @@
 /** Deliberate bugs that the simulator must catch. Each one replaces a piece of one module's compiled source. */
+import { brokenStream } from './join-plans.ts'
 import {
   longPause,
   lostIncrements,
@@ -346,6 +347,27 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '/replication/commands/writes.js',
     find: 'operations.derive(command, pending)',
     replace: 'operations.derive(command, undefined)',
+  },
+  {
+    name: 'a follower ignores a broken stream',
+    seed: brokenStream,
+    file: '/replication/joining/fill.js',
+    find: 'this.#drop(source, source.followed.without(reply.tokens));',
+    replace: '',
+  },
+  {
+    name: 'a coordinator ignores that its follower has missed a write',
+    seed: brokenStream,
+    file: '/replication/joining/followers.js',
+    find: "if (results[at] !== 'stored')",
+    replace: 'if (false)',
+  },
+  {
+    name: 'a node reports ready before it has its copies',
+    seed: 'the follower falls behind in every round',
+    file: '/replication/joining/first-copies.js',
+    find: 'if (this.#isReplicated(token))',
+    replace: 'if (true)',
   },
 ]
 

@@ -101,6 +101,7 @@ export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
   fc.record({ type: type('command'), command: anyCommand, guard: fc.record({ version: whole, leftMs: u32 }) }),
   fc.record({ type: type('commands'), client: whole, frames: list(anyForwarded).map(forwardedFrames) }),
   fc.record({ type: type('permit'), ring, incarnation: whole, number: whole, tokens: shortOrLongTokens }),
+  fc.record({ type: type('follow'), number: whole, tokens: shortOrLongTokens }),
   list(anyRecord).map(applyOf),
   fc.record({ type: type('claim'), ring, tokens: anyTokens }),
   fc.record({ type: type('invalidate'), invalidations: list(anyInvalidation) }),
@@ -152,6 +153,13 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
   fc.record({ type: type('records'), records: list(anyRecord), cursor: maybe(whole) }),
   fc.record({ type: type('scanned'), keys: list(key), to: token }),
   fc.record({ type: type('permitted'), isAccepted: fc.boolean(), takenOver: shortOrLongTokens }),
+  fc.record({
+    type: type('followed'),
+    isKnown: fc.boolean(),
+    isEmpty: fc.boolean(),
+    entries: whole,
+    tokens: shortOrLongTokens,
+  }),
   fc.record({ type: type('noted') }),
 )
 

@@ -312,6 +312,48 @@ test('a truncated message or one with trailing bytes is rejected', async (t) => 
   }
 })
 
+test('a follow request or its reply is rejected if it is cut short, or has a partial or invalid token', async (t) => {
+  const tokens = new TokenSet()
+  const followed = { type: 'followed', isKnown: true, isEmpty: false, entries: 1, tokens } as const
+  for (const kind of ['request', 'reply'] as const) {
+    const writer = newWriter()
+    if (kind === 'request') writer.request(1, { envelope, request: { type: 'follow', number: 1, tokens } })
+    else writer.reply(1, { envelope, reply: followed })
+    const whole = [...writer.take()]
+    const decode = (frame: number[]) => {
+      const bytes = Buffer.from(frame)
+      bytes.writeUInt32LE(bytes.length - 4)
+      const reader = newReader()
+      reader.feed(bytes)
+      reader.next()
+      return plain(reader[kind]())
+    }
+    t.match(decode([...whole, 0xff, 0x3f]), { [kind]: { tokens: [16_383] } })
+    for (const frame of [whole.slice(0, -1), [...whole, 1], [...whole, 0, 0x40]])
+      t.throws(() => decode(frame), { code: fault }, kind)
+  }
+})
+
+test('every reply can say that its sender is busy, but not to a peer of version 0.2.0', async (t) => {
+  holds(
+    t,
+    'the flag changes nothing else',
+    fc.property(anyReply, (reply) => {
+      const encode = (isBusy: boolean, peerCapabilities: number) => {
+        const writer = Object.assign(newWriter(), { peerCapabilities })
+        writer.reply(1, { envelope: { ...envelope, isBusy }, reply })
+        return writer.take()
+      }
+      const reader = newReader()
+      reader.feed(encode(true, allCapabilities))
+      reader.next()
+      assert.deepEqual(plain(reader.reply()), plain({ envelope: { ...envelope, isBusy: true }, reply }))
+      const released = allCapabilities & ~capabilities.operations
+      assert.deepEqual(encode(true, released), encode(false, released))
+    }),
+  )
+})
+
 test('an oversized frame or value, or an invalid key, cache name or token, is rejected', async (t) => {
   const reader = newReader()
   const head = new Uint8Array(10)

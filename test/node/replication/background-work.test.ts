@@ -1,0 +1,115 @@
+import { test } from 'tap'
+import { bareParts } from './bare-parts.ts'
+
+/** Returns a scheduler whose steps are requests, each to a peer that is named after the step. */
+function scheduler({ commands }: { commands: number }) {
+  const { context, rpc, background } = bareParts()
+  const requests = () => context.effects.filter((effect) => effect.type === 'request')
+  const tickAt = (now: number) => {
+    context.now = now
+    background.tick()
+  }
+  for (let command = 0; command < commands; command++) background.noteCommand()
+  tickAt(0)
+  return {
+    context,
+    background,
+    tickAt,
+    started: () => requests().reduce((names, { to }) => names + to, ''),
+    rests: () => context.effects.filter((effect) => effect.type === 'rest'),
+    queue: (names: string) => {
+      for (const name of names)
+        background.request(
+          name,
+          () => ({ type: 'compare', digests: [] }),
+          () => {},
+        )
+    },
+    replyAt: (now: number, name: string) => {
+      context.now = now
+      rpc.complete(requests().find(({ to }) => to === name)?.id ?? 0, { type: 'reply', reply: { type: 'noted' } })
+    },
+  }
+}
+
+const busy = { commands: 1_000 }
+
+test('a node with only a few commands starts all steps at once, and never rests', async (t) => {
+  const { queue, started, replyAt, rests } = scheduler({ commands: 3 })
+  queue('xyz')
+  replyAt(5, 'x')
+  t.strictSame([started(), rests()], ['xyz', []])
+})
+
+test('a busy node runs one step at a time, and rests for twice as long as it took, up to 100 ms', async (t) => {
+  const { background, queue, started, replyAt, tickAt, rests } = scheduler(busy)
+  queue('xyz')
+  replyAt(5, 'x')
+  tickAt(14)
+  t.equal(started(), 'x')
+  background.rested(1)
+  t.equal(started(), 'xy')
+  background.rested(1)
+  t.equal(started(), 'xy', 'the timer of an earlier rest starts nothing')
+  replyAt(200, 'y')
+  t.strictSame(
+    rests().map(({ ms }) => ms),
+    [10, 100],
+  )
+  tickAt(300)
+  t.equal(started(), 'xyz', 'a tick ends a rest whose timer is late')
+})
+
+test('a peer that does not reply delays the other steps only briefly, and its late reply starts nothing', async (t) => {
+  const { queue, started, replyAt, tickAt } = scheduler(busy)
+  queue('xyz')
+  tickAt(250)
+  t.equal(started(), 'xy')
+  replyAt(260, 'x')
+  tickAt(400)
+  t.equal(started(), 'xy')
+})
+
+test('a claim goes ahead of the queued steps', async (t) => {
+  const { background, queue, started, tickAt } = scheduler(busy)
+  queue('xy')
+  const before: string[] = []
+  background.scheduleFirst(() => before.push(started()))
+  tickAt(250)
+  t.strictSame(before, ['x'])
+})
+
+test('steps that are no longer needed cost no rest', async (t) => {
+  const { background, queue, started, tickAt } = scheduler(busy)
+  queue('x')
+  for (let step = 0; step < 20_000; step++)
+    background.request(
+      'y',
+      () => undefined,
+      () => t.fail('a result arrived'),
+    )
+  queue('z')
+  tickAt(250)
+  t.equal(started(), 'xz')
+})
+
+test('pacing ends when the work is urgent, or soon after the commands stop', async (t) => {
+  const { background, queue, started, tickAt } = scheduler(busy)
+  queue('xyz')
+  background.isUrgent = true
+  tickAt(1)
+  t.equal(started(), 'xyz')
+  background.isUrgent = false
+  t.ok(background.isPaced)
+  tickAt(2_000)
+  t.notOk(background.isPaced)
+})
+
+test('an idle node yields to a busy peer, but does not report itself as busy', async (t) => {
+  const { context, background, tickAt } = scheduler({ commands: 0 })
+  background.notePeerBusy()
+  tickAt(100)
+  t.strictSame([background.isPaced, context.envelope.isBusy], [true, false])
+  tickAt(2_000)
+  t.notOk(background.isPaced)
+})

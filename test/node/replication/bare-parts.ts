@@ -1,0 +1,11 @@
+/** Creates the shared parts of one node's replication engine, for tests that drive a single component by hand. */
+import { defaultReplicationSettings } from '#node/replication/settings.js'
+import { type SharedParts, sharedParts } from '#node/replication/shared-parts.js'
+import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
+import { HybridClock } from '#node/store/hybrid-clock.js'
+
+export function bareParts(): SharedParts {
+  const store = new ByteStore({ bytesMax: bytesMaxMin, secret: [1, 2], now: 0 })
+  const clock = new HybridClock('a')
+  return sharedParts({ self: 'a', seed: 1, store, clock, settings: defaultReplicationSettings, random: () => 0.5 })
+}

@@ -1,0 +1,97 @@
+import { test } from 'tap'
+import { dataParts } from '#node/replication/data-parts.js'
+import { fillRoundsMax, joinStallMsMax } from '#node/replication/joining/fill.js'
+import { followLeaseMs } from '#node/replication/joining/followers.js'
+import { defaultReplicationSettings } from '#node/replication/settings.js'
+import type { PeerRequest } from '#node/replication/wire/messages.js'
+import { type Fate, SmallNet } from '../small-net.ts'
+
+/**
+ * Starts to fill node b from node a, which holds the keys 'k' and 'other'. `fates` decides what happens to each type of
+ * request. Confirming the stream is slow, so the fill runs for a while after the entries have arrived.
+ */
+function filling(fates: Partial<Record<PeerRequest['type'], Fate>> = {}) {
+  const net = new SmallNet(['a'], { parts: dataParts })
+  const a = net.node('a')
+  net.setView(net.all)
+  for (const key of ['k', 'other']) a.set(key, 'old')
+  const b = net.add('b')
+  net.fate = ({ request, isReply }) => (isReply ? 1 : (fates[request.type] ?? (request.type === 'follow' ? 100 : 1)))
+  net.setView({ a: 'alive', b: 'joining' })
+  b.fill()
+  const until = (holds: () => boolean): number => {
+    const since = net.now
+    for (; !holds(); net.run(1)) if (net.now > 60_000) throw new Error(`this never held: ${holds}`)
+    return net.now - since
+  }
+  const sent = (type: PeerRequest['type']) => net.sent.filter(({ request }) => request.type === type).length
+  const copies = (key: string) =>
+    net.sent.filter(({ request }) => request.type === 'pull' && request.tokens.has(a.engine.ring.token(key))).length
+  return { net, a, b, fates, until, sent, copies }
+}
+
+test('a follower gets the entries and later changes, and no write waits for it', async (t) => {
+  const { a, b, until, copies } = filling()
+  until(() => b.storedValue('k') === 'old' && b.storedValue('other') === 'old')
+  t.match(a.set('k', 'new').answer, { outcome: { type: 'replaced', copies: 1 } })
+  t.match(a.remove('other').answer, { outcome: { type: 'deleted' } })
+  until(() => b.isFilled)
+  t.strictSame([b.storedValue('k'), b.storedValue('other'), copies('k')], ['new', undefined, 1])
+})
+
+test('a follower that falls too far behind copies the ring tokens of further writes again', async (t) => {
+  const { a, b, until, sent, copies } = filling()
+  until(() => b.storedValue('k') === 'old')
+  const quarter = 'x'.repeat(defaultReplicationSettings.followerBytesMax / 4)
+  for (let write = 0; write < 6; write++) a.set('large', quarter)
+  a.set('k', 'new')
+  until(() => b.isFilled)
+  t.equal(sent('apply'), 4)
+  t.strictSame([b.storedValue('k'), copies('k'), copies('other')], ['new', 2, 1])
+})
+
+test('a node enters the ring without a ring token whose stream keeps breaking, and is ready once it has it', async (t) => {
+  const { net, a, b, fates, until, copies } = filling({ apply: 'refused' })
+  until(() => a.set('k', 'new') && b.isFilled)
+  t.strictSame([copies('k'), b.storedValue('k'), b.storedValue('other')], [fillRoundsMax, undefined, 'old'])
+  fates.apply = 1
+  net.setView(net.all)
+  t.ok(until(() => b.engine.hasFirstCopies) < joinStallMsMax)
+  t.equal(b.storedValue('k'), 'new')
+})
+
+test('both sides end a stream that is not confirmed', async (t) => {
+  const { net, a, b, fates, until, sent } = filling()
+  until(() => b.engine.hasFollowed)
+  fates.follow = 'lost'
+  net.run(followLeaseMs - 500)
+  a.set('k', 'new')
+  net.run(100)
+  t.equal(b.storedValue('k'), 'new')
+  net.run(1_000)
+  a.set('k', 'newest')
+  net.run(100)
+  t.strictSame([b.storedValue('k'), sent('apply')], [undefined, 1])
+})
+
+test('a node whose copies make no progress enters the ring, and reports ready in the end', async (t) => {
+  const { net, b, until } = filling({ pull: 'lost', list: 'lost' })
+  const seconds = (ms: number) => Math.floor(ms / 1_000)
+  t.equal(seconds(until(() => b.isFilled)), seconds(joinStallMsMax))
+  net.setView(net.all)
+  const waitedMs = until(() => b.engine.hasFirstCopies)
+  t.ok(waitedMs >= joinStallMsMax && waitedMs < 3 * joinStallMsMax, `${waitedMs} ms`)
+  t.equal(b.storedValue('k'), undefined)
+})
+
+test('a node stores nothing until every peer knows it, because it would miss their invalidations', async (t) => {
+  const { net, b, until, sent } = filling()
+  net.add('c').view({ a: 'alive', c: 'joining' })
+  const view = { a: 'alive', b: 'joining', c: 'joining' } as const
+  net.setView(view, ['a', 'b'])
+  net.run(1_000)
+  t.equal(sent('pull'), 0)
+  net.setView(view)
+  until(() => b.isFilled)
+  t.equal(b.storedValue('k'), 'old')
+})

@@ -1,0 +1,62 @@
+import { test } from 'tap'
+import { defaultReplicationSettings } from '#node/replication/settings.js'
+import { type CopyProgress, Urgency } from '#node/replication/urgency.js'
+import { memberOf } from '../membership/members.ts'
+import { bareParts } from './bare-parts.ts'
+
+const { pacedCopyMsMax, leaveTimeoutMs } = defaultReplicationSettings
+
+function observer(copies = 2) {
+  const { context } = bareParts()
+  const progress = { isCopying: false, entriesLeft: 0, pulledEntries: 0 }
+  const urgency = new Urgency(context, progress, copies)
+  return {
+    setLeaving: (...names: string[]) => {
+      context.view = new Map(names.map((name) => [name, memberOf(name, { status: 'leaving' })]))
+      urgency.viewChanged()
+    },
+    isUrgentAt: (now: number, change: Partial<CopyProgress> = {}) => {
+      context.now = now
+      Object.assign(progress, change)
+      return urgency.update()
+    },
+  }
+}
+
+test('a long copy stops yielding to clients, and the next one yields again', async (t) => {
+  const { isUrgentAt } = observer()
+  t.notOk(isUrgentAt(0, { isCopying: true }))
+  t.notOk(isUrgentAt(pacedCopyMsMax - 1))
+  t.ok(isUrgentAt(pacedCopyMsMax))
+  t.notOk(isUrgentAt(pacedCopyMsMax + 1, { isCopying: false }))
+  t.notOk(isUrgentAt(pacedCopyMsMax + 2, { isCopying: true }))
+})
+
+test('a leave becomes urgent before its timeout, and the next leave has its own time', async (t) => {
+  const { setLeaving, isUrgentAt } = observer()
+  setLeaving('b')
+  t.notOk(isUrgentAt(0.3 * leaveTimeoutMs))
+  setLeaving('b')
+  t.ok(isUrgentAt(0.7 * leaveTimeoutMs), 'another change of the view does not extend the time')
+  setLeaving()
+  t.notOk(isUrgentAt(leaveTimeoutMs))
+  setLeaving('c')
+  t.notOk(isUrgentAt(1.3 * leaveTimeoutMs))
+})
+
+test('a leave is urgent as soon as the copying is too slow for it, and stays urgent', async (t) => {
+  const { setLeaving, isUrgentAt } = observer()
+  setLeaving('b')
+  t.notOk(isUrgentAt(0, { isCopying: true, pulledEntries: 50_000, entriesLeft: 3_000 }))
+  t.notOk(isUrgentAt(1_000, { pulledEntries: 51_000, entriesLeft: 2_000 }))
+  t.ok(isUrgentAt(2_000, { pulledEntries: 52_000, entriesLeft: 9_000 }))
+  t.ok(isUrgentAt(2_100, { pulledEntries: 60_000, entriesLeft: 1_000 }))
+})
+
+test('a leave is urgent at once if the leaving nodes may hold all copies of an entry', async (t) => {
+  for (const names of [['b'], ['b', 'c']]) {
+    const { setLeaving, isUrgentAt } = observer(names.length)
+    setLeaving(...names)
+    t.ok(isUrgentAt(0), `with ${names.length} copies`)
+  }
+})

@@ -1,0 +1,90 @@
+/** Tests the membership of a node that has found its fleet, but stays off the ring while it is filled. */
+import { test } from 'tap'
+import { SimFleet, type SimProcess, urlOf } from './fleet.ts'
+import { allSee, five, runningFleet, underSeeds } from './scenario.ts'
+
+const three = five.slice(0, 3)
+
+/** Returns a fleet with a joining node, and the set of all statuses in which any node has seen that node. */
+function withJoiner(seed: number) {
+  const fleet = runningFleet(three, { seed })
+  const joiner = fleet.start('joiner', { seeds: [urlOf('node-1')], defersEntry: true })
+  fleet.run(1_000)
+  const seen = new Set<string | undefined>()
+  fleet.onView = (process) => seen.add(process.status('joiner'))
+  return { fleet, joiner, seen }
+}
+
+function enterRing(process: SimProcess): void {
+  process.perform(process.membership.enterRing(process.clock.now()))
+}
+
+test('a node gossips and serves as a joining member until it is told to enter the ring', async (t) => {
+  const { fleet, joiner } = withJoiner(1)
+  fleet.process('node-3').kill()
+  fleet.run(30_000)
+  t.ok(allSee(fleet, 'joiner', 'joining'), 'the join timeout does not apply')
+  t.strictSame([joiner.readiness, joiner.status('node-3')], ['yes', 'dead'])
+  t.strictSame([joiner.happened('found-fleet').length, joiner.happened('joined').length], [1, 0])
+  enterRing(joiner)
+  enterRing(joiner)
+  fleet.run(50)
+  t.ok(allSee(fleet, 'joiner', 'alive'))
+  t.equal(joiner.happened('joined').length, 1)
+})
+
+test('a joining member that fails is declared dead, but never suspect, which would put it on the ring', async (t) => {
+  underSeeds(t, 5, (seed, say) => {
+    for (const fault of ['kill', 'loseHost', 'freeze'] as const) {
+      const { fleet, joiner, seen } = withJoiner(seed)
+      joiner[fault]()
+      fleet.run(15_000)
+      t.ok(allSee(fleet, 'joiner', 'dead'), say(fault))
+      t.strictSame([...seen], ['dead'], say(fault))
+    }
+  })
+})
+
+test('a joining member that refutes its death stays off the ring', async (t) => {
+  const { fleet, joiner, seen } = withJoiner(1)
+  joiner.freeze()
+  fleet.run(15_000)
+  joiner.thaw()
+  fleet.run(5_000)
+  t.ok(allSee(fleet, 'joiner', 'joining'))
+  t.strictSame([...seen], ['dead', 'joining'])
+})
+
+test('a long pause during the fill does not make a node drop its entries after a short pause later', async (t) => {
+  const { fleet, joiner } = withJoiner(1)
+  for (const pauseMs of [400_000, 15_000]) {
+    joiner.freeze()
+    fleet.run(pauseMs)
+    joiner.thaw()
+    fleet.run(2_000)
+    enterRing(joiner)
+    fleet.run(1_000)
+  }
+  t.strictSame([joiner.happened('declared-dead').length, joiner.happened('drop-entries')], [1, []])
+})
+
+test('a node that has begun to leave does not enter the ring', async (t) => {
+  const { fleet, joiner, seen } = withJoiner(1)
+  joiner.perform(joiner.membership.leave(joiner.clock.now()))
+  enterRing(joiner)
+  fleet.run(1_000)
+  t.strictSame([...seen], ['leaving'])
+})
+
+test('of nodes that start together, one enters the ring at once, and each of the others enters it or finds it', async (t) => {
+  underSeeds(t, 10, (seed, say) => {
+    const fleet = new SimFleet({ seed })
+    for (const name of five) fleet.start(name, { seeds: five.map(urlOf), defersEntry: true })
+    fleet.run(2_000)
+    const deferred = fleet.up.filter((process) => process.happened('found-fleet').length > 0)
+    t.ok(deferred.length < five.length, say('the ring has a member'))
+    for (const process of deferred) enterRing(process)
+    fleet.run(2_000)
+    t.ok(fleet.agreed(five), say('all are on the ring'))
+  })
+})
