@@ -427,6 +427,8 @@ export class Membership {
 
   #enterRing(): void {
     if (this.self.status !== 'joining') return
+    // An outage during the fill has broken its streams, so it cannot have left any outdated entries.
+    this.#core.partition.forget()
     this.#ownRecord.update({ status: 'alive' })
     this.#core.effects.push({ type: 'joined' })
   }
