@@ -242,7 +242,13 @@ export class Oracle {
     history.holders.set(node, { version: change.version, type: change.type, expiresAt })
     history.everHeld.set(node, Math.max(history.everHeld.get(node) ?? 0, change.version))
     const { acknowledged: promise } = history
-    if (promise !== undefined && history.holdersOf(promise.version, now) >= promise.copies) promise.crashes = 0
+    if (promise === undefined || promise.crashes === 0) return
+    // A joining node's entry does not make up for a crash, because the node drops it if its stream breaks.
+    const copies = [...history.holders].filter(
+      ([{ membership }, held]) =>
+        membership.self.status !== 'joining' && held.version >= promise.version && held.expiresAt > now,
+    )
+    if (copies.length >= promise.copies) promise.crashes = 0
   }
 
   /**

@@ -26,7 +26,10 @@ function filling(fates: Partial<Record<PeerRequest['type'], Fate>> = {}) {
   }
   const sent = (type: PeerRequest['type']) => net.sent.filter(({ request }) => request.type === type).length
   const copies = (key: string) =>
-    net.sent.filter(({ request }) => request.type === 'pull' && request.tokens.has(a.engine.ring.token(key))).length
+    net.sent.filter(
+      ({ request }) =>
+        request.type === 'pull' && request.cursor === undefined && request.tokens.has(a.engine.ring.token(key)),
+    ).length
   return { net, a, b, fates, until, sent, copies }
 }
 
