@@ -114,8 +114,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'strays are never dropped',
     seed: 1,
     file: '/replication/rebalance/strays.js',
-    find: 'if (this.#currentRound !== undefined || this.#context.now < this.#dueAt)',
-    replace: 'if (true)',
+    find: 'this.#context.now < this.#dueAt',
+    replace: 'true',
   },
   {
     name: 'anti-entropy repair never runs',
