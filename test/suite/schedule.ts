@@ -63,6 +63,7 @@ export const schedule: Schedule = {
     'settings',
     'sim/partition',
     'sim/quick-probes',
+    'sim/replication/joins',
   ],
   manual: [
     // These have time limits that only a fast, idle machine meets.

@@ -417,7 +417,7 @@ export class Membership {
     const core = this.#core
     if (!core.isSearching) return
     core.hasFoundFleet = true
-    if (this.#defersEntry && [...this.view.values()].some(({ status }) => isOnRing(status))) {
+    if (this.#defersEntry && [...this.view.values()].some(({ status }) => isOnRing(status) || status === 'leaving')) {
       this.#noteView()
       this.#disseminator.broadcastNow()
       core.effects.push({ type: 'found-fleet' })

@@ -10,8 +10,8 @@ import { type Fate, SmallNet } from '../small-net.ts'
  * Starts to fill node b from node a, which holds the keys 'k' and 'other'. `fates` decides what happens to each type of
  * request. Confirming the stream is slow, so the fill runs for a while after the entries have arrived.
  */
-function filling(fates: Partial<Record<PeerRequest['type'], Fate>> = {}) {
-  const net = new SmallNet(['a'], { parts: dataParts })
+function filling(fates: Partial<Record<PeerRequest['type'], Fate>> = {}, factor = 2) {
+  const net = new SmallNet(['a'], { parts: dataParts, copies: factor })
   const a = net.node('a')
   net.setView(net.all)
   for (const key of ['k', 'other']) a.set(key, 'old')
@@ -97,4 +97,20 @@ test('a node stores nothing until every peer knows it, because it would miss the
   net.setView(view)
   until(() => b.isFilled)
   t.equal(b.storedValue('k'), 'old')
+})
+
+test('with one copy, a deleted entry does not come back if its holder crashes at the end of the fill', async (t) => {
+  const { net, a, b, fates, until } = filling({}, 1)
+  const keys = Array.from({ length: 20 }, (_, at) => `key-${at}`)
+  const copied = () => keys.filter((key) => b.storedValue(key) !== undefined)
+  for (const key of keys) a.set(key, 'old')
+  until(() => b.isFilled)
+  fates.apply = 'lost'
+  fates.claim = 'lost'
+  for (const key of keys) a.remove(key)
+  net.setView(net.all, ['b'])
+  net.run(100)
+  t.ok(copied().length > 0)
+  net.setView({ a: 'dead', b: 'alive' }, ['b'])
+  t.strictSame(copied(), [])
 })

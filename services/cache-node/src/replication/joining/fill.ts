@@ -14,6 +14,7 @@
  */
 import type { Ring } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
+import type { Ownership } from '../ownership/ownership.ts'
 import type { PeerStates } from '../peer-states.ts'
 import type { Pull } from '../rebalance/pull-queue.ts'
 import type { PullListener, Pulls } from '../rebalance/pulls.ts'
@@ -51,6 +52,7 @@ export interface FillOptions {
   readonly context: ReplicationContext
   readonly rpc: PeerRpc
   readonly peers: PeerStates
+  readonly ownership: Ownership
   readonly pulls: Pulls
   readonly applier: RecordApplier
   /** Called at the end with the ring tokens that were filled, or with undefined if the fleet has no entries. */
@@ -66,6 +68,8 @@ export class Fill implements PullListener {
   /** The ring for which the wanted tokens were computed, or undefined if they must be computed again. */
   #plannedFor: Ring | undefined
   #hasFollowed = false
+  /** After a fill in a fleet without replicas: the sources whose ring tokens this node has yet to claim. */
+  #soleHolders: Source[] = []
   readonly #pulling = new TokenSet()
   readonly #filled = new TokenSet()
   /** The ring tokens whose streams broke in this round. */
@@ -98,6 +102,7 @@ export class Fill implements PullListener {
   }
 
   viewChanged(): void {
+    this.#dropUnverifiable()
     if (!this.isRunning) return
     const { peers } = this.#options
     // A node that is stopped during its fill has nothing to hand over, so it drops the tokens of all sources.
@@ -116,6 +121,8 @@ export class Fill implements PullListener {
   }
 
   tick(): void {
+    if (this.#soleHolders.length > 0 && !this.#context.isJoining && !this.#options.ownership.isClaiming)
+      this.#soleHolders = []
     if (this.#futureRing === undefined) return
     const { now, ring } = this.#context
     const sources = [...this.#sources.values()]
@@ -138,6 +145,17 @@ export class Fill implements PullListener {
     if (purpose !== 'fill' || !this.#pulling.delete(token)) return
     this.#sources.get(source)?.followed.delete(token)
     this.#broken.add(token)
+  }
+
+  /**
+   * Drops the ring tokens whose only holder crashed before this node claimed them. The end of their stream may be lost,
+   * and no replica can correct the entries.
+   */
+  #dropUnverifiable(): void {
+    const { peers, ownership } = this.#options
+    const crashed = this.#soleHolders.filter(({ name }) => peers.hasCrashed(name))
+    this.#soleHolders = this.#soleHolders.filter((source) => !crashed.includes(source))
+    for (const { followed } of crashed) this.#empty(followed.without(ownership.holding))
   }
 
   #hasStalled(): boolean {
@@ -230,6 +248,7 @@ export class Fill implements PullListener {
   }
 
   #end(filled?: TokenSet): void {
+    if (this.#hasFollowed && this.#futureRing?.().ownersPerToken === 1) this.#soleHolders = [...this.#sources.values()]
     this.#futureRing = undefined
     this.#sources.clear()
     if (this.#hasFollowed) {
