@@ -6,19 +6,19 @@ import { bareParts } from './bare-parts.ts'
 
 const { pacedCopyMsMax, leaveTimeoutMs } = defaultReplicationSettings
 
-function observer(copies = 2) {
+function observer() {
   const { context } = bareParts()
   const progress = { isCopying: false, entriesLeft: 0, pulledEntries: 0 }
-  const urgency = new Urgency(context, progress, copies)
+  const urgency = new Urgency(context, progress)
   return {
     setLeaving: (...names: string[]) => {
       context.view = new Map(names.map((name) => [name, memberOf(name, { status: 'leaving' })]))
       urgency.viewChanged()
     },
-    isUrgentAt: (now: number, change: Partial<CopyProgress> = {}) => {
+    isUrgentAt: (now: number, change: Partial<CopyProgress> = {}, isClaiming = false) => {
       context.now = now
       Object.assign(progress, change)
-      return urgency.update()
+      return urgency.update(isClaiming)
     },
   }
 }
@@ -49,14 +49,15 @@ test('a leave is urgent as soon as the copying is too slow for it, and stays urg
   setLeaving('b')
   t.notOk(isUrgentAt(0, { isCopying: true, pulledEntries: 50_000, entriesLeft: 3_000 }))
   t.notOk(isUrgentAt(1_000, { pulledEntries: 51_000, entriesLeft: 2_000 }))
-  t.ok(isUrgentAt(2_000, { pulledEntries: 52_000, entriesLeft: 9_000 }))
+  t.ok(isUrgentAt(2_000, { pulledEntries: 52_000, entriesLeft: 11_000 }))
   t.ok(isUrgentAt(2_100, { pulledEntries: 60_000, entriesLeft: 1_000 }))
 })
 
-test('a leave is urgent at once if the leaving nodes may hold all copies of an entry', async (t) => {
-  for (const names of [['b'], ['b', 'c']]) {
-    const { setLeaving, isUrgentAt } = observer(names.length)
-    setLeaving(...names)
-    t.ok(isUrgentAt(0), `with ${names.length} copies`)
-  }
+test('copying that waits for claims does not make a leave urgent', async (t) => {
+  const { setLeaving, isUrgentAt } = observer()
+  setLeaving('b')
+  t.notOk(isUrgentAt(0, { isCopying: true, entriesLeft: 3_000 }, true))
+  t.notOk(isUrgentAt(1_000, {}, true))
+  t.notOk(isUrgentAt(1_100))
+  t.ok(isUrgentAt(2_000))
 })

@@ -40,7 +40,7 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
     {
       breach: /count-\d is \d+, but \d+ increments were acknowledged/,
       plan: {
-        seed: 8000380,
+        seed: 8000381,
         nodes: 3,
         seedsKnown: 3,
         copies: 1,

@@ -167,7 +167,7 @@ export class ReplicationEngine {
     this.#context = context
     this.#rpc = shared.rpc
     this.#background = shared.background
-    this.#urgency = new Urgency(context, sync, fleet.copies)
+    this.#urgency = new Urgency(context, sync)
     this.#peers = shared.peers
     this.#completeness = shared.completeness
     this.#progress = shared.progress
@@ -395,7 +395,7 @@ export class ReplicationEngine {
     this.#tickedAt = moment.now
     this.#context.clock.advance(moment.now, moment.wallMs)
     const { sync, repair, strays, evictions, followers, fill, firstCopies } = this.#data
-    this.#background.isUrgent = this.#urgency.update()
+    this.#background.isUrgent = this.#urgency.update(this.#ownership.isClaiming)
     for (const part of [this.#rpc, this.#background, this.#claims, this.#hints, this.#invalidator]) part.tick()
     this.#replicas.flush()
     this.#leases.tick(moment.now)

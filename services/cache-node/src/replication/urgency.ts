@@ -6,10 +6,12 @@
  */
 import type { ReplicationContext } from './context.ts'
 
-/** The share of the leave timeout within which paced work must finish. */
+/** The share of the leave timeout within which the copying must finish. */
 const pacedShareOfLeave = 0.7
 /** How long the speed of copying is observed before its end is predicted. */
 const sampleMs = 500
+/** A cautious estimate of how much faster copying becomes when it stops resting. */
+const unpacedSpeedup = 2
 
 /** The progress of a node's pulls. */
 export interface CopyProgress {
@@ -22,38 +24,36 @@ export interface CopyProgress {
 export class Urgency {
   readonly #context: ReplicationContext
   readonly #progress: CopyProgress
-  readonly #copies: number
-  #leavingMembers = 0
+  #isAnyLeaving = false
   #leaveSince = 0
   #isLeaveLate = false
   #copy: { readonly since: number; readonly pulledEntries: number } | undefined
 
-  constructor(context: ReplicationContext, progress: CopyProgress, copies: number) {
+  constructor(context: ReplicationContext, progress: CopyProgress) {
     this.#progress = progress
-    this.#copies = copies
     this.#context = context
   }
 
   viewChanged(): void {
     const { view, now } = this.#context
-    if (this.#leavingMembers === 0) {
+    if (!this.#isAnyLeaving) {
       this.#leaveSince = now
       this.#isLeaveLate = false
     }
-    this.#leavingMembers = [...view.values()].filter(({ status }) => status === 'leaving').length
+    this.#isAnyLeaving = [...view.values()].some(({ status }) => status === 'leaving')
   }
 
   /** Returns whether background work is urgent now. Call it on every tick. */
-  update(): boolean {
+  update(isClaiming = false): boolean {
     const progress = this.#progress
     const { now, settings } = this.#context
-    this.#copy = progress.isCopying ? (this.#copy ?? { since: now, pulledEntries: progress.pulledEntries }) : undefined
+    if (!progress.isCopying) this.#copy = undefined
+    // Claims come first, so the speed of copying says nothing until they are done.
+    else if (!isClaiming) this.#copy ??= { since: now, pulledEntries: progress.pulledEntries }
     if (this.#copy !== undefined && now - this.#copy.since >= settings.pacedCopyMsMax) return true
-    if (this.#leavingMembers === 0) return false
-    // Some entries exist only on leaving nodes if there are as many of those as there are copies.
+    if (!this.#isAnyLeaving) return false
     this.#isLeaveLate ||=
-      this.#leavingMembers >= this.#copies ||
-      now + this.#msLeft(progress) >= this.#leaveSince + pacedShareOfLeave * settings.leaveTimeoutMs
+      now + this.#msLeft(progress) / unpacedSpeedup >= this.#leaveSince + pacedShareOfLeave * settings.leaveTimeoutMs
     return this.#isLeaveLate
   }
 

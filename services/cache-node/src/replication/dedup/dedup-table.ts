@@ -13,7 +13,6 @@
  * floors are passed to the new coordinator.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
-import { tokenCount } from '@ringhold/sdk/ring'
 import { defaultReplicationSettings, type ReplicationSettings } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'
 import { SavedReplies } from './saved-replies.ts'
@@ -171,28 +170,40 @@ export class DedupTable {
    */
   exportFor(tokens: TokenSet): DedupEntry[] {
     const entries: DedupEntry[] = []
-    const counts = new Uint32Array(tokenCount)
+    const counts = new Map<number, number>()
     const leftOut = new SequenceFloors()
-    const forgotten = Math.max(this.#lastOld, this.#last - this.#size)
-    // This loop scans tens of thousands of entries and runs too rarely for V8 to optimize it, so skip other tokens
-    // early.
-    for (let number = this.#last; number > forgotten; number--) {
+    for (const number of this.#numbersOf(tokens)) {
       const at = number & (this.#size - 1)
       const token = this.#tokens[at] as number
-      if (!tokens.has(token)) continue
       const version = this.#versions[at] as number
       const sequence = this.#sequences[at] as number
       const type = this.typeOf(number)
       if (sequence === 0 || type === 'in-flight') continue
       const client = this.#clients[at] as number
-      if (counts[token] === this.#settings.dedupHandoverMax) {
+      const count = counts.get(token) ?? 0
+      if (count === this.#settings.dedupHandoverMax) {
         leftOut.raise(client, sequence)
         continue
       }
-      counts[token] = (counts[token] as number) + 1
+      counts.set(token, count + 1)
       entries.push({ client, sequence, token, version, type, savedReply: this.savedReplyOf(number) })
     }
     return [...entries.reverse(), ...floorEntries(this.#floors), ...floorEntries(leftOut)]
+  }
+
+  /**
+   * Returns the numbers of the entries of some ring tokens, newest first. This loop scans the whole table, so it makes no
+   * calls and has a function of its own, which V8 compiles quickly.
+   */
+  #numbersOf({ bits }: TokenSet): number[] {
+    const numbers: number[] = []
+    const [tokens, mask] = [this.#tokens, this.#size - 1]
+    const forgotten = Math.max(this.#lastOld, this.#last - this.#size)
+    for (let number = this.#last; number > forgotten; number--) {
+      const token = tokens[number & mask] as number
+      if ((bits[token >>> 3] as number) & (1 << (token & 7))) numbers.push(number)
+    }
+    return numbers
   }
 
   /**

@@ -58,8 +58,8 @@ const otherRingBackoffMsMax = 80
 const claimTimeoutFactor = 5
 /** If taking ownership of ring tokens takes longer than this, the node logs which peers have not replied. */
 const slowClaimMs = 500
-/** With this many claims in flight, claiming single ring tokens for waiting commands costs more than it saves. */
-const crowdedClaims = 8
+/** Each claim for a waiting command is this much larger than the one before. */
+const demandGrowth = 1.3
 
 /**
  * The peers that must reply before this node takes ownership of ring tokens: all of them, or only the owners of each
@@ -124,6 +124,8 @@ export class Claims {
   #queued = new TokenSet()
   /** Whether the next batch of queued tokens is waiting for its turn as background work. */
   #isScheduled = false
+  /** The size of the last claim for a waiting command. */
+  #demandTokens = 1
   /** Whether the warning that taking ownership of ring tokens is slow has been logged. */
   #isSlowLogged = false
   #failbackAt = 0
@@ -164,8 +166,13 @@ export class Claims {
     const mine = ownership.coordinated
     for (const token of ownership.tokensInState('claiming').without(mine)) ownership.set(token, 'none')
     const wanted = mine.without(ownership.tokensInState('held'))
+    // Tokens that were queued under the previous ring are still being served, unless a node has crashed.
+    const hasCrash = [...this.#context.view.keys()].some((name) => this.#peers.hasCrashed(name))
+    const stillQueued = hasCrash ? new TokenSet() : this.#queued.within(wanted)
     this.#queued = this.#servedByPeers(wanted.without(ownership.tokensInState('claiming', 'provisional')))
     ownership.beginClaiming(this.#queued)
+    this.#queued.addAll(stillQueued)
+    this.#demandTokens = 1
     this.#claim(wanted.without(this.#queued), 'all-peers')
     this.#scheduleQueued()
   }
@@ -179,13 +186,13 @@ export class Claims {
   }
 
   /**
-   * Starts a queued takeover of a ring token immediately, because a command waits for it. If many commands wait, each
-   * claim also takes a batch of the queued tokens that follow.
+   * Starts a queued takeover of a ring token immediately, because a command waits for it. The first such claims are
+   * small, so that a light load does not undo the pacing. Later ones grow, so that a heavy load causes only a few.
    */
   sendQueuedNow(token: number): void {
     if (!this.#queued.has(token)) return
-    if (this.#open.size >= crowdedClaims) this.#beginQueued(token)
-    else if (this.#queued.delete(token)) this.#begin(TokenSet.of([token]), 'all-peers')
+    this.#demandTokens *= demandGrowth
+    this.#beginQueued(token, this.#demandTokens)
   }
 
   /**
@@ -346,7 +353,7 @@ export class Claims {
     this.#background.scheduleFirst((done) => {
       this.#isScheduled = false
       if (this.#queued.size === 0) done()
-      else this.#beginQueued(0, done)
+      else this.#beginQueued(0, tokenCount, done)
     })
   }
 
@@ -354,10 +361,10 @@ export class Claims {
     if (this.#open.delete(claim)) claim.onEnd?.()
   }
 
-  #beginQueued(from: number, onEnd?: () => void): void {
+  #beginQueued(from: number, count: number, onEnd?: () => void): void {
     const tokens = new TokenSet()
     for (const token of this.#queued) {
-      if (tokens.size === this.#context.settings.claimTokensMax) break
+      if (tokens.size >= Math.min(count, this.#context.settings.claimTokensMax)) break
       if (token >= from && this.#queued.delete(token)) tokens.add(token)
     }
     this.#begin(tokens, 'all-peers', onEnd)
