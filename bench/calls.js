@@ -6,7 +6,15 @@
  * `setImmediate`.
  */
 import { performance } from 'node:perf_hooks'
-import { defaultLimits, FrameReader, FrameWriter, frameTypes, writeHello, writeOutcome } from '@ringhold/sdk/protocol'
+import {
+  defaultLimits,
+  FrameReader,
+  FrameWriter,
+  frameTypes,
+  writeHello,
+  writeOutcome,
+  writeSignal,
+} from '@ringhold/sdk/protocol'
 import { Ring } from '@ringhold/sdk/ring'
 import { Cache } from '#sdk/cache.js'
 import { Engine } from '#sdk/engine.js'
@@ -50,6 +58,7 @@ class AnsweringNode {
     while (reader.next()) {
       if (reader.type === frameTypes.get) writeOutcome(this.#writer, reader.id, this.#hit)
       else if (reader.type === frameTypes.set) writeOutcome(this.#writer, reader.id, this.#stored)
+      else if (reader.type === frameTypes.ping) writeSignal(this.#writer, 'pong')
     }
     const answers = this.#written()
     if (answers.length > 0) setImmediate(() => this.#receive(answers))
