@@ -13,6 +13,10 @@ export interface JoinScenario {
 }
 
 export const brokenStream = 'a follower misses writes early in a long fill'
+export const slowSync = 'a distant node enters the ring unfilled, and serves calls during a long sync'
+export const slowLeave = 'a distant node with the only copies leaves, and its keys are written during a long sync'
+export const retriesAcrossClaims =
+  'replies are lost while ring tokens move to a node that has seen none of their writes'
 
 /** Clients write for this long before the join. */
 const at = 1_500
@@ -156,6 +160,58 @@ export function joinScenarios(seed: number): Readonly<Record<string, JoinScenari
     'a node joins a fleet with a node of version 0.2.0, and a member crashes once it is ready': {
       ...crashWhenReady(member, { oldNode: 2 }),
       avoids: [...harm, 'filled node'],
+    },
+    [slowSync]: {
+      plan: {
+        ...base,
+        nodes: 2,
+        oldNode: 2,
+        hasTickets: true,
+        latencyMs: [20, 60],
+        chaosMs: 12_000,
+        settings: { pageBytesMax: 100 },
+        faults: [{ type: 'join', at: 4_000, nodes: [3] }],
+      },
+      reaches: ['fetch', 'hedged read', 'key scan', 'key checked at readiness'],
+      avoids: harm,
+    },
+    [slowLeave]: {
+      plan: {
+        ...base,
+        nodes: 1,
+        copies: 1,
+        oldNode: 1,
+        expiring: 0.4,
+        keys: 200,
+        gapMs: 16,
+        settings: { pageBytesMax: 100, pullsMax: 1, claimTokensMax: 16_384 },
+        latencyMs: [20, 60],
+        chaosMs: 7_000,
+        faults: [
+          { type: 'join', at: 3_000, nodes: [2] },
+          { type: 'leave', node: 1, ms: forGood, at: 0, when: { node: 2, phase: 'switching', afterMs: 60 } },
+        ],
+      },
+      reaches: ['leave while switching', 'fetch'],
+      avoids: harm,
+    },
+    [retriesAcrossClaims]: {
+      plan: {
+        ...base,
+        nodes: 1,
+        oldNode: 1,
+        keys: 20,
+        clients: 6,
+        gapMs: 4,
+        latencyMs: [0.5, 3],
+        settings: {},
+        chaosMs: 2_500,
+        faults: [
+          { type: 'reset', at: at - 300, ms: 300, share: 1 },
+          { type: 'join', at, nodes: [2, 3] },
+        ],
+      },
+      reaches: ['reset', 'claim'],
     },
     'a node of version 0.2.0 joins during a fill': {
       plan: join([{ type: 'join', nodes: [5], ...during('following') }], { oldNode: 5, latencyMs: [10, 20] }),

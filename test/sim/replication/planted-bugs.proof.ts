@@ -26,18 +26,20 @@ for (const { name, seed = 1, ...plant } of rotated(plantedBugs)) {
     const isTiny = typeof seed === 'number' ? seed >= tinyFrom : [overflowingPartition, overflowingTags].includes(seed)
     const first = isTiny ? tinyFrom + 1 : 1
     const others = Array.from({ length: seedsMax }, (_, index) => first + index).filter((other) => other !== seed)
-    const seeds = [seed, ...others]
     let caught: Line | undefined
-    await runWorkers({
-      seeds,
-      times: 1,
-      isRace: true,
-      execArguments,
-      environment: { SIM_PLANT: JSON.stringify(plant) },
-      onLine: (line) => {
-        if (line.failure !== undefined) caught = line
-      },
-    })
+    const search = (seeds: readonly (number | string)[]) =>
+      runWorkers({
+        seeds,
+        times: 1,
+        isRace: true,
+        execArguments,
+        environment: { SIM_PLANT: JSON.stringify(plant) },
+        onLine: (line) => {
+          if (line.failure !== undefined) caught = line
+        },
+      })
+    await search([seed])
+    if (caught === undefined) await search(others)
     t.ok(caught, caught ? `by seed ${caught.seed}: ${caught.failure}` : `not within ${seedsMax} seeds`)
   })
 }

@@ -1,5 +1,5 @@
 /** Deliberate bugs that the simulator must catch. Each one replaces a piece of one module's compiled source. */
-import { brokenStream } from './join-plans.ts'
+import { brokenStream, retriesAcrossClaims, slowLeave, slowSync } from './join-plans.ts'
 import {
   longPause,
   lostIncrements,
@@ -36,7 +36,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a node grants a claim that was made under a different ring',
-    seed: 27,
+    seed: 12,
     file: '/replication/ownership/claims.js',
     find: 'if (claim.ring !== this.#context.ring.checksum) {',
     replace: 'if (false) {',
@@ -57,21 +57,21 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a coordinator trusts its local copy while the token is still syncing',
-    seed: 14,
+    seed: slowSync,
     file: '/replication/commands/routing.js',
     find: 'if (pending.isFetched || !this.#completeness.isSyncing(pending.token))',
     replace: 'if (true)',
   },
   {
     name: 'an increment uses the local value while the token is still syncing',
-    seed: 57,
+    seed: 'all ring members leave while a node follows',
     file: '/replication/commands/routing.js',
     find: 'if (pending.isFetched ||',
     replace: "if (pending.isFetched || pending.command.type === 'increment' ||",
   },
   {
     name: 'a new coordinator does not pull the entries that it lacks',
-    seed: 6,
+    seed: slowSync,
     file: '/replication/rebalance/sync.js',
     find: 'const reported = [...(held.get(token) ?? []), ...older];',
     replace: 'const reported = [];',
@@ -106,6 +106,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'strays are dropped before their owners have the entries',
+    seed: slowLeave,
     file: '/replication/rebalance/strays.js',
     find: 'this.#compare(0);',
     replace: 'this.#dropEqual();',
@@ -168,7 +169,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'an eviction notice refers to a reused buffer instead of copying the key',
-    seed: 104,
+    seed: 'a key is evicted on one side of a partition and deleted on the other',
     file: '/replication/rebalance/evictions.js',
     find: 'key: new Uint8Array(key), version',
     replace: 'key, version',
@@ -189,7 +190,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a new coordinator does not import the deduplication entries of the tokens that it claims',
-    seed: 67,
+    seed: retriesAcrossClaims,
     file: '/replication/ownership/claims.js',
     find: 'this.#dedup.importEntries(reply.dedupEntries ?? []);',
     replace: 'void 0;',
@@ -203,7 +204,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'the deduplication entries handed to a new coordinator omit writes with a saved reply, such as increments',
-    seed: 67,
+    seed: retriesAcrossClaims,
     file: '/replication/dedup/dedup-table.js',
     find: "if (sequence === 0 || type === 'in-flight')",
     replace: "if (sequence === 0 || type === 'in-flight' || this.savedReplyOf(number) !== undefined)",
@@ -238,7 +239,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a scan lists the keys of tokens that are still syncing',
-    seed: 55,
+    seed: slowSync,
     file: '/scans/scan.js',
     find: '(isCoordinator && !isReady(token)) ||',
     replace: '',
@@ -252,7 +253,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a node accepts an entry below the version floor from a peer',
-    seed: tinyFrom + 26,
+    seed: overflowingPartition,
     file: '/replication/floor-exchange.js',
     find: 'return version < store.floors.floor(location.token, location.cache) &&',
     replace: 'return false &&',
@@ -266,7 +267,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'an incomplete copy of a token enforces its version floor',
-    seed: tinyFrom + 1,
+    seed: 'tombstones are dropped early during a fill',
     file: '/store/version-floors.js',
     find: 'Math.min(this.dropped(token, cache), this.#ceilings[token]) : 0',
     replace: 'this.dropped(token, cache) : 0',
@@ -280,7 +281,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a node does not adopt the version floors of its peers',
-    seed: tinyFrom + 4,
+    seed: tinyFrom + 10,
     file: '/replication/floor-exchange.js',
     find: 'if (ttlMs > 0)',
     replace: 'if (false)',
@@ -294,14 +295,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a replica answers hedged reads without a permit',
-    seed: 1,
+    seed: slowSync,
     file: '/replication/hedging/replica-reads.js',
     find: 'return this.hasPermit(token) && !ownership.isClaiming &&',
     replace: 'return',
   },
   {
     name: 'a replica gets a permit for tokens that it has not received yet',
-    seed: 1,
+    seed: slowSync,
     file: '/replication/replica-progress.js',
     find: 'this.#isPermitted.setAmong(this.#ownership.coordinated, replica)',
     replace: 'this.#ownership.coordinated',
@@ -364,7 +365,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a node reports ready before it has its copies',
-    seed: 'the follower falls behind in every round',
+    seed: slowSync,
     file: '/replication/joining/first-copies.js',
     find: 'if (this.#isReplicated(token))',
     replace: 'if (true)',
