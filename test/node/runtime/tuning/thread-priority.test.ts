@@ -13,5 +13,5 @@ test('helper threads get a lower priority on Linux, and the event loop keeps its
     console.log(JSON.stringify({ main: getPriority(), helpers: [...helpers] }))`
   const output = execFileSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' })
   const main = getPriority()
-  t.strictSame(JSON.parse(output), { main, helpers: process.platform === 'linux' ? [Math.min(19, main + 10)] : [] })
+  t.strictSame(JSON.parse(output), { main, helpers: process.platform === 'linux' ? [Math.min(19, main + 5)] : [] })
 })

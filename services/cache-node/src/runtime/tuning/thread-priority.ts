@@ -6,8 +6,11 @@ import { readdirSync } from 'node:fs'
 import { constants, getPriority, setPriority } from 'node:os'
 import { isMainThread } from 'node:worker_threads'
 
-/** With this much added to their nice value, V8's four threads together weigh less than half as much as the event loop. */
-const niceIncrement = 10
+/**
+ * With this much added to their nice value, V8's four threads together weigh little more than the event loop. They also
+ * collect garbage, and with 10 a saturated node exceeds its memory bound.
+ */
+const niceIncrement = 5
 
 /** Does nothing in a test fleet's worker thread, or on systems other than Linux, where threads have no nice value. */
 export function lowerHelperThreadPriority(): void {
