@@ -90,14 +90,6 @@ function jsonIn(bytes: Uint8Array): { readonly value: unknown; readonly text: st
   }
 }
 
-/**
- * The error for a client that has disconnected. Its 4xx code keeps it from being logged as a bug in the node. It is
- * created only once, because every request emits 'close', even a complete one.
- */
-const disconnected = new RingholdError('RINGHOLD_BAD_REQUEST', {
-  detail: 'the connection closed before the request body was complete',
-})
-
 class BodyReader implements PoolUser {
   readonly #request: IncomingMessage
   readonly #pool: BufferPool
@@ -130,7 +122,13 @@ class BodyReader implements PoolUser {
       this.#isEnded = true
       this.#resolveIfComplete()
     })
-    const onDisconnect = () => this.#fail(disconnected)
+    const onDisconnect = () => {
+      // A complete request emits 'close' too, possibly while its last chunk is still waiting for a buffer.
+      if (this.#isEnded) return
+      // The client will not see this error. Its 4xx code keeps it from being logged as a bug in the node.
+      const detail = 'the connection closed before the request body was complete'
+      this.#fail(new RingholdError('RINGHOLD_BAD_REQUEST', { detail }))
+    }
     request.on('error', onDisconnect)
     request.on('close', onDisconnect)
   }
