@@ -9,6 +9,7 @@
  */
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
+import type { Ring } from '@ringhold/sdk/ring'
 import type { KeyLocation } from '../../store/store.ts'
 import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -24,6 +25,9 @@ import type { KeyVersion, ReplicatedRecord } from '../wire/messages.ts'
  */
 const queuedNoticesMax = 16_384
 const inFlightMax = 4
+/** Evictions are also reported to the owners under this many earlier rings, for as long as they may hold strays. */
+const formerRingsKept = 4
+const formerRingMs = 120_000
 
 interface Outbox {
   keyVersions: KeyVersion[]
@@ -64,6 +68,8 @@ export class EvictionNotices {
   #view: View | undefined
   readonly #followers: EvictionNoticesOptions['followers']
   readonly #formerOwnersOf: EvictionNoticesOptions['formerOwnersOf']
+  /** The current ring, followed by the recent ones. */
+  #rings: { readonly ring: Ring; keptUntil: number }[] = []
 
   constructor({ context, rpc, peers, watches, ownership, followers, formerOwnersOf }: EvictionNoticesOptions) {
     this.#followers = followers
@@ -144,7 +150,8 @@ export class EvictionNotices {
   }
 
   #collect(): void {
-    const { store, self, ring, clock } = this.#context
+    const { store, self, clock } = this.#context
+    this.#updateRings()
     const { evicted, unlisted } = store.takeEvicted()
     this.#isQuiet &&= evicted.length === 0 && unlisted === 0
     // The store evicted more entries than it could report individually, so the current hybrid logical clock is the only
@@ -160,12 +167,34 @@ export class EvictionNotices {
       this.#highest = Math.max(this.#highest, version)
       if (role === 'replica') this.#highestAsReplica = Math.max(this.#highestAsReplica, version)
       else if (this.#ownership.holds(location.token)) {
-        for (const owner of [...ring.owners(location.token), ...this.#leavingNodes()]) {
+        for (const owner of this.#holdersOf(location.token)) {
           if (owner !== self && !this.#peers.isAway(owner)) this.queueNotice(owner, { ...location, version })
         }
         for (const follower of this.#followers.of(location.token)) this.queueNotice(follower, { ...location, version })
       }
     }
+  }
+
+  #updateRings(): void {
+    const { ring, now } = this.#context
+    const [latest] = this.#rings
+    if (latest?.ring !== ring) {
+      if (latest !== undefined) latest.keptUntil = now + formerRingMs
+      this.#rings = [{ ring, keptUntil: Number.POSITIVE_INFINITY }, ...this.#rings.slice(0, formerRingsKept)]
+    }
+    if ((this.#rings.at(-1)?.keptUntil ?? now) < now) this.#rings.pop()
+  }
+
+  /**
+   * Returns the nodes that may hold entries of a ring token. A former owner may have an older version of an evicted
+   * entry, and the token's next coordinator, which has no record of the eviction, would pull it.
+   */
+  #holdersOf(token: number): string[] {
+    const holders: string[] = []
+    for (const { ring } of this.#rings)
+      for (const owner of ring.owners(token)) if (!holders.includes(owner)) holders.push(owner)
+    for (const name of this.#leavingNodes()) if (!holders.includes(name)) holders.push(name)
+    return holders
   }
 
   #leavingNodes(): readonly string[] {
