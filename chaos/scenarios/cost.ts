@@ -1,6 +1,4 @@
 /** Measures the cost of replication: throughput with two copies compared with one, and the rebalancing rate. */
-import { until } from '#support/until.js'
-import type { Fleet } from '../fleet.ts'
 import type { Operation } from '../operation.ts'
 import { percentile } from '../per-second.ts'
 import type { Scenario } from '../scenario.ts'
@@ -18,8 +16,6 @@ const valueBytes = 10_240
  */
 const foregroundPerSecond = 300
 const foregroundFactorMax = 2
-/** Interval for polling the nodes' progress. Each poll costs a node at least 1 ms and so affects the measurement. */
-const pollMs = 100
 
 export const cost: Scenario = {
   name: 'cost',
@@ -62,12 +58,11 @@ export const syncRate: Scenario = {
     }
     const beforeMs = await phase(() => wait(stage, 3, 10))
     fleet.spawn(1)
-    const joiningMs = await phase(() => fleet.agree())
-    const claimingMs = await phase(() => claimed(fleet))
-    let seconds = 0
-    const movingMs = await phase(async () => {
-      seconds = (await fleet.settle(120_000)) / 1_000
-    })
+    const spawnedAt = performance.now()
+    // The new node is filled before it enters the ring.
+    const movingMs = await phase(() => fleet.agree())
+    const claimingMs = await phase(() => fleet.settle(120_000))
+    const seconds = (performance.now() - spawnedAt) / 1_000
     const afterMs = await phase(() => wait(stage, 3, 10))
     await load.stop()
     stage.checkHistory(client.operations)
@@ -81,18 +76,9 @@ export const syncRate: Scenario = {
     // copy before the join and two copies afterwards.
     const restMs = Math.max(beforeMs, afterMs)
     stage.check('p99 latency at most doubles during rebalancing', movingMs <= foregroundFactorMax * restMs, {
-      ...{ beforeMs, joiningMs, claimingMs, movingMs, afterMs },
+      ...{ beforeMs, movingMs, claimingMs, afterMs },
     })
   },
-}
-
-/**
- * Waits until each coordinator in the new ring has taken ownership of all its ring tokens. Entries start to move at
- * that point.
- */
-async function claimed(fleet: Fleet): Promise<void> {
-  const isClaimed = async () => (await fleet.reports()).every(({ copies }) => copies.tokens.claiming === 0)
-  await until(isClaimed, 'all tokens are claimed', { everyMs: pollMs })
 }
 
 /** Returns the p99 latency in milliseconds, measured from each operation's actual start. */
