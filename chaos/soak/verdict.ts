@@ -99,7 +99,7 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     {
       name: 'planned restarts under load, s',
       value: seconds(restartsMs.loaded),
-      requirement: `median at most ${restartMsMax / 1000}`,
+      requirement: `median ≤ ${restartMsMax / 1000}`,
       status: ifStrict(median(restartsMs.loaded) <= restartMsMax),
     },
     { name: 'planned restarts when idle, s', value: seconds(restartsMs.idle) },
