@@ -15,6 +15,7 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { allocatorEnv } from '@ringhold/cache-node/settings'
 import { optionsOf } from '../../chaos/dist/options.js'
 import { rssBoundMiB } from '../../chaos/dist/soak/resources.js'
 import { freePorts } from '../../test/support/dist/free-ports.js'
@@ -97,6 +98,7 @@ async function startNodes(count, memory) {
     child: childOf(
       start(process.execPath, [main], {
         PATH: process.env.PATH,
+        ...allocatorEnv,
         ...(process.env.NODE_OPTIONS && { NODE_OPTIONS: process.env.NODE_OPTIONS }),
         RINGHOLD_NAME: `node-${index + 1}`,
         RINGHOLD_PORT: String(ports[index]),
