@@ -117,6 +117,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
     'a silent node fails a flush, and delays other commands only briefly': ['resp/scripts/sharing#sharingMsMax'],
   },
+  'node/resp/execution/pipeline': {
+    'a large MSET or MULTI sends only a few of its values at a time': ['resp/execution/pipeline#sentBytesMax'],
+  },
   'node/resp/limits': {
     'a client that keeps sending after a protocol error is disconnected': ['resp/connection#closingMs'],
     'PING and INFO show that a node cannot serve, unless it is fenced only briefly': [
@@ -308,6 +311,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a stalled borrower is evicted only when other users wait': ['net/buffer-pools#idleTicksMax'],
   },
   'node/net/buffer-pools': {
+    'while replication is behind, large commands are admitted in order at half of its pace': [
+      'net/buffer-pools#unreplicatedBytesMax',
+    ],
     'a large command waits for a buffer that others hold, and small commands do not': ['net/buffer-pools#bytesMax'],
   },
   'node/net/connection-limit': {
@@ -361,6 +367,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/replication/commands/operations': {
+    'updates of large values beyond their memory limit wait in order, and those of small values do not': [
+      'replication/settings#modifiedBytesMax',
+    ],
     'operations on a value that is too large for group commit take one round trip each': [
       'replication/commands/group-commit#groupedValueBytesMax',
     ],

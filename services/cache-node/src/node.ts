@@ -66,6 +66,7 @@ import { Maintenance } from './runtime/maintenance.ts'
 import { NodeClock } from './runtime/node-clock.ts'
 import { SharedTimer } from './runtime/shared-timer.ts'
 import { tickSlowLog } from './runtime/slow-log-ticks.ts'
+import { countCopiedBytes } from './runtime/tuning/buffer-garbage.ts'
 import { Scans } from './scans/scans.ts'
 import { topologyOf } from './status.ts'
 import { ByteStore } from './store/byte-store.ts'
@@ -156,6 +157,7 @@ export class CacheNode {
       secret: [secret0, secret1],
       now: this.clock.now(),
       shares: sharesOf(config.caches),
+      onAllocate: countCopiedBytes,
     })
     if (config.cachesFile !== undefined)
       this.cachesFile = new CachesFile(config.cachesFile, (caches) => this.store.setShares(sharesOf(caches)))
@@ -198,8 +200,11 @@ export class CacheNode {
       random: Math.random,
       readiness: (now) => this.readiness(now),
       memory: this.#pool,
-      operate: (program, entry, { now, wallMs }) =>
-        operate(program, entry, { now, wallMs, peers: this.replicator }, this.scripts),
+      operate: (program, entry, { now, wallMs }) => {
+        const result = operate(program, entry, { now, wallMs, peers: this.replicator }, this.scripts)
+        countCopiedBytes(result.reply.length + (result.isWritten ? (result.entry?.valueBytes ?? 0) : 0))
+        return result
+      },
       settings: {
         dedupWritesMax: dedupWritesFor(config.memoryBytesMax),
         hedgeAfterMs: config.hedgeAfterMs,
@@ -208,6 +213,7 @@ export class CacheNode {
     })
     this.#secretFile = watchSecretFile(config.secretFile, this.#keyring)
     this.replicator = new Replicator({
+      pools: this.pools,
       self: config.name,
       fleet: config.fleet,
       limits: highestLimits,

@@ -106,6 +106,32 @@ class FakeClient {
   }
 }
 
+test('while replication is behind, large commands are admitted in order at half of its pace', async (t) => {
+  const pools = new BufferPools(2 ** 32)
+  const { handler, sums } = fakeHandler(pools)
+  const send = (key: string, bytes: number) => {
+    const { session } = new FakeClient(handler)
+    const frame = bytesOf([commands.set(key, Buffer.alloc(bytes))])
+    for (let at = 0; at < frame.length; at += 65_536) session.receive(frame.slice(at, at + 65_536))
+  }
+  const executedAt = async (bytes: number) => {
+    pools.setUnreplicatedBytes(bytes)
+    await nextIteration()
+    return [...sums.keys()]
+  }
+  const slow = new FakeClient(handler)
+  slow.session.receive(bytesOf([commands.set('slow', Buffer.alloc(large))]).slice(0, 500_000))
+  const limit = 32 * 2 ** 20
+  pools.setUnreplicatedBytes(limit + 4 * large)
+  for (const key of ['a', 'b', 'c']) send(key, large)
+  send('small', 1)
+  for (let ticks = 0; ticks < 20; ticks++) pools.tick()
+  t.notOk(slow.isDestroyed, 'a slow upload is not blamed for the wait')
+  t.strictSame(await executedAt(limit + 5 * large), ['small'])
+  t.strictSame(await executedAt(limit + 3 * large), ['small', 'a'])
+  t.strictSame(await executedAt(limit), ['small', 'a', 'b', 'c'])
+})
+
 test('a large command waits for a buffer that others hold, and small commands do not', async (t) => {
   const pools = new BufferPools(0)
   const { handler, sums } = fakeHandler(pools)

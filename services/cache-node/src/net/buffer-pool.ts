@@ -63,6 +63,7 @@ export class BufferPool {
   /** The borrowed buffers, by offset. */
   readonly #loans = new Map<number, Loan>()
   #borrowedBytes = 0
+  #credit = Number.POSITIVE_INFINITY
   /** The wait queue, with the newest user last. */
   readonly #waiting: PoolWaiter[] = []
 
@@ -88,19 +89,39 @@ export class BufferPool {
     return this.#waiting.length
   }
 
+  /** The bytes that `take` may still hand out. Users wait while it is not positive. Default: infinite. */
+  get credit(): number {
+    return this.#credit
+  }
+
+  set credit(bytes: number) {
+    const wasUsedUp = this.#credit <= 0
+    this.#credit = bytes
+    if (!wasUsedUp || bytes <= 0) return
+    // Notify the oldest first, because these users have not stalled, and new arrivals would otherwise starve them.
+    let left = Math.min(bytes, this.bytes)
+    for (const waiter of [...this.#waiting]) {
+      waiter.user.onAvailable()
+      left -= waiter.bytes
+      if (left <= 0) break
+    }
+    this.#notifyNewest()
+  }
+
   /**
    * Borrows a buffer of the given size, which must be at least 1. If none is free, it returns undefined and queues the
    * user, whose `onAvailable` is called when it should retry.
    */
   take(bytes: number, user: PoolUser): Uint8Array | undefined {
     this.#check(bytes)
-    const range = this.#rangeOf(bytes)
+    const range = this.#credit > 0 ? this.#rangeOf(bytes) : undefined
     if (range === undefined) {
       const waiting = this.#waiting.find((each) => each.user === user)
       if (waiting === undefined) this.#waiting.push({ user, bytes })
       else waiting.bytes = bytes
       return undefined
     }
+    this.#credit -= bytes
     const piece = this.#allocate(range, bytes, user)
     this.leave(user)
     return piece
@@ -149,7 +170,7 @@ export class BufferPool {
     const loan = [...this.#loans.values()]
     const idleTicksMax = Math.max(idleTicksMin, (this.#idleTicksMax * loan.length) / (loan.length + this.waiting))
     for (const each of loan) {
-      if (++each.idleTicks > idleTicksMax && this.waiting > 0) each.user.evicted()
+      if (++each.idleTicks > idleTicksMax && this.waiting > 0 && this.#credit > 0) each.user.evicted()
     }
   }
 
@@ -188,7 +209,7 @@ export class BufferPool {
 
   #notifyNewest(): void {
     const newest = this.#waiting.at(-1)
-    if (newest === undefined || this.#rangeOf(newest.bytes) === undefined) return
+    if (newest === undefined || this.#credit <= 0 || this.#rangeOf(newest.bytes) === undefined) return
     const leavesReserve = this.#borrowedBytes + newest.bytes <= this.bytes - this.#spareBytes
     if (leavesReserve || this.#borrowedBytes === 0) newest.user.onAvailable()
   }

@@ -7,7 +7,7 @@
  * that are not reading their replies.
  */
 import { type FrameRoom, frameOverheadBytesMax, highestLimits, type WriterMemory } from '@ringhold/sdk/protocol'
-import { free } from '../runtime/tuning/free.ts'
+import { allocateManual, free } from '../runtime/tuning/free.ts'
 import { BufferPool, type PoolUser } from './buffer-pool.ts'
 
 /**
@@ -38,6 +38,12 @@ const spareShare = 1 / 4
  */
 export const tickEveryMs = 125
 const idleTicksMax = 8
+/**
+ * The most bytes of writes that may wait for replicas before large commands are slowed down. A node with less than
+ * 1 GiB for entries allows 1/32 of that memory, and at least the minimum.
+ */
+const unreplicatedBytesMax = 33_554_432
+const unreplicatedBytesMin = 2_097_152
 
 export class BufferPools {
   readonly commands: BufferPool
@@ -45,6 +51,8 @@ export class BufferPools {
   /** Bytes of replies that are allocated outside the pool. `unpooledBytesMax` is the soft limit for them. */
   unpooledBytes = 0
   readonly unpooledBytesMax: number
+  readonly #unreplicatedBytesMax: number
+  #unreplicatedBytes = 0
 
   /** Sizes both pools in proportion to `memoryBytes`, the node's memory for entries. */
   constructor(memoryBytes: number) {
@@ -52,6 +60,23 @@ export class BufferPools {
     this.commands = poolOf(bytes, commandBytesMin)
     this.replies = poolOf(bytes, replyBytesMin)
     this.unpooledBytesMax = Math.max(unpooledBytesMin, bytes)
+    this.#unreplicatedBytesMax = Math.min(unreplicatedBytesMax, Math.max(unreplicatedBytesMin, memoryBytes / 32))
+  }
+
+  /**
+   * Applies backpressure to large commands, given the size of the writes that wait for replicas. Above the limit, the
+   * pool admits half as many bytes as the replicas confirm. It does not stop altogether, because writes from other nodes
+   * and from Redis clients could then keep it closed.
+   */
+  setUnreplicatedBytes(bytes: number): void {
+    const { commands } = this
+    const before = this.#unreplicatedBytes
+    const limit = this.#unreplicatedBytesMax
+    this.#unreplicatedBytes = bytes
+    if (bytes <= limit && before <= limit) return
+    if (bytes <= limit) commands.credit = Number.POSITIVE_INFINITY
+    else if (before <= limit) commands.credit = 0
+    else if (bytes < before) commands.credit = Math.min(limit, commands.credit + (before - bytes) / 2)
   }
 
   /** Closes stalled connections that hold a buffer while others wait for one. Call it every `tickEveryMs`. */
@@ -122,7 +147,7 @@ export class ReplyBuffers implements WriterMemory {
     const pools = this.#pools
     const borrowed = pools.replies.takeNow(Math.max(bytes, replyStepBytes), this.#user)
     if (borrowed !== undefined) return borrowed
-    const unpooled = new Uint8Array(Math.min(2 ** Math.ceil(Math.log2(bytes)), bytes + replyStepBytes))
+    const unpooled = allocateManual(Math.min(2 ** Math.ceil(Math.log2(bytes)), bytes + replyStepBytes))
     pools.unpooledBytes += unpooled.length
     return unpooled
   }

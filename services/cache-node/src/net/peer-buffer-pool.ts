@@ -10,7 +10,7 @@
  */
 import type { FrameRoom, WriterMemory } from '@ringhold/sdk/protocol'
 import type { RecordMemory } from '../replication/commands/replica-logs.ts'
-import { free } from '../runtime/tuning/free.ts'
+import { allocateManual, free } from '../runtime/tuning/free.ts'
 import { BufferPool, type PoolUser } from './buffer-pool.ts'
 
 /** The smallest buffer that a frame writer borrows. */
@@ -34,7 +34,7 @@ export class PeerBufferPool implements FrameRoom, RecordMemory {
   }
   readonly #pool: BufferPool
   /** Borrowed buffers that were allocated outside the pool because it was full. */
-  readonly #unpooled = new Set<ArrayBufferLike>()
+  readonly #unpooled = new Set<Uint8Array>()
   #unpooledBytes = 0
 
   /** Sizes the pool in proportion to `memoryBytes`, the node's memory for entries. */
@@ -57,8 +57,8 @@ export class PeerBufferPool implements FrameRoom, RecordMemory {
   take(bytes: number): Uint8Array {
     const piece = this.#pool.takeNow(bytes, user)
     if (piece !== undefined) return piece
-    const unpooled = new Uint8Array(bytes)
-    this.#unpooled.add(unpooled.buffer)
+    const unpooled = allocateManual(bytes)
+    this.#unpooled.add(unpooled)
     this.#unpooledBytes += bytes
     return unpooled
   }
@@ -66,8 +66,8 @@ export class PeerBufferPool implements FrameRoom, RecordMemory {
   /** Returns a borrowed buffer to the pool, or frees it if it was allocated separately. */
   give(bytes: Uint8Array): void {
     if (this.#pool.owns(bytes)) this.#pool.give(bytes)
-    else if (this.#unpooled.delete(bytes.buffer)) {
-      this.#unpooledBytes -= bytes.buffer.byteLength
+    else if (this.#unpooled.delete(bytes)) {
+      this.#unpooledBytes -= bytes.length
       free(bytes)
     } else throw new TypeError('the buffer is not currently borrowed from this pool')
   }

@@ -55,8 +55,13 @@ export interface ConnectionOptions {
   readonly closed: () => void
 }
 
-/** The socket's high-water mark. While more than this many bytes are waiting to be sent, no more are written to it. */
+/** The socket's high-water mark. While more than this many bytes are waiting to be sent, small output is held back. */
 export const unreadBytesMax = 1_048_576
+/**
+ * Output of this size is queued in the socket at once, even above the high-water mark. The write buffer would otherwise
+ * keep growing, and copy its contents each time.
+ */
+const largeOutputBytes = 262_144
 
 export class Connection {
   /** The number of socket reads so far, which shows whether the peer is still sending. */
@@ -95,6 +100,11 @@ export class Connection {
 
   get isClosed(): boolean {
     return this.#socket.destroyed
+  }
+
+  /** The bytes that are queued in the socket. */
+  get unsentBytes(): number {
+    return this.#socket.writableLength
   }
 
   /** Whether received messages may be waiting, because handling is paused for backpressure or for other connections. */
@@ -149,6 +159,7 @@ export class Connection {
 
   /** Schedules a flush for the end of the current callback, so that all its writes are sent together. */
   flushSoon(): void {
+    if (this.#options.writer.length >= largeOutputBytes) this.flush()
     if (this.#isFlushing) return
     this.#isFlushing = true
     if (!this.#isWorking) process.nextTick(this.#flushDue)
@@ -160,11 +171,11 @@ export class Connection {
     this.flush()
   }
 
-  /** Writes the buffered output to the socket now. Under backpressure, the output is sent when the socket drains. */
+  /** Writes the buffered output to the socket now. Under backpressure, small output is sent when the socket drains. */
   flush(): void {
     const { writer, pool, sent } = this.#options
     const socket = this.#socket
-    if (writer.length === 0 || this.#isBehind || !socket.writable) return
+    if (writer.length === 0 || (this.#isBehind && writer.length < largeOutputBytes) || !socket.writable) return
     if (writer.isLent) {
       const { bytes, buffer } = writer.handOver()
       this.#write(bytes, () => pool.give(buffer))

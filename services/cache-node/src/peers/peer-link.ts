@@ -238,7 +238,8 @@ export class PeerLink<Request, Reply> {
 
   #mayTakeMore(): boolean {
     const { queueBytesMax = 67_108_864 } = this.#options
-    return !this.#isClosed && this.#writer.length < queueBytesMax && this.#pending.size < inFlightMax
+    const queuedBytes = this.#writer.length + (this.#connection?.unsentBytes ?? 0)
+    return !this.#isClosed && queuedBytes < queueBytesMax && this.#pending.size < inFlightMax
   }
 
   #closeConnection(): void {

@@ -12,6 +12,7 @@ import { isGone, type View } from '@ringhold/sdk/membership'
 import type { Limits } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
+import type { BufferPools } from '../net/buffer-pools.ts'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import type { ReplicationEffect } from '../replication/context.ts'
 import type { Moment, ReplicationEngine, ViewChange } from '../replication/engine.ts'
@@ -32,6 +33,8 @@ import {
 } from './replication-protocol.ts'
 
 export interface ReplicatorOptions {
+  /** The buffer pools for clients, which apply backpressure while replication is behind. Default: none. */
+  readonly pools?: Pick<BufferPools, 'setUnreplicatedBytes'>
   readonly self: string
   readonly fleet: string
   readonly limits: Limits
@@ -111,6 +114,7 @@ export class Replicator {
 
   /** Sends the replication engine's pending messages in one batch at the end of this event-loop iteration. */
   performSoon(): void {
+    this.#reportBacklog()
     if (this.#isScheduled) return
     this.#isScheduled = true
     setImmediate(this.#performScheduled)
@@ -126,6 +130,7 @@ export class Replicator {
    * event-loop iterations then travel together, and wake the replica only once.
    */
   performLater(): void {
+    this.#reportBacklog()
     this.#batchTimer ??= setTimeout(() => {
       this.#batchTimer = undefined
       this.#perform(this.#options.engine.takeEffects())
@@ -220,7 +225,12 @@ export class Replicator {
     } finally {
       this.#effects = undefined
     }
+    this.#reportBacklog()
     this.#tickLater()
+  }
+
+  #reportBacklog(): void {
+    this.#options.pools?.setUnreplicatedBytes(this.#options.engine.unreplicatedBytes)
   }
 
   #performOne(effect: ReplicationEffect): void {

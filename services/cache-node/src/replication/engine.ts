@@ -211,6 +211,11 @@ export class ReplicationEngine {
     })
   }
 
+  /** The size of the writes that wait for replicas, counted once per replica. */
+  get unreplicatedBytes(): number {
+    return this.#replicas.unreplicatedBytes
+  }
+
   /** The subscriptions to changes of the keys that this node coordinates. */
   get watches(): Watches {
     return this.#watches

@@ -13,6 +13,7 @@ import { checkArity, commandOf } from './commands/table.ts'
 import { abort, enqueue } from './commands/transactions.ts'
 import type { Backend } from './execution/backend.ts'
 import { errorReplyOf, type Work } from './execution/steps.ts'
+import { RequestBuffers } from './request-buffers.ts'
 import { CommandError, HttpRequestError } from './wire/errors.ts'
 import type { Protocol } from './wire/reply.ts'
 import type { Request } from './wire/request.ts'
@@ -29,6 +30,7 @@ export class Client implements ClientState {
   readonly facts: ClientState['facts']
   readonly unreadiness: ClientState['unreadiness']
   readonly listingMemory: ClientState['listingMemory']
+  readonly buffers = new RequestBuffers()
   cache = databases[0] as string
   libraryName = ''
   libraryVersion = ''

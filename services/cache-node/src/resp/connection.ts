@@ -13,7 +13,6 @@ import { acceptBurst } from '../net/accept-burst.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
 import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
-import { free } from '../runtime/tuning/free.ts'
 import { outputBytesMax, SocketTransport } from '../session/command-stream.ts'
 import { Access } from './access.ts'
 import { Client } from './client.ts'
@@ -30,7 +29,7 @@ import type { Refusals } from './refusals.ts'
 import { abortSocket } from './tls.ts'
 import { type CommandError, HttpRequestError, ProtocolError } from './wire/errors.ts'
 import { RequestParser } from './wire/parser.ts'
-import type { Request } from './wire/request.ts'
+import { largeRequestBytes, type Request } from './wire/request.ts'
 
 /**
  * How much input a connection buffers while its client does not read replies. Many clients send a whole pipeline before
@@ -43,8 +42,6 @@ export const inFlightBytesMax = 4_194_304
 const bufferedBytes = 65_536
 /** How many commands, or keys of a multi-key command, a connection starts between checks of its time slice. */
 const partsBetweenChecks = 32
-/** From this request size on, the time slice is checked after every key, because a long key takes milliseconds. */
-const largeRequestBytes = 16_384
 
 /** The most reads with which `readToEnd` looks for a disconnect. A client that keeps sending counts as connected. */
 const readsToEndMax = 16
@@ -110,8 +107,6 @@ export class Connection implements Caller, InputHolder, Watched {
   readonly #slice: TimeSlice
   /** The steps and replies of the current request that have not been added to the pipeline yet. */
   #parts: Iterator<Part> | undefined
-  /** The buffers of very large requests. Each is freed once the input up to position `end` has been answered. */
-  readonly #transient: { readonly bytes: Uint8Array; end: number }[] = []
   /** The request that waits for the rate limit. */
   #throttled: Request | undefined
   /** The bytes held for a `KEYS` or `SCAN` reply. `#wanted` is a pending request for a larger total. */
@@ -360,9 +355,11 @@ export class Connection implements Caller, InputHolder, Watched {
     this.#presence.observe(pipeline.now, !this.#isPaused && !this.hasGone)
     pipeline.advance()
     for (let parts = 1; (pipeline.hasCapacity() && this.#addPart()) || pipeline.advance(); parts++) {
+      // The time slice is checked after every key of a large request, because a long key takes milliseconds.
       const isLarge = this.#isMidRequest || this.#parsedBytes - this.#position >= largeRequestBytes
       // A shortened time slice is checked after every command or key, because a few slow ones can use it up.
-      if (parts % partsBetweenChecks !== 0 && !isLarge && !loop.isCrowded) continue
+      if (parts % partsBetweenChecks !== 0 && !isLarge && !loop.isCrowded && !pipeline.hasOperated) continue
+      pipeline.hasOperated = false
       this.#isSliceExhausted = this.#slice.isExhausted(pipeline.now)
       if (this.#isSliceExhausted) break
       pipeline.now = now()
@@ -400,20 +397,19 @@ export class Connection implements Caller, InputHolder, Watched {
       if (this.#throttled === undefined) {
         this.#shared.counters.commands++
         client.record.commands++
+        if (request.isTransient) client.buffers.add(request.bytes)
       }
       const { transaction } = client
       const work = client.dispatch(request)
       this.#throttled = work === undefined ? request : undefined
       if (work === undefined) return false
       this.#parsedBytes += request.memoryBytes
-      if (request.isTransient) this.#transient.push({ bytes: request.bytes, end: Number.POSITIVE_INFINITY })
       // When a transaction ends, start counting the memory of its queued commands as in flight.
       if (transaction !== undefined && transaction !== client.transaction) {
         this.#parsedBytes += transaction.memoryBytes
         this.#execEnd = this.#parsedBytes
       }
-      if (this.#transient.length > 0 && client.transaction?.calls === undefined)
-        for (const each of this.#transient) each.end = Math.min(each.end, this.#parsedBytes)
+      if (client.transaction?.calls === undefined) client.buffers.neededUntil(this.#parsedBytes)
       if (work instanceof Sequence) this.#parts = work.parts
       else pipeline.add(work, this.#position)
     } catch (error) {
@@ -435,15 +431,6 @@ export class Connection implements Caller, InputHolder, Watched {
     const queuedBytes = transaction === undefined || transaction.isAborted ? 0 : transaction.memoryBytes
     const inFlightBytes = this.#parsedBytes - (this.#pipeline.first?.position ?? this.#position)
     return this.#parser.memoryBytes + (this.#throttled?.memoryBytes ?? 0) + queuedBytes + inFlightBytes
-  }
-
-  /** Frees the buffers of very large requests that have been answered, without waiting for garbage collection. */
-  #freeAnswered(): void {
-    const position = this.#pipeline.first?.position ?? this.#position
-    for (let [oldest] = this.#transient; oldest !== undefined && oldest.end <= position; [oldest] = this.#transient) {
-      free(oldest.bytes)
-      this.#transient.shift()
-    }
   }
 
   #growListing(bytes: number): Promise<void> {
@@ -477,7 +464,7 @@ export class Connection implements Caller, InputHolder, Watched {
     else if (isIdle && (this.#client.isQuitting || (this.#hasInputEnded && this.#needsInput))) this.#end()
     else {
       this.#updatePosition()
-      if (this.#transient.length > 0) this.#freeAnswered()
+      this.#client.buffers.freeUpTo(first?.position ?? this.#position)
       this.#grantListing()
       this.#setPaused(!this.#mayRead(isIdle && this.#throttled === undefined, isOutputFull))
       if (this.#isLeaving && isIdle && this.#needsInput) this.#quitIfSilent()
@@ -565,7 +552,7 @@ export class Connection implements Caller, InputHolder, Watched {
     this.#wanted?.grant()
     this.#wanted = undefined
     this.#parser.clear()
-    if (this.#pipeline.first === undefined) for (const { bytes } of this.#transient.splice(0)) free(bytes)
+    this.#client.buffers.close(this.#pipeline.first === undefined ? 'unused' : 'in-use')
     this.#pipeline.close()
     this.#output.close()
     this.#shared.budget.stopWaiting(this)

@@ -72,6 +72,8 @@ export interface ByteStoreOptions {
   readonly now: number
   /** The fraction of `bytesMax` that is reserved for each named cache. Default: no reservations. */
   readonly shares?: ReadonlyMap<string, number> | undefined
+  /** Called with the size of each value that the store copies into new memory. */
+  readonly onAllocate?: (bytes: number) => void
   /**
    * For tests: the size of a segment, a power of two from 4,096. With it, `bytesMax` may be as small as 128 KiB, so
    * that a short run reaches the limits of the store. Default: 256 KiB, or 1 MiB from a `bytesMax` of 1 GiB.
@@ -108,12 +110,12 @@ export class ByteStore implements ReplicatedStore {
   readonly #reader: StoreReader
   readonly #writer: StoreWriter
 
-  constructor({ bytesMax, secret, now, shares = new Map(), segmentBytes, budgets }: ByteStoreOptions) {
+  constructor({ bytesMax, secret, now, shares = new Map(), onAllocate, segmentBytes, budgets }: ByteStoreOptions) {
     const least = segmentBytes === undefined ? bytesMaxMin : testBytesMaxMin
     if (!(bytesMax >= least)) throw new TypeError(`bytesMax must be at least ${least}, not ${bytesMax}`)
     this.#engine = new StoreEngine({ bytesMax, secret, now, segmentBytes, budgets })
     this.floors = this.#engine.floors
-    this.#reader = new StoreReader(this.#engine)
+    this.#reader = new StoreReader(this.#engine, onAllocate)
     this.#writer = new StoreWriter(this.#engine)
     this.setShares(shares)
   }

@@ -13,14 +13,16 @@ const sharedBytes = 65_536
 
 export class StoreReader {
   readonly #engine: StoreEngine
+  readonly #onAllocate: ((bytes: number) => void) | undefined
   #shared = new ArrayBuffer(sharedBytes)
   #sharedUsed = 0
   readonly #head = new EntryHeader()
   /** The reason why the last call of `#access` missed. */
   #absence: AbsenceReason = 'never'
 
-  constructor(engine: StoreEngine) {
+  constructor(engine: StoreEngine, onAllocate?: (bytes: number) => void) {
     this.#engine = engine
+    this.#onAllocate = onAllocate
   }
 
   read(location: KeyLocation): Entry | undefined {
@@ -181,6 +183,7 @@ export class StoreReader {
   }
 
   #allocate(length: number): Uint8Array {
+    this.#onAllocate?.(length)
     if (length > sharedValueBytesMax) return new Uint8Array(length)
     if (this.#sharedUsed + length > sharedBytes) {
       this.#shared = new ArrayBuffer(sharedBytes)

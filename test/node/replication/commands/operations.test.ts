@@ -57,6 +57,35 @@ test('operations on a value that is too large for group commit take one round tr
   )
 })
 
+test('updates of large values beyond their memory limit wait in order, and those of small values do not', async (t) => {
+  const { net, groups, a, b } = fleet()
+  const keys = Array.from({ length: 6 }, (_, nth) => net.keyOf('a', ['a', 'b'], nth))
+  const [counter, ...large] = keys as [string, ...string[]]
+  const on = (key: string, ...command: RedisCommand) =>
+    a.execute(operationOf({ cache: 'default', key: Buffer.from(key) }, [command]))
+  const bytes = Math.ceil(settings.modifiedBytesMax / 3)
+  for (const key of keys) on(key, 'SET', key === counter ? '1' : 'x'.repeat(bytes))
+  net.run(10)
+  groups()
+  net.fate = () => 10
+  const first = large.map((key) => on(key, 'APPEND', '1'))
+  const second = large.map((key) => on(key, 'APPEND', '2'))
+  t.equal(groups().length, 3)
+  on(counter, 'INCR')
+  t.equal(groups().length, 1, 'the counter is replicated at once')
+  net.run(45)
+  t.strictSame(first.map(replyOf), new Array(5).fill(bytes + 1), 'the keys that waited come before second updates')
+  net.run(100)
+  t.strictSame(second.map(replyOf), new Array(5).fill(bytes + 2))
+  for (const key of large) t.equal(b.storedValue(key)?.slice(-3), 'x12')
+  net.fate = () => 10 * settings.replicaTimeoutMs
+  const unreplicated = large.map((key) => on(key, 'APPEND', '3'))
+  t.ok(a.engine.unreplicatedBytes > settings.modifiedBytesMax)
+  net.run(1.5 * settings.replicaTimeoutMs)
+  t.strictSame(unreplicated.map(replyOf), new Array(5).fill(bytes + 3), 'a silent replica costs one timeout')
+  t.equal(a.engine.unreplicatedBytes, 0)
+})
+
 test('an operation that writes nothing does not answer from a value that is still in flight', async (t) => {
   const { net, operation, a } = fleet()
   net.fate = () => 10

@@ -48,7 +48,8 @@ test('commands on one key beyond the limits of an operation run in parts, each e
   const run = async (...commands: Words[]): Promise<[writes: number, last: Value | undefined]> => {
     results.length = 0
     const replies = await exec(...commands)
-    return [results.filter(({ outcome }) => 'version' in outcome && outcome.version).length, replies.at(-1)]
+    // A write that a busy machine delays fails its guard once, which has a version too but writes nothing.
+    return [results.filter(({ outcome }) => outcome.type === 'hit' && outcome.version).length, replies.at(-1)]
   }
   const increments = times(operationCommandsMax, () => 'INCR many')
   t.strictSame(await run(...increments), [1, operationCommandsMax])

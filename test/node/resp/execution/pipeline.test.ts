@@ -1,7 +1,8 @@
 import tap, { test } from 'tap'
 import { orderedCommandsMax } from '#node/resp/commands/exec.js'
 import { defaultRespTimeouts } from '#node/resp/connection.js'
-import { stepsMax } from '#node/resp/execution/pipeline.js'
+import { sentBytesMax, stepsMax } from '#node/resp/execution/pipeline.js'
+import { manualBytes } from '#node/runtime/tuning/free.js'
 import type { CommandView } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../../integration/in-process-fleet.ts'
@@ -55,4 +56,56 @@ test('after a large value, writes and misses restore the concurrency of a pipeli
     port.release()
     await replies
   }
+})
+
+test('a large MSET or MULTI sends only a few of its values at a time', async (t) => {
+  const port = new Interceptor(t, node)
+  const pairs = Array.from({ length: 40 }, (_, at) => [`k${at}`, `${at}`.padEnd(sentBytesMax / 4, 'x')])
+  const transaction = (...options: string[]) => [
+    ['MULTI'],
+    ...pairs.map((pair) => ['SET', ...pair, ...options]),
+    ['EXEC'],
+  ]
+  for (const commands of [[['MSET', ...pairs.flat()]], transaction(), transaction('NX')]) {
+    await redis.one('FLUSHDB')
+    port.rule = () => 'hold'
+    const replies = new RedisClient(t, node.respPort).all(...commands)
+    for (let round = 0; round < 10; round++) {
+      await port.held(4)
+      await redis.one('PING')
+      t.equal((await port.held()).length, 4)
+      port.release()
+    }
+    await replies
+    port.rule = undefined
+    t.ok((await redis.all(...pairs.map(([key]) => `GET ${key}`))).every((value, at) => value === pairs[at]?.[1]))
+  }
+})
+
+test('the buffers of large requests and transactions are released however they end', async (t) => {
+  const port = new Interceptor(t, node)
+  const before = manualBytes()
+  const released = () => until(() => manualBytes() <= before, 'the buffers are released')
+  const value = 'x'.repeat(100_000)
+  const queued = ['MULTI', ['ECHO', value], ...sets(3_000), ['SET', 'last', value]]
+  for (const ending of [['EXEC'], ['DISCARD'], ['RESET'], ['UNKNOWN', ['ECHO', value]], ['QUIT'], []]) {
+    const client = new RedisClient(t, node.respPort)
+    await client.all(...queued)
+    t.ok(manualBytes() > before + 2 * value.length)
+    if (ending.length > 0) await client.all(...ending)
+    else client.socket.resetAndDestroy()
+    await released()
+  }
+  t.ok((await redis.one('GET last')) === value)
+  let held: CommandView | undefined
+  port.rule = (_, command) => {
+    held = command
+    return 'hold'
+  }
+  const client = new RedisClient(t, node.respPort)
+  void client.one(['SET', 'held', value])
+  await port.held()
+  client.socket.resetAndDestroy()
+  await released()
+  t.equal(held?.value.length, value.length, 'a command in flight keeps its value after its connection has closed')
 })

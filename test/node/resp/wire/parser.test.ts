@@ -2,7 +2,8 @@ import fc from 'fast-check'
 import { test } from 'tap'
 import { HttpRequestError, ProtocolError } from '#node/resp/wire/errors.js'
 import { argumentsMax, inlineBytesMax, RequestParser, requestBytesMax } from '#node/resp/wire/parser.js'
-import type { Request } from '#node/resp/wire/request.js'
+import { largeRequestBytes, type Request } from '#node/resp/wire/request.js'
+import { free, manualBytes } from '#node/runtime/tuning/free.js'
 import { holds } from '../../../property.ts'
 import { encoded } from '../redis-client.ts'
 
@@ -98,4 +99,26 @@ test('the parser allocates memory for the bytes that have arrived, not for a dec
     parser.next(true)
   }
   t.ok(process.memoryUsage().arrayBuffers - before < 1_000_000)
+})
+
+test('a large request has a buffer of its own, which can be freed without harming its neighbours', async (t) => {
+  const lengths = fc.array(fc.constantFrom(1, 3_000, largeRequestBytes, 70_000, 300_000, 2_500_000), { maxLength: 6 })
+  const isIntact = (all: number[], chunkBytes: number) => {
+    const values = all.map((length, at) => String(at).repeat(length))
+    const input = Buffer.from(values.map((value) => encoded([value])).join(''))
+    const before = manualBytes()
+    const parser = new RequestParser()
+    const kept: (Request | string)[] = []
+    for (let at = 0; at < input.length; at += chunkBytes) {
+      parser.feed(input.subarray(at, at + chunkBytes))
+      for (let next = parser.next(true); next; next = parser.next(true)) {
+        if (next.isTransient !== next.lengthOf(0) >= largeRequestBytes) return false
+        kept.push(next.isTransient ? wordsOf(next).join() : next)
+        if (next.isTransient) free(next.bytes)
+      }
+    }
+    const texts = kept.map((each) => (typeof each === 'string' ? each : wordsOf(each).join()))
+    return texts.join() === values.join() && manualBytes() === before
+  }
+  holds(t, 'mixed sizes', fc.property(lengths, fc.integer({ min: 1_000, max: 65_536 }), isIntact), 60, { seed: 139 })
 })

@@ -16,6 +16,8 @@ export interface DerivedWrite {
   readonly entry: Omit<Entry, 'version'> | undefined
   /** Whether the deduplication table saves the reply, to answer retries. */
   readonly isReplySaved: boolean
+  /** The size of the reply, if it can be large and is not the new entry's value. */
+  readonly returnedBytes?: number
   readonly outcome: (version: Version, copies: number) => Outcome
 }
 
@@ -65,7 +67,13 @@ export function derive(command: CommandView, stored: Entry | undefined, now: num
   const hit =
     (ttlMs: number | undefined): DerivedWrite['outcome'] =>
     (version, copies) => ({ type: 'hit', value, contentType, version, ttlMs, ...(reportsCopies && { copies }) })
-  if (command.type === 'take') return { entry: undefined, isReplySaved: true, outcome: hit(ttlMsLeft(expiresAt, now)) }
+  if (command.type === 'take')
+    return {
+      entry: undefined,
+      isReplySaved: true,
+      returnedBytes: value.length,
+      outcome: hit(ttlMsLeft(expiresAt, now)),
+    }
   const { ttlMs } = command
   const entry = { value, contentType, expiresAt: ttlMs === undefined ? undefined : now + ttlMs, tags }
   if (command.type === 'touch')

@@ -9,7 +9,8 @@
  */
 import type { CommandView, Outcome, Version } from '@ringhold/sdk/protocol'
 import { absenceOf, freshOf } from '../../store/content-types.ts'
-import type { AbsenceReason, Entry, ReadTarget } from '../../store/store.ts'
+import { EntryHead } from '../../store/entry-head.ts'
+import type { AbsenceReason, Entry } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import { replyType } from '../dedup/saved-replies.ts'
 import type { OpenRounds } from '../invalidation/open-rounds.ts'
@@ -55,8 +56,6 @@ export type Operate = (program: Uint8Array, entry: OperationEntry | undefined, t
  * into one peer message. A retry of an operation with a larger reply reports an unknown outcome.
  */
 export const savedReplyBytesMax = 4_194_304
-
-const nowhere = new Uint8Array(0)
 
 export interface OperationsOptions {
   readonly context: ReplicationContext
@@ -111,6 +110,7 @@ export class Operations {
         tags: entry.tags,
       },
       isReplySaved: reply.length <= savedReplyBytesMax,
+      returnedBytes: reply.length,
       outcome: (version) => outcomeOf(reply, version),
     }
   }
@@ -148,29 +148,6 @@ export class Operations {
     if (type === 'get' && isDuplicate) return
     ofCache.total.hits += hits
     ofCache.addMisses(this.#absence, misses)
-  }
-}
-
-/** A read target that receives everything about an entry except its value. */
-class EntryHead implements ReadTarget {
-  readonly isWhole = true
-  readonly isPeek: boolean
-  target = nowhere
-  at = 0
-  length = 0
-  contentType = ''
-  version = 0
-  expiresAt: number | undefined = undefined
-  tags: Uint8Array | undefined = undefined
-  /** The entry's tags. The store sets `tags` only during `onFound`. */
-  foundTags: Uint8Array | undefined = undefined
-
-  constructor({ isPeek }: { readonly isPeek: boolean }) {
-    this.isPeek = isPeek
-  }
-
-  onFound(): void {
-    this.foundTags = this.tags
   }
 }
 

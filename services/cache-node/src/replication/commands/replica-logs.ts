@@ -86,6 +86,8 @@ export class ReplicaLogs {
   bytesSent = 0
   /** The number of requests sent to replicas so far. */
   requests = 0
+  /** The size of the requests that replicas have not answered yet. */
+  unreplicatedBytes = 0
 
   constructor({ context, rpc, peers, hints, memory }: ReplicasOptions) {
     this.#context = context
@@ -194,8 +196,11 @@ export class ReplicaLogs {
 
   #request(replica: Replica, records: Uint8Array, writes: readonly Write[]): void {
     this.requests++
+    const { length } = records
+    this.unreplicatedBytes += length
     const { now: sentAt, slowLog } = this.#context
     const onResult = (outcome: RpcResult) => {
+      this.unreplicatedBytes -= length
       slowLog.replicaReplied(replica.name, sentAt)
       this.#batchCompleted(replica, writes, outcome)
     }

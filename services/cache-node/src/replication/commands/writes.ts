@@ -40,6 +40,7 @@ import { GroupCommit } from './group-commit.ts'
 import { type Applied, conditionHolds, Write } from './in-flight-write.ts'
 import type { Counters } from './local-execution.ts'
 import { mapWithout } from './map-without.ts'
+import { ModifyBudget } from './modify-budget.ts'
 import type { Operations } from './operation.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 import type { PendingCommand } from './waiting.ts'
@@ -100,6 +101,7 @@ export class Writes {
    */
   #applied = new Map<number, Write>()
   readonly #groups: GroupCommit
+  readonly #budget: ModifyBudget
   #size = 0
   #readsWaitUntil = Number.NEGATIVE_INFINITY
 
@@ -111,11 +113,12 @@ export class Writes {
     this.#leases = options.leases
     this.#watches = options.watches
     this.#groups = new GroupCommit(options.replicas)
+    this.#budget = new ModifyBudget(options.context)
   }
 
   /**
-   * Returns whether a command must wait for an in-flight write to its key. A retried write may have to wait for its own
-   * first attempt.
+   * Returns whether a command must wait for an in-flight write to its key, or for memory (modify-budget.ts). A retried
+   * write may have to wait for its own first attempt.
    */
   mustWait(command: CommandView, isRetry: boolean): boolean {
     const isOrdered =
@@ -127,6 +130,7 @@ export class Writes {
     if (!isOrdered && this.#queues.size === 0) return false
     const slot = slotOf(command)
     if (!isRetry && this.#pendingEntry(command) !== undefined) return false
+    if (this.#budget.blocks(command)) return true
     return this.#queues.has(slot) || (isOrdered && (this.#inFlight[slot] as number) > 0)
   }
 
@@ -187,6 +191,8 @@ export class Writes {
     pending.done.waitsFor?.('replica', pending.command)
     if (isWrite || this.#unapplied[clientSlot] === 0) enqueue(this.#queues, slot, pending)
     else enqueue(this.#reads, clientSlot, pending)
+    // Without a write in flight, only the budget can resume this queue.
+    if (this.#inFlight[slot] === 0) this.#budget.wait(slot)
   }
 
   /**
@@ -361,6 +367,7 @@ export class Writes {
     const { slot, client } = write
     this.#size++
     write.isTracked = true
+    if (write.derived !== undefined) this.#budget.add(write)
     this.#inFlight[slot] = (this.#inFlight[slot] as number) + 1
     if (client !== 0) {
       const clientSlot = clientSlotOf(slot, client)
@@ -406,6 +413,12 @@ export class Writes {
     if (write.isGrouped) this.#groups.ended(write)
     this.#options.ownership.writeEnded(location.token)
     if (this.#inFlight[slot] === 0 && this.#applied.size > 0) this.#applied = mapWithout(this.#applied, slot)
+    // Resume the other keys first, so that a hot key cannot keep the budget to itself.
+    if (write.modifiedBytes > 0) for (const waiting of this.#budget.release(write)) this.#resumeQueue(waiting)
+    this.#resumeQueue(slot)
+  }
+
+  #resumeQueue(slot: number): void {
     const queue = this.#inFlight[slot] === 0 && this.#queues.size > 0 ? this.#queues.get(slot) : undefined
     if (queue === undefined) return
     this.#queues = mapWithout(this.#queues, slot)

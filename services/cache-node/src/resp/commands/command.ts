@@ -98,6 +98,8 @@ export interface ClientState {
   protocol: Protocol
   /** The commands that have been queued since `MULTI`, or undefined outside of it. */
   transaction: Transaction | undefined
+  /** Frees a buffer from `allocateManual` once the current request or transaction has been answered. */
+  readonly buffers: { add(bytes: Uint8Array): void }
   /** Whether the connection closes once the commands so far have been answered. */
   isQuitting: boolean
   readonly access: {

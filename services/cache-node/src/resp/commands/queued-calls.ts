@@ -3,13 +3,14 @@
  * several times their size.
  */
 import { FrameWriter } from '@ringhold/sdk/protocol'
+import { allocateManual } from '../../runtime/tuning/free.ts'
 import { readRequest, writeRequest } from '../wire/program.ts'
-import { Request } from '../wire/request.ts'
+import { largeRequestBytes, Request } from '../wire/request.ts'
 import { Call, type ClientState, type Command } from './command.ts'
 
-/** Requests below this size are packed into shared buffers, which grow to four times this size. */
-const largeBytes = 16_384
+/** The sizes of the first and of the largest shared buffer. */
 const firstBufferBytes = 256
+const lastBufferBytes = 65_536
 /** The heap memory of a queued command, apart from its arguments. */
 const overheadBytes = 32
 
@@ -20,7 +21,7 @@ export class QueuedCalls {
   /** For each command, either its request object or the shared buffer that it is packed into, at `#offsets[index]`. */
   readonly #requests: (Request | Uint8Array)[] = []
   readonly #offsets: number[] = []
-  #writer = new FrameWriter(0)
+  readonly #writer = new FrameWriter(0)
 
   constructor(client: ClientState) {
     this.#client = client
@@ -34,20 +35,26 @@ export class QueuedCalls {
   add({ command, cache, request }: Call): number {
     this.#commands.push(command)
     this.#caches.push(cache)
-    if (request.memoryBytes >= largeBytes) {
+    if (request.memoryBytes >= largeRequestBytes) {
       this.#requests.push(request)
       this.#offsets.push(0)
       return request.memoryBytes
     }
     let bytes = 4
     for (let index = 0; index < request.count; index++) bytes += 4 + request.lengthOf(index)
-    const capacity = this.#writer.buffer.length
-    if (this.#writer.length + bytes > capacity)
-      this.#writer = new FrameWriter(Math.max(bytes, firstBufferBytes, Math.min(2 * capacity, 4 * largeBytes)))
+    if (this.#writer.length + bytes > this.#writer.buffer.length) this.#addBuffer(bytes)
     this.#requests.push(this.#writer.buffer)
     this.#offsets.push(this.#writer.length)
     writeRequest(this.#writer, request)
     return bytes + overheadBytes
+  }
+
+  #addBuffer(bytes: number): void {
+    const writer = this.#writer
+    const size = Math.max(bytes, firstBufferBytes, Math.min(2 * writer.buffer.length, lastBufferBytes))
+    writer.buffer = allocateManual(size)
+    writer.length = 0
+    if (size >= largeRequestBytes) this.#client.buffers.add(writer.buffer)
   }
 
   commandAt(index: number): Command {
@@ -56,7 +63,8 @@ export class QueuedCalls {
 
   callAt(index: number): Call {
     const kept = this.#requests[index] as Request | Uint8Array
-    const request = kept instanceof Request ? kept : readRequest(kept, this.#offsets[index] as number)
+    const at = this.#offsets[index] as number
+    const request = kept instanceof Request ? kept : readRequest(kept, at, kept.length >= largeRequestBytes)
     return new Call(this.commandAt(index), request, this.#client, this.#caches[index] as string)
   }
 }

@@ -76,6 +76,7 @@ export class PlainWrite extends GuardedStep {
   constructor(command: CommandView) {
     super(command.token, true)
     this.command = command
+    this.sentBytes = command.value.length
   }
 
   start(): void {

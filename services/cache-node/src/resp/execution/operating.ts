@@ -38,6 +38,8 @@ const smallReplyBytes = 4_096
 const replyBytesPerCommand = 16
 /** Replies of more than this many bytes count against the node's limit for large replies. */
 const largeReplyBytes = 65_536
+/** A reply of more bytes may have taken long to compute, so the node serves other clients before computing it again. */
+const costlyReplyBytes = 524_288
 
 const overtaken = new CommandError(
   'ERR the command was not executed, because the client has closed the connection and the key was written since',
@@ -65,7 +67,6 @@ export class Operating extends GuardedStep {
   readonly #commands: KeyCommand[] = []
   #insertions: Insertion[] | undefined
   #inserted = 0
-  #bytes = 0
   #overwrites = false
   /** The number of commands answered so far. `#replies` holds those replies that are still unsent. */
   #answered = 0
@@ -90,12 +91,12 @@ export class Operating extends GuardedStep {
 
   hasCapacityFor({ memoryBytes }: Request): boolean {
     const { length } = this.#commands
-    return length === 0 || (length < operationCommandsMax && this.#bytes + memoryBytes <= operationBytesMax)
+    return length === 0 || (length < operationCommandsMax && this.sentBytes + memoryBytes <= operationBytesMax)
   }
 
   add(command: KeyCommand): void {
     this.#commands.push(command)
-    this.#bytes += commandBytes(command)
+    this.sentBytes += commandBytes(command)
     if (command.script !== undefined) this.#scriptFlags |= scriptFlags.hasScripts
     this.isWrite ||= command.effect !== 'reads'
     this.#overwrites ||= command.effect === 'overwrites'
@@ -109,7 +110,7 @@ export class Operating extends GuardedStep {
 
   /** Appends the command of `next` to this batch if both are small and have the same key. Returns whether it did. */
   merge(next: Operating): boolean {
-    const isSmall = this.#commands.length < mergedCommandsMax && this.#bytes + next.#bytes <= mergedBytesMax
+    const isSmall = this.#commands.length < mergedCommandsMax && this.sentBytes + next.sentBytes <= mergedBytesMax
     if (!isSmall || next.#commands.length > 1 || next.#insertions || next.stage !== this.stage) return false
     if (this.#key === undefined || !next.#key?.equals(this.#key)) return false
     for (const command of next.#commands) this.add(command)
@@ -201,7 +202,8 @@ export class Operating extends GuardedStep {
       this.host.expect(Math.min(result, largeReplyBytes))
     } else this.#scriptFlags |= result === Unexecuted.postponed ? scriptFlags.hasTurn : scriptFlags.hasSources
     // Request the retry asynchronously, because the pipeline would miss it while it is still inside `start()`.
-    queueMicrotask(() => this.#defer())
+    if (this.#neededBytes <= costlyReplyBytes) queueMicrotask(() => this.#defer())
+    else this.#deferLater()
   }
 
   protected lost(): void {

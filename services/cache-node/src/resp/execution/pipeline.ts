@@ -15,6 +15,11 @@ import { Barrier, DeferredReply, ListHeader, type Part, Step, type StepHost } fr
 
 /** The most unanswered steps of a connection. A step is typically one command, or one key of a multi-key command. */
 export const stepsMax = 256
+/**
+ * A connection starts no further step while its unfinished steps send this many bytes. Forwarding and replication copy
+ * those bytes, so a large `MSET` or `MULTI` would otherwise take several times its size.
+ */
+export const sentBytesMax = 1_048_576
 /** The most memory for replies that are complete but cannot be written yet, because an earlier reply is pending. */
 export const heldReplyBytesMax = 2_097_152
 /** Replaces `heldReplyBytesMax` while the node is short of memory for replies (see large-replies.ts). */
@@ -47,6 +52,8 @@ export class Pipeline implements StepHost {
   heldBytes = 0
   /** The size that the next values are expected to have. Fewer steps run at once if their values are large. */
   expectedBytes = 0
+  /** Set when an operation starts. Its request may be small, but on a large value it takes milliseconds. */
+  hasOperated = false
   readonly #onChange: () => void
   /** The unanswered steps, oldest first. */
   readonly #steps: Step[] = []
@@ -55,6 +62,7 @@ export class Pipeline implements StepHost {
   /** The number of steps that are blocked by earlier ones. `#writes` counts the unfinished writes. */
   #waiting = 0
   #writes = 0
+  #sentBytes = 0
   /** Whether a step has finished since the waiting steps were last checked. */
   #hasFinished = false
   /** Whether `add` or `advance` is running. `onChange` is not called during that time, because it is not needed. */
@@ -160,6 +168,7 @@ export class Pipeline implements StepHost {
       // Misses and writes lower the expectation too, or one large value would slow the connection down for good.
       if (step.token >= 0) this.expect(reply instanceof Uint8Array ? reply.length : 0)
       if (step.isWrite) this.#writes--
+      this.#sentBytes -= step.sentBytes
       if (stage !== undefined) stage.unfinished--
       this.#hasFinished = true
     }
@@ -170,6 +179,7 @@ export class Pipeline implements StepHost {
     const steps = this.#steps
     const { length } = steps
     if (length === 0) return false
+    if (this.#sentBytes + (this.#open?.sentBytes ?? 0) >= sentBytesMax) return true
     const isBlocked = steps[length - 1] instanceof Barrier || (steps[0] as Step).state === 'deferred'
     return (
       isBlocked || length >= stepsMax || Math.max(this.heldBytes, length * this.expectedBytes) >= this.#heldBytesLimit
@@ -201,7 +211,9 @@ export class Pipeline implements StepHost {
   #scheduleOpen(): void {
     const step = this.#open
     this.#open = undefined
-    if (step !== undefined) this.#schedule(step)
+    if (step === undefined) return
+    this.hasOperated = true
+    this.#schedule(step)
   }
 
   /** Starts the newest step unless it must wait. If it finishes at once and is first in the queue, writes its reply. */
@@ -209,6 +221,7 @@ export class Pipeline implements StepHost {
     const at = this.#steps.length - 1
     const mayStart = step.token >= 0 ? this.#mayStart(step, at) : at === 0 && step.state === 'deferred'
     if (step.isWrite) this.#writes++
+    this.#sentBytes += step.sentBytes
     if (mayStart) this.#start(step)
     else if (step.token >= 0) this.#waiting++
     if (step.state === 'done' && at === 0) this.#writeFirst()

@@ -46,6 +46,8 @@ export abstract class Step {
   /** The ring token of the step's key, or -1 if the step has no key. */
   readonly token: number
   isWrite: boolean
+  /** The size of the value or the arguments that the step sends to the key's owners. */
+  sentBytes = 0
   /** Collects the per-key replies of a command such as `DEL a b`. If set, this step sends no reply itself. */
   total: Total | undefined = undefined
   /** The header of the `MGET` array that this step's reply belongs to, if any. */

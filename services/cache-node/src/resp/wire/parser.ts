@@ -11,10 +11,10 @@
  * than one request, and one call parses little more than one block.
  */
 import { highestLimits } from '@ringhold/sdk/protocol'
-import { free } from '../../runtime/tuning/free.ts'
+import { allocateManual, free, leaveToCollector } from '../../runtime/tuning/free.ts'
 import { ProtocolError } from './errors.ts'
 import { parseInline } from './inline.ts'
-import { memoryOf, Request } from './request.ts'
+import { largeRequestBytes, memoryOf, Request } from './request.ts'
 
 /** The largest request. It fits the largest value, or an `MSET` of many smaller ones. */
 export const requestBytesMax = 16_777_216
@@ -60,7 +60,7 @@ export class RequestParser {
   #packed: Int32Array | undefined
   /** The number that `#readLength` parsed last. */
   #length = 0
-  /** Whether a returned request points into the buffer, which must then be left to the garbage collector. */
+  /** Whether a returned request points into the buffer, which the parser must then not free. */
   #isReferenced = false
   /** Whether the buffer ends in a partial request, so that parsing cannot continue without more input. */
   #isIncomplete = false
@@ -103,10 +103,10 @@ export class RequestParser {
     if (request === undefined) return this.#takeBlock()
     this.#start = this.#at
     const restBytes = this.#end - this.#start
-    // A huge buffer can be freed after the reply if only this request uses it. Any unread input is moved out below.
-    if (this.#bytes.length > hugeBufferBytes && restBytes < this.#bytes.length / 4)
-      request.isTransient = !this.#isReferenced
-    this.#isReferenced = true
+    if (!this.#isReferenced && request.bytes === this.#bytes) {
+      this.#isReferenced = true
+      if (!request.isTransient) leaveToCollector(this.#bytes)
+    }
     if (restBytes === 0) this.#dropBuffer()
     else if (this.#bytes.length > largeBufferBytes && restBytes < this.#bytes.length / 4) this.#move(2 * restBytes)
     return request
@@ -114,7 +114,6 @@ export class RequestParser {
 
   /** Discards all unread input. */
   clear(): void {
-    if (!this.#isReferenced) free(this.#bytes)
     for (const block of this.#backlog.splice(0)) free(block)
     this.#backlogBytes = 0
     this.#dropBuffer()
@@ -124,6 +123,7 @@ export class RequestParser {
   }
 
   #dropBuffer(): void {
+    if (!this.#isReferenced) free(this.#bytes)
     this.#bytes = nothing
     this.#start = 0
     this.#at = 0
@@ -144,7 +144,7 @@ export class RequestParser {
   #addToBacklog(chunk: Uint8Array): void {
     for (let from = 0; from < chunk.length; ) {
       const at = this.#backlogBytes % blockBytes
-      if (at === 0) this.#backlog.push(allocate(blockBytes))
+      if (at === 0) this.#backlog.push(allocateManual(blockBytes))
       const piece = chunk.subarray(from, from + blockBytes - at)
       this.#backlog.at(-1)?.set(piece, at)
       this.#backlogBytes += piece.length
@@ -165,7 +165,7 @@ export class RequestParser {
 
   /** Moves the unread part of the buffer to a new buffer of the given size. */
   #move(size: number): void {
-    const bytes = allocate(size)
+    const bytes = allocateManual(size)
     if (this.#end > this.#start) {
       bytes.set(this.#bytes.subarray(this.#start, this.#end))
       if (!this.#isReferenced) free(this.#bytes)
@@ -204,7 +204,18 @@ export class RequestParser {
     const all = this.#packed === undefined ? offsets : this.#packOffsets()
     this.#offsets = []
     this.#packed = undefined
-    return new Request(bytes, start, all)
+    return this.#at - start < largeRequestBytes ? new Request(bytes, start, all) : this.#largeRequest(all)
+  }
+
+  /** Returns the request that was just parsed in a buffer of its own, which can be freed after the reply. */
+  #largeRequest(offsets: ArrayLike<number>): Request {
+    const bytes = this.#bytes
+    // A huge request takes over the buffer instead of being copied. `next` then moves any unread input out of it.
+    if (bytes.length > hugeBufferBytes && !this.#isReferenced && this.#end - this.#at < bytes.length / 4)
+      return new Request(bytes, this.#start, offsets, true)
+    const own = allocateManual(this.#at - this.#start)
+    own.set(bytes.subarray(this.#start, this.#at))
+    return new Request(own, 0, offsets, true)
   }
 
   /** Empties `#offsets` into a typed array with all argument offsets of the current request, and returns that array. */
@@ -272,10 +283,4 @@ export class RequestParser {
     if (this.#at - start === inlineBytesMax) throw new ProtocolError('too big inline request')
     return this.#at === this.#end ? undefined : parseInline(bytes.subarray(start, this.#at++))
   }
-}
-
-/** Returns uninitialized memory as a plain Uint8Array, because creating a subarray of a Buffer is much slower. */
-function allocate(size: number): Uint8Array {
-  const { buffer, byteOffset } = Buffer.allocUnsafe(size)
-  return new Uint8Array(buffer, byteOffset, size)
 }

@@ -119,7 +119,7 @@ function writeArgument(writer: FrameWriter, request: Request, index: number): vo
 }
 
 /** Decodes the command that starts at an offset. Throws if it runs past the end of the bytes. */
-export function readRequest(bytes: Uint8Array, start: number): Request {
+export function readRequest(bytes: Uint8Array, start: number, isTransient = false): Request {
   const offsets: number[] = []
   let at = start + 4
   for (let left = u32At(bytes, start); left > 0; left--) {
@@ -128,7 +128,7 @@ export function readRequest(bytes: Uint8Array, start: number): Request {
     offsets.push(at + 4 - start, to - start)
     at = to
   }
-  return new Request(bytes, start, offsets)
+  return new Request(bytes, start, offsets, isTransient)
 }
 
 /** Decodes a batch of Redis commands on one key: first its settings, and then one command at a time. */

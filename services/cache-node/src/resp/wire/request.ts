@@ -1,6 +1,8 @@
 /** One parsed request: a command name and its arguments, as ranges of a buffer that is never overwritten. */
 import { parseInteger } from './integer.ts'
 
+/** From this size on, a request has a buffer of its own. */
+export const largeRequestBytes = 16_384
 /** The heap memory that a request and each of its arguments take in addition to their bytes. */
 const requestOverheadBytes = 192
 const argumentOverheadBytes = 16
@@ -20,12 +22,13 @@ export class Request {
    * Whether `bytes` is freed as soon as the request has been answered, because it is too large to leave to the garbage
    * collector.
    */
-  isTransient = false
+  readonly isTransient: boolean
   readonly #base: number
   readonly #offsets: ArrayLike<number>
 
   /** `offsets` has the start and the end of each argument, counted from `base`. */
-  constructor(bytes: Uint8Array, base: number, offsets: ArrayLike<number>) {
+  constructor(bytes: Uint8Array, base: number, offsets: ArrayLike<number>, isTransient = false) {
+    this.isTransient = isTransient
     this.bytes = bytes
     this.count = offsets.length >>> 1
     this.memoryBytes = memoryOf(offsets[offsets.length - 1] ?? 0, this.count)

@@ -23,12 +23,40 @@ const bytesPerItemMin = 2_048
 const { port1: closedPort } = new MessageChannel()
 closedPort.close()
 
+const manualBuffers = new WeakSet<ArrayBufferLike>()
+let manualTotal = 0
+
+/**
+ * Allocates uninitialized memory, which the caller must later pass to `free` or to `leaveToCollector`. Until then, it
+ * does not count as possible garbage (buffer-garbage.ts).
+ */
+export function allocateManual(size: number): Uint8Array {
+  const { buffer, byteOffset } = size < bytesMin ? Buffer.allocUnsafe(size) : Buffer.allocUnsafeSlow(size)
+  if (size >= bytesMin) {
+    manualBuffers.add(buffer)
+    manualTotal += size
+  }
+  // Use a plain Uint8Array, because creating a subarray of a Buffer is much slower.
+  return new Uint8Array(buffer, byteOffset, size)
+}
+
+/** Returns the total size of the large buffers from `allocateManual` that are still to be freed. */
+export function manualBytes(): number {
+  return manualTotal
+}
+
+/** Records that a buffer from `allocateManual` will not be freed after all, because its last user is not known. */
+export function leaveToCollector(bytes: Uint8Array): void {
+  if (bytes.length >= bytesMin && manualBuffers.delete(bytes.buffer)) manualTotal -= bytes.buffer.byteLength
+}
+
 /**
  * Frees the memory of a byte array immediately, if the array is large and spans its whole ArrayBuffer. A freed array
  * has length 0, so the caller must be its last user.
  */
 export function free({ byteLength, buffer }: Uint8Array): void {
   if (byteLength < bytesMin || byteLength !== buffer.byteLength || !(buffer instanceof ArrayBuffer)) return
+  if (manualBuffers.delete(buffer)) manualTotal -= byteLength
   closedPort.postMessage(undefined, [buffer])
 }
 

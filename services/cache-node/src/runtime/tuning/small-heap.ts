@@ -8,6 +8,7 @@
  * - Pretenuring is off. Otherwise V8 sees writes that wait for replicas as long-lived, and allocates all later writes
  *   in the old generation.
  * - Scavenges use one thread, because waking more threads takes longer than such a small collection.
+ * - A collection frees dead buffers before it returns, and buffer-garbage.ts can start one.
  * - The Maglev compiler is off. Its code takes 10 MiB, and hot functions still reach TurboFan.
  * - TurboFan starts earlier instead. A V8 that started with Maglev waits for 10,000 complete runs of a function, so code
  *   that runs once per message would stay unoptimized for minutes. Node 20 starts early enough, and lacks the flag.
@@ -26,4 +27,6 @@ if (isMainThread) {
   setFlagsFromString('--no-maglev')
   setFlagsFromString('--no-allocation-site-pretenuring')
   setFlagsFromString('--no-parallel-scavenge')
+  setFlagsFromString('--no-concurrent-array-buffer-sweeping')
+  setFlagsFromString('--expose-gc')
 }
