@@ -1,6 +1,15 @@
 /** The workloads of the memory benchmark: number of clients, calls in flight per client, transport and fleet size. */
 
-/** @typedef {{ name: string, clients: number, inFlight: number, transport: 'stream' | 'post' | 'rest', nodes: number }} Case */
+/**
+ * @typedef {object} Case
+ * @property {string} name
+ * @property {number} clients
+ * @property {number} nodes
+ * @property {number} [inFlight]
+ * @property {'stream' | 'post' | 'rest'} [transport]
+ * @property {string} [batch] The name of a workload in redis-client.js, for a case that uses the Redis port.
+ * @property {number} [allowanceMiB] What the documentation allows this load to add to the process size.
+ */
 
 /** @type {readonly Case[]} */
 export const cases = [
@@ -10,4 +19,16 @@ export const cases = [
   { name: '64 calls by POST', clients: 4, inFlight: 16, transport: 'post', nodes: 1 },
   { name: '64 calls by PUT, GET, DELETE', clients: 1, inFlight: 64, transport: 'rest', nodes: 1 },
   { name: '64 calls, three nodes, two copies', clients: 4, inFlight: 16, transport: 'stream', nodes: 3 },
+  {
+    name: '512 calls, three nodes, two copies',
+    clients: 16,
+    inFlight: 32,
+    transport: 'stream',
+    nodes: 3,
+    allowanceMiB: 50,
+  },
+  ...['multi', 'pipeline', 'mset', 'update'].flatMap((batch) => [
+    { name: `Redis ${batch}`, clients: 24, batch, nodes: 1, allowanceMiB: 60 },
+    { name: `Redis ${batch}, three nodes`, clients: 24, batch, nodes: 3, allowanceMiB: 60 },
+  ]),
 ]

@@ -6,6 +6,8 @@
  *
  *       npm run bench:memory [-- --seconds <number>] [--memory <size,…>] [--case <part of its name>] [--in-flight]
  *
+ * Cases with hundreds of large values at once have the larger allowances that docs/configuration.md gives for them.
+ *
  *       client process ─► node process ─► /proc/<pid>/status, every 50 ms
  *
  * Requires Linux for /proc. Every value that is read is verified byte by byte. Exits with code 1 if a node exceeds the
@@ -15,7 +17,6 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { allocatorEnv } from '@ringhold/cache-node/settings'
 import { optionsOf } from '../../chaos/dist/options.js'
 import { rssBoundMiB } from '../../chaos/dist/soak/resources.js'
 import { freePorts } from '../../test/support/dist/free-ports.js'
@@ -55,11 +56,13 @@ for (const memory of values.memory.split(',')) {
 }
 process.exit(isWrong ? 1 : 0)
 
-async function run({ name, clients, inFlight, transport, nodes: count }, memory) {
+async function run({ name, clients, inFlight, transport, batch, allowanceMiB, nodes: count }, memory) {
   const nodes = await startNodes(count, memory)
   const idle = Math.max(...nodes.map(residentBytes))
   const client = childOf(
-    fork(new URL('./client.js', import.meta.url), { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }),
+    fork(new URL(batch === undefined ? './client.js' : './redis-client.js', import.meta.url), {
+      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+    }),
   )
   let most = 0
   const timer = setInterval(() => {
@@ -67,6 +70,9 @@ async function run({ name, clients, inFlight, transport, nodes: count }, memory)
   }, sampleMs)
   client.send({
     urls: nodes.map(({ url }) => url),
+    respPort: nodes[0].respPort,
+    fillBytes: (1.2 * bytesOf(memory) * count) / Math.min(2, count),
+    batch,
     clients,
     inFlight,
     transport,
@@ -75,9 +81,10 @@ async function run({ name, clients, inFlight, transport, nodes: count }, memory)
   })
   const [result] = await Promise.race([once(client, 'message'), once(client, 'exit').then(() => [undefined])])
   clearInterval(timer)
-  const bound = values['in-flight']
-    ? rssBoundMiB(bytesOf(memory) / mebibyte, 1) * mebibyte
-    : bytesOf(memory) * 1.15 + 100 * mebibyte
+  const bound =
+    values['in-flight'] && allowanceMiB === undefined
+      ? rssBoundMiB(bytesOf(memory) / mebibyte, 1) * mebibyte
+      : bytesOf(memory) * 1.15 + (100 + (allowanceMiB ?? 0)) * mebibyte
   const isOver = most > bound
   if (isOver || result === undefined || result.wrong > 0) isWrong = true
   const done =
@@ -91,18 +98,19 @@ async function run({ name, clients, inFlight, transport, nodes: count }, memory)
 }
 
 async function startNodes(count, memory) {
-  const ports = await freePorts(count * 2)
-  const seeds = ports.slice(count).map((port) => `127.0.0.1:${port}`)
+  const ports = await freePorts(count * 3)
+  const seeds = ports.slice(count, 2 * count).map((port) => `127.0.0.1:${port}`)
   const nodes = seeds.map((_, index) => ({
     url: `http://127.0.0.1:${ports[index]}`,
+    respPort: ports[2 * count + index],
     child: childOf(
       start(process.execPath, [main], {
         PATH: process.env.PATH,
-        ...allocatorEnv,
         ...(process.env.NODE_OPTIONS && { NODE_OPTIONS: process.env.NODE_OPTIONS }),
         RINGHOLD_NAME: `node-${index + 1}`,
         RINGHOLD_PORT: String(ports[index]),
         RINGHOLD_PEER_PORT: String(ports[count + index]),
+        RINGHOLD_RESP_PORT: String(ports[2 * count + index]),
         RINGHOLD_SEEDS: seeds.join(','),
         RINGHOLD_MEMORY: memory,
         RINGHOLD_COPIES: String(Math.min(2, count)),
