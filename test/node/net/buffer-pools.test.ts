@@ -116,6 +116,7 @@ test('while replication is behind, large commands are admitted in order at half 
   }
   const executedAt = async (bytes: number) => {
     pools.setUnreplicatedBytes(bytes)
+    for (let ticks = 0; ticks < 20; ticks++) pools.tick()
     await nextIteration()
     return [...sums.keys()]
   }
@@ -125,11 +126,10 @@ test('while replication is behind, large commands are admitted in order at half 
   pools.setUnreplicatedBytes(limit + 4 * large)
   for (const key of ['a', 'b', 'c']) send(key, large)
   send('small', 1)
-  for (let ticks = 0; ticks < 20; ticks++) pools.tick()
-  t.notOk(slow.isDestroyed, 'a slow upload is not blamed for the wait')
   t.strictSame(await executedAt(limit + 5 * large), ['small'])
   t.strictSame(await executedAt(limit + 3 * large), ['small', 'a'])
   t.strictSame(await executedAt(limit), ['small', 'a', 'b', 'c'])
+  t.notOk(slow.isDestroyed, 'a slow upload is not blamed for the wait')
 })
 
 test('a large command waits for a buffer that others hold, and small commands do not', async (t) => {

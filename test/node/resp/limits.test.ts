@@ -262,6 +262,12 @@ test('a command whose work grows with its arguments lets other connections run i
   }
 })
 
+test('repeated options count against the limit of a transaction, although they are not queued', async (t) => {
+  const repeated = ['SET', 'repeated', '1', ...new Array(40).fill(['EX', '1'.repeat(250_000)]).flat(), 'EX', '9']
+  const replies = await redis.all('MULTI', repeated, repeated, repeated, repeated, 'EXEC')
+  t.match(replies.slice(3), ['+QUEUED', /exceed the limit/, /EXECABORT/])
+})
+
 test('a transaction, a client name or a listing beyond its limit gets an error', async (t) => {
   const replies = await redis.all('MULTI', ...new Array(33).fill(['SET', 'queued', megabyte]), 'EXEC', 'EXISTS queued')
   t.match(replies.join(), /QUEUED,-ERR the queued commands exceed.*-EXECABORT.*,0$/)

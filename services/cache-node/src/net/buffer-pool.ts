@@ -169,8 +169,10 @@ export class BufferPool {
   tick(): void {
     const loan = [...this.#loans.values()]
     const idleTicksMax = Math.max(idleTicksMin, (this.#idleTicksMax * loan.length) / (loan.length + this.waiting))
+    // Users that wait only for credit would gain nothing from an eviction.
+    const isShort = this.#waiting.some(({ bytes }) => !this.#canOffer(bytes))
     for (const each of loan) {
-      if (++each.idleTicks > idleTicksMax && this.waiting > 0 && this.#credit > 0) each.user.evicted()
+      if (++each.idleTicks > idleTicksMax && this.waiting > 0 && isShort) each.user.evicted()
     }
   }
 
@@ -209,9 +211,13 @@ export class BufferPool {
 
   #notifyNewest(): void {
     const newest = this.#waiting.at(-1)
-    if (newest === undefined || this.#credit <= 0 || this.#rangeOf(newest.bytes) === undefined) return
-    const leavesReserve = this.#borrowedBytes + newest.bytes <= this.bytes - this.#spareBytes
-    if (leavesReserve || this.#borrowedBytes === 0) newest.user.onAvailable()
+    if (newest !== undefined && this.#credit > 0 && this.#canOffer(newest.bytes)) newest.user.onAvailable()
+  }
+
+  /** Returns whether the pool has a buffer of this size for a waiting user. */
+  #canOffer(bytes: number): boolean {
+    const leavesReserve = this.#borrowedBytes + bytes <= this.bytes - this.#spareBytes
+    return (leavesReserve || this.#borrowedBytes === 0) && this.#rangeOf(bytes) !== undefined
   }
 }
 

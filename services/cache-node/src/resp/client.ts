@@ -91,6 +91,9 @@ export class Client implements ClientState {
 
   *#shortened(call: Call): Sliced<Work> {
     const request = yield* withoutRepeatedOptions(call)
+    // The buffer of the original request is freed only when the transaction ends.
+    if (this.transaction?.calls !== undefined && call.request.isTransient)
+      this.transaction.memoryBytes += call.request.to(call.request.count - 1)
     try {
       return this.#start(new Call(call.command, request, this, call.cache))
     } catch (error) {

@@ -24,7 +24,7 @@ export class RequestBuffers {
 
   /** Gives up all buffers. While commands are in flight, only the garbage collector knows when they can be freed. */
   close(state: 'unused' | 'in-use'): void {
-    this.#waiting.splice(0).forEach(free)
+    this.neededUntil(Number.POSITIVE_INFINITY)
     for (const { buffers } of this.#started.splice(0)) buffers.forEach(state === 'unused' ? free : leaveToCollector)
   }
 }
