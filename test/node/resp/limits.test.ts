@@ -3,6 +3,7 @@ import tap, { test } from 'tap'
 import type { Unreadiness } from '#node/http/admin/health-routes.js'
 import { BufferPools } from '#node/net/buffer-pools.js'
 import { ConnectionLimit } from '#node/net/connection-limit.js'
+import { sliceMs } from '#node/net/time-slice.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
 import { fencedWaitMsMax } from '#node/resp/commands/health.js'
 import { defaultRespTimeouts, readAheadBytesMax } from '#node/resp/connection.js'
@@ -58,6 +59,14 @@ test('earlier commands are answered before a protocol error or the end of the in
   ending.socket.end()
   t.strictSame(await replies, [2, ['p']])
   await ending.closed
+})
+
+test('the last replies are sent even if the last command uses up its time slice', async (t) => {
+  let reads = 0
+  const now = () => node.clock.now() + ++reads * sliceMs
+  const { port } = await listenerOn(t, node, { backend: { ...backend, now } })
+  const replies = await new RedisClient(t, port).all('INCR last', 'QUIT')
+  t.strictSame(replies, [1, '+OK'])
 })
 
 test('a client that keeps sending after a protocol error is disconnected', async (t) => {

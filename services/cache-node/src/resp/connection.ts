@@ -521,6 +521,7 @@ export class Connection implements Caller, InputHolder, Watched {
   }
 
   #end(): void {
+    this.#output.flush()
     this.#close()
     this.#setPaused(false)
     this.#socket.end(() => this.#linger(this.#shared.backend.now()))
