@@ -121,6 +121,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a large MSET or MULTI sends only a few of its values at a time': ['resp/execution/pipeline#sentBytesMax'],
   },
   'node/resp/limits': {
+    'only one batch at a time grows beyond the size of a turn, and the others follow': [
+      'resp/input-budget#turnBytesMax',
+    ],
     'a client that keeps sending after a protocol error is disconnected': ['resp/connection#closingMs'],
     'PING and INFO show that a node cannot serve, unless it is fenced only briefly': [
       'resp/commands/health#fencedWaitMsMax',

@@ -9,7 +9,7 @@ import { fencedWaitMsMax } from '#node/resp/commands/health.js'
 import { defaultRespTimeouts, readAheadBytesMax } from '#node/resp/connection.js'
 import { resendsMax, retryMsMax } from '#node/resp/execution/attempts.js'
 import type { Backend } from '#node/resp/execution/backend.js'
-import { turnsMax } from '#node/resp/input-budget.js'
+import { InputBudget, turnBytesMax, turnsMax } from '#node/resp/input-budget.js'
 import { operate } from '#node/resp/operate.js'
 import { commandErrorOf } from '#node/resp/wire/errors.js'
 import { type CommandView, type ErrorCode, errorTable, RingholdError } from '#sdk/protocol/index.js'
@@ -269,6 +269,24 @@ test('a command whose work grows with its arguments lets other connections run i
     t.strictSame(await client.one(command), reply)
     t.ok(readings > 100, `${command[0]} read the clock ${readings} times`)
   }
+})
+
+test('only one batch at a time grows beyond the size of a turn, and the others follow', async (t) => {
+  const budget = new InputBudget(0)
+  const woken = new Set<string>()
+  const [a, b] = [{ onBudget: () => woken.add('a') }, { onBudget: () => woken.add('b') }]
+  const grow = (holder: typeof a, bytes: number) => {
+    budget.set(holder, bytes)
+    return budget.acquire(holder, bytes, 'batch')
+  }
+  t.ok(grow(a, turnBytesMax) && grow(b, turnBytesMax) && grow(a, turnBytesMax + 1))
+  t.notOk(grow(b, turnBytesMax + 1))
+  t.ok(budget.holdsUpOthers(a) && !budget.holdsUpOthers(b), 'only the first is disconnected if both fall silent')
+  budget.set(a, 0)
+  t.ok(woken.has('b') && grow(b, turnBytesMax + 1))
+  const sets = Array.from({ length: 20 }, () => ['SET', 'oversized', megabyte])
+  const run = async () => (await new RedisClient(t, node.respPort).all('MULTI', ...sets, 'EXEC')).at(-1)
+  t.strictSame((await Promise.all([run(), run(), run()])).flat(), new Array(60).fill('+OK'))
 })
 
 test('repeated options count against the limit of a transaction, although they are not queued', async (t) => {

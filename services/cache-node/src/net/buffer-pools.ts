@@ -44,6 +44,11 @@ const idleTicksMax = 8
  */
 const unreplicatedBytesMax = 33_554_432
 const unreplicatedBytesMin = 2_097_152
+/**
+ * The further bytes that are admitted while replication is stalled, as when a replica is paused. Backpressure would
+ * otherwise also delay the small commands behind a large one, until that replica times out.
+ */
+const stalledExtraBytes = 12_582_912
 
 export class BufferPools {
   readonly commands: BufferPool
@@ -53,6 +58,8 @@ export class BufferPools {
   readonly unpooledBytesMax: number
   readonly #unreplicatedBytesMax: number
   #unreplicatedBytes = 0
+  /** The bytes that replicas have confirmed since the last tick. It is infinite unless backpressure has lasted that long. */
+  #confirmedBytes = Number.POSITIVE_INFINITY
 
   /** Sizes both pools in proportion to `memoryBytes`, the node's memory for entries. */
   constructor(memoryBytes: number) {
@@ -74,15 +81,23 @@ export class BufferPools {
     const limit = this.#unreplicatedBytesMax
     this.#unreplicatedBytes = bytes
     if (bytes <= limit && before <= limit) return
+    this.#confirmedBytes += before <= limit ? Number.POSITIVE_INFINITY : Math.max(0, before - bytes)
     if (bytes <= limit) commands.credit = Number.POSITIVE_INFINITY
     else if (before <= limit) commands.credit = 0
-    else if (bytes < before) commands.credit = Math.min(limit, commands.credit + (before - bytes) / 2)
+    else if (bytes < before) commands.credit = Math.min(stalledExtraBytes, commands.credit + (before - bytes) / 2)
   }
 
-  /** Closes stalled connections that hold a buffer while others wait for one. Call it every `tickEveryMs`. */
+  /**
+   * Closes stalled connections that hold a buffer while others wait for one, and eases backpressure if replication has
+   * stalled. Call it every `tickEveryMs`.
+   */
   tick(): void {
     this.commands.tick()
     this.replies.tick()
+    const excessBytes = this.#unreplicatedBytes - this.#unreplicatedBytesMax
+    const isStalled = excessBytes > 0 && this.#confirmedBytes < unreplicatedBytesMin
+    if (isStalled) this.commands.credit = Math.max(this.commands.credit, stalledExtraBytes - excessBytes)
+    this.#confirmedBytes = 0
   }
 }
 

@@ -5,17 +5,20 @@
  *
  *      allowance     each connection's own, so that small commands never wait
  *      shared        for all connections; batches and read-ahead may fill only half of it
- *      turns         a connection that has a turn is bound only by its own limits
+ *      turns         a connection that has a turn does not use the shared memory
  *
  * A connection that does not fit into the shared memory waits for a turn, and keeps it until it is back within its
- * allowance. It never waits for memory again in that time, so connections cannot deadlock with half a request each.
- * There are two turns, of which read-ahead gets only one, so that a slow client does not hold up the others.
+ * allowance. There are two turns, of which read-ahead gets only one, so that a slow client does not hold up the others.
+ * Only one batch at a time grows beyond `turnBytesMax`. That batch never waits for memory, so connections cannot
+ * deadlock with half a request each.
  */
 
 /** The bytes that each connection may hold without using the shared budget. */
 export const allowanceBytes = 131_072
 /** How many connections may exceed the shared budget at the same time. */
 export const turnsMax = 2
+/** The size that both of those connections may reach with a batch. It fits 16 MiB of large values. */
+export const turnBytesMax = 17_825_792
 
 /**
  * What a connection needs more memory for: a request on one key, a batch (a transaction, a request with many arguments,
@@ -36,6 +39,8 @@ export class InputBudget {
   /** The connections that are waiting for memory, oldest first, with the amount that each has requested. */
   readonly #waiting = new Map<InputHolder, { readonly bytes: number; readonly need: Need }>()
   readonly #turns = new Map<InputHolder, Need>()
+  /** The connection whose batch may exceed `turnBytesMax`, until its turn ends. */
+  #oversized: InputHolder | undefined
   /** The used part of the shared budget. Connections that are allowed to exceed it (`#turns`) do not count. */
   #sharedBytes = 0
 
@@ -66,7 +71,7 @@ export class InputBudget {
     else this.#excess.delete(holder)
     if (!this.#turns.has(holder)) this.#sharedBytes += excess - before
     else if (excess > 0) return
-    else this.#turns.delete(holder)
+    else this.#endTurn(holder)
     if (excess < before) this.#wakeAll()
   }
 
@@ -85,7 +90,11 @@ export class InputBudget {
   acquire(holder: InputHolder, bytes: number, need: Need): boolean {
     if (this.#turns.has(holder)) {
       if (need === 'read-ahead') this.#turns.set(holder, need)
-      return true
+      const isOversized = need === 'batch' && bytes > turnBytesMax
+      if (isOversized) this.#oversized ??= holder
+      if (isOversized && this.#oversized !== holder) this.#waiting.set(holder, { bytes, need })
+      else this.#waiting.delete(holder)
+      return !this.#waiting.has(holder)
     }
     if (this.fits(holder, bytes, need)) {
       this.stopWaiting(holder)
@@ -106,6 +115,13 @@ export class InputBudget {
 
   stopWaiting(holder: InputHolder): void {
     if (this.#waiting.size > 0 && this.#waiting.delete(holder)) this.#nextForTurn()?.onBudget()
+  }
+
+  #endTurn(holder: InputHolder): void {
+    this.#turns.delete(holder)
+    if (this.#oversized !== holder) return
+    this.#oversized = undefined
+    for (const other of this.#turns.keys()) if (this.#waiting.delete(other)) other.onBudget()
   }
 
   /** Returns the longest-waiting connection that can now be allowed to exceed the budget, if any. */

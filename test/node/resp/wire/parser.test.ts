@@ -122,3 +122,11 @@ test('a large request has a buffer of its own, which can be freed without harmin
   }
   holds(t, 'mixed sizes', fc.property(lengths, fc.integer({ min: 1_000, max: 65_536 }), isIntact), 60, { seed: 139 })
 })
+
+test('a small request between large ones does not keep their memory alive', async (t) => {
+  const parser = new RequestParser()
+  const large = encoded(['x'.repeat(30_000)])
+  parser.feed(Buffer.from(`${large}${encoded(['PING'])}${large}`))
+  parser.next(true)
+  t.equal(parser.next(true)?.bytes.length, encoded(['PING']).length)
+})

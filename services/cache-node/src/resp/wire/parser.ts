@@ -41,6 +41,11 @@ const hugeBufferBytes = 4_194_304
 const mappedBytes = 33_554_432
 /** A longer list of offsets is packed into a typed array, which is cheaper to grow and to garbage-collect. */
 const plainOffsets = 4_096
+/**
+ * How many small requests after a large one are copied too. Each would otherwise keep a buffer alive that consists mostly
+ * of large requests.
+ */
+const copiedAfterLarge = 32
 const nothing = new Uint8Array(0)
 const emptyRequest = new Request(nothing, 0, [])
 
@@ -62,6 +67,7 @@ export class RequestParser {
   #length = 0
   /** Whether a returned request points into the buffer, which the parser must then not free. */
   #isReferenced = false
+  #copiesLeft = 0
   /** Whether the buffer ends in a partial request, so that parsing cannot continue without more input. */
   #isIncomplete = false
   /** Received input that has not been moved to the parse buffer yet, in blocks. All but the last are full. */
@@ -204,18 +210,21 @@ export class RequestParser {
     const all = this.#packed === undefined ? offsets : this.#packOffsets()
     this.#offsets = []
     this.#packed = undefined
-    return this.#at - start < largeRequestBytes ? new Request(bytes, start, all) : this.#largeRequest(all)
+    const isLarge = this.#at - start >= largeRequestBytes
+    if (!isLarge && this.#copiesLeft === 0) return new Request(bytes, start, all)
+    this.#copiesLeft = isLarge ? copiedAfterLarge : this.#copiesLeft - 1
+    return this.#separateRequest(all, isLarge)
   }
 
-  /** Returns the request that was just parsed in a buffer of its own, which can be freed after the reply. */
-  #largeRequest(offsets: ArrayLike<number>): Request {
+  /** Returns the request that was just parsed in a buffer of its own. A large one can be freed after the reply. */
+  #separateRequest(offsets: ArrayLike<number>, isLarge: boolean): Request {
     const bytes = this.#bytes
     // A huge request takes over the buffer instead of being copied. `next` then moves any unread input out of it.
-    if (bytes.length > hugeBufferBytes && !this.#isReferenced && this.#end - this.#at < bytes.length / 4)
+    if (isLarge && bytes.length > hugeBufferBytes && !this.#isReferenced && this.#end - this.#at < bytes.length / 4)
       return new Request(bytes, this.#start, offsets, true)
     const own = allocateManual(this.#at - this.#start)
     own.set(bytes.subarray(this.#start, this.#at))
-    return new Request(own, 0, offsets, true)
+    return new Request(own, 0, offsets, isLarge)
   }
 
   /** Empties `#offsets` into a typed array with all argument offsets of the current request, and returns that array. */

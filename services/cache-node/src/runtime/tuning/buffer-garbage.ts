@@ -12,6 +12,8 @@ import { free, manualBytes } from './free.ts'
 
 const scavengeAfterBytes = 4_194_304
 const collectAfterBytes = 8_388_608
+/** While this much is held in manual buffers, memory is too short to wait for an incremental collection. */
+const scarceAtBytes = 41_943_040
 /** Buffer memory is measured each time that callers have reported this many bytes to `countCopiedBytes`. */
 const bytesBetweenChecks = 1_048_576
 /** The growth of buffers at which V8 starts an incremental collection by itself. */
@@ -34,9 +36,10 @@ export function countCopiedBytes(bytes: number): void {
   if (current - lowestSinceScavenge < scavengeAfterBytes) return
   gc()({ type: 'minor' })
   current = measure()
-  if (startedAtBytes === undefined) {
+  const isScarce = manualBytes() >= scarceAtBytes
+  if (startedAtBytes === undefined && !isScarce) {
     if (current - lowestSinceCollection >= collectAfterBytes) startIncrementalCollection(current)
-  } else if (current - startedAtBytes >= collectAfterBytes) {
+  } else if (current - (startedAtBytes ?? lowestSinceCollection) >= collectAfterBytes) {
     gc()()
     current = measure()
     lowestSinceCollection = current
