@@ -14,7 +14,7 @@
  */
 
 /** The bytes that each connection may hold without using the shared budget. */
-export const allowanceBytes = 131_072
+export const allowanceBytes = 65_536
 /** How many connections may exceed the shared budget at the same time. */
 export const turnsMax = 2
 /** The size that both of those connections may reach with a batch. It fits 16 MiB of large values. */
