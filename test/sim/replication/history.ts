@@ -125,6 +125,16 @@ export class History {
     return promise === undefined || version > promise.version || promise.crashes >= promise.copies
   }
 
+  /**
+   * Returns true if crashes explain the loss of this version, although joining nodes still hold it. No read reaches
+   * their entries, and they drop them when they learn of the crash.
+   */
+  survivesOnlyOnFollowers(version: number): boolean {
+    const holders = [...this.holders].filter(([, held]) => held.version >= version)
+    const areJoining = holders.every(([{ membership }]) => membership.self.status === 'joining')
+    return holders.length > 0 && areJoining && this.hasCrashed(version)
+  }
+
   /** Returns true if the key was deleted after this version was written. */
   isDeletedAbove(version: number): boolean {
     for (const [other, { type }] of this.issued) if (type === 'tombstone' && other > version) return true

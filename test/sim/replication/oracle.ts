@@ -548,6 +548,7 @@ export class Oracle {
     if (!this.isStrict || shown === 0 || history.issued.get(shown)?.type === 'tombstone') return
     // A miss is legitimate if there is a later delete, even one whose reply has not reached a client yet.
     if (history.isGone(shown, this.#now() + expiryToleranceMs) || history.isDeletedAbove(shown)) return
+    if (this.hasCrashed && history.survivesOnlyOnFollowers(shown)) return
     this.breach(`${key.name} is missing after it had been read at ${shown}`)
   }
 
