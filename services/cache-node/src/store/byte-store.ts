@@ -162,6 +162,10 @@ export class ByteStore implements ReplicatedStore {
     return this.#reader.evictionFloor(location)
   }
 
+  highestForgottenEvictionFloor(): Version {
+    return this.#engine.highestForgottenEvictionFloor
+  }
+
   writeIfNewer(token: number, key: KeyRange, entry: Entry, now: number): WriteResult | 'stale' {
     this.#engine.observe(now)
     return this.#writer.writeIfNewer(token, key, entry)

@@ -52,6 +52,8 @@ export class StoreEngine {
   readonly expiredVersions: ExpiredVersions
   /** The eviction floor of each evicted key: the lowest version that replication may bring back. */
   readonly evictionFloors: ExpiredVersions
+  /** The highest eviction floor that was displaced from `evictionFloors` for lack of space. */
+  highestForgottenEvictionFloor = 0
   readonly tuner = new Tuner()
   readonly roles = new Roles()
   readonly floors = new VersionFloors()
@@ -81,7 +83,9 @@ export class StoreEngine {
       secret: options.secret[0] ^ options.secret[1],
       sweepTable: (table) => this.freeInvalidated(table),
     })
-    this.evictionFloors = new ExpiredVersions(bytesMax * evictionFloorsShare)
+    this.evictionFloors = new ExpiredVersions(bytesMax * evictionFloorsShare, (_token, floor) => {
+      this.highestForgottenEvictionFloor = Math.max(this.highestForgottenEvictionFloor, floor)
+    })
   }
 
   /**

@@ -276,6 +276,8 @@ export interface ReplicatedStore extends Store {
    * eviction was requested through `evict`.
    */
   evictionFloor(location: KeyLocation): Version | undefined
+  /** Returns the highest `evictionFloor` of all keys that the store no longer remembers, or 0 if there are none. */
+  highestForgottenEvictionFloor(): Version
   /** Returns a key's entry or tombstone for replication. This does not count as an access for eviction. */
   change(location: KeyLocation, now: number): Change | undefined
   /** Stores a copy of an entry if its version is higher than the stored one. Otherwise returns 'stale'. */

@@ -125,10 +125,11 @@ export class EvictionNotices {
    * pulled again.
    */
   wasEvictedAsReplica(location: KeyLocation, version: Version): boolean {
-    return (
-      this.#wasEvicted(location) &&
-      version < (this.#context.store.evictionFloor(location) ?? this.#highestAsReplica + 1)
-    )
+    if (!this.#wasEvicted(location)) return false
+    const { store } = this.#context
+    // If the key's floor is forgotten, use its lowest upper bound, so that repair still delivers a recent missed write.
+    const floorMax = Math.min(this.#highestAsReplica + 1, store.highestForgottenEvictionFloor())
+    return version < (store.evictionFloor(location) ?? floorMax)
   }
 
   /** Whether the last tick found no evicted entries and no eviction notices to peers are pending. */
