@@ -117,8 +117,8 @@ test('a large request has a buffer of its own, which can be freed without harmin
         if (next.isTransient) free(next.bytes)
       }
     }
-    const texts = kept.map((each) => (typeof each === 'string' ? each : wordsOf(each).join()))
-    return texts.join() === values.join() && manualBytes() === before
+    const strings = kept.map((each) => (typeof each === 'string' ? each : wordsOf(each).join()))
+    return strings.join() === values.join() && manualBytes() === before
   }
   holds(t, 'mixed sizes', fc.property(lengths, fc.integer({ min: 1_000, max: 65_536 }), isIntact), 60, { seed: 139 })
 })
