@@ -11,7 +11,7 @@ import { cursorOf } from './databases.ts'
 import { Glob } from './glob.ts'
 import type { KeyState } from './key-state.ts'
 import { zero } from './long-double.ts'
-import { type Field, StoredHash, tooManyFields } from './stored-hash.ts'
+import { StoredHash, tooManyFields } from './stored-hash.ts'
 
 /** The limits of `HSCAN … MATCH`: the pattern's length, and the byte comparisons for all field names together. */
 export const hashPatternBytesMax = 1_024
@@ -46,8 +46,7 @@ export const hashCommands: readonly Command[] = [
     apply: (key, { request }) => {
       const hash = new StoredHash(key)
       const found = hash.find(request, 2)
-      if (found.absent.length > 0) hash.set(found, request)
-      return found.absent.length
+      return found.presentCount > 0 ? 0 : hash.set(found, request)
     },
   },
   {
@@ -60,7 +59,7 @@ export const hashCommands: readonly Command[] = [
       const hash = new StoredHash(key)
       const found = hash.find(call.request, 1)
       hash.remove(found)
-      return found.present.length
+      return found.presentCount
     },
   },
   { name: 'hincrby', ...counting, summary: 'Adds an integer to a field of a hash.', apply: add },
@@ -123,7 +122,7 @@ function read(key: KeyState): StoredHash {
 
 function list(key: KeyState, parts: 'names' | 'values' | 'both'): Slices {
   const hash = read(key)
-  const reply = new Slices(hash.bytes, parts === 'both')
+  const reply = new Slices(hash.bytes, 2 * hash.size, parts === 'both')
   hash.each((nameFrom, nameTo, valueFrom, valueTo) => {
     if (parts !== 'values') reply.add(nameFrom, nameTo)
     if (parts !== 'names') reply.add(valueFrom, valueTo)
@@ -133,14 +132,14 @@ function list(key: KeyState, parts: 'names' | 'values' | 'both'): Slices {
 
 function get(key: KeyState, { request }: Arguments): Uint8Array | null {
   const hash = read(key)
-  return hash.get(hash.find(request, 1).named[0] as Field)
+  return hash.get(hash.find(request, 1))
 }
 
 function getMany(key: KeyState, call: Arguments): Reply {
   checkNames(call)
   const hash = read(key)
-  const values = hash.find(call.request, 1).named.map((field) => hash.get(field))
-  const bytes = values.reduce((sum, value) => sum + (value?.length ?? 0), 0)
+  const values = hash.getAll(hash.find(call.request, 1))
+  const bytes = values.contentBytes
   if (bytes <= highestLimits.valueBytesMax) return values
   throw new CommandError(
     `ERR RINGHOLD_VALUE_TOO_LARGE: the values have ${bytes} bytes, but the limit is ${highestLimits.valueBytesMax}; name each field once`,
@@ -150,16 +149,14 @@ function getMany(key: KeyState, call: Arguments): Reply {
 function set(key: KeyState, call: Arguments): number {
   checkPairs(call)
   const hash = new StoredHash(key)
-  const found = hash.find(call.request, 2)
-  hash.set(found, call.request)
-  return found.absent.length
+  return hash.set(hash.find(call.request, 2), call.request)
 }
 
 function add(key: KeyState, call: Arguments): Reply {
   const amount = amountOf(call, 3)
   const hash = new StoredHash(key)
   const found = hash.find(call.request, 2)
-  const value = hash.get(found.named[0] as Field)
+  const value = hash.get(found)
   const current = value === null ? 0n : parseInteger(value)
   if (current === undefined) throw new CommandError('ERR hash value is not an integer')
   const sum = integerSumOf(current, amount)
@@ -172,7 +169,7 @@ function addFloat(key: KeyState, { request }: Arguments): Reply {
   if (amount === 'infinite') throw new CommandError('ERR value is NaN or Infinity')
   const hash = new StoredHash(key)
   const found = hash.find(request, 2)
-  const value = hash.get(found.named[0] as Field)
+  const value = hash.get(found)
   const sum = floatSumOf(key, value === null ? zero : floatOf(value, 'ERR hash value is not a float'), amount)
   hash.set(found, request, sum)
   return sum
@@ -186,7 +183,7 @@ function scan(key: KeyState, call: Arguments): Reply {
   const hash = read(key)
   // Like Redis, report invalid options only if the key exists.
   const glob = hash.size === 0 ? undefined : globOf(key, request)
-  const page = new Slices(hash.bytes, false)
+  const page = new Slices(hash.bytes, 2 * hash.size)
   hash.each((nameFrom, nameTo, valueFrom, valueTo) => {
     if (glob !== undefined && !glob.matches(hash.bytes.subarray(nameFrom, nameTo), hashMatchStepsMax)) return
     page.add(nameFrom, nameTo)

@@ -1,6 +1,7 @@
 /** Sets of field names. A name stays a range of its buffer, because decoding many names would take too long. */
 import { randomInt } from 'node:crypto'
 import { KeyHash } from '../../store/key-hash.ts'
+import { type IntegerArray, integerArray } from '../wire/integer-array.ts'
 
 /** A set of up to this many names is searched without hashing. */
 const comparedNames = 2
@@ -14,25 +15,26 @@ const keyHash = new KeyHash([randomInt(2 ** 32), randomInt(2 ** 32)])
 export class NameSet {
   /** The estimated CPU cost of all lookups and additions so far, in nanoseconds. */
   work = 0
+  size = 0
   readonly #bytes: Uint8Array
   /** The start and the end of each name. */
-  readonly #offsets: number[] = []
+  readonly #offsets: IntegerArray
   /** A hash table with linear probing. Each slot has a name's hash, and its number plus 1. */
   readonly #table: Int32Array | undefined
 
   constructor(bytes: Uint8Array, capacity: number) {
     this.#bytes = bytes
+    this.#offsets = integerArray(2 * capacity)
     this.#table = capacity <= comparedNames ? undefined : new Int32Array(4 << (32 - Math.clz32(capacity - 1)))
-  }
-
-  get size(): number {
-    return this.#offsets.length >>> 1
   }
 
   /** Adds a name unless the set has it, and returns its number. */
   add(from: number, to: number): number {
     const known = this.#find(this.#bytes, from, to, true)
-    return known >= 0 ? known : (this.#offsets.push(from, to) >>> 1) - 1
+    if (known >= 0) return known
+    this.#offsets[2 * this.size] = from
+    this.#offsets[2 * this.size + 1] = to
+    return this.size++
   }
 
   /** Looks up the name in `bytes` from `from` up to `to`. Returns its index in the set, or -1. */

@@ -13,7 +13,9 @@ import {
 } from '@ringhold/sdk/protocol'
 import { copy } from '../wire/copy.ts'
 import { CommandError, wrongType } from '../wire/errors.ts'
+import { type IntegerArray, integerArray } from '../wire/integer-array.ts'
 import type { Request } from '../wire/request.ts'
+import { Slices } from '../wire/slices.ts'
 import type { KeyState } from './key-state.ts'
 import { NameSet } from './name-set.ts'
 import { checkSize } from './values.ts'
@@ -23,20 +25,22 @@ const passWork = 20
 const namedWork = 300
 const empty = new Uint8Array(0)
 
-/** A hash field that appears in a command's arguments. */
-export interface Field {
-  /** The index of the last argument that names the field. */
-  index: number
-  /** The field's offset in the hash, or -1 if the hash does not have it. */
-  at: number
-}
-
+/**
+ * The fields that a command names, numbered from 0 in the order of their first appearance. They are kept in parallel
+ * arrays, because an object per field would double the time of a large command.
+ */
 export interface Found {
-  /** The requested fields in argument order, including duplicates. */
-  readonly named: Field[]
-  /** The requested fields that exist, in stored order and without duplicates. `absent` has the others. */
-  readonly present: Field[]
-  readonly absent: Field[]
+  /** The number of distinct fields, and of those that the hash has. */
+  readonly count: number
+  readonly presentCount: number
+  /** The field for each name in the request, including duplicates. */
+  readonly named: IntegerArray
+  /** The fields that the hash has, in stored order. */
+  readonly present: IntegerArray
+  /** For each field, the index of the last argument that names it. */
+  readonly indexes: IntegerArray
+  /** For each field, its offset in the hash, or -1 if the hash does not have it. */
+  readonly offsets: IntegerArray
 }
 
 export class StoredHash {
@@ -75,78 +79,100 @@ export class StoredHash {
   /** Looks up the fields that a request names after its key. `step` is 1 for names, and 2 for name-value pairs. */
   find(request: Request, step: number): Found {
     const { bytes } = this
-    const names = new NameSet(request.bytes, (request.count - 2) / step)
-    const distinct: Field[] = []
-    const named: Field[] = []
-    const present: Field[] = []
-    for (let index = 2; index < request.count; index += step) {
-      const number = names.add(request.from(index), request.to(index))
-      if (number === distinct.length) distinct.push({ index, at: -1 })
-      const field = distinct[number] as Field
-      field.index = index
-      named.push(field)
+    const capacity = (request.count - 2) / step
+    const names = new NameSet(request.bytes, capacity)
+    const named = integerArray(capacity)
+    const present = integerArray(capacity)
+    const indexes = integerArray(capacity)
+    const offsets = integerArray(capacity)
+    for (let nth = 0, index = 2; nth < capacity; nth++, index += step) {
+      const field = names.add(request.from(index), request.to(index))
+      named[nth] = field
+      indexes[field] = index
+      offsets[field] = -1
     }
+    let presentCount = 0
     let isRepeated = false
     for (let at = 0; at < bytes.length; ) {
       const nameEnd = hashItemEnd(bytes, at)
-      const number = names.numberOf(bytes, at + headBytes, nameEnd)
-      if (number >= 0) {
-        const field = distinct[number] as Field
-        isRepeated ||= field.at >= 0
-        field.at = at
-        present.push(field)
+      const field = names.numberOf(bytes, at + headBytes, nameEnd)
+      if (field >= 0 && offsets[field] !== -1) isRepeated = true
+      else if (field >= 0) {
+        offsets[field] = at
+        present[presentCount++] = field
       }
       at = hashItemEnd(bytes, nameEnd)
     }
-    this.#key.work += names.work + namedWork * named.length
+    this.#key.work += names.work + namedWork * capacity
     if (isRepeated) throw corrupt()
-    return { named, present, absent: distinct.filter(({ at }) => at < 0) }
+    return { count: names.size, presentCount, named, present, indexes, offsets }
   }
 
-  /** Returns a field's value, or null if the hash does not have the field. */
-  get({ at }: Field): Uint8Array | null {
+  /** Returns the value of the first field, or null if the hash does not have the field. */
+  get({ offsets }: Found): Uint8Array | null {
+    const at = offsets[0] as number
     return at < 0 ? null : this.bytes.subarray(hashItemEnd(this.bytes, at) + headBytes, this.#endOf(at))
   }
 
-  /** Sets the fields and stores the new hash. Each gets `value` if given, and otherwise the argument after its name. */
-  set({ present, absent }: Found, request: Request, value?: Uint8Array): void {
+  /** Returns a value or a null for each name in the request. */
+  getAll({ named, offsets }: Found): Slices {
+    const values = new Slices(this.bytes, named.length)
+    for (let nth = 0; nth < named.length; nth++) {
+      const at = offsets[named[nth] as number] as number
+      if (at < 0) values.addNull()
+      else values.add(hashItemEnd(this.bytes, at) + headBytes, this.#endOf(at))
+    }
+    return values
+  }
+
+  /**
+   * Sets the fields, stores the new hash, and returns the number of new fields. Each field gets `value` if given, and
+   * otherwise the argument after its name.
+   */
+  set({ count, presentCount, present, indexes, offsets }: Found, request: Request, value?: Uint8Array): number {
     const { bytes } = this
-    const size = this.size + absent.length
+    const size = this.size + count - presentCount
     if (this.size === 0) checkUpgraded(this.#key)
     if (size > hashFieldsMax) throw tooManyFields(`the hash would have ${size}`)
-    const valueBytes = (index: number): number => headBytes + (value?.length ?? request.lengthOf(index + 1))
     let length = bytes.length
-    for (const { index, at } of present) length += valueBytes(index) - (this.#endOf(at) - hashItemEnd(bytes, at))
-    for (const { index } of absent) length += headBytes + request.lengthOf(index) + valueBytes(index)
+    for (let field = 0; field < count; field++) {
+      const index = indexes[field] as number
+      const at = offsets[field] as number
+      length += 2 * headBytes + request.lengthOf(index) + (value?.length ?? request.lengthOf(index + 1))
+      if (at >= 0) length -= this.#endOf(at) - at
+    }
     checkSize(this.#key.settings, length)
     const writer = new FrameWriter(length)
-    const writeValue = (index: number): void => {
-      if (value === undefined) writeItem(writer, request.bytes, request.from(index + 1), request.to(index + 1))
-      else writeItem(writer, value, 0, value.length)
-    }
     let from = 0
-    for (const { index, at } of present) {
+    for (let nth = 0; nth < presentCount; nth++) {
+      const field = present[nth] as number
+      const at = offsets[field] as number
       copy(writer, bytes, from, hashItemEnd(bytes, at))
-      writeValue(index)
+      writeItem(writer, request, (indexes[field] as number) + 1, value)
       from = this.#endOf(at)
     }
     copy(writer, bytes, from, bytes.length)
-    for (const { index } of absent) {
-      writeItem(writer, request.bytes, request.from(index), request.to(index))
-      writeValue(index)
+    for (let field = 0; field < count; field++) {
+      if (offsets[field] !== -1) continue
+      writeItem(writer, request, indexes[field] as number, undefined)
+      writeItem(writer, request, (indexes[field] as number) + 1, value)
     }
     this.#write(writer.buffer)
+    return count - presentCount
   }
 
   /** Writes the key without the fields, or deletes it if no other field is left. */
-  remove({ present }: Found): void {
-    if (present.length === 0) return
+  remove({ presentCount, present, offsets }: Found): void {
+    if (presentCount === 0) return
     const { bytes } = this
-    const writer = new FrameWriter(present.reduce((length, { at }) => length - (this.#endOf(at) - at), bytes.length))
+    const offsetOf = (nth: number): number => offsets[present[nth] as number] as number
+    let length = bytes.length
+    for (let nth = 0; nth < presentCount; nth++) length -= this.#endOf(offsetOf(nth)) - offsetOf(nth)
+    const writer = new FrameWriter(length)
     let from = 0
-    for (const { at } of present) {
-      copy(writer, bytes, from, at)
-      from = this.#endOf(at)
+    for (let nth = 0; nth < presentCount; nth++) {
+      copy(writer, bytes, from, offsetOf(nth))
+      from = this.#endOf(offsetOf(nth))
     }
     copy(writer, bytes, from, bytes.length)
     this.#write(writer.buffer)
@@ -163,9 +189,11 @@ export class StoredHash {
   }
 }
 
-function writeItem(writer: FrameWriter, bytes: Uint8Array, from: number, to: number): void {
-  writer.u32(to - from)
-  copy(writer, bytes, from, to)
+/** Appends a name or a value: `given` if there is one, and otherwise an argument of the request. */
+function writeItem(writer: FrameWriter, request: Request, index: number, given: Uint8Array | undefined): void {
+  writer.u32(given?.length ?? request.lengthOf(index))
+  if (given === undefined) copy(writer, request.bytes, request.from(index), request.to(index))
+  else writer.raw(given)
 }
 
 /** Returns the error for exceeding `hashFieldsMax`. `subject` is the start of the message, up to the word "fields". */

@@ -11,8 +11,10 @@
  * of another reason why nothing was executed.
  */
 import { FrameWriter } from '@ringhold/sdk/protocol'
+import { copy } from './copy.ts'
 import { CommandError } from './errors.ts'
 import type { FlatReply } from './flat-reply.ts'
+import { integerArray } from './integer-array.ts'
 import { Encoded, ok, type Protocol, Raw, type Reply } from './reply.ts'
 import { latin1Of, Request } from './request.ts'
 import { type ScriptCall, scriptCallBytes, writeScriptCall } from './script-call.ts'
@@ -109,26 +111,28 @@ export function writeRequest(writer: FrameWriter, request: Request): void {
 }
 
 function writeArgument(writer: FrameWriter, request: Request, index: number): void {
-  const { bytes } = request
-  const from = request.from(index)
-  const to = request.to(index)
-  writer.u32(to - from)
-  // Copying a few bytes one by one is faster than allocating a view to copy from.
-  if (to - from > 32) writer.raw(request.borrow(index))
-  else for (let at = from; at < to; at++) writer.u8(bytes[at] as number)
+  writer.u32(request.lengthOf(index))
+  copy(writer, request.bytes, request.from(index), request.to(index))
 }
 
 /** Decodes the command that starts at an offset. Throws if it runs past the end of the bytes. */
 export function readRequest(bytes: Uint8Array, start: number, isTransient = false): Request {
-  const offsets: number[] = []
+  const count = u32At(bytes, start)
+  if (start + 4 * count > bytes.length) throw truncated()
+  const offsets = integerArray(2 * count)
   let at = start + 4
-  for (let left = u32At(bytes, start); left > 0; left--) {
+  for (let index = 0; index < count; index++) {
     const to = at + 4 + u32At(bytes, at)
-    if (to > bytes.length) throw new CommandError('ERR the program of an operation is truncated')
-    offsets.push(at + 4 - start, to - start)
+    if (to > bytes.length) throw truncated()
+    offsets[2 * index] = at + 4 - start
+    offsets[2 * index + 1] = to - start
     at = to
   }
   return new Request(bytes, start, offsets, isTransient)
+}
+
+function truncated(): CommandError {
+  return new CommandError('ERR the program of an operation is truncated')
 }
 
 /** Decodes a batch of Redis commands on one key: first its settings, and then one command at a time. */

@@ -119,9 +119,13 @@ export function encode(writer: FrameWriter, reply: Reply, protocol: Protocol): v
 
 function encodeSlices(writer: FrameWriter, { bytes, offsets, length, isMap }: Slices, protocol: Protocol): void {
   writer.latin1(isMap && protocol === 3 ? `%${length / 2}\r\n` : `*${length}\r\n`)
-  for (let at = 0; at < offsets.length; at += 2) {
+  for (let at = 0; at < 2 * length; at += 2) {
     const from = offsets[at] as number
     const to = offsets[at + 1] as number
+    if (from === -1) {
+      encode(writer, null, protocol)
+      continue
+    }
     writer.u8(0x24)
     writer.latin1(String(to - from))
     writer.u16(0x0a0d)

@@ -1,3 +1,4 @@
+import { type IntegerArray, integerArray } from './integer-array.ts'
 import { latin1Of } from './request.ts'
 
 /**
@@ -8,27 +9,30 @@ export class Slices {
   readonly bytes: Uint8Array
   /** Whether the elements are alternating keys and values of a map. */
   readonly isMap: boolean
-  /** The start and the end of each element. */
-  readonly offsets: number[] = []
+  /** The start and the end of each element. Both are -1 for a null. */
+  readonly offsets: IntegerArray
+  length = 0
   /** The total size of the elements. */
   contentBytes = 0
 
-  constructor(bytes: Uint8Array, isMap: boolean) {
+  constructor(bytes: Uint8Array, capacity: number, isMap = false) {
+    this.offsets = integerArray(2 * capacity)
     this.bytes = bytes
     this.isMap = isMap
   }
 
-  get length(): number {
-    return this.offsets.length >>> 1
-  }
-
   add(from: number, to: number): void {
-    this.offsets.push(from, to)
+    this.offsets[2 * this.length] = from
+    this.offsets[2 * this.length++ + 1] = to
     this.contentBytes += to - from
   }
 
-  toArray(): Uint8Array[] {
-    return Array.from({ length: this.length }, (_, index) => this.#at(index))
+  addNull(): void {
+    this.add(-1, -1)
+  }
+
+  toArray(): (Uint8Array | null)[] {
+    return Array.from({ length: this.length }, (_, index) => (this.offsets[2 * index] === -1 ? null : this.#at(index)))
   }
 
   toMap(): Map<string, Uint8Array> {
