@@ -1,6 +1,6 @@
 /**
  * The load process of the memory benchmark for the Redis port. It fills the fleet, and then all its clients send batches
- * on large values to one node. An error reply counts as a wrong result, because the node must slow them down instead.
+ * to one node. An error reply counts as a wrong result, because the node must slow them down instead.
  */
 import { Connection, itemsOf } from '../../test/support/dist/resp-connection.js'
 
@@ -12,6 +12,7 @@ const sets = (prefix, value) => pairs(prefix, value).map((pair) => ['SET', ...pa
 const batches = {
   multi: (prefix, value) => [['MULTI'], ...sets(prefix, value), ['EXEC']],
   pipeline: sets,
+  small: (prefix, value) => times(100, (at) => ['SET', `${prefix}:${at}`, value]),
   mset: (prefix, value) => [['MSET', ...pairs(prefix, value).flat()]],
   // These commands are small, but each one copies and replicates a whole value.
   update: (prefix, value) => [
@@ -31,7 +32,7 @@ process.once('message', async ({ respPort, fillBytes, batch, clients, seconds })
   const endMs = performance.now() + seconds * 1_000
   const work = async (connection, number) => {
     for (let round = 0; performance.now() < endMs; round++) {
-      const value = `${number}.${round} `.padEnd(900_000, 'v')
+      const value = `${number}.${round} `.padEnd(batch === 'small' ? 1_000 : 900_000, 'v')
       const replies = await connection.pipeline([...batches[batch](number, value), ['GET', `${number}:0`]])
       const read = replies.pop()
       counts.operations += replies.length

@@ -120,6 +120,12 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/resp/execution/pipeline': {
     'a large MSET or MULTI sends only a few of its values at a time': ['resp/execution/pipeline#sentBytesMax'],
   },
+  'node/resp/fair-share': {
+    'many pipelines share the commands in flight, and each one makes progress': ['resp/fair-share#nodeStepsMax'],
+    'the node reads only a little from each of many clients that start large writes at once': [
+      'resp/fair-share#nodeAllowanceBytesMax',
+    ],
+  },
   'node/resp/limits': {
     'only one batch at a time grows beyond the size of a turn, and the others follow': [
       'resp/input-budget#turnBytesMax',
@@ -138,7 +144,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/connection#stuckMs',
     ],
     'large requests beyond the memory budget wait, and a stalled request is dropped for them': [
-      'resp/input-budget#allowanceBytes',
+      'resp/fair-share#allowanceBytes',
       'resp/input-budget#turnsMax',
       'resp/connection#stalledMs',
       'resp/connection#requestMs',
@@ -153,7 +159,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/commands/databases#databasesMax',
     ],
     'large values of other nodes arrive in order, beyond the limits on steps and memory in flight': [
-      'resp/execution/pipeline#stepsMax',
+      'resp/fair-share#stepsMax',
       'resp/execution/pipeline#heldReplyBytesMax',
       'resp/connection#inFlightBytesMax',
     ],

@@ -9,6 +9,7 @@ import { fencedWaitMsMax } from '#node/resp/commands/health.js'
 import { defaultRespTimeouts, readAheadBytesMax } from '#node/resp/connection.js'
 import { resendsMax, retryMsMax } from '#node/resp/execution/attempts.js'
 import type { Backend } from '#node/resp/execution/backend.js'
+import { FairShare } from '#node/resp/fair-share.js'
 import { InputBudget, turnBytesMax, turnsMax } from '#node/resp/input-budget.js'
 import { operate } from '#node/resp/operate.js'
 import { commandErrorOf } from '#node/resp/wire/errors.js'
@@ -272,7 +273,7 @@ test('a command whose work grows with its arguments lets other connections run i
 })
 
 test('only one batch at a time grows beyond the size of a turn, and the others follow', async (t) => {
-  const budget = new InputBudget(0)
+  const budget = new InputBudget(0, new FairShare())
   const woken = new Set<string>()
   const [a, b] = [{ onBudget: () => woken.add('a') }, { onBudget: () => woken.add('b') }]
   const grow = (holder: typeof a, bytes: number) => {

@@ -13,6 +13,7 @@ import { acceptBurst } from '../net/accept-burst.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
 import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
+import { readBytes, shortReadBytes } from '../runtime/tuning/shared-read-buffer.ts'
 import { outputBytesMax, SocketTransport } from '../session/command-stream.ts'
 import { Access } from './access.ts'
 import { Client } from './client.ts'
@@ -24,6 +25,7 @@ import { Output } from './execution/output.ts'
 import { Pipeline } from './execution/pipeline.ts'
 import { type Arrivals, Presence, type Watched } from './execution/presence.ts'
 import { type Part, Sequence } from './execution/steps.ts'
+import type { FairShare } from './fair-share.ts'
 import type { InputBudget, InputHolder } from './input-budget.ts'
 import type { Refusals } from './refusals.ts'
 import { abortSocket } from './tls.ts'
@@ -85,6 +87,7 @@ export interface Shared {
   readonly fallback: CasFallback
   readonly largeReplies: LargeReplies
   readonly arrivals: Arrivals
+  readonly share: FairShare
   readonly budget: InputBudget
   readonly loop: LoopCounter
   readonly timeouts: RespTimeouts
@@ -135,6 +138,8 @@ export class Connection implements Caller, InputHolder, Watched {
   /** The callbacks to call once the socket's pending input has been read (see `readToEnd`). */
   #onReadToEnd: (() => void)[] | undefined
   #receivedChunks = 0
+  /** Whether the next read is short. Many idle clients can start to send at once, before the budget could stop them. */
+  #isReadShort = true
   #isLeaving = false
   #isPaused = false
   #isScheduled = false
@@ -171,11 +176,11 @@ export class Connection implements Caller, InputHolder, Watched {
     this.#client = new Client({ record, backend, access, facts, unreadiness, listingMemory })
     this.#output = new Output({ transport, pools, user, onError: (error) => this.#countError(error) })
     this.#presence = new Presence(arrivals, this, now)
-    const parts = { output: this.#output, presence: this.#presence, record }
+    const parts = { output: this.#output, presence: this.#presence, record, share: shared.share }
     this.#pipeline = new Pipeline({ ...parts, backend, fallback, largeReplies, caller: this, onChange: workSoon })
     this.#slice = new TimeSlice({ loop, now })
     const receive = (chunk: Uint8Array): void => this.#receive(chunk)
-    transport.listen({
+    const reader = {
       receive,
       receiveBorrowed: receive,
       drained: () => this.#work(),
@@ -189,7 +194,8 @@ export class Connection implements Caller, InputHolder, Watched {
         if (this.destroyed) this.#close()
         else this.#finishTransaction()
       },
-    })
+    }
+    transport.listen(reader, () => this.#isReadShort)
   }
 
   /** Whether the socket is closed, and no transaction is left half done. */
@@ -309,7 +315,20 @@ export class Connection implements Caller, InputHolder, Watched {
     this.#parser.feed(chunk)
     this.#receivedChunks++
     this.#needsInput = false
-    this.#work()
+    const wasShort = this.#isReadShort
+    const isDrained = chunk.length < (wasShort ? shortReadBytes : readBytes)
+    this.#isReadShort = isDrained || !this.#fitsFullRead()
+    // If a full read follows, wait for it, so that a short pipeline is received whole before any reply is sent.
+    if (wasShort && !this.#isReadShort) this.#workSoon()
+    else this.#work()
+  }
+
+  /** Records the connection's memory in the budget, and returns whether a read of the full size would fit too. */
+  #fitsFullRead(): boolean {
+    const { budget } = this.#shared
+    const bytes = this.#inputBytes() + this.#listingBytes
+    budget.set(this, bytes)
+    return budget.hasTurn(this) || budget.fits(this, bytes + readBytes, 'request')
   }
 
   #work(): void {

@@ -3,7 +3,7 @@
  * by `MULTI`, input that waits behind unread replies, and the keys that `KEYS` and `SCAN` have collected. None of these
  * sizes is known in advance, so they cannot be borrowed from the node's buffer pool.
  *
- *      allowance     each connection's own, so that small commands never wait
+ *      allowance     each connection's own, so that small commands never wait (fair-share.ts)
  *      shared        for all connections; batches and read-ahead may fill only half of it
  *      turns         a connection that has a turn does not use the shared memory
  *
@@ -12,9 +12,8 @@
  * Only one batch at a time grows beyond `turnBytesMax`. That batch never waits for memory, so connections cannot
  * deadlock with half a request each.
  */
+import type { FairShare } from './fair-share.ts'
 
-/** The bytes that each connection may hold without using the shared budget. */
-export const allowanceBytes = 65_536
 /** How many connections may exceed the shared budget at the same time. */
 export const turnsMax = 2
 /** The size that both of those connections may reach with a batch. It fits 16 MiB of large values. */
@@ -34,6 +33,7 @@ export interface InputHolder {
 
 export class InputBudget {
   readonly #bytesMax: number
+  readonly #share: FairShare
   /** The bytes by which each connection exceeds its allowance. */
   readonly #excess = new Map<InputHolder, number>()
   /** The connections that are waiting for memory, oldest first, with the amount that each has requested. */
@@ -44,7 +44,8 @@ export class InputBudget {
   /** The used part of the shared budget. Connections that are allowed to exceed it (`#turns`) do not count. */
   #sharedBytes = 0
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, share: FairShare) {
+    this.#share = share
     this.#bytesMax = bytesMax
   }
 
@@ -64,7 +65,7 @@ export class InputBudget {
 
   /** Records how much memory a connection holds. */
   set(holder: InputHolder, bytes: number): void {
-    const excess = Math.max(0, bytes - allowanceBytes)
+    const excess = Math.max(0, bytes - this.#share.allowanceBytes)
     const before = this.#excess.get(holder) ?? 0
     if (excess === before) return
     if (excess > 0) this.#excess.set(holder, excess)
@@ -77,6 +78,7 @@ export class InputBudget {
 
   /** Returns whether `bytes` in total fit into a connection's own allowance plus the shared budget. */
   fits(holder: InputHolder, bytes: number, need: Need): boolean {
+    const { allowanceBytes } = this.#share
     if (bytes <= allowanceBytes) return true
     const ownBytes = this.#turns.has(holder) ? 0 : (this.#excess.get(holder) ?? 0)
     const sharedBytes = this.#sharedBytes - ownBytes + bytes - allowanceBytes

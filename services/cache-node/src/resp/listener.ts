@@ -18,6 +18,7 @@ import type { Backend } from './execution/backend.ts'
 import { CasFallback } from './execution/cas-fallback.ts'
 import { LargeReplies } from './execution/large-replies.ts'
 import { Arrivals } from './execution/presence.ts'
+import { FairShare } from './fair-share.ts'
 import { InputBudget } from './input-budget.ts'
 import { Refusals } from './refusals.ts'
 import { tlsAcceptor } from './tls.ts'
@@ -74,6 +75,7 @@ export class RespListener {
   constructor(options: RespListenerOptions) {
     const { backend, authorizer, pools, tls, connectionLimit, addressLimit, timeouts = defaultRespTimeouts } = options
     const loop = new LoopCounter()
+    const share = new FairShare()
     const runId = randomBytes(20).toString('hex')
     this.#options = options
     this.#shared = {
@@ -85,7 +87,8 @@ export class RespListener {
       fallback: new CasFallback(backend),
       largeReplies: new LargeReplies(pools),
       arrivals: new Arrivals(backend),
-      budget: new InputBudget(pools.commands.bytes / 2),
+      share,
+      budget: new InputBudget(pools.commands.bytes / 2, share),
       counters: this.#counters,
       refusals: new Refusals(options.logger),
       unreadiness: options.unreadiness,
@@ -182,7 +185,11 @@ export class RespListener {
     this.#counters.acceptedConnections++
     const connection = new Connection(socket, this.#shared)
     this.#connections.add(connection)
-    socket.once('close', () => this.#connections.delete(connection))
+    this.#shared.share.setConnections(this.#connections.size)
+    socket.once('close', () => {
+      this.#connections.delete(connection)
+      this.#shared.share.setConnections(this.#connections.size)
+    })
     if (this.#isLeaving) connection.leave()
   }
 

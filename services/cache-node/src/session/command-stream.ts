@@ -45,17 +45,18 @@ export class SocketTransport implements SessionTransport {
     this.#receivedMs = this.openedMs
   }
 
-  /** Starts passing the socket's events to a reader. */
-  listen(reader: SocketReader): void {
+  /** Starts passing the socket's events to a reader. For `isNextReadShort`, see `useSharedReadBuffer`. */
+  listen(reader: SocketReader, isNextReadShort?: () => boolean): void {
     const socket = this.#socket
     socket.on('data', (chunk: Uint8Array) => {
       this.#receivedMs = this.#now()
       reader.receive(chunk)
     })
-    useSharedReadBuffer(socket, (chunk) => {
+    const receiveBorrowed = (chunk: Uint8Array): void => {
       this.#receivedMs = this.#now()
       reader.receiveBorrowed(chunk)
-    })
+    }
+    useSharedReadBuffer(socket, receiveBorrowed, isNextReadShort)
     socket.on('drain', () => reader.drained())
     socket.on('end', () => reader.finish())
     // Socket errors need no handling, because a `close` event always follows.

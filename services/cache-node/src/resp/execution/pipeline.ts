@@ -9,12 +9,11 @@
  */
 import { answerBytesMax } from '../../replication/commands/batch-execution.ts'
 import { free } from '../../runtime/tuning/free.ts'
+import type { FairShare } from '../fair-share.ts'
 import { bytesOf, noReply, type Reply } from '../wire/reply.ts'
 import { Operating } from './operating.ts'
 import { Barrier, DeferredReply, ListHeader, type Part, Step, type StepHost } from './steps.ts'
 
-/** The most unanswered steps of a connection. A step is typically one command, or one key of a multi-key command. */
-export const stepsMax = 256
 /**
  * A connection starts no further step while its unfinished steps send this many bytes. Forwarding and replication copy
  * those bytes, so a large `MSET` or `MULTI` would otherwise take several times its size.
@@ -22,9 +21,7 @@ export const stepsMax = 256
 export const sentBytesMax = 1_048_576
 /** The most memory for replies that are complete but cannot be written yet, because an earlier reply is pending. */
 export const heldReplyBytesMax = 2_097_152
-/** Replaces `heldReplyBytesMax` while the node is short of memory for replies (see large-replies.ts). */
-const scarceReplyBytes = 65_536
-/** Values up to this size are kept regardless of `heldReplyBytesMax`, because `stepsMax` already bounds their total. */
+/** Values up to this size are kept regardless of `heldReplyBytesMax`, because the number of steps bounds their total. */
 const smallValueBytes = 4_096
 /**
  * The expected value size is a decaying maximum of the recent sizes. Each smaller value multiplies it by this factor.
@@ -33,6 +30,7 @@ const valueSizeDecay = 7 / 8
 
 export interface PipelineOptions
   extends Pick<StepHost, 'backend' | 'fallback' | 'largeReplies' | 'presence' | 'caller' | 'output' | 'record'> {
+  readonly share: FairShare
   /**
    * Called when a command finishes or is deferred asynchronously. It must schedule `advance()`, not call it directly.
    */
@@ -54,6 +52,7 @@ export class Pipeline implements StepHost {
   expectedBytes = 0
   /** Set when an operation starts. Its request may be small, but on a large value it takes milliseconds. */
   hasOperated = false
+  readonly #share: FairShare
   readonly #onChange: () => void
   /** The unanswered steps, oldest first. */
   readonly #steps: Step[] = []
@@ -77,6 +76,7 @@ export class Pipeline implements StepHost {
     this.caller = options.caller
     this.output = options.output
     this.record = options.record
+    this.#share = options.share
     this.#onChange = options.onChange
   }
 
@@ -155,8 +155,9 @@ export class Pipeline implements StepHost {
     this.expectedBytes = Math.max(bytes, Math.floor(this.expectedBytes * valueSizeDecay))
   }
 
-  /** Stops counting the replies against the node's memory, because the connection has closed. */
+  /** Stops counting the steps and replies against the node's limits, because the connection has closed. */
   close(): void {
+    this.#count(-this.#steps.length)
     this.#hold(-this.heldBytes)
     this.#isClosed = true
   }
@@ -182,7 +183,9 @@ export class Pipeline implements StepHost {
     if (this.#sentBytes + (this.#open?.sentBytes ?? 0) >= sentBytesMax) return true
     const isBlocked = steps[length - 1] instanceof Barrier || (steps[0] as Step).state === 'deferred'
     return (
-      isBlocked || length >= stepsMax || Math.max(this.heldBytes, length * this.expectedBytes) >= this.#heldBytesLimit
+      isBlocked ||
+      length >= this.#share.stepsLimit ||
+      Math.max(this.heldBytes, length * this.expectedBytes) >= this.#heldBytesLimit
     )
   }
 
@@ -205,6 +208,7 @@ export class Pipeline implements StepHost {
     step.position = position
     if (step.stage !== undefined) step.stage.unfinished++
     this.#steps.push(step)
+    this.#count(1)
   }
 
   /** Closes the batch that was collecting consecutive commands on one key, and schedules it. */
@@ -279,6 +283,7 @@ export class Pipeline implements StepHost {
 
   #writeFirst(): void {
     const { reply, list } = this.#steps.shift() as Step
+    this.#count(-1)
     if (reply === noReply) return
     this.#hold(-bytesOf(reply))
     if (!list?.hasFailed) this.output.write(reply)
@@ -293,7 +298,11 @@ export class Pipeline implements StepHost {
   }
 
   get #heldBytesLimit(): number {
-    return this.largeReplies.isScarce ? scarceReplyBytes : heldReplyBytesMax
+    return this.largeReplies.isScarce ? this.#share.allowanceBytes : heldReplyBytesMax
+  }
+
+  #count(steps: number): void {
+    if (!this.#isClosed) this.#share.steps += steps
   }
 
   #hold(bytes: number): void {

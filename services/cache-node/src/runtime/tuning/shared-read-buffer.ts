@@ -11,7 +11,9 @@ import { type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net'
 import type { Duplex } from 'node:stream'
 
 /** The default read size of Node.js sockets. */
-const readBytes = 65_536
+export const readBytes = 65_536
+/** The size of a short read, with which a socket starts if its reader must account for everything that it receives. */
+export const shortReadBytes = 8_192
 
 /**
  * The shared memory is one byte larger than any read, which protects it from `free()`. That function frees only views
@@ -19,10 +21,11 @@ const readBytes = 65_536
  */
 const memory = new ArrayBuffer(readBytes + 1)
 const buffer = Buffer.from(memory, 0, readBytes)
+const shortBuffer = buffer.subarray(0, shortReadBytes)
 /** The `onread` option works for any socket, but the type definitions declare it only for `connect()`. */
 const options: SocketConstructorOpts & { readonly onread: OnReadOpts } = { onread: { buffer, callback: () => true } }
 const model = new Socket(options)
-const [bufferKey, callbackKey] = ['kBuffer', 'kBufferCb'].map((name) =>
+const [bufferKey, callbackKey, nextBufferKey] = ['kBuffer', 'kBufferCb', 'kBufferGen'].map((name) =>
   Object.getOwnPropertySymbols(model).find(({ description }) => description === name),
 )
 
@@ -35,10 +38,16 @@ interface SocketInternals extends Duplex {
  * Passes a socket's future reads to `receive`. Each chunk is valid only until `receive` returns. Data that was read
  * earlier still arrives as 'data' events. Returns false and changes nothing if the socket cannot use the shared buffer.
  *
+ * If `isNextShort` is given, the first read is short, and the function is called after each read to size the next one.
+ *
  * A TLS socket decrypts into the shared buffer. After `pause()`, it still delivers the records that it has already
  * read.
  */
-export function useSharedReadBuffer(socket: Duplex, receive: (chunk: Uint8Array) => void): boolean {
+export function useSharedReadBuffer(
+  socket: Duplex,
+  receive: (chunk: Uint8Array) => void,
+  isNextShort?: () => boolean,
+): boolean {
   const internals = socket as SocketInternals
   const { _handle: handle } = internals
   if (bufferKey === undefined || callbackKey === undefined || typeof handle?.useUserBuffer !== 'function') return false
@@ -47,6 +56,8 @@ export function useSharedReadBuffer(socket: Duplex, receive: (chunk: Uint8Array)
     receive(new Uint8Array(memory, 0, length))
     return true
   }
-  handle.useUserBuffer(buffer)
+  const isSized = isNextShort !== undefined && nextBufferKey !== undefined
+  if (isSized) internals[nextBufferKey] = () => (isNextShort() ? shortBuffer : buffer)
+  handle.useUserBuffer(isSized ? shortBuffer : buffer)
   return true
 }

@@ -1,0 +1,39 @@
+/**
+ * Divides what each Redis connection may always use among the open connections. A fixed amount per connection would let
+ * a thousand busy clients exhaust the node's memory, and overflow its queue of forwarded commands.
+ */
+
+/** The most unanswered steps of a connection. A step is typically one command, or one key of a multi-key command. */
+export const stepsMax = 256
+/** While all connections together have this many unanswered steps, each is limited to an equal share of that number. */
+export const nodeStepsMax = 2_048
+/** The smallest share fits the header of an `MGET` and one of its reads. */
+const stepsMin = 2
+
+/** The largest allowance. A connection has one allowance for its input, and one for replies that wait for earlier ones. */
+export const allowanceBytes = 65_536
+/** The allowances for input add up to at most this size, until they reach their minimum. So do those for replies. */
+export const nodeAllowanceBytesMax = 8_388_608
+const allowanceBytesMin = 8_192
+
+export class FairShare {
+  /** The unanswered steps of all connections. */
+  steps = 0
+  #stepsEach = stepsMax
+  #bytesEach = allowanceBytes
+
+  /** The number of unanswered steps at which a connection must wait now. */
+  get stepsLimit(): number {
+    return this.steps < nodeStepsMax ? stepsMax : this.#stepsEach
+  }
+
+  /** The bytes that a connection may hold even while the shared memory is used up. */
+  get allowanceBytes(): number {
+    return this.#bytesEach
+  }
+
+  setConnections(count: number): void {
+    this.#stepsEach = Math.max(stepsMin, Math.min(stepsMax, Math.floor(nodeStepsMax / count)))
+    this.#bytesEach = Math.max(allowanceBytesMin, Math.min(allowanceBytes, Math.floor(nodeAllowanceBytesMax / count)))
+  }
+}

@@ -1,0 +1,78 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { Socket } from 'node:net'
+import tap, { type Test, test } from 'tap'
+import { nodeAllowanceBytesMax, nodeStepsMax, stepsMax } from '#node/resp/fair-share.js'
+import { until } from '#support/until.js'
+import { addNode } from '../../integration/in-process-fleet.ts'
+import { Interceptor } from './execution/interceptor.ts'
+import { listenerOn, RedisClient } from './redis-client.ts'
+
+const node = await addNode(tap, [], 'n1', { respPort: 0, memoryBytesMax: 64 * 2 ** 20 })
+const gets = (prefix: number): string[] => Array.from({ length: stepsMax }, (_, at) => `GET ${prefix}:${at}`)
+
+async function connect(t: Test, port: number | undefined, length: number): Promise<RedisClient[]> {
+  const clients = Array.from({ length }, () => new RedisClient(t, port))
+  await Promise.all(clients.map((client) => client.one('PING')))
+  return clients
+}
+
+test('many pipelines share the commands in flight, and each one makes progress', async (t) => {
+  const listener = await listenerOn(t, node, {})
+  const clients = await connect(t, listener.port, 64)
+  const port = new Interceptor(t, node, () => 'hold')
+  const replies = Promise.all(clients.map((client, at) => client.all(...gets(at))))
+  await until(() => new Set(port.keys.map((key) => key.split(':')[0])).size === 64, 'every client has started')
+  const { length } = await port.held(nodeStepsMax)
+  t.ok(length <= 2 * nodeStepsMax, `${length} commands are in flight`)
+  port.rule = undefined
+  port.release()
+  t.equal((await replies).flat().filter((reply) => reply === null).length, 64 * stepsMax)
+})
+
+test('commands stop counting once they are answered or their connection is reset', async (t) => {
+  const listener = await listenerOn(t, node, {})
+  const clients = await connect(t, listener.port, 32)
+  const leaving = clients.splice(0, nodeStepsMax / stepsMax)
+  const port = new Interceptor(t, node, () => 'hold')
+  for (const client of leaving) void client.all(...gets(0))
+  await port.held(nodeStepsMax)
+  for (const client of leaving) client.socket.resetAndDestroy()
+  await until(() => listener.stats.connections === clients.length, 'the node has seen the resets')
+  t.throws(() => port.release(), /after its deadline/)
+  for (const client of clients) {
+    const replies = client.all(...gets(0))
+    t.equal((await port.held(stepsMax)).length, stepsMax)
+    port.release()
+    await replies
+  }
+})
+
+test('the node reads only a little from each of many clients that start large writes at once', async (t) => {
+  const listener = await listenerOn(t, node, {})
+  const sockets: Socket[] = []
+  const accepted = (event: unknown) => void sockets.push((event as { socket: Socket }).socket)
+  subscribe('net.server.socket', accepted)
+  const clients = await connect(t, listener.port, 400)
+  unsubscribe('net.server.socket', accepted)
+  const port = new Interceptor(t, node, () => 'hold')
+  const value = 'x'.repeat(150_000)
+  const replies = Promise.all(clients.map((client) => client.one(['SET', 'large', value])))
+  const hasStopped = (socket: Socket) => socket.bytesRead > (socket.isPaused() ? 1_000 : value.length)
+  await until(() => sockets.every(hasStopped), 'the node has stopped reading')
+  const bytes = sockets.reduce((sum, { bytesRead }) => sum + bytesRead, 0)
+  t.equal(sockets.length, 400)
+  t.ok(
+    bytes < 2.25 * nodeAllowanceBytesMax,
+    `${bytes} bytes fit the allowances, the shared memory and one short read each`,
+  )
+  t.equal(await new RedisClient(t, listener.port).one('PING'), '+PONG')
+  port.rule = undefined
+  port.release()
+  t.strictSame(new Set(await replies), new Set(['+OK']))
+})
+
+test('a pipeline that takes more than one read is executed although its client closes at once', async (t) => {
+  const [writer, reader] = (await connect(t, node.respPort, 2)) as [RedisClient, RedisClient]
+  writer.socket.write(`APPEND log ${'x'.repeat(400)}\r\n`.repeat(70), () => writer.socket.destroy())
+  await t.resolves(until(async () => (await reader.one('STRLEN log')) === 28_000, 'all commands have run'))
+})
