@@ -3,7 +3,7 @@ import { Duplex } from 'node:stream'
 import { defaultLimits, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { sliceMs } from '#node/net/time-slice.js'
-import { Connection } from '#node/peers/connection.js'
+import { Connection, unreadBytesMax } from '#node/peers/connection.js'
 import { PeerReader } from '#node/replication/wire/peer-reader.js'
 import { PeerWriter } from '#node/replication/wire/peer-writer.js'
 
@@ -26,15 +26,15 @@ interface Reading {
   readonly errors: RingholdError[]
 }
 
-function read(take: () => void = () => {}): Reading {
-  const socket = new Duplex({ read() {} })
+function read(take: () => void = () => {}, writer = new PeerWriter()): Reading {
+  const socket = new Duplex({ read() {}, write() {} })
   socket.resume()
   const reader = new PeerReader({ limits: defaultLimits, fault: 'RINGHOLD_BAD_REPLY' })
   const [taken, errors]: [number[], RingholdError[]] = [[], []]
   const connection = new Connection({
     socket,
     reader,
-    writer: new PeerWriter(),
+    writer,
     pool: { give: () => {} },
     side: 'server',
     onMessage: () => {
@@ -140,4 +140,21 @@ test('malformed input fails the connection exactly once', async (t) => {
   t.equal(errors.length, 1)
   t.ok(errors[0] instanceof RingholdError)
   t.same(taken, [])
+})
+
+test('large output goes to the socket at once, even while small output is held back', async (t) => {
+  const writer = new PeerWriter()
+  const { connection } = read(undefined, writer)
+  const send = (bytes: number): void => {
+    writer.reserve(bytes)
+    writer.skip(bytes)
+    connection.flushSoon()
+  }
+  send(2 * unreadBytesMax)
+  t.equal(connection.unsentBytes, 2 * unreadBytesMax)
+  send(100)
+  await turn()
+  t.equal(writer.length, 100)
+  send(unreadBytesMax)
+  t.equal(connection.unsentBytes, 3 * unreadBytesMax + 100)
 })
