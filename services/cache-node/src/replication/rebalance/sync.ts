@@ -17,10 +17,10 @@ import type { ReplicationContext } from '../context.ts'
 import { type FloorExchange, lowestFloor } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { type PeerStates, RestartWatcher } from '../peer-states.ts'
-import { keyReferenceBytes } from '../record.ts'
+import { keyReferenceBytes, keyReferenceText } from '../record.ts'
 import type { PeerRpc } from '../rpc.ts'
 import type { TokenSet } from '../token-set.ts'
-import type { KeyReference, RpcResult, TokenDigest } from '../wire/messages.ts'
+import type { KeyReference, ReplicatedRecord, RpcResult, TokenDigest } from '../wire/messages.ts'
 import type { FetchedKeys } from './pull-filter.ts'
 import type { Pull } from './pull-queue.ts'
 import type { PullListener, Pulls } from './pulls.ts'
@@ -374,7 +374,8 @@ export class TokenSync implements PullListener {
     const syncing = this.#syncing.get(location.token)
     const peers = (syncing === undefined ? [] : this.#sourcesOf(location.token, syncing)).flatMap(({ peers }) => {
       const available = peers.filter((peer) => !this.#peers.isAway(peer))
-      return available[attempt % available.length] ?? []
+      const peer = available[attempt % available.length]
+      return peer === undefined ? [] : { peer, isSubstitute: peer !== available[0] }
     })
     let open = peers.length
     let isFetched = true
@@ -383,10 +384,11 @@ export class TokenSync implements PullListener {
       return
     }
     const reference = { cache: location.cache, key: location.key }
-    for (const peer of peers) {
+    for (const { peer, isSubstitute } of peers) {
       this.#fetches.fetch(peer, {
         reference,
-        done: (answered) => {
+        done: (records) => {
+          const answered = records !== undefined && !(isSubstitute && this.#isUnconfirmed(location, records))
           // A reply does not count if this node has stopped pulling the ring token from that peer in the meantime, for
           // example because the peer restarted.
           isFetched &&= answered && syncing?.sources.some(({ peers }) => peers.includes(peer)) === true
@@ -402,6 +404,18 @@ export class TokenSync implements PullListener {
       })
     }
   }
+
+  /**
+   * Returns whether this node has an entry from before its claim that a peer's reply neither confirms nor replaces. Only
+   * the preferred source can then tell whether the entry was deleted. Another peer may have dropped the tombstone since
+   * it reported an equal digest, and a partial copy has no version floor to replace it.
+   */
+  #isUnconfirmed(location: KeyLocation, records: readonly ReplicatedRecord[]): boolean {
+    const version = this.#context.currentVersion(location, 'kept')
+    if (version === undefined || version > (this.#syncing.get(location.token)?.claimedAt ?? 0)) return false
+    const text = keyReferenceText(location)
+    return !records.some((record) => record.version === version && keyReferenceText(record) === text)
+  }
 }
 
 /** The most bytes of keys in one fetch request. */
@@ -409,10 +423,8 @@ const requestBytesMax = 65_536
 
 interface Fetch {
   readonly reference: KeyReference
-  /**
-   * Called with whether the peer replied to the fetch. If so, the peer's record of the key has already been processed.
-   */
-  readonly done: (answered: boolean) => void
+  /** Called with the records of the peer's reply, which have already been applied, or with undefined if it failed. */
+  readonly done: (records: readonly ReplicatedRecord[] | undefined) => void
 }
 
 interface FetchesOptions {
@@ -485,7 +497,7 @@ export class Fetches {
     const processed = reply === undefined ? batch.length : Math.max(1, reply.cursor ?? batch.length)
     queue.waiting.unshift(...batch.slice(processed))
     this.#sendNext(source, queue)
-    for (const { done } of batch.slice(0, processed)) done(reply !== undefined)
+    for (const { done } of batch.slice(0, processed)) done(reply?.records)
   }
 }
 
