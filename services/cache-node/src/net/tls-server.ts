@@ -10,6 +10,7 @@ import { createServer, type Server as SecureServer } from 'node:https'
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { Certificates } from '../config/certificates.ts'
+import { useSmallTlsWrites } from '../runtime/tuning/small-tls-writes.ts'
 import { originOf } from './connection-limit.ts'
 import { PlaintextConnections } from './plaintext.ts'
 
@@ -52,6 +53,7 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
     closeIdle()
     for (const socket of handshaking.values()) socket.destroy()
   }
+  server.prependListener('secureConnection', useSmallTlsWrites)
   server.on('secureConnection', (socket) => handshaking.delete(originOf(socket)))
   server.removeAllListeners('connection').on('connection', (socket: Socket) => {
     const origin = originOf(socket)

@@ -2,6 +2,7 @@
 import type { Socket } from 'node:net'
 import { createServer } from 'node:tls'
 import type { TlsOptions } from '../net/tls-server.ts'
+import { useSmallTlsWrites } from '../runtime/tuning/small-tls-writes.ts'
 
 /** The first byte of a TLS handshake record (RFC 8446 §5.1). */
 const handshakeByte = 0x16
@@ -24,6 +25,7 @@ export function tlsAcceptor(
     const tcp = byAddresses.get(addressesOf(secure))
     if (tcp === undefined) return void secure.destroy()
     tcpSockets.set(secure, tcp)
+    useSmallTlsWrites(secure)
     serve(secure)
   })
   const beginHandshake = (socket: Socket): void => {

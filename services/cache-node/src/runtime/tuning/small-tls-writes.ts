@@ -1,0 +1,52 @@
+/**
+ * Makes a TLS socket encrypt its output in pieces. Node.js encrypts each write into one buffer, which it keeps until the
+ * socket closes. Every connection of a client's pool would thus hold as much memory as the largest value it has read.
+ */
+import type { Duplex } from 'node:stream'
+
+export const tlsPieceBytes = 32_768
+
+type Chunks = Parameters<NonNullable<Duplex['_writev']>>[0]
+type Done = (error?: Error | null) => void
+
+export function useSmallTlsWrites(socket: Duplex): void {
+  const write = socket._write.bind(socket)
+  const writev = (socket._writev as NonNullable<Duplex['_writev']>).bind(socket)
+  const writePieces = (chunks: Chunks, done: Done): void => {
+    const pieces = piecesOf(chunks)
+    const next: Done = (error) => {
+      const piece = error ? undefined : pieces.next().value
+      if (piece === undefined) done(error)
+      else writev(piece, next)
+    }
+    next()
+  }
+  socket._write = (chunk, encoding, done) => {
+    if (chunk.length <= tlsPieceBytes) write(chunk, encoding, done)
+    else writePieces([{ chunk, encoding }], done)
+  }
+  socket._writev = (chunks, done) => {
+    if (socket.writableLength <= tlsPieceBytes) writev(chunks, done)
+    else writePieces(chunks, done)
+  }
+}
+
+/** Regroups chunks into pieces of `tlsPieceBytes`. Only strings are copied. */
+function* piecesOf(chunks: Chunks): Generator<Chunks, undefined> {
+  let piece: Chunks = []
+  let freeBytes = tlsPieceBytes
+  for (const { chunk, encoding } of chunks) {
+    const bytes: Buffer = typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk
+    for (let at = 0; at < bytes.length; ) {
+      const part = bytes.subarray(at, at + freeBytes)
+      piece.push({ chunk: part, encoding })
+      at += part.length
+      freeBytes -= part.length
+      if (freeBytes > 0) continue
+      yield piece
+      piece = []
+      freeBytes = tlsPieceBytes
+    }
+  }
+  if (piece.length > 0) yield piece
+}
