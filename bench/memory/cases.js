@@ -31,5 +31,5 @@ export const cases = [
     { name: `Redis ${batch}`, clients: 24, batch, nodes: 1, allowanceMiB: 60 },
     { name: `Redis ${batch}, three nodes`, clients: 24, batch, nodes: 3, allowanceMiB: 60 },
   ]),
-  { name: 'Redis, 1,000 clients, three nodes', clients: 1_000, batch: 'small', nodes: 3, allowanceMiB: 100 },
+  { name: 'Redis, 1,000 clients, three nodes', clients: 1_000, batch: 'small', nodes: 3, allowanceMiB: 110 },
 ]

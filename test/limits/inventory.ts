@@ -123,7 +123,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/resp/fair-share': {
     'many pipelines share the commands in flight, and each one makes progress': ['resp/fair-share#nodeStepsMax'],
     'the node reads only a little from each of many clients that start large writes at once': [
-      'resp/fair-share#nodeAllowanceBytesMax',
+      'resp/fair-share#fullAllowancesMax',
     ],
   },
   'node/resp/limits': {

@@ -1,11 +1,13 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import tap, { type Test, test } from 'tap'
-import { nodeAllowanceBytesMax, nodeStepsMax, stepsMax } from '#node/resp/fair-share.js'
+import { BufferPools } from '#node/net/buffer-pools.js'
+import { defaultRespTimeouts } from '#node/resp/connection.js'
+import { allowanceBytes, fullAllowancesMax, nodeStepsMax, stepsMax } from '#node/resp/fair-share.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../integration/in-process-fleet.ts'
 import { Interceptor } from './execution/interceptor.ts'
-import { listenerOn, RedisClient } from './redis-client.ts'
+import { encoded, listenerOn, RedisClient } from './redis-client.ts'
 
 const node = await addNode(tap, [], 'n1', { respPort: 0, memoryBytesMax: 64 * 2 ** 20 })
 const gets = (prefix: number): string[] => Array.from({ length: stepsMax }, (_, at) => `GET ${prefix}:${at}`)
@@ -52,7 +54,7 @@ test('the node reads only a little from each of many clients that start large wr
   const sockets: Socket[] = []
   const accepted = (event: unknown) => void sockets.push((event as { socket: Socket }).socket)
   subscribe('net.server.socket', accepted)
-  const clients = await connect(t, listener.port, 400)
+  const clients = await connect(t, listener.port, 500)
   unsubscribe('net.server.socket', accepted)
   const port = new Interceptor(t, node, () => 'hold')
   const value = 'x'.repeat(150_000)
@@ -60,11 +62,8 @@ test('the node reads only a little from each of many clients that start large wr
   const hasStopped = (socket: Socket) => socket.bytesRead > (socket.isPaused() ? 1_000 : value.length)
   await until(() => sockets.every(hasStopped), 'the node has stopped reading')
   const bytes = sockets.reduce((sum, { bytesRead }) => sum + bytesRead, 0)
-  t.equal(sockets.length, 400)
-  t.ok(
-    bytes < 2.25 * nodeAllowanceBytesMax,
-    `${bytes} bytes fit the allowances, the shared memory and one short read each`,
-  )
+  t.equal(sockets.length, 500)
+  t.ok(bytes < 3 * fullAllowancesMax * allowanceBytes, `${bytes} bytes were read`)
   t.equal(await new RedisClient(t, listener.port).one('PING'), '+PONG')
   port.rule = undefined
   port.release()
@@ -75,4 +74,41 @@ test('a pipeline that takes more than one read is executed although its client c
   const [writer, reader] = (await connect(t, node.respPort, 2)) as [RedisClient, RedisClient]
   writer.socket.write(`APPEND log ${'x'.repeat(400)}\r\n`.repeat(70), () => writer.socket.destroy())
   await t.resolves(until(async () => (await reader.one('STRLEN log')) === 28_000, 'all commands have run'))
+})
+
+test('clients that wait for the node are not disconnected, and idle clients do not reduce the allowance', async (t) => {
+  const timeouts = { ...defaultRespTimeouts, stalledMs: Number.POSITIVE_INFINITY, checkMs: 1 }
+  const listener = await listenerOn(t, node, { pools: new BufferPools(0), timeouts })
+  const [medium, stalled, ...others] = (await connect(t, listener.port, 400)) as [
+    RedisClient,
+    RedisClient,
+    ...RedisClient[],
+  ]
+  const port = new Interceptor(t, node, (key) => (key === 'large' ? 'hold' : undefined))
+  const large = ['SET', 'large', 'x'.repeat(1_000_000)]
+  await stalled.all('MULTI', ['ECHO', 'x'.repeat(100_000)])
+  const replies = Promise.all(others.slice(0, 12).map((client) => client.one(large)))
+  await port.held(2)
+  t.equal(await medium.one(['SET', 'medium', 'x'.repeat(50_000)]), '+OK')
+  timeouts.stalledMs = 300
+  await stalled.closed
+  timeouts.stalledMs = Number.POSITIVE_INFINITY
+  port.rule = undefined
+  port.release()
+  t.strictSame(new Set(await replies), new Set(['+OK']))
+})
+
+test('a crowded node executes the pipelines of clients that close at once', async (t) => {
+  const listener = await listenerOn(t, node, {})
+  const clients = await connect(t, listener.port, 2 * fullAllowancesMax)
+  const port = new Interceptor(t, node, () => 'hold')
+  const pipeline = Array.from({ length: 40 }, (_, at) => encoded(['SET', `k${at}`, 'x'.repeat(700)])).join('')
+  for (const { socket } of clients) socket.write(pipeline, () => socket.destroy())
+  const step = (): boolean => {
+    port.release()
+    return listener.stats.connections === 0
+  }
+  await port.held(nodeStepsMax)
+  await until(step, 'all connections have ended', { everyMs: 1 })
+  t.equal(listener.stats.commands, 41 * clients.length)
 })

@@ -13,7 +13,6 @@ import { acceptBurst } from '../net/accept-burst.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
 import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
-import { readBytes, shortReadBytes } from '../runtime/tuning/shared-read-buffer.ts'
 import { outputBytesMax, SocketTransport } from '../session/command-stream.ts'
 import { Access } from './access.ts'
 import { Client } from './client.ts'
@@ -27,6 +26,7 @@ import { type Arrivals, Presence, type Watched } from './execution/presence.ts'
 import { type Part, Sequence } from './execution/steps.ts'
 import type { FairShare } from './fair-share.ts'
 import type { InputBudget, InputHolder } from './input-budget.ts'
+import { ReadSizes } from './read-sizes.ts'
 import type { Refusals } from './refusals.ts'
 import { abortSocket } from './tls.ts'
 import { type CommandError, HttpRequestError, ProtocolError } from './wire/errors.ts'
@@ -45,6 +45,8 @@ const bufferedBytes = 65_536
 /** How many commands, or keys of a multi-key command, a connection starts between checks of its time slice. */
 const partsBetweenChecks = 32
 
+/** How long a crowded node holds back small replies while it delays the commands behind them (see `#flush`). */
+const heldRepliesMs = 2_000
 /** The most reads with which `readToEnd` looks for a disconnect. A client that keeps sending counts as connected. */
 const readsToEndMax = 16
 
@@ -103,6 +105,7 @@ export class Connection implements Caller, InputHolder, Watched {
   readonly #socket: Socket
   readonly #transport: SocketTransport
   readonly #parser = new RequestParser()
+  readonly #reads = new ReadSizes((bytes) => this.#fitsRead(bytes))
   readonly #client: Client
   readonly #output: Output
   readonly #pipeline: Pipeline
@@ -138,8 +141,12 @@ export class Connection implements Caller, InputHolder, Watched {
   /** The callbacks to call once the socket's pending input has been read (see `readToEnd`). */
   #onReadToEnd: (() => void)[] | undefined
   #receivedChunks = 0
-  /** Whether the next read is short. Many idle clients can start to send at once, before the budget could stop them. */
-  #isReadShort = true
+  /** When replies were first held back since the last flush. */
+  #heldSince: number | undefined
+  /** When the client was last seen waiting for the node, which explains its silence. */
+  #waitedAt = Number.NEGATIVE_INFINITY
+  /** Whether the connection counts in `FairShare.busyConnections`. */
+  #isBusy = false
   #isLeaving = false
   #isPaused = false
   #isScheduled = false
@@ -195,7 +202,7 @@ export class Connection implements Caller, InputHolder, Watched {
         else this.#finishTransaction()
       },
     }
-    transport.listen(reader, () => this.#isReadShort)
+    transport.listen(reader, () => this.#reads.isNextShort)
   }
 
   /** Whether the socket is closed, and no transaction is left half done. */
@@ -256,7 +263,7 @@ export class Connection implements Caller, InputHolder, Watched {
     else this.#transport.destroy()
   }
 
-  /** Closes the connection if its client has stalled. Call it periodically. */
+  /** Closes the connection if its client has stalled, and sends replies that were held back. Call it periodically. */
   checkTimeouts(now: number): void {
     const { timeouts, budget } = this.#shared
     const silentMs = this.#transport.silentMs(now)
@@ -265,7 +272,10 @@ export class Connection implements Caller, InputHolder, Watched {
     if (this.#client.access.isAuthenticated) this.#authenticatedAt = now
     const isHalfSent = this.#needsInput && this.#parser.unreadBytes > 0
     const isOverdue = Math.max(now - this.#authenticatedAt, isHalfSent ? silentMs : 0) > timeouts.requestMs
-    const isStalled = this.#needsInput && silentMs > timeouts.stalledMs && budget.holdsUpOthers(this)
+    if (this.#pipeline.first !== undefined && this.unsentBytes === 0) this.#waitedAt = now
+    if (this.#heldSince !== undefined) this.#workSoon()
+    const stalledMs = isHalfSent ? silentMs : Math.min(silentMs, now - this.#waitedAt)
+    const isStalled = this.#needsInput && stalledMs > timeouts.stalledMs && budget.holdsUpOthers(this)
     if ((isStuck && !this.#hasSentWithin(now, timeouts.stuckMs)) || isOverdue || isStalled) this.destroy()
   }
 
@@ -315,20 +325,24 @@ export class Connection implements Caller, InputHolder, Watched {
     this.#parser.feed(chunk)
     this.#receivedChunks++
     this.#needsInput = false
-    const wasShort = this.#isReadShort
-    const isDrained = chunk.length < (wasShort ? shortReadBytes : readBytes)
-    this.#isReadShort = isDrained || !this.#fitsFullRead()
     // If a full read follows, wait for it, so that a short pipeline is received whole before any reply is sent.
-    if (wasShort && !this.#isReadShort) this.#workSoon()
+    if (this.#reads.received(chunk.length)) this.#workSoon()
     else this.#work()
   }
 
-  /** Records the connection's memory in the budget, and returns whether a read of the full size would fit too. */
-  #fitsFullRead(): boolean {
-    const { budget } = this.#shared
+  #fitsRead(moreBytes: number): boolean {
+    const { budget, share } = this.#shared
     const bytes = this.#inputBytes() + this.#listingBytes
-    budget.set(this, bytes)
-    return budget.hasTurn(this) || budget.fits(this, bytes + readBytes, 'request')
+    this.#account(bytes)
+    return !share.isCrowded || budget.hasTurn(this) || budget.fits(this, bytes + moreBytes, 'request')
+  }
+
+  /** Records how much memory the connection holds. */
+  #account(bytes: number): void {
+    const isBusy = bytes > 0
+    if (isBusy !== this.#isBusy) this.#shared.share.busyConnections += isBusy ? 1 : -1
+    this.#isBusy = isBusy
+    this.#shared.budget.set(this, bytes)
   }
 
   #work(): void {
@@ -362,7 +376,20 @@ export class Connection implements Caller, InputHolder, Watched {
    */
   #flush(): void {
     const mayHaveClosed = this.#isSliceExhausted || (this.#hasInputEnded && this.#pipeline.first !== undefined)
-    if (!mayHaveClosed || this.#output.isLarge) this.#output.flush()
+    if ((mayHaveClosed || this.#mayHaveClosedUnseen()) && !this.#output.isLarge) return
+    this.#heldSince = undefined
+    this.#output.flush()
+  }
+
+  /** Returns whether a crowded node is delaying input, behind which the client may have closed its socket. */
+  #mayHaveClosedUnseen(): boolean {
+    if (!this.#shared.share.isCrowded && this.#heldSince === undefined) return false
+    const { first, now } = this.#pipeline
+    const hasUnread = this.#parser.unreadBytes > 0
+    const isBehind = !this.#reads.isDrained || this.#isPaused || (hasUnread && !this.#needsInput)
+    if (!isBehind || (first === undefined && !hasUnread)) return false
+    this.#heldSince ??= now
+    return now - this.#heldSince < heldRepliesMs
   }
 
   /** Executes requests until the input, the pipeline's capacity or the time slice runs out. */
@@ -467,7 +494,7 @@ export class Connection implements Caller, InputHolder, Watched {
     if (wanted === undefined) return
     const bytes = this.#inputBytes() + wanted.bytes
     if (!budget.acquire(this, bytes, 'batch')) return
-    budget.set(this, bytes)
+    this.#account(bytes)
     this.#listingBytes = wanted.bytes
     this.#wanted = undefined
     wanted.grant()
@@ -494,7 +521,7 @@ export class Connection implements Caller, InputHolder, Watched {
   #mayRead(isIdle: boolean, isOutputFull: boolean): boolean {
     const { budget } = this.#shared
     const bytes = this.#inputBytes() + this.#listingBytes
-    budget.set(this, bytes)
+    this.#account(bytes)
     const readsAhead = isOutputFull || this.#onReadToEnd !== undefined
     const wantsInput = this.#needsInput || this.#parser.unreadBytes < (readsAhead ? readAheadBytesMax : bufferedBytes)
     const isBatch = this.#client.transaction !== undefined || this.#parser.isInBatch
@@ -576,6 +603,6 @@ export class Connection implements Caller, InputHolder, Watched {
     this.#pipeline.close()
     this.#output.close()
     this.#shared.budget.stopWaiting(this)
-    this.#shared.budget.set(this, 0)
+    this.#account(0)
   }
 }

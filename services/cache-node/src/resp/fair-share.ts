@@ -1,5 +1,5 @@
 /**
- * Divides what each Redis connection may always use among the open connections. A fixed amount per connection would let
+ * Divides what each Redis connection may always use among the connections. A fixed amount per connection would let
  * a thousand busy clients exhaust the node's memory, and overflow its queue of forwarded commands.
  */
 
@@ -12,15 +12,19 @@ const stepsMin = 2
 
 /** The largest allowance. A connection has one allowance for its input, and one for replies that wait for earlier ones. */
 export const allowanceBytes = 65_536
-/** The allowances for input add up to at most this size, until they reach their minimum. So do those for replies. */
-export const nodeAllowanceBytesMax = 8_388_608
+/**
+ * Beyond this many busy connections, the allowance shrinks with the square of their number. Earlier connections keep
+ * what they have read, so the total would have no bound if it shrank only in proportion.
+ */
+export const fullAllowancesMax = 128
 const allowanceBytesMin = 8_192
 
 export class FairShare {
   /** The unanswered steps of all connections. */
   steps = 0
+  /** The connections that hold input or unanswered requests. */
+  busyConnections = 0
   #stepsEach = stepsMax
-  #bytesEach = allowanceBytes
 
   /** The number of unanswered steps at which a connection must wait now. */
   get stepsLimit(): number {
@@ -29,11 +33,17 @@ export class FairShare {
 
   /** The bytes that a connection may hold even while the shared memory is used up. */
   get allowanceBytes(): number {
-    return this.#bytesEach
+    if (!this.isCrowded) return allowanceBytes
+    return Math.max(allowanceBytesMin, Math.floor(allowanceBytes * (fullAllowancesMax / this.busyConnections) ** 2))
   }
 
+  /** Whether so many connections are busy that their allowances are reduced. */
+  get isCrowded(): boolean {
+    return this.busyConnections > fullAllowancesMax
+  }
+
+  /** Sets the number of open connections. Idle ones count, because a share of steps cannot be taken back. */
   setConnections(count: number): void {
     this.#stepsEach = Math.max(stepsMin, Math.min(stepsMax, Math.floor(nodeStepsMax / count)))
-    this.#bytesEach = Math.max(allowanceBytesMin, Math.min(allowanceBytes, Math.floor(nodeAllowanceBytesMax / count)))
   }
 }
