@@ -13,6 +13,7 @@ export const stubParts: PartsFactory = (dependencies) => ({
     claimed: nothing,
     addFallbackSource: nothing,
     released: nothing,
+    written: () => {},
     fetchKey: (_place, done) => done(true),
     dropped: nothing,
     ringChanged: nothing,

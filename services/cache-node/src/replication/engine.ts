@@ -159,7 +159,7 @@ export class ReplicationEngine {
     const replicas = new ReplicaLogs({ ...shared, hints, memory })
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
     const operations = new Operations({ ...shared, operate: options.operate })
-    const writes = new Writes({ ...shared, replicas, operations, evictions, followers, permits, resume })
+    const writes = new Writes({ ...shared, replicas, operations, evictions, sync, followers, permits, resume })
     const retries = new Retries({ ...shared, replicas })
     const execution = new LocalExecution({ ...shared, writes, operations, retries, waiting })
     const replicaReads = new ReplicaReads({ ...shared, execution, evictions })

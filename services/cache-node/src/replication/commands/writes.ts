@@ -33,6 +33,7 @@ import type { OpenRounds } from '../invalidation/open-rounds.ts'
 import type { Readiness } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { EvictionNotices } from '../rebalance/evictions.ts'
+import type { TokenSync } from '../rebalance/sync.ts'
 import { isSameKey } from '../record.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
 import { type DerivedWrite, derive, isDeduplicated, isDerived, savedReplyOf } from './derive.ts'
@@ -70,6 +71,7 @@ export interface WritesOptions {
   readonly replicas: ReplicaLogs
   readonly operations: Operations
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite'>
+  readonly sync: Pick<TokenSync, 'written'>
   /** Streams applied writes to joining nodes (joining/followers.ts). */
   readonly followers: { written(location: KeyLocation & KeyRange, change: Change, key?: IdempotencyKey): void }
   readonly permits: Pick<Permits, 'isBlocked' | 'afterReply'>
@@ -515,10 +517,11 @@ export class Writes {
   }
 
   /**
-   * Handles a written or deleted key: stops clients from storing values that they are still loading for it, and
+   * Handles a written or deleted key: stops a running sync and loading clients from storing older values for it, and
    * invalidates it in near caches.
    */
   #keyChanged(location: KeyLocation): void {
+    this.#options.sync.written(location)
     this.#leases.changed(location)
     this.#watches.changed(location)
   }

@@ -217,7 +217,7 @@ export class FetchedKeys {
 
   /**
    * Returns whether the Bloom filter matches the key, which means that the key may have been fetched from the peers
-   * while the exact set of fetched keys was full.
+   * while the exact set of fetched keys was full, or written although its fetch failed.
    */
   mayHaveOverflowed(location: KeyLocation): boolean {
     const filter = this.#byToken.get(location.token)?.filter
@@ -225,7 +225,8 @@ export class FetchedKeys {
     return bitsOf(location, filter).every((bit) => ((filter[bit >>> 3] as number) & (1 << (bit & 7))) !== 0)
   }
 
-  add(location: KeyLocation): void {
+  /** Records a key. Unless `isFetched`, it goes into the Bloom filter, so that later commands still fetch it. */
+  add(location: KeyLocation, isFetched = true): void {
     let keys = this.#byToken.get(location.token)
     if (keys === undefined) {
       keys = { exact: new Set(), bytes: 0, filter: undefined }
@@ -234,7 +235,7 @@ export class FetchedKeys {
     const text = keyReferenceText(location)
     if (keys.exact.has(text)) return
     const bytes = text.length + overheadBytes
-    if (this.#bytes + bytes <= this.#bytesMax) {
+    if (isFetched && this.#bytes + bytes <= this.#bytesMax) {
       keys.exact.add(text)
       keys.bytes += bytes
       this.#bytes += bytes

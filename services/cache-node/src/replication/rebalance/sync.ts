@@ -247,6 +247,14 @@ export class TokenSync implements PullListener {
     this.#fetch({ location, done, until, attempt: 0 })
   }
 
+  /**
+   * Records a write. An unconditional write runs even if the fetch of its key has failed. The sync must not bring the old
+   * entry back after that, although the tombstone may be dropped before the token has a version floor.
+   */
+  written(location: KeyLocation): void {
+    if (this.#completeness.isSyncing(location.token)) this.#fetched.add(location, false)
+  }
+
   dropped(): void {
     this.#syncing.clear()
     this.#completeness.storeCleared()
