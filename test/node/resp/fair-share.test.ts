@@ -86,23 +86,29 @@ test('clients that wait for the node are not disconnected, and idle clients do n
   ]
   const port = new Interceptor(t, node, (key) => (key === 'large' ? 'hold' : undefined))
   const large = ['SET', 'large', 'x'.repeat(1_000_000)]
-  await stalled.all('MULTI', ['ECHO', 'x'.repeat(100_000)])
-  const replies = Promise.all(others.slice(0, 12).map((client) => client.one(large)))
-  await port.held(2)
+  // The first writes are read completely, and fill the shared memory. The later ones get the turns, or wait for one.
+  const replies: Promise<unknown>[] = []
+  for (const client of others.slice(0, 12)) {
+    replies.push(client.one(large))
+    if (replies.length <= 3) await port.held(replies.length)
+    if (replies.length === 1) await stalled.all('MULTI', ['ECHO', 'x'.repeat(100_000)])
+  }
+  await port.held(5)
   t.equal(await medium.one(['SET', 'medium', 'x'.repeat(50_000)]), '+OK')
   timeouts.stalledMs = 300
   await stalled.closed
   timeouts.stalledMs = Number.POSITIVE_INFINITY
   port.rule = undefined
   port.release()
-  t.strictSame(new Set(await replies), new Set(['+OK']))
+  t.strictSame(new Set(await Promise.all(replies)), new Set(['+OK']))
 })
 
 test('a crowded node executes the pipelines of clients that close at once', async (t) => {
-  const listener = await listenerOn(t, node, {})
-  const clients = await connect(t, listener.port, 2 * fullAllowancesMax)
+  const timeouts = { ...defaultRespTimeouts, heldRepliesMs: Number.POSITIVE_INFINITY }
+  const listener = await listenerOn(t, node, { pools: new BufferPools(0), timeouts })
+  const clients = await connect(t, listener.port, 3 * fullAllowancesMax)
   const port = new Interceptor(t, node, () => 'hold')
-  const pipeline = Array.from({ length: 40 }, (_, at) => encoded(['SET', `k${at}`, 'x'.repeat(700)])).join('')
+  const pipeline = Array.from({ length: 40 }, (_, at) => encoded(['SET', `k${at}`, 'x'.repeat(1_200)])).join('')
   for (const { socket } of clients) socket.write(pipeline, () => socket.destroy())
   const step = (): boolean => {
     port.release()
@@ -111,4 +117,19 @@ test('a crowded node executes the pipelines of clients that close at once', asyn
   await port.held(nodeStepsMax)
   await until(step, 'all connections have ended', { everyMs: 1 })
   t.equal(listener.stats.commands, 41 * clients.length)
+})
+
+test('a crowded node holds back the first replies of a blocked pipeline only for a limited time', async (t) => {
+  const timeouts = { ...defaultRespTimeouts, heldRepliesMs: Number.POSITIVE_INFINITY, checkMs: 1 }
+  const listener = await listenerOn(t, node, { timeouts })
+  const port = new Interceptor(t, node, () => 'hold')
+  for (const client of await connect(t, listener.port, fullAllowancesMax + 1)) void client.one('GET k')
+  await port.held(fullAllowancesMax + 1)
+  const client = new RedisClient(t, listener.port)
+  const first = client.raw(['PING', ...gets(0), 'PING'].map(encoded).join(''), 1)
+  await port.held(fullAllowancesMax + stepsMax)
+  await connect(t, listener.port, 1)
+  t.equal(client.socket.bytesRead, 0)
+  timeouts.heldRepliesMs = 1
+  t.strictSame(await first, ['+PONG'])
 })

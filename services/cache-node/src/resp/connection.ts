@@ -45,8 +45,6 @@ const bufferedBytes = 65_536
 /** How many commands, or keys of a multi-key command, a connection starts between checks of its time slice. */
 const partsBetweenChecks = 32
 
-/** How long a crowded node holds back small replies while it delays the commands behind them (see `#flush`). */
-const heldRepliesMs = 2_000
 /** The most reads with which `readToEnd` looks for a disconnect. A client that keeps sending counts as connected. */
 const readsToEndMax = 16
 
@@ -66,6 +64,8 @@ export interface RespTimeouts {
   readonly closingMs: number
   /** The grace period for answering the commands in flight after the access token is revoked. */
   readonly revokedMs: number
+  /** How long a crowded node holds back small replies while it delays the commands behind them. */
+  readonly heldRepliesMs: number
   /** The interval between timeout checks. A timeout can fire this much later. */
   readonly checkMs: number
 }
@@ -78,6 +78,7 @@ export const defaultRespTimeouts: RespTimeouts = {
   lingerMs: 1_000,
   closingMs: 2_000,
   revokedMs: 500,
+  heldRepliesMs: 2_000,
   checkMs: 1_000,
 }
 
@@ -389,7 +390,7 @@ export class Connection implements Caller, InputHolder, Watched {
     const isBehind = !this.#reads.isDrained || this.#isPaused || (hasUnread && !this.#needsInput)
     if (!isBehind || (first === undefined && !hasUnread)) return false
     this.#heldSince ??= now
-    return now - this.#heldSince < heldRepliesMs
+    return now - this.#heldSince < this.#shared.timeouts.heldRepliesMs
   }
 
   /** Executes requests until the input, the pipeline's capacity or the time slice runs out. */
