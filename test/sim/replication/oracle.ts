@@ -339,11 +339,11 @@ export class Oracle {
     // of the key. The key is then absent whether or not the coordinator goes on to apply the delete.
     const isDeleteInFlight = held.type === 'tombstone' && history.issued.get(held.version)?.isAcknowledged === false
     if (isDeleteInFlight && cause === 'dropped' && history.holders.size === 0) return
-    // A joining node may drop a write that is still in flight, because its coordinator applies the write last.
-    if (node.membership.self.status === 'joining' && history.issued.get(held.version)?.isAcknowledged === false) return
     // A node drops its copy once other nodes report that they hold the version. Those nodes may have crashed while
     // their reports were in flight, which excuses the loss.
     if (history.hasCrashed(held.version)) return this.#excuse(history, held.version)
+    // A joining node may drop a write that is still in flight, because its coordinator applies the write last.
+    if (node.membership.self.status === 'joining' && history.issued.get(held.version)?.isAcknowledged === false) return
     if (!history.isGone(held.version, now + expiryToleranceMs)) {
       this.breach(`${node.name} removed the last copy of ${name} at ${held.version} (${cause})`)
     }
