@@ -185,7 +185,7 @@ export class ReplicationEngine {
     this.#invalidator = invalidator
     this.#hints = hints
     this.#replicas = replicas
-    this.#replicaWrites = new ReplicaWrites({ ...shared, claims, limits })
+    this.#replicaWrites = new ReplicaWrites({ ...shared, claims, fill: this.#data.fill, limits })
     this.#waiting = waiting
     this.#execution = execution
     this.#failovers = new Failover(context)

@@ -27,6 +27,7 @@ export interface ReplicaWritesOptions {
   readonly watches: Watches
   readonly ownership: Pick<Ownership, 'state'>
   readonly claims: Pick<Claims, 'handleAnnouncement'>
+  readonly fill: { readonly hasRequestedWrites: boolean }
   readonly limits: Limits
 }
 
@@ -60,8 +61,12 @@ export class ReplicaWrites {
     const results: RecordResult[] = []
     this.#contested = undefined
     this.#reader.open(records)
+    // After a quick restart, a coordinator may still take this node for its replica. The fill would drop such writes, so
+    // they must not count as copies.
+    const isRefused = this.#context.isJoining && !this.#options.fill.hasRequestedWrites
     for (let count = this.#readAhead(); count > 0; count = this.#readAhead()) {
-      for (let at = 0; at < count; at++) results.push(this.#applyRecord(this.#views[at] as RecordView))
+      for (let at = 0; at < count; at++)
+        results.push(isRefused ? 'full' : this.#applyRecord(this.#views[at] as RecordView))
     }
     // The sender replicated writes for ring tokens that this node coordinates, so it must have taken them over in a
     // failover. Take the tokens back.

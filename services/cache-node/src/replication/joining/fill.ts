@@ -60,6 +60,8 @@ export interface FillOptions {
 }
 
 export class Fill implements PullListener {
+  /** Whether this node has asked any coordinator to stream its writes. */
+  hasRequestedWrites = false
   readonly #options: FillOptions
   readonly #context: ReplicationContext
   readonly #sources = new Map<string, Source>()
@@ -202,6 +204,7 @@ export class Fill implements PullListener {
   #follow(source: Source, tokens = new TokenSet()): void {
     const sentAt = this.#context.now
     source.isInFlight = true
+    this.hasRequestedWrites ||= tokens.size > 0
     source.dueAt = sentAt + (tokens.size > 0 || source.confirmedAt === never ? retryAfterMs : confirmEveryMs)
     this.#options.rpc.request(source.name, { type: 'follow', number: ++this.#requests, tokens }, (result) => {
       source.isInFlight = false
