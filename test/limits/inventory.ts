@@ -70,7 +70,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/resp/access': {
-    'a revoked access token gets no more of a long reply, with or without TLS': ['resp/connection#revokedMs'],
+    'a revoked access token gets no more of a long reply, with or without TLS': ['resp/timeouts#revokedMs'],
   },
   'node/resp/wire/flat-reply': {
     'a nested reply over the limit is refused before all of it is encoded': [
@@ -130,7 +130,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'only one batch at a time grows beyond the size of a turn, and the others follow': [
       'resp/input-budget#turnBytesMax',
     ],
-    'a client that keeps sending after a protocol error is disconnected': ['resp/connection#closingMs'],
+    'a client that keeps sending after a protocol error is disconnected': ['resp/timeouts#closingMs'],
     'PING and INFO show that a node cannot serve, unless it is fenced only briefly': [
       'resp/commands/health#fencedWaitMsMax',
     ],
@@ -141,13 +141,13 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
     'a client that does not read gets backpressure, and is disconnected in the end': [
       'resp/connection#readAheadBytesMax',
-      'resp/connection#stuckMs',
+      'resp/timeouts#stuckMs',
     ],
     'large requests beyond the memory budget wait, and a stalled request is dropped for them': [
       'resp/fair-share#allowanceBytes',
       'resp/input-budget#turnsMax',
-      'resp/connection#stalledMs',
-      'resp/connection#requestMs',
+      'resp/timeouts#stalledMs',
+      'resp/timeouts#requestMs',
     ],
     'fleet errors are retried until the deadline, and a write in doubt is never applied twice': [
       'resp/execution/attempts#retryMsMax',

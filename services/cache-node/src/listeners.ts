@@ -10,6 +10,7 @@ import { allowed, type Principal, unrestricted } from './auth/principal.ts'
 import { limitsOf, valueBytesMaxOf } from './config/caches.ts'
 import type { Certificates } from './config/certificates.ts'
 import type { NodeConfig } from './config/config.ts'
+import { respShortfallBytes } from './config/container.ts'
 import { type ListenAddress, listenFailure } from './config/start-failures.ts'
 import { clientsRoute } from './http/admin/clients-route.ts'
 import { documentRoutes, rootRoute } from './http/admin/document-routes.ts'
@@ -49,6 +50,7 @@ import type { PeerServer } from './peers/peer-server.ts'
 import type { Replicator } from './peers/replicator.ts'
 import type { Executor } from './replication/commands/executor.ts'
 import type { ScriptHost } from './resp/eval/script-host.ts'
+import { turnBytesFor } from './resp/input-budget.ts'
 import { RespListener, type RespListenerOptions } from './resp/listener.ts'
 import { operate } from './resp/operate.ts'
 import type { SharedTimer } from './runtime/shared-timer.ts'
@@ -307,6 +309,7 @@ export function respListener(
       release ??= statsOf(node).release
       return { ...node.store.stats(now), hits, misses, release, fleet: config.fleet, uptimeMs: now - node.startedAt }
     },
+    turnBytes: turnBytesFor(respShortfallBytes(config)),
     connectionLimit: new ConnectionLimit({ port: 'Redis', openFiles: node.openFiles, logger }),
     ...clientConnectionOptionsOf(node),
     ...overrides,

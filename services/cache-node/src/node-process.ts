@@ -3,7 +3,7 @@ import { parentPort } from 'node:worker_threads'
 import { keepTicksFast } from '@ringhold/sdk/lane'
 import closeWithGrace from 'close-with-grace'
 import { configOf } from './config/config.ts'
-import { refuseSmallContainer, serviceVariables } from './config/container.ts'
+import { refuseSmallContainer, respShortfallBytes, serviceVariables, shortfallWarning } from './config/container.ts'
 import { exitCodeOf } from './config/start-failures.ts'
 import { secretWarnings } from './config/values.ts'
 import { freeEarly } from './runtime/tuning/free.ts'
@@ -32,6 +32,8 @@ export async function runNode(): Promise<void> {
     try {
       const config = configOf(process.env)
       refuseSmallContainer(config.memoryBytesMax, process.constrainedMemory())
+      const shortfallBytes = respShortfallBytes(config)
+      if (shortfallBytes > 0) newLogger(config).warn(shortfallWarning(shortfallBytes))
       const ignored = serviceVariables(process.env)
       if (ignored.length > 0)
         newLogger(config).warn({ ignored }, 'ignoring variables injected for Kubernetes Services or Docker links')

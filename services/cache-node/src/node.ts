@@ -20,6 +20,7 @@ import { sharesOf } from './config/caches.ts'
 import { CachesFile } from './config/caches-file.ts'
 import { Certificates } from './config/certificates.ts'
 import { type NodeConfig, slowMsDefault } from './config/config.ts'
+import { respShortfallBytes } from './config/container.ts'
 import { watchSecretFile } from './config/secret-file.ts'
 import { refuseEqualPorts } from './config/start-failures.ts'
 import type { WatchedFiles } from './config/watched-files.ts'
@@ -54,7 +55,7 @@ import { Executor } from './replication/commands/executor.ts'
 import { type Counters, newCounters } from './replication/commands/local-execution.ts'
 import { ReplicationEngine } from './replication/engine.ts'
 import type { Readiness } from './replication/ownership/decide.ts'
-import { dedupWritesFor, defaultReplicationSettings } from './replication/settings.ts'
+import { dedupValueBytesFor, dedupWritesFor, defaultReplicationSettings } from './replication/settings.ts'
 import type { ReplicationStatus } from './replication/status.ts'
 import { isHandedOver } from './replication/status.ts'
 import { ScriptHost } from './resp/eval/script-host.ts'
@@ -207,6 +208,7 @@ export class CacheNode {
       },
       settings: {
         dedupWritesMax: dedupWritesFor(config.memoryBytesMax),
+        dedupValueBytesMax: dedupValueBytesFor(respShortfallBytes(config)),
         hedgeAfterMs: config.hedgeAfterMs,
         leaveTimeoutMs: config.leaveTimeoutMs,
       },

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'tap'
 import { configOf, nameOfHost, variables } from '#node/config/config.js'
-import { overheadBytes, refuseSmallContainer, serviceVariables } from '#node/config/container.js'
+import { overheadBytes, refuseSmallContainer, respShortfallBytes, serviceVariables } from '#node/config/container.js'
 import { helpText } from '#node/start-node.js'
 
 test('the defaults form a valid configuration', async (t) => {
@@ -149,6 +149,13 @@ test('a container memory limit that is too low is rejected, with values that wou
   t.throws(refuse(needed - mebibyte), { code: 'RINGHOLD_BAD_CONFIG', message: new RegExp(detail) })
   t.throws(refuse(needed - mebibyte), { message: new RegExp(`needs ${needed / mebibyte}MiB`) })
   t.throws(refuse(64 * mebibyte), { message: /raise the limit\. / }, 'no memory setting would fit')
+})
+
+test('only a node with the Redis port in a small container lowers its limits', async (t) => {
+  const memoryBytesMax = 128 * 2 ** 20
+  const lacking = (limit: number) => respShortfallBytes({ memoryBytesMax, respPort: 0 }, limit * 2 ** 20) / 2 ** 20
+  t.strictSame([0, 200, 288, 300, 320, 2 ** 43].map(lacking), [0, 32, 32, 20, 0, 0])
+  t.equal(respShortfallBytes({ memoryBytesMax }, 288 * 2 ** 20), 0)
 })
 
 test('any host name is converted to a valid node name', async (t) => {

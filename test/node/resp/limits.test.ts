@@ -1,17 +1,19 @@
 import { connect } from 'node:net'
 import tap, { test } from 'tap'
+import { respOverheadBytes } from '#node/config/container.js'
 import type { Unreadiness } from '#node/http/admin/health-routes.js'
 import { BufferPools } from '#node/net/buffer-pools.js'
 import { ConnectionLimit } from '#node/net/connection-limit.js'
 import { sliceMs } from '#node/net/time-slice.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
 import { fencedWaitMsMax } from '#node/resp/commands/health.js'
-import { defaultRespTimeouts, readAheadBytesMax } from '#node/resp/connection.js'
+import { readAheadBytesMax } from '#node/resp/connection.js'
 import { resendsMax, retryMsMax } from '#node/resp/execution/attempts.js'
 import type { Backend } from '#node/resp/execution/backend.js'
 import { FairShare } from '#node/resp/fair-share.js'
-import { InputBudget, turnBytesMax, turnsMax } from '#node/resp/input-budget.js'
+import { InputBudget, turnBytesFor, turnBytesMax, turnsMax } from '#node/resp/input-budget.js'
 import { operate } from '#node/resp/operate.js'
+import { defaultRespTimeouts } from '#node/resp/timeouts.js'
 import { commandErrorOf } from '#node/resp/wire/errors.js'
 import { type CommandView, type ErrorCode, errorTable, RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
@@ -288,6 +290,26 @@ test('only one batch at a time grows beyond the size of a turn, and the others f
   const sets = Array.from({ length: 20 }, () => ['SET', 'oversized', megabyte])
   const run = async () => (await new RedisClient(t, node.respPort).all('MULTI', ...sets, 'EXEC')).at(-1)
   t.strictSame((await Promise.all([run(), run(), run()])).flat(), new Array(60).fill('+OK'))
+})
+
+test('in the smallest container, transactions and pipelines that are sent before reading follow each other', async (t) => {
+  const turnBytes = turnBytesFor(respOverheadBytes)
+  const budget = new InputBudget(0, new FairShare(), turnBytes)
+  const [a, b] = [{ onBudget: () => {} }, { onBudget: () => {} }]
+  const grow = (bytes: number) => [budget.acquire(a, bytes, 'batch'), budget.acquire(b, bytes, 'read-ahead')]
+  t.strictSame(grow(megabyte.length), [true, true])
+  t.strictSame(grow(megabyte.length + 1), [true, false])
+  t.ok(budget.acquire(b, 8 * megabyte.length, 'request'), 'a single large value does not wait')
+  const { port } = await listenerOn(t, node, { pools: new BufferPools(0), turnBytes })
+  await redis.one(['SET', 'tight', megabyte])
+  const swaps = encoded(['GETSET', 'tight', megabyte]).repeat(15)
+  const receivedValues = async (at: number): Promise<number> => {
+    const socket = await deafSocket(t, port)
+    socket.write(at % 2 === 0 ? `${swaps}QUIT\r\n` : `MULTI\r\n${swaps}EXEC\r\nQUIT\r\n`, () => socket.resume())
+    await new Promise((closed) => socket.once('close', closed))
+    return Math.floor(socket.bytesRead / megabyte.length)
+  }
+  t.strictSame(await Promise.all([0, 1, 2, 3].map(receivedValues)), [15, 15, 15, 15])
 })
 
 test('repeated options count against the limit of a transaction, although they are not queued', async (t) => {

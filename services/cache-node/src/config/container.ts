@@ -29,6 +29,27 @@ export function refuseSmallContainer(memoryBytesMax: number, allowedBytes: numbe
   })
 }
 
+/** The further memory that the Redis port needs to use its full limits. */
+export const respOverheadBytes = 32 * mebibyte
+
+/**
+ * Returns how much of `respOverheadBytes` the container lacks, or 0 if the Redis port is off. The node lowers two limits
+ * to make up for it (`turnBytesFor` and `dedupValueBytesFor`).
+ */
+export function respShortfallBytes(
+  { memoryBytesMax, respPort }: { readonly memoryBytesMax: number; readonly respPort?: number | undefined },
+  allowedBytes = process.constrainedMemory(),
+): number {
+  if (respPort === undefined || !allowedBytes) return 0
+  const spareBytes = Math.max(0, allowedBytes - memoryBytesMax - overheadBytes)
+  return Math.max(0, respOverheadBytes - spareBytes)
+}
+
+/** Returns the warning for a container that lacks memory for the Redis port. */
+export function shortfallWarning(bytes: number): string {
+  return `the container has little spare memory, so large Redis batches wait for each other: raise its limit by ${mebibytes(bytes)}`
+}
+
 function mebibytes(bytes: number): string {
   return `${Math.ceil(bytes / mebibyte)}MiB`
 }

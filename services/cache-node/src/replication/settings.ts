@@ -173,3 +173,11 @@ export const unpacedFactor = 4
 export function dedupWritesFor(memoryBytesMax: number): number {
   return Math.min(1_048_576, Math.max(defaultReplicationSettings.dedupWritesMax, Math.floor(memoryBytesMax / 2_048)))
 }
+
+/**
+ * Returns `dedupValueBytesMax` for a container that lacks `shortfallBytes` (config/container.ts). The smallest result
+ * still fits a taken value of the largest size.
+ */
+export function dedupValueBytesFor(shortfallBytes: number): number {
+  return Math.max(8 * 1_048_576 + 65_536, defaultReplicationSettings.dedupValueBytesMax - shortfallBytes / 4)
+}

@@ -17,6 +17,7 @@ import { outputBytesMax, SocketTransport } from '../session/command-stream.ts'
 import { Access } from './access.ts'
 import { Client } from './client.ts'
 import type { ServerInfo } from './commands/command.ts'
+import { ConnectionMemory } from './connection-memory.ts'
 import type { Backend, Caller } from './execution/backend.ts'
 import type { CasFallback } from './execution/cas-fallback.ts'
 import type { LargeReplies } from './execution/large-replies.ts'
@@ -25,9 +26,10 @@ import { Pipeline } from './execution/pipeline.ts'
 import { type Arrivals, Presence, type Watched } from './execution/presence.ts'
 import { type Part, Sequence } from './execution/steps.ts'
 import type { FairShare } from './fair-share.ts'
-import type { InputBudget, InputHolder } from './input-budget.ts'
+import type { InputBudget } from './input-budget.ts'
 import { ReadSizes } from './read-sizes.ts'
 import type { Refusals } from './refusals.ts'
+import type { RespTimeouts } from './timeouts.ts'
 import { abortSocket } from './tls.ts'
 import { type CommandError, HttpRequestError, ProtocolError } from './wire/errors.ts'
 import { RequestParser } from './wire/parser.ts'
@@ -48,40 +50,6 @@ const partsBetweenChecks = 32
 /** The most reads with which `readToEnd` looks for a disconnect. A client that keeps sending counts as connected. */
 const readsToEndMax = 16
 
-/** The timeouts of a connection, in milliseconds. As in Redis, an idle connection stays open. */
-export interface RespTimeouts {
-  /** The time allowed for a TLS handshake. */
-  readonly handshakeMs: number
-  /** The time allowed to authenticate, and the longest pause in the middle of a request. */
-  readonly requestMs: number
-  /** How long a client may neither read its pending replies nor send anything. */
-  readonly stuckMs: number
-  /** How long a silent client may hold input memory for which other clients are waiting. */
-  readonly stalledMs: number
-  /** How long a closing connection waits for a silent client to close its side, after the last reply. */
-  readonly lingerMs: number
-  /** How long a client may keep sending after the node has sent its last reply. */
-  readonly closingMs: number
-  /** The grace period for answering the commands in flight after the access token is revoked. */
-  readonly revokedMs: number
-  /** How long a crowded node holds back small replies while it delays the commands behind them. */
-  readonly heldRepliesMs: number
-  /** The interval between timeout checks. A timeout can fire this much later. */
-  readonly checkMs: number
-}
-
-export const defaultRespTimeouts: RespTimeouts = {
-  handshakeMs: 8_000,
-  requestMs: 30_000,
-  stuckMs: 10_000,
-  stalledMs: 3_000,
-  lingerMs: 1_000,
-  closingMs: 2_000,
-  revokedMs: 500,
-  heldRepliesMs: 2_000,
-  checkMs: 1_000,
-}
-
 /** The objects and settings that all connections of the Redis port share. */
 export interface Shared {
   readonly backend: Backend
@@ -100,13 +68,13 @@ export interface Shared {
   readonly unreadiness: () => Unreadiness
 }
 
-export class Connection implements Caller, InputHolder, Watched {
-  readonly onBudget = (): void => this.#workSoon()
+export class Connection implements Caller, Watched {
   readonly #shared: Shared
   readonly #socket: Socket
   readonly #transport: SocketTransport
   readonly #parser = new RequestParser()
-  readonly #reads = new ReadSizes((bytes) => this.#fitsRead(bytes))
+  readonly #reads = new ReadSizes((bytes) => this.#memory.fitsRead(bytes))
+  readonly #memory: ConnectionMemory
   readonly #client: Client
   readonly #output: Output
   readonly #pipeline: Pipeline
@@ -116,9 +84,6 @@ export class Connection implements Caller, InputHolder, Watched {
   #parts: Iterator<Part> | undefined
   /** The request that waits for the rate limit. */
   #throttled: Request | undefined
-  /** The bytes held for a `KEYS` or `SCAN` reply. `#wanted` is a pending request for a larger total. */
-  #listingBytes = 0
-  #wanted: { readonly bytes: number; readonly grant: () => void } | undefined
   /**
    * A running total of the memory of all parsed requests, in bytes. A transaction's commands are added again when it
    * ends. The total only grows, so it serves as a position in the input.
@@ -146,8 +111,6 @@ export class Connection implements Caller, InputHolder, Watched {
   #heldSince: number | undefined
   /** When the client was last seen waiting for the node, which explains its silence. */
   #waitedAt = Number.NEGATIVE_INFINITY
-  /** Whether the connection counts in `FairShare.busyConnections`. */
-  #isBusy = false
   #isLeaving = false
   #isPaused = false
   #isScheduled = false
@@ -160,7 +123,8 @@ export class Connection implements Caller, InputHolder, Watched {
     const { backend, authorizer, pools, fallback, largeReplies, arrivals, budget, loop, facts, unreadiness } = shared
     const { now } = backend
     const transport = new SocketTransport(socket, now)
-    const workSoon = this.onBudget
+    const workSoon = (): void => this.#workSoon()
+    const memory = new ConnectionMemory(shared, () => this.#inputBytes(), workSoon)
     const record = backend.clients.of(socket, 'redis')
     const onAccessToken = (name: string | undefined): void => {
       record.accessToken = name
@@ -170,18 +134,13 @@ export class Connection implements Caller, InputHolder, Watched {
       onAdmitted: workSoon,
       onAccessToken,
     })
-    const user = { onAvailable: workSoon, evicted: () => this.#evict(), mustNotWait: () => budget.hasTurn(this) }
-    const listingMemory = {
-      grow: (bytes: number) => this.#growListing(bytes),
-      shrink: (bytes: number) => {
-        this.#listingBytes = bytes
-      },
-    }
+    const user = { onAvailable: workSoon, evicted: () => this.#evict(), mustNotWait: () => budget.hasTurn(memory) }
+    this.#memory = memory
     this.#shared = shared
     this.#socket = socket
     this.#transport = transport
     this.#authenticatedAt = now()
-    this.#client = new Client({ record, backend, access, facts, unreadiness, listingMemory })
+    this.#client = new Client({ record, backend, access, facts, unreadiness, listingMemory: memory })
     this.#output = new Output({ transport, pools, user, onError: (error) => this.#countError(error) })
     this.#presence = new Presence(arrivals, this, now)
     const parts = { output: this.#output, presence: this.#presence, record, share: shared.share }
@@ -269,14 +228,14 @@ export class Connection implements Caller, InputHolder, Watched {
     const { timeouts, budget } = this.#shared
     const silentMs = this.#transport.silentMs(now)
     // A client that the node has paused for lack of input memory is blocked sending, so it is not expected to read.
-    const isStuck = this.#transport.stuckMs(now) > timeouts.stuckMs && !budget.isWaiting(this)
+    const isStuck = this.#transport.stuckMs(now) > timeouts.stuckMs && !budget.isWaiting(this.#memory)
     if (this.#client.access.isAuthenticated) this.#authenticatedAt = now
     const isHalfSent = this.#needsInput && this.#parser.unreadBytes > 0
     const isOverdue = Math.max(now - this.#authenticatedAt, isHalfSent ? silentMs : 0) > timeouts.requestMs
     if (this.#pipeline.first !== undefined && this.unsentBytes === 0) this.#waitedAt = now
     if (this.#heldSince !== undefined) this.#workSoon()
     const stalledMs = isHalfSent ? silentMs : Math.min(silentMs, now - this.#waitedAt)
-    const isStalled = this.#needsInput && stalledMs > timeouts.stalledMs && budget.holdsUpOthers(this)
+    const isStalled = this.#needsInput && stalledMs > timeouts.stalledMs && budget.holdsUpOthers(this.#memory)
     if ((isStuck && !this.#hasSentWithin(now, timeouts.stuckMs)) || isOverdue || isStalled) this.destroy()
   }
 
@@ -293,7 +252,8 @@ export class Connection implements Caller, InputHolder, Watched {
     const now = backend.now()
     // The client is not at fault if the buffer is waiting for a value from another node.
     if (this.unsentBytes === 0 && this.#pipeline.first?.awaitedBytes) return
-    const isSending = budget.isWaiting(this) || (budget.hasTurn(this) && this.#hasSentWithin(now, timeouts.lingerMs))
+    const isSending =
+      budget.isWaiting(this.#memory) || (budget.hasTurn(this.#memory) && this.#hasSentWithin(now, timeouts.lingerMs))
     if (!isSending || this.#transport.stuckMs(now) > timeouts.stalledMs) this.destroy()
   }
 
@@ -329,21 +289,6 @@ export class Connection implements Caller, InputHolder, Watched {
     // If a full read follows, wait for it, so that a short pipeline is received whole before any reply is sent.
     if (this.#reads.received(chunk.length)) this.#workSoon()
     else this.#work()
-  }
-
-  #fitsRead(moreBytes: number): boolean {
-    const { budget, share } = this.#shared
-    const bytes = this.#inputBytes() + this.#listingBytes
-    this.#account(bytes)
-    return !share.isCrowded || budget.hasTurn(this) || budget.fits(this, bytes + moreBytes, 'request')
-  }
-
-  /** Records how much memory the connection holds. */
-  #account(bytes: number): void {
-    const isBusy = bytes > 0
-    if (isBusy !== this.#isBusy) this.#shared.share.busyConnections += isBusy ? 1 : -1
-    this.#isBusy = isBusy
-    this.#shared.budget.set(this, bytes)
   }
 
   #work(): void {
@@ -480,27 +425,6 @@ export class Connection implements Caller, InputHolder, Watched {
     return this.#parser.memoryBytes + (this.#throttled?.memoryBytes ?? 0) + queuedBytes + inFlightBytes
   }
 
-  #growListing(bytes: number): Promise<void> {
-    return new Promise((grant) => {
-      if (this.#isClosed) return grant()
-      this.#wanted = { bytes, grant }
-      this.#grantListing()
-    })
-  }
-
-  /** Lets `KEYS` or `SCAN` continue, if the budget allows the memory that it is waiting for. */
-  #grantListing(): void {
-    const { budget } = this.#shared
-    const wanted = this.#wanted
-    if (wanted === undefined) return
-    const bytes = this.#inputBytes() + wanted.bytes
-    if (!budget.acquire(this, bytes, 'batch')) return
-    this.#account(bytes)
-    this.#listingBytes = wanted.bytes
-    this.#wanted = undefined
-    wanted.grant()
-  }
-
   /** Ends the connection if it is finished, and otherwise decides whether it reads more input. */
   #afterRun(): void {
     const { first, heldBytes } = this.#pipeline
@@ -512,7 +436,7 @@ export class Connection implements Caller, InputHolder, Watched {
     else {
       this.#updatePosition()
       this.#client.buffers.freeUpTo(first?.position ?? this.#position)
-      this.#grantListing()
+      this.#memory.grantListing()
       this.#setPaused(!this.#mayRead(isIdle && this.#throttled === undefined, isOutputFull))
       if (this.#isLeaving && isIdle && this.#needsInput) this.#quitIfSilent()
     }
@@ -520,20 +444,13 @@ export class Connection implements Caller, InputHolder, Watched {
 
   /** Records the connection's memory in the budget, and returns whether it may read more input. */
   #mayRead(isIdle: boolean, isOutputFull: boolean): boolean {
-    const { budget } = this.#shared
-    const bytes = this.#inputBytes() + this.#listingBytes
-    this.#account(bytes)
     const readsAhead = isOutputFull || this.#onReadToEnd !== undefined
     const wantsInput = this.#needsInput || this.#parser.unreadBytes < (readsAhead ? readAheadBytesMax : bufferedBytes)
     const isBatch = this.#client.transaction !== undefined || this.#parser.isInBatch
     const need = isOutputFull ? 'read-ahead' : isBatch ? 'batch' : 'request'
-    if (this.#wanted === undefined) {
-      if (wantsInput && (isIdle || isOutputFull)) return budget.acquire(this, bytes, need)
-      budget.stopWaiting(this)
-    }
-    // Do not queue for more memory, because the commands in flight will free some. A connection that is allowed to
-    // exceed the budget stops reading if others are waiting for that permission.
-    return wantsInput && (budget.hasTurn(this) ? !budget.holdsUpOthers(this) : budget.fits(this, bytes, need))
+    if (wantsInput) return this.#memory.mayRead(need, isIdle || isOutputFull)
+    this.#memory.stopReading()
+    return false
   }
 
   /**
@@ -597,13 +514,10 @@ export class Connection implements Caller, InputHolder, Watched {
     this.#parts = undefined
     this.#client.transaction = undefined
     this.#throttled = undefined
-    this.#wanted?.grant()
-    this.#wanted = undefined
     this.#parser.clear()
     this.#client.buffers.close(this.#pipeline.first === undefined ? 'unused' : 'in-use')
     this.#pipeline.close()
     this.#output.close()
-    this.#shared.budget.stopWaiting(this)
-    this.#account(0)
+    this.#memory.close()
   }
 }

@@ -9,15 +9,20 @@
  *
  * A connection that does not fit into the shared memory waits for a turn, and keeps it until it is back within its
  * allowance. There are two turns, of which read-ahead gets only one, so that a slow client does not hold up the others.
- * Only one batch at a time grows beyond `turnBytesMax`. That batch never waits for memory, so connections cannot
+ * Only one of them at a time grows beyond `turnBytesMax`. That connection never waits for memory, so connections cannot
  * deadlock with half a request each.
  */
 import type { FairShare } from './fair-share.ts'
 
 /** How many connections may exceed the shared budget at the same time. */
 export const turnsMax = 2
-/** The size that both of those connections may reach with a batch. It fits 16 MiB of large values. */
+/** The size that both of those connections may reach with a batch or read-ahead. It fits 16 MiB of large values. */
 export const turnBytesMax = 17_825_792
+
+/** Returns the value of `turnBytesMax` for a container that lacks `shortfallBytes` (config/container.ts). */
+export function turnBytesFor(shortfallBytes: number): number {
+  return turnBytesMax - shortfallBytes / 2
+}
 
 /**
  * What a connection needs more memory for: a request on one key, a batch (a transaction, a request with many arguments,
@@ -33,18 +38,20 @@ export interface InputHolder {
 
 export class InputBudget {
   readonly #bytesMax: number
+  readonly #turnBytes: number
   readonly #share: FairShare
   /** The bytes by which each connection exceeds its allowance. */
   readonly #excess = new Map<InputHolder, number>()
   /** The connections that are waiting for memory, oldest first, with the amount that each has requested. */
   readonly #waiting = new Map<InputHolder, { readonly bytes: number; readonly need: Need }>()
   readonly #turns = new Map<InputHolder, Need>()
-  /** The connection whose batch may exceed `turnBytesMax`, until its turn ends. */
+  /** The connection that may exceed `#turnBytes`, until its turn ends. */
   #oversized: InputHolder | undefined
   /** The used part of the shared budget. Connections that are allowed to exceed it (`#turns`) do not count. */
   #sharedBytes = 0
 
-  constructor(bytesMax: number, share: FairShare) {
+  constructor(bytesMax: number, share: FairShare, turnBytes = turnBytesMax) {
+    this.#turnBytes = turnBytes
     this.#share = share
     this.#bytesMax = bytesMax
   }
@@ -92,7 +99,7 @@ export class InputBudget {
   acquire(holder: InputHolder, bytes: number, need: Need): boolean {
     if (this.#turns.has(holder)) {
       if (need === 'read-ahead') this.#turns.set(holder, need)
-      const isOversized = need === 'batch' && bytes > turnBytesMax
+      const isOversized = need !== 'request' && bytes > this.#turnBytes
       if (isOversized) this.#oversized ??= holder
       if (isOversized && this.#oversized !== holder) this.#waiting.set(holder, { bytes, need })
       else this.#waiting.delete(holder)

@@ -13,7 +13,7 @@ import { LoopCounter } from '../net/time-slice.ts'
 import type { TlsOptions } from '../net/tls-server.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import type { ServerInfo } from './commands/command.ts'
-import { Connection, defaultRespTimeouts, type RespTimeouts, type Shared } from './connection.ts'
+import { Connection, type Shared } from './connection.ts'
 import type { Backend } from './execution/backend.ts'
 import { CasFallback } from './execution/cas-fallback.ts'
 import { LargeReplies } from './execution/large-replies.ts'
@@ -21,6 +21,7 @@ import { Arrivals } from './execution/presence.ts'
 import { FairShare } from './fair-share.ts'
 import { InputBudget } from './input-budget.ts'
 import { Refusals } from './refusals.ts'
+import { defaultRespTimeouts, type RespTimeouts } from './timeouts.ts'
 import { tlsAcceptor } from './tls.ts'
 
 /** The statistics for the `INFO` command that come from the node. The listener adds those about connections. */
@@ -30,6 +31,8 @@ export interface RespListenerOptions {
   readonly backend: Backend
   readonly authorizer: Authorizer
   readonly pools: BufferPools
+  /** The input size that only one connection at a time may exceed (input-budget.ts). */
+  readonly turnBytes: number
   readonly logger: Pick<FastifyBaseLogger, 'warn'>
   readonly timer: Pick<SharedTimer, 'every'>
   readonly facts: () => NodeInfo
@@ -88,7 +91,7 @@ export class RespListener {
       largeReplies: new LargeReplies(pools),
       arrivals: new Arrivals(backend),
       share,
-      budget: new InputBudget(pools.commands.bytes / 2, share),
+      budget: new InputBudget(pools.commands.bytes / 2, share, options.turnBytes),
       counters: this.#counters,
       refusals: new Refusals(options.logger),
       unreadiness: options.unreadiness,

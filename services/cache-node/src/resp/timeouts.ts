@@ -1,0 +1,33 @@
+/** The timeouts of a Redis connection, in milliseconds. As in Redis, an idle connection stays open. */
+export interface RespTimeouts {
+  /** The time allowed for a TLS handshake. */
+  readonly handshakeMs: number
+  /** The time allowed to authenticate, and the longest pause in the middle of a request. */
+  readonly requestMs: number
+  /** How long a client may neither read its pending replies nor send anything. */
+  readonly stuckMs: number
+  /** How long a silent client may hold input memory for which other clients are waiting. */
+  readonly stalledMs: number
+  /** How long a closing connection waits for a silent client to close its side, after the last reply. */
+  readonly lingerMs: number
+  /** How long a client may keep sending after the node has sent its last reply. */
+  readonly closingMs: number
+  /** The grace period for answering the commands in flight after the access token is revoked. */
+  readonly revokedMs: number
+  /** How long a crowded node holds back small replies while it delays the commands behind them. */
+  readonly heldRepliesMs: number
+  /** The interval between timeout checks. A timeout can fire this much later. */
+  readonly checkMs: number
+}
+
+export const defaultRespTimeouts: RespTimeouts = {
+  handshakeMs: 8_000,
+  requestMs: 30_000,
+  stuckMs: 10_000,
+  stalledMs: 3_000,
+  lingerMs: 1_000,
+  closingMs: 2_000,
+  revokedMs: 500,
+  heldRepliesMs: 2_000,
+  checkMs: 1_000,
+}
