@@ -34,6 +34,15 @@ test('five containers form one fleet', async (t) => {
     t.equal(user, 'node', 'the node does not run as root')
   })
 
+  await t.test('the smallest documented container is accepted, with a warning about the Redis port', async (t) => {
+    const settings = ['MEMORY=64MiB', 'RESP_PORT=7201', 'INSECURE=1'].map((setting) => `--env=RINGHOLD_${setting}`)
+    const id = await docker('run', '--detach', '--network=none', '--memory=224m', ...settings, 'ringhold-node')
+    t.teardown(() => docker('rm', '--force', id))
+    const health = () => docker('inspect', '--format', '{{.State.Health.Status}}', id)
+    await until(async () => (await health()) === 'healthy', 'the node is healthy', waitOptions)
+    t.match(await docker('logs', id), 'raise its limit by 32MiB')
+  })
+
   await t.test('within 20 s, all five nodes and the console are healthy and the nodes agree on one ring', async (t) => {
     const steps: readonly [what: string, step: () => Promise<unknown>][] = [
       ['containers run', () => compose.run('up', '--detach', '--no-build')],

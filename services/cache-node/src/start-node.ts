@@ -39,7 +39,9 @@ export function endLog(): Promise<void> {
 /** Creates a node without starting it. Settings that `config` omits or leaves undefined take their defaults. */
 export function newNode(config: Partial<NodeConfig>, options: StartNodeOptions = {}): CacheNode {
   const given = Object.entries(config).filter(([, value]) => value !== undefined)
-  const withDefaults: NodeConfig = { ...configOf({}), ...Object.fromEntries(given) }
+  // The default memory need not fit into the container if `config` replaces it.
+  const defaults = configOf({}, config.memoryBytesMax === undefined ? undefined : Number.POSITIVE_INFINITY)
+  const withDefaults: NodeConfig = { ...defaults, ...Object.fromEntries(given) }
   const logger = newLogger(withDefaults)
   const logFatal = (error: RingholdError): void => logger.fatal({ code: error.code }, error.message)
   return new CacheNode({ ...options, onFatal: options.onFatal ?? logFatal, config: withDefaults, logger })

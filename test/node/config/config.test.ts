@@ -151,6 +151,10 @@ test('a container memory limit that is too low is rejected, with values that wou
   t.throws(refuse(64 * mebibyte), { message: /raise the limit\. / }, 'no memory setting would fit')
 })
 
+test('a container that is smaller than the default memory is told a size that fits', async (t) => {
+  t.throws(() => configOf({}, 224 * 2 ** 20), { message: /exceeds the 224MiB .* such as 64MiB/ })
+})
+
 test('only a node with the Redis port in a small container lowers its limits', async (t) => {
   const memoryBytesMax = 128 * 2 ** 20
   const lacking = (limit: number) => respShortfallBytes({ memoryBytesMax, respPort: 0 }, limit * 2 ** 20) / 2 ** 20

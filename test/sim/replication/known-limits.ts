@@ -150,7 +150,7 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
       ],
     },
   },
-  'a write runs on a replica that has taken over, and its retry runs on the slow coordinator': {
+  'a write runs on a slow coordinator, and its retry runs on the replica that has taken over': {
     breach: /and again by the same command/,
     plan: {
       seed: 820615,

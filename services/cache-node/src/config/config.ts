@@ -12,7 +12,7 @@ import { readSecrets } from '../peers/keyring.ts'
 import { bytesMaxMin } from '../store/byte-store.ts'
 import { type Caches, readCaches } from './caches.ts'
 import type { CertificateFiles } from './certificates.ts'
-import { isServiceVariable } from './container.ts'
+import { isServiceVariable, overheadBytes } from './container.ts'
 import { readFailure } from './start-failures.ts'
 import { decodeText } from './text-file.ts'
 import { booleanOf, bytesOf, listOf, unquotedEnvironment, withoutCredentials } from './values.ts'
@@ -267,8 +267,9 @@ export interface NodeConfig {
 
 /**
  * Parses the configuration from environment variables. Throws RINGHOLD_BAD_CONFIG, naming the first invalid variable.
+ * RINGHOLD_MEMORY may not exceed `availableBytes`.
  */
-export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
+export function configOf(environment: NodeJS.ProcessEnv, availableBytes = machineBytes()): NodeConfig {
   const values = validate(nodeVariables(unquotedEnvironment(environment)))
   const tls = tlsOf(values)
   if (values.RINGHOLD_TOKENS && !values.RINGHOLD_SECRET && !values.RINGHOLD_SECRET_FILE)
@@ -287,7 +288,7 @@ export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
     peerUrl: baseUrl('RINGHOLD_PEER_URL', values.RINGHOLD_PEER_URL),
     seeds: seedsOf(values.RINGHOLD_SEEDS, tls?.isOptional === false ? 'https' : 'http'),
     copies: values.RINGHOLD_COPIES,
-    memoryBytesMax: memoryOf(values.RINGHOLD_MEMORY),
+    memoryBytesMax: memoryOf(values.RINGHOLD_MEMORY, availableBytes),
     ...cachesOf(values.RINGHOLD_CACHES),
     tls,
     secrets: secretsOf(values.RINGHOLD_SECRET, values.RINGHOLD_SECRET_FILE),
@@ -428,18 +429,18 @@ function secretsOf(text: string, file: string | undefined): string[] {
   return text === '' ? [] : readSecrets('RINGHOLD_SECRET', text)
 }
 
-function memoryOf(text: string): number {
+function memoryOf(text: string, availableBytes: number): number {
   const bytes = bytesOf(text)
   if (bytes === undefined)
     throw badConfig(`RINGHOLD_MEMORY=${text} is not a size; use a number and a unit, such as 512mb, 512MiB or 1.5GiB`)
   const unitHint = /^\d{2,5}$/.test(text) && bytes >= 16 ? `, so add a unit, as in ${text}mb` : ''
   if (bytes < bytesMaxMin)
     throw badConfig(`RINGHOLD_MEMORY=${text} is too small (${bytes} bytes); the minimum is 16MiB${unitHint}`)
-  const present = machineBytes()
-  if (bytes <= present) return bytes
-  const mebibytes = Math.floor(present / 2 ** 20)
+  if (bytes <= availableBytes) return bytes
+  const mebibytes = Math.floor(availableBytes / 2 ** 20)
+  const example = Math.max(16, Math.min(256, mebibytes - overheadBytes / 2 ** 20))
   throw badConfig(
-    `RINGHOLD_MEMORY=${text} exceeds the ${mebibytes}MiB of memory available to this process; use a lower value, such as 256MiB`,
+    `RINGHOLD_MEMORY=${text} exceeds the ${mebibytes}MiB of memory available to this process; use a lower value, such as ${example}MiB`,
   )
 }
 
