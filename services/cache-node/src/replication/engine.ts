@@ -160,7 +160,7 @@ export class ReplicationEngine {
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
     const operations = new Operations({ ...shared, operate: options.operate })
     const writes = new Writes({ ...shared, replicas, operations, evictions, sync, followers, permits, resume })
-    const retries = new Retries({ ...shared, replicas })
+    const retries = new Retries({ ...shared, replicas, permits })
     const execution = new LocalExecution({ ...shared, writes, operations, retries, waiting })
     const replicaReads = new ReplicaReads({ ...shared, execution, evictions })
     const hedges = new HedgedForwards({ ...shared, waiting, replicaReads })

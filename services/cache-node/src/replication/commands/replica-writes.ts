@@ -62,8 +62,9 @@ export class ReplicaWrites {
     this.#contested = undefined
     this.#reader.open(records)
     // After a quick restart, a coordinator may still take this node for its replica. The fill would drop such writes, so
-    // they must not count as copies.
-    const isRefused = this.#context.isJoining && !this.#options.fill.hasRequestedWrites
+    // they must not count as copies. They can arrive even before this node has a member list.
+    const { view, isJoining } = this.#context
+    const isRefused = view.size === 0 || (isJoining && !this.#options.fill.hasRequestedWrites)
     for (let count = this.#readAhead(); count > 0; count = this.#readAhead()) {
       for (let at = 0; at < count; at++)
         results.push(isRefused ? 'full' : this.#applyRecord(this.#views[at] as RecordView))

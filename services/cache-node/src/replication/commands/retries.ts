@@ -10,26 +10,28 @@ import { type CommandView, type Outcome, RingholdError, type Version } from '@ri
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
+import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback } from './command-result.ts'
 import { idempotencyKeyIn } from './hinted-handoff.ts'
 import { Write } from './in-flight-write.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 
-export interface RetriesOptions {
-  readonly context: ReplicationContext
+export interface RetriesOptions extends AcknowledgeOptions {
   readonly replicas: ReplicaLogs
   readonly dedup: DedupTable
 }
 
 export class Retries {
+  readonly #options: RetriesOptions
   readonly #context: ReplicationContext
   readonly #dedup: DedupTable
   readonly #replicas: ReplicaLogs
 
-  constructor({ context, dedup, replicas }: RetriesOptions) {
-    this.#context = context
-    this.#dedup = dedup
-    this.#replicas = replicas
+  constructor(options: RetriesOptions) {
+    this.#options = options
+    this.#context = options.context
+    this.#dedup = options.dedup
+    this.#replicas = options.replicas
   }
 
   /**
@@ -64,7 +66,7 @@ export class Retries {
    * later.
    */
   confirm(command: CommandView, firstOutcome: Outcome, done: CommandCallback): Outcome | undefined {
-    const { store, now, self } = this.#context
+    const { store, now } = this.#context
     const others = this.#replicas.of(command.token)
     if (others.length === 0 || command.ack !== undefined || !('copies' in firstOutcome)) return firstOutcome
     const { client, sequence } = command
@@ -72,8 +74,10 @@ export class Retries {
     const change = store.change(command, now)
     if (change === undefined || change.version < version) return firstOutcome
     const write = new Write(command, change, ({ pendingReplicas, copies }) => {
-      if (pendingReplicas === 0) done.succeed({ outcome: { ...firstOutcome, copies }, by: self })
+      if (pendingReplicas === 0) acknowledge(this.#options, write, () => ({ ...firstOutcome, copies }))
     })
+    write.done = done
+    write.epoch = this.#options.ownership.epoch
     const hasSavedReply = command.type !== 'set' && command.type !== 'delete' && command.type !== 'get-and-touch'
     const savedReply = hasSavedReply ? firstOutcome : undefined
     if (idempotencyKeyIn(change, { version, idempotencyKey: { client, sequence, savedReply } }) !== undefined) {

@@ -28,13 +28,11 @@ import type { Change, Entry, KeyLocation, KeyRange, WriteRefusal, WriteResult } 
 import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable, IdempotencyKey } from '../dedup/dedup-table.ts'
-import type { Permits } from '../hedging/permits.ts'
 import type { OpenRounds } from '../invalidation/open-rounds.ts'
-import type { Readiness } from '../ownership/decide.ts'
-import type { Ownership } from '../ownership/ownership.ts'
 import type { EvictionNotices } from '../rebalance/evictions.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
 import { isSameKey } from '../record.ts'
+import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
 import { type DerivedWrite, derive, isDeduplicated, isDerived, savedReplyOf } from './derive.ts'
 import { GroupCommit } from './group-commit.ts'
@@ -61,22 +59,18 @@ const retryAfterMs = 1_000
 const accepted: Outcome = { type: 'accepted' }
 const absent: Outcome = { type: 'absent' }
 
-export interface WritesOptions {
-  readonly context: ReplicationContext
+export interface WritesOptions extends AcknowledgeOptions {
   readonly dedup: DedupTable
   readonly openRounds: OpenRounds
   readonly leases: Leases
   readonly watches: Watches
-  readonly ownership: Ownership
   readonly replicas: ReplicaLogs
   readonly operations: Operations
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite'>
   readonly sync: Pick<TokenSync, 'written'>
   /** Streams applied writes to joining nodes (joining/followers.ts). */
   readonly followers: { written(location: KeyLocation & KeyRange, change: Change, key?: IdempotencyKey): void }
-  readonly permits: Pick<Permits, 'isBlocked' | 'afterReply'>
   readonly counters: Counters
-  readonly readiness: (now: number) => Readiness
   /** Called when a command that was queued behind a write to its key can continue. */
   readonly resume: (pending: PendingCommand) => void
 }
@@ -385,27 +379,12 @@ export class Writes {
   readonly #onReplicaResult = (write: Write, isStored: boolean): void => {
     if (isStored || write.pendingReplicas === 0) this.#apply(write)
     if (write.pendingReplicas > 0) return
-    this.#reply(write)
+    acknowledge(this.#options, write, outcomeOf)
     // Tell the key's former owners to evict its old value, but only if a replica holds the new one.
     if (write.copies > 1 && write.error === undefined) {
       this.#options.evictions.notifyOverwrite(write.location, write.change.version)
     }
     this.#untrack(write)
-  }
-
-  #reply(write: Write): void {
-    const { done, error, epoch } = write
-    if (done === undefined) return
-    const { ownership, readiness, permits } = this.#options
-    const { self, now } = this.#context
-    if (permits.isBlocked(write.location.token)) permits.afterReply(() => this.#reply(write))
-    else if (epoch !== ownership.epoch || readiness(now) === 'fenced') {
-      const detail = `${self} was paused or partitioned while the write was in flight, so its outcome is unknown`
-      done.fail(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: self }))
-    } else if (error !== undefined) done.fail(error)
-    else {
-      done.succeed(this.#resultOf(outcomeOf(write)))
-    }
   }
 
   #untrack(write: Write): void {
