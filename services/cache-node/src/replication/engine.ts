@@ -115,6 +115,7 @@ export class ReplicationEngine {
   readonly #readiness: (now: number) => Readiness
   readonly #check: CommandCheck
   readonly #ownership: Ownership
+  readonly #copies: number
   readonly #data: DataParts
   readonly #claims: Claims
   readonly #invalidator: Invalidator
@@ -180,6 +181,7 @@ export class ReplicationEngine {
     this.#readiness = readiness
     this.#check = new CommandCheck(limits)
     this.#ownership = ownership
+    this.#copies = fleet.copies
     this.#data = data
     this.#claims = claims
     this.#invalidator = invalidator
@@ -335,7 +337,7 @@ export class ReplicationEngine {
    */
   fill(futureRing: () => Ring, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#data.fill.start(futureRing)
+    this.#data.fill.start(futureRing, this.#copies)
     return this.#end()
   }
 

@@ -70,6 +70,7 @@ export class Fill implements PullListener {
   /** The ring for which the wanted tokens were computed, or undefined if they must be computed again. */
   #plannedFor: Ring | undefined
   #hasFollowed = false
+  #hasReplicas = true
   /** After a fill in a fleet without replicas: the sources whose ring tokens this node has yet to claim. */
   #soleHolders: Source[] = []
   readonly #pulling = new TokenSet()
@@ -96,7 +97,9 @@ export class Fill implements PullListener {
     return this.#hasFollowed
   }
 
-  start(futureRing: () => Ring): void {
+  /** Starts the fill. `copies` is the fleet's replication factor. */
+  start(futureRing: () => Ring, copies: number): void {
+    this.#hasReplicas = copies > 1
     this.#futureRing = futureRing
     this.#progress.at = this.#context.now
     this.viewChanged()
@@ -251,7 +254,7 @@ export class Fill implements PullListener {
   }
 
   #end(filled?: TokenSet): void {
-    if (this.#hasFollowed && this.#futureRing?.().ownersPerToken === 1) this.#soleHolders = [...this.#sources.values()]
+    if (this.#hasFollowed && !this.#hasReplicas) this.#soleHolders = [...this.#sources.values()]
     this.#futureRing = undefined
     this.#sources.clear()
     if (this.#hasFollowed) {
