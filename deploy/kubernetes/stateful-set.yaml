@@ -75,9 +75,9 @@ spec:
           resources:
             requests:
               cpu: 250m
-              memory: 320Mi
+              memory: 352Mi
             limits:
-              memory: 320Mi
+              memory: 352Mi
           # Keeps the ports open until the Service has stopped sending new connections to this pod.
           lifecycle:
             preStop:

@@ -40,7 +40,7 @@ test('five containers form one fleet', async (t) => {
     t.teardown(() => docker('rm', '--force', id))
     const health = () => docker('inspect', '--format', '{{.State.Health.Status}}', id)
     await until(async () => (await health()) === 'healthy', 'the node is healthy', waitOptions)
-    t.match(await docker('logs', id), 'raise its limit by 32MiB')
+    t.match(await docker('logs', id), 'raise its limit by 64MiB')
   })
 
   await t.test('within 20 s, all five nodes and the console are healthy and the nodes agree on one ring', async (t) => {

@@ -127,6 +127,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/resp/limits': {
+    'a slow reader keeps its reply buffer for a while, unless a client with a deadline waits for it': [
+      'resp/timeouts#unreadMs',
+    ],
     'only one batch at a time grows beyond the size of a turn, and the others follow': [
       'resp/input-budget#turnBytesMax',
     ],

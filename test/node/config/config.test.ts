@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { test } from 'tap'
 import { configOf, nameOfHost, variables } from '#node/config/config.js'
 import { overheadBytes, refuseSmallContainer, respShortfallBytes, serviceVariables } from '#node/config/container.js'
+import { dedupValueBytesFor } from '#node/replication/settings.js'
 import { helpText } from '#node/start-node.js'
 
 test('the defaults form a valid configuration', async (t) => {
@@ -158,8 +159,12 @@ test('a container that is smaller than the default memory is told a size that fi
 test('only a node with the Redis port in a small container lowers its limits', async (t) => {
   const memoryBytesMax = 128 * 2 ** 20
   const lacking = (limit: number) => respShortfallBytes({ memoryBytesMax, respPort: 0 }, limit * 2 ** 20) / 2 ** 20
-  t.strictSame([0, 200, 288, 300, 320, 2 ** 43].map(lacking), [0, 32, 32, 20, 0, 0])
+  t.strictSame([0, 200, 288, 320, 352, 2 ** 43].map(lacking), [0, 64, 64, 32, 0, 0])
   t.equal(respShortfallBytes({ memoryBytesMax }, 288 * 2 ** 20), 0)
+  t.strictSame(
+    [0, 32, 64].map((shortfall) => dedupValueBytesFor(shortfall * 2 ** 20) / 2 ** 20),
+    [16, 12, 8.0625],
+  )
 })
 
 test('any host name is converted to a valid node name', async (t) => {

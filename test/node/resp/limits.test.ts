@@ -150,6 +150,28 @@ test('a client that does not read gets backpressure, and is disconnected in the 
   t.ok(listener.stats.commands < 100)
 })
 
+test('a slow reader keeps its reply buffer for a while, unless a client with a deadline waits for it', async (t) => {
+  await redis.one(['SET', 'large', megabyte])
+  const never = Number.POSITIVE_INFINITY
+  for (const hasDeadline of [false, true]) {
+    const timeouts = { ...defaultRespTimeouts, stuckMs: never, unreadMs: never }
+    const pools = new BufferPools(0)
+    const listener = await listenerOn(t, node, { pools, timeouts })
+    const sockets = await Promise.all(Array.from({ length: 12 }, () => deafSocket(t, listener.port)))
+    for (const socket of sockets) socket.write(encoded('GET large').repeat(50))
+    await until(() => pools.replies.waiting > 0, 'Redis clients wait for the pool')
+    for (let ticks = 0; ticks < 20; ticks++) pools.tick()
+    t.equal(await new RedisClient(t, listener.port).one('PING'), '+PONG')
+    t.equal(listener.stats.connections, sockets.length + 1)
+    if (hasDeadline) pools.replies.take(pools.replies.bytes, { onAvailable: () => {}, evicted: () => {} })
+    else timeouts.unreadMs = 1
+    await until(() => {
+      pools.tick()
+      return listener.stats.connections <= sockets.length
+    }, 'a slow reader is disconnected')
+  }
+})
+
 test('large requests beyond the memory budget wait, and a stalled request is dropped for them', async (t) => {
   const timeouts = {
     ...defaultRespTimeouts,

@@ -30,11 +30,11 @@ export function refuseSmallContainer(memoryBytesMax: number, allowedBytes: numbe
 }
 
 /** The further memory that the Redis port needs to use its full limits. */
-export const respOverheadBytes = 32 * mebibyte
+export const respOverheadBytes = 64 * mebibyte
 
 /**
  * Returns how much of `respOverheadBytes` the container lacks, or 0 if the Redis port is off. The node lowers two limits
- * to make up for it (`turnBytesFor` and `dedupValueBytesFor`).
+ * to make up for a part of it (`turnBytesFor` and `dedupValueBytesFor`).
  */
 export function respShortfallBytes(
   { memoryBytesMax, respPort }: { readonly memoryBytesMax: number; readonly respPort?: number | undefined },
@@ -47,7 +47,7 @@ export function respShortfallBytes(
 
 /** Returns the warning for a container that lacks memory for the Redis port. */
 export function shortfallWarning(bytes: number): string {
-  return `the container has little spare memory, so large Redis batches wait for each other: raise its limit by ${mebibytes(bytes)}`
+  return `the container has little spare memory, so large Redis batches wait for each other and can still exhaust it: raise its limit by ${mebibytes(bytes)}`
 }
 
 function mebibytes(bytes: number): string {

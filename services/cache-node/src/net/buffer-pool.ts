@@ -15,8 +15,13 @@ export interface PoolUser {
    * Called when a buffer has become free. The borrower must call `take` again promptly, because others wait behind it.
    */
   readonly onAvailable: () => void
-  /** Called when the borrower has held a buffer without progress while others wait. It must return the buffer. */
-  readonly evicted: () => void
+  /**
+   * Called at every tick once the borrower has held a buffer without progress while others wait. It must return the
+   * buffer, but may take a little longer unless `isUrgent` says that a waiting user has a deadline.
+   */
+  readonly evicted: (isUrgent: boolean) => void
+  /** Whether the user's commands can wait without timing out. Default: false. */
+  readonly hasNoDeadline?: boolean | undefined
 }
 
 export interface BufferPoolOptions {
@@ -171,8 +176,9 @@ export class BufferPool {
     const idleTicksMax = Math.max(idleTicksMin, (this.#idleTicksMax * loan.length) / (loan.length + this.waiting))
     // Users that wait only for credit would gain nothing from an eviction.
     const isShort = this.#waiting.some(({ bytes }) => !this.#canOffer(bytes))
+    const isUrgent = this.#waiting.some(({ user }) => !user.hasNoDeadline)
     for (const each of loan) {
-      if (++each.idleTicks > idleTicksMax && this.waiting > 0 && isShort) each.user.evicted()
+      if (++each.idleTicks > idleTicksMax && this.waiting > 0 && isShort) each.user.evicted(isUrgent)
     }
   }
 

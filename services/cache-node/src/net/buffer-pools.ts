@@ -152,10 +152,10 @@ export class ReplyBuffers implements WriterMemory {
   readonly #user: PoolUser
   readonly #mustNotWait: ReplyUser['mustNotWait']
 
-  constructor(pools: BufferPools, { onAvailable, evicted, mustNotWait }: ReplyUser) {
+  constructor(pools: BufferPools, { onAvailable, evicted, hasNoDeadline, mustNotWait }: ReplyUser) {
     this.#mustNotWait = mustNotWait
     this.#pools = pools
-    this.#user = { onAvailable, evicted }
+    this.#user = { onAvailable, evicted, hasNoDeadline }
   }
 
   take(bytes: number): Uint8Array {

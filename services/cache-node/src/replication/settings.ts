@@ -179,5 +179,5 @@ export function dedupWritesFor(memoryBytesMax: number): number {
  * still fits a taken value of the largest size.
  */
 export function dedupValueBytesFor(shortfallBytes: number): number {
-  return Math.max(8 * 1_048_576 + 65_536, defaultReplicationSettings.dedupValueBytesMax - shortfallBytes / 4)
+  return Math.max(8 * 1_048_576 + 65_536, defaultReplicationSettings.dedupValueBytesMax - shortfallBytes / 8)
 }

@@ -134,7 +134,12 @@ export class Connection implements Caller, Watched {
       onAdmitted: workSoon,
       onAccessToken,
     })
-    const user = { onAvailable: workSoon, evicted: () => this.#evict(), mustNotWait: () => budget.hasTurn(memory) }
+    const user = {
+      onAvailable: workSoon,
+      evicted: (isUrgent: boolean) => this.#evict(isUrgent),
+      hasNoDeadline: true,
+      mustNotWait: () => budget.hasTurn(memory),
+    }
     this.#memory = memory
     this.#shared = shared
     this.#socket = socket
@@ -245,16 +250,19 @@ export class Connection implements Caller, Watched {
 
   /**
    * Gives up a reply buffer that other clients need, by closing the connection. A client that is still sending its
-   * pipeline gets more time, because it will read when it has finished.
+   * pipeline gets more time, because it will read when it has finished. So does a slow reader unless the buffer is
+   * needed urgently, because the kernel reports a reader's progress only in steps of about a megabyte.
    */
-  #evict(): void {
+  #evict(isUrgent: boolean): void {
     const { backend, budget, timeouts } = this.#shared
     const now = backend.now()
     // The client is not at fault if the buffer is waiting for a value from another node.
     if (this.unsentBytes === 0 && this.#pipeline.first?.awaitedBytes) return
     const isSending =
       budget.isWaiting(this.#memory) || (budget.hasTurn(this.#memory) && this.#hasSentWithin(now, timeouts.lingerMs))
-    if (!isSending || this.#transport.stuckMs(now) > timeouts.stalledMs) this.destroy()
+    const isGivenTime = isSending || (!isUrgent && this.unsentBytes > 0)
+    const allowedMs = isSending ? timeouts.stalledMs : timeouts.unreadMs
+    if (!isGivenTime || this.#transport.stuckMs(now) > allowedMs) this.destroy()
   }
 
   #countError(error: CommandError): void {

@@ -21,7 +21,7 @@ export const turnBytesMax = 17_825_792
 
 /** Returns the value of `turnBytesMax` for a container that lacks `shortfallBytes` (config/container.ts). */
 export function turnBytesFor(shortfallBytes: number): number {
-  return turnBytesMax - shortfallBytes / 2
+  return turnBytesMax - shortfallBytes / 4
 }
 
 /**

@@ -8,6 +8,8 @@ export interface RespTimeouts {
   readonly stuckMs: number
   /** How long a silent client may hold input memory for which other clients are waiting. */
   readonly stalledMs: number
+  /** How long a client may leave a large reply unread while other Redis clients wait for its buffer. */
+  readonly unreadMs: number
   /** How long a closing connection waits for a silent client to close its side, after the last reply. */
   readonly lingerMs: number
   /** How long a client may keep sending after the node has sent its last reply. */
@@ -25,6 +27,7 @@ export const defaultRespTimeouts: RespTimeouts = {
   requestMs: 30_000,
   stuckMs: 10_000,
   stalledMs: 3_000,
+  unreadMs: 2_000,
   lingerMs: 1_000,
   closingMs: 2_000,
   revokedMs: 500,

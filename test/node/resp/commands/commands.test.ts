@@ -49,6 +49,52 @@ test('numbers follow the syntax and the precision of Redis', async (t) => {
   t.match(floats, [/^0\.1$/, /^0\.3$/, /^0$/, /^16$/, /^5016$/, /not a valid float/, /NaN or Infinity/])
 })
 
+test('thousands of EXPIREs are folded into the writes of their own keys and databases', async (t) => {
+  const writes = (): number => nodes.reduce((sum, { counters }) => sum + counters.sets, 0)
+  const client = new RedisClient(t, first.respPort)
+  const keys = range(1_500)
+  const inBoth = (commandOf: (at: number, db: number) => string): string[] =>
+    [5, 6].flatMap((db) => [`SELECT ${db}`, ...keys.map((at) => commandOf(at, db))])
+  const ttlOf = (at: number, db: number): number => 100 * at + 50 * db
+  const sets = inBoth((at) => `SET f${at} 1 ${at % 3 === 0 ? 'XX' : 'NX'}`)
+  const expires = inBoth((at, db) => `EXPIRE f${at} ${ttlOf(at, db)}`)
+  const before = writes()
+  const replies = (await client.all('MULTI', ...sets, ...expires, 'EXEC')).at(-1) as Value[]
+  const found = ['+OK', ...keys.map((at) => (at % 3 === 0 ? 0 : 1))]
+  t.equal(replies.slice(sets.length).join(), [...found, ...found].join())
+  t.equal(writes() - before, 2_000, 'each stored key was written once')
+  for (const db of [5, 6]) {
+    const [, ...ttls] = await client.all(`SELECT ${db}`, ...keys.map((at) => `TTL f${at}`), 'FLUSHDB')
+    t.ok(keys.every((at) => (at % 3 === 0 ? ttls[at] === -2 : isTtl(ttls[at], ttlOf(at, db)))))
+  }
+})
+
+test('queued commands of all sizes keep their arguments', async (t) => {
+  const sizes = [
+    0,
+    200,
+    16_300,
+    16_400,
+    70_000,
+    2 ** 20,
+    2 ** 21 - 300,
+    2 ** 21,
+    5_000_000,
+    17_000,
+    1,
+    2_000_000,
+    2_000_000,
+  ]
+  const texts = sizes.map((size, at) => String.fromCharCode(97 + at).repeat(size))
+  const replies = await redis.all(
+    'MULTI',
+    ...texts.map((text) => ['ECHO', text]),
+    `EXISTS${' none'.repeat(1_100)}`,
+    'EXEC',
+  )
+  t.ok(String(replies.at(-1)) === String([...texts, 0]))
+})
+
 test('an EXPIRE inside MULTI is carried out by the preceding write of its key', async (t) => {
   const writes = (): number => nodes.reduce((sum, { counters }) => sum + counters.sets, 0)
   const before = writes()

@@ -5,6 +5,8 @@
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { defaultLimits } from '@ringhold/sdk/protocol'
 import { sliceMs } from '../../net/time-slice.ts'
+import { countCopiedBytes } from '../../runtime/tuning/buffer-garbage.ts'
+import { free } from '../../runtime/tuning/free.ts'
 import { withRetries } from '../execution/attempts.ts'
 import { redisKeyOf } from '../execution/key.ts'
 import { Barrier, type Part, Sequence } from '../execution/steps.ts'
@@ -18,7 +20,7 @@ import { type KeyType, keysOfType } from './key-types.ts'
 /** The largest reply of `KEYS` and `SCAN`. */
 export const listingBytesMax = 16_777_216
 /** The reply is kept and written in chunks of about this size. */
-const chunkBytes = 8_192
+const chunkBytes = 16_384
 /** The time slice is checked after this many keys. Matching one key takes less than a millisecond. */
 const keysBetweenChecks = 8
 /** The keys of a page are matched, and checked for their type, in batches of this many. */
@@ -36,8 +38,8 @@ export interface PageOptions {
 export class Listing {
   readonly #call: Call
   readonly #glob: Glob
-  /** The matching keys, encoded as bulk strings. */
-  readonly #chunks: Raw[] = []
+  /** The matching keys, encoded as bulk strings. They are kept outside the heap, which would not shrink soon afterwards. */
+  readonly #chunks: Uint8Array[] = []
   #count = 0
   #heldBytes = 0
   /** The size that counts against `listingBytesMax`. */
@@ -84,8 +86,10 @@ export class Listing {
       yield arrayOf(this.#count)
       for (let chunk = this.#chunks.shift(); chunk !== undefined; chunk = this.#chunks.shift()) {
         listingMemory.shrink(this.#heldBytes)
-        this.#heldBytes -= chunk.text.length
-        yield chunk
+        this.#heldBytes -= chunk.length
+        const text = latin1Of(chunk)
+        free(chunk)
+        yield new Raw(text)
       }
     }
     listingMemory.shrink(0)
@@ -121,8 +125,8 @@ export class Listing {
   }
 
   #addChunk(text: string): void {
-    // Copy the string to flatten it. V8 keeps a concatenated string as a rope, which takes several times the memory.
-    this.#chunks.push(new Raw(Buffer.from(text, 'latin1').toString('latin1')))
+    this.#chunks.push(Buffer.alloc(text.length, text, 'latin1'))
+    countCopiedBytes(text.length)
     this.#heldBytes += text.length
   }
 }

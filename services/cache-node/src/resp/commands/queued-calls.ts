@@ -1,26 +1,37 @@
 /**
- * The commands that `MULTI` has queued. Small ones are packed into shared buffers, because as objects they would take
- * several times their size.
+ * The commands that `MULTI` has queued. They are packed into a few blocks, because as objects small commands would take
+ * several times their size, and large ones would fragment the allocator's heap. Each command is stored as:
+ *
+ *      u32 index in `#commands` · u32 index in `#caches` · the request, unless it is in `#unpacked`
  */
 import { FrameWriter } from '@ringhold/sdk/protocol'
-import { allocateManual } from '../../runtime/tuning/free.ts'
-import { readRequest, writeRequest } from '../wire/program.ts'
-import { largeRequestBytes, Request } from '../wire/request.ts'
+import { allocateManual, free } from '../../runtime/tuning/free.ts'
+import { type IntegerArray, pushed } from '../wire/integer-array.ts'
+import { readRequest, u32At, writeRequest } from '../wire/program.ts'
+import { largeRequestBytes, type Request } from '../wire/request.ts'
 import { Call, type ClientState, type Command } from './command.ts'
 
-/** The sizes of the first and of the largest shared buffer. */
-const firstBufferBytes = 256
-const lastBufferBytes = 65_536
-/** The heap memory of a queued command, apart from its arguments. */
+/** The sizes of the first and of the largest block. glibc returns the largest to the system (config/allocator.ts). */
+const firstBlockBytes = 256
+const lastBlockBytes = 4_194_304
+/** A request with more bytes or arguments keeps its own buffer, because copying or decoding it would take too long. */
+const packedBytes = lastBlockBytes / 2
+const packedArguments = 1_024
+const headerBytes = 8
+/** The memory of a queued command, apart from its arguments. */
 const overheadBytes = 32
 
 export class QueuedCalls {
   readonly #client: ClientState
+  /** The distinct commands, how often each is queued, and the cache after each `SELECT`. */
   readonly #commands: Command[] = []
+  readonly #counts: number[] = []
   readonly #caches: string[] = []
-  /** For each command, either its request object or the shared buffer that it is packed into, at `#offsets[index]`. */
-  readonly #requests: (Request | Uint8Array)[] = []
-  readonly #offsets: number[] = []
+  readonly #blocks: Uint8Array[] = []
+  /** For each command, the number of its block times `lastBlockBytes`, plus its offset in that block. */
+  #positions: IntegerArray = []
+  #length = 0
+  #unpacked: Map<number, Request> | undefined
   readonly #writer = new FrameWriter(0)
 
   constructor(client: ClientState) {
@@ -28,43 +39,70 @@ export class QueuedCalls {
   }
 
   get length(): number {
-    return this.#commands.length
+    return this.#length
   }
 
-  /** Queues a call, and returns the memory that it takes, in bytes. */
-  add({ command, cache, request }: Call): number {
-    this.#commands.push(command)
-    this.#caches.push(cache)
-    if (request.memoryBytes >= largeRequestBytes) {
-      this.#requests.push(request)
-      this.#offsets.push(0)
+  /** Queues a call, and returns the memory that it takes, in bytes. The caller must not read the request afterwards. */
+  add(call: Call): number {
+    const { request } = call
+    if (request.memoryBytes > packedBytes || request.count > packedArguments) {
+      this.#unpacked ??= new Map()
+      this.#unpacked.set(this.length, request)
+      this.#addHeader(call, 0)
       return request.memoryBytes
     }
     let bytes = 4
     for (let index = 0; index < request.count; index++) bytes += 4 + request.lengthOf(index)
-    if (this.#writer.length + bytes > this.#writer.buffer.length) this.#addBuffer(bytes)
-    this.#requests.push(this.#writer.buffer)
-    this.#offsets.push(this.#writer.length)
+    this.#addHeader(call, bytes)
     writeRequest(this.#writer, request)
+    if (request.isTransient) free(request.bytes)
     return bytes + overheadBytes
   }
 
-  #addBuffer(bytes: number): void {
+  /** Begins a command in a block that also has space for `requestBytes`. */
+  #addHeader({ command, cache }: Call, requestBytes: number): void {
     const writer = this.#writer
-    const size = Math.max(bytes, firstBufferBytes, Math.min(2 * writer.buffer.length, lastBufferBytes))
+    const bytes = headerBytes + requestBytes
+    if (writer.length + bytes > writer.buffer.length) this.#addBlock(bytes)
+    if (!this.#commands.includes(command)) this.#commands.push(command)
+    const number = this.#commands.indexOf(command)
+    this.#counts[number] = (this.#counts[number] ?? 0) + 1
+    if (this.#caches.at(-1) !== cache) this.#caches.push(cache)
+    const position = (this.#blocks.length - 1) * lastBlockBytes + writer.length
+    this.#positions = pushed(this.#positions, this.#length++, position)
+    writer.u32(number)
+    writer.u32(this.#caches.length - 1)
+  }
+
+  #addBlock(bytes: number): void {
+    const writer = this.#writer
+    const size = Math.max(bytes, firstBlockBytes, Math.min(2 * writer.buffer.length, lastBlockBytes))
     writer.buffer = allocateManual(size)
     writer.length = 0
+    this.#blocks.push(writer.buffer)
     if (size >= largeRequestBytes) this.#client.buffers.add(writer.buffer)
   }
 
+  /** Returns the number of queued commands that pass a test. */
+  countOf(matches: (command: Command) => boolean): number {
+    return this.#commands.reduce((sum, command, at) => (matches(command) ? sum + (this.#counts[at] as number) : sum), 0)
+  }
+
   commandAt(index: number): Command {
-    return this.#commands[index] as Command
+    const position = this.#positions[index] as number
+    return this.#commands[u32At(this.#blockOf(position), position % lastBlockBytes)] as Command
   }
 
   callAt(index: number): Call {
-    const kept = this.#requests[index] as Request | Uint8Array
-    const at = this.#offsets[index] as number
-    const request = kept instanceof Request ? kept : readRequest(kept, at, kept.length >= largeRequestBytes)
-    return new Call(this.commandAt(index), request, this.#client, this.#caches[index] as string)
+    const position = this.#positions[index] as number
+    const block = this.#blockOf(position)
+    const at = position % lastBlockBytes
+    const request =
+      this.#unpacked?.get(index) ?? readRequest(block, at + headerBytes, block.length >= largeRequestBytes)
+    return new Call(this.commandAt(index), request, this.#client, this.#caches[u32At(block, at + 4)] as string)
+  }
+
+  #blockOf(position: number): Uint8Array {
+    return this.#blocks[Math.floor(position / lastBlockBytes)] as Uint8Array
   }
 }

@@ -70,6 +70,7 @@ export function planScript(call: Call): PlannedScript | CommandError {
 
 /** Yields a step that fetches from other nodes any scripts that a transaction calls and this node has not cached. */
 export function* fetchScripts(calls: QueuedCalls): Generator<Part> {
+  if (calls.countOf(({ script }) => script?.isSha === true) === 0) return
   const missing = new Set<string>()
   for (let index = 0; index < calls.length && missing.size < cachedScriptsMax; index++) {
     if (!calls.commandAt(index).script?.isSha) continue

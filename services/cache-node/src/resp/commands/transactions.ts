@@ -48,13 +48,13 @@ export const transactionCommands: readonly Command[] = [
 /** Queues a call. Throws if the transaction becomes too large. */
 export function enqueue(transaction: Transaction, call: Call): Reply {
   if (transaction.calls === undefined) return queued
+  if (call.command.name === 'select')
+    transaction.cache = unlessInvalid(() => selectedCacheOf(call.request)) ?? call.cache
   transaction.memoryBytes += transaction.calls.add(call)
   if (transaction.memoryBytes > transactionBytesMax)
     throw new CommandError(
       `ERR the queued commands exceed the limit of ${transactionBytesMax} bytes; use smaller batches`,
     )
-  if (call.command.name === 'select')
-    transaction.cache = unlessInvalid(() => selectedCacheOf(call.request)) ?? call.cache
   return queued
 }
 

@@ -7,3 +7,14 @@ const plainLength = 1_024
 export function integerArray(length: number): IntegerArray {
   return length <= plainLength ? new Array<number>(length) : new Int32Array(length)
 }
+
+/** Stores a value after the first `length` elements. Returns the array, or a larger copy if the array was full. */
+export function pushed(array: IntegerArray, length: number, value: number): IntegerArray {
+  let result = array
+  if (length >= plainLength && length === array.length) {
+    result = new Int32Array(2 * length)
+    result.set(array)
+  }
+  result[length] = value
+  return result
+}

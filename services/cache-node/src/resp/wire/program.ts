@@ -248,7 +248,7 @@ function payloadOf(reply: Uint8Array | Encoded | Raw | CommandError): Uint8Array
   return reply instanceof Raw ? reply.text : reply.message
 }
 
-function u32At(bytes: Uint8Array, at: number): number {
+export function u32At(bytes: Uint8Array, at: number): number {
   const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8) | ((bytes[at + 2] as number) << 16)
   return (low | ((bytes[at + 3] as number) << 24)) >>> 0
 }
