@@ -98,7 +98,9 @@ export class Folds {
    */
   replyAt(index: number): Total | undefined {
     const reply = this.#replies[index] ?? -1
-    if (reply < 0) return this.#started.get(index)
+    const started = this.#started.get(index)
+    this.#started.delete(index)
+    if (reply < 0) return started
     const total = new Total(false)
     total.add(reply)
     return total
