@@ -1,7 +1,7 @@
 /** Creates and starts nodes, and formats what a node process prints: its log, its errors and its help text. */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type Logger, pino } from 'pino'
-import { configOf, type NodeConfig, variables } from './config/config.ts'
+import { configWithin, type NodeConfig, variables } from './config/config.ts'
 import type { MembershipSettings } from './membership/settings.ts'
 import { CacheNode } from './node.ts'
 
@@ -40,7 +40,7 @@ export function endLog(): Promise<void> {
 export function newNode(config: Partial<NodeConfig>, options: StartNodeOptions = {}): CacheNode {
   const given = Object.entries(config).filter(([, value]) => value !== undefined)
   // The default memory need not fit into the container if `config` replaces it.
-  const defaults = configOf({}, config.memoryBytesMax === undefined ? undefined : Number.POSITIVE_INFINITY)
+  const defaults = configWithin({}, config.memoryBytesMax === undefined ? undefined : Number.POSITIVE_INFINITY)
   const withDefaults: NodeConfig = { ...defaults, ...Object.fromEntries(given) }
   const logger = newLogger(withDefaults)
   const logFatal = (error: RingholdError): void => logger.fatal({ code: error.code }, error.message)

@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'tap'
-import { configOf, nameOfHost, variables } from '#node/config/config.js'
+import { configOf, configWithin, nameOfHost, variables } from '#node/config/config.js'
 import { overheadBytes, refuseSmallContainer, respShortfallBytes, serviceVariables } from '#node/config/container.js'
 import { dedupValueBytesFor } from '#node/replication/settings.js'
 import { helpText } from '#node/start-node.js'
@@ -153,7 +153,8 @@ test('a container memory limit that is too low is rejected, with values that wou
 })
 
 test('a container that is smaller than the default memory is told a size that fits', async (t) => {
-  t.throws(() => configOf({}, 224 * 2 ** 20), { message: /exceeds the 224MiB .* such as 64MiB/ })
+  t.throws(() => configWithin({}, 224 * 2 ** 20), { message: /exceeds the 224MiB .* such as 64MiB/ })
+  t.doesNotThrow(() => [{}].map(configOf), 'the public function ignores further arguments')
 })
 
 test('only a node with the Redis port in a small container lowers its limits', async (t) => {

@@ -267,9 +267,13 @@ export interface NodeConfig {
 
 /**
  * Parses the configuration from environment variables. Throws RINGHOLD_BAD_CONFIG, naming the first invalid variable.
- * RINGHOLD_MEMORY may not exceed `availableBytes`.
  */
-export function configOf(environment: NodeJS.ProcessEnv, availableBytes = machineBytes()): NodeConfig {
+export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
+  return configWithin(environment)
+}
+
+/** Parses the configuration like `configOf`, and refuses a RINGHOLD_MEMORY above `availableBytes`. */
+export function configWithin(environment: NodeJS.ProcessEnv, availableBytes = machineBytes()): NodeConfig {
   const values = validate(nodeVariables(unquotedEnvironment(environment)))
   const tls = tlsOf(values)
   if (values.RINGHOLD_TOKENS && !values.RINGHOLD_SECRET && !values.RINGHOLD_SECRET_FILE)
