@@ -85,14 +85,14 @@ test('queued commands of all sizes keep their arguments', async (t) => {
     2_000_000,
     2_000_000,
   ]
-  const texts = sizes.map((size, at) => String.fromCharCode(97 + at).repeat(size))
+  const strings = sizes.map((size, at) => String.fromCharCode(97 + at).repeat(size))
   const replies = await redis.all(
     'MULTI',
-    ...texts.map((text) => ['ECHO', text]),
+    ...strings.map((text) => ['ECHO', text]),
     `EXISTS${' none'.repeat(1_100)}`,
     'EXEC',
   )
-  t.ok(String(replies.at(-1)) === String([...texts, 0]))
+  t.ok(String(replies.at(-1)) === String([...strings, 0]))
 })
 
 test('an EXPIRE inside MULTI is carried out by the preceding write of its key', async (t) => {

@@ -62,7 +62,7 @@ export class ReplicaWrites {
     this.#contested = undefined
     this.#reader.open(records)
     // After a quick restart, a coordinator may still take this node for its replica. The fill would drop such writes, so
-    // they must not count as copies. They can arrive even before this node has a member list.
+    // they must not count as copies. They can also arrive while the member list is still empty.
     const { view, isJoining } = this.#context
     const isRefused = view.size === 0 || (isJoining && !this.#options.fill.hasRequestedWrites)
     for (let count = this.#readAhead(); count > 0; count = this.#readAhead()) {
