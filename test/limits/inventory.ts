@@ -25,7 +25,6 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/commands/hashes#hashPatternBytesMax',
       'resp/commands/hashes#hashMatchStepsMax',
     ],
-    'RENAME copies a key again that was changed meanwhile, but not forever': ['resp/commands/rename#renameAttemptsMax'],
   },
   'node/store/deletion-records': {
     'tombstones beyond their budget replace the oldest ones, and neither evict entries nor block writes': [
@@ -96,9 +95,12 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/execution/large-replies#waitingReplyBytesMax',
     ],
   },
+  'node/resp/commands/rename': {
+    'RENAME overwrites a destination that other clients keep changing': ['resp/commands/rename#renameAttemptsMax'],
+  },
   'node/resp/execution/presence': {
-    'a late write of a client that has gone loses to a later write, unless it only adds': [
-      'replication/commands/writes#lateAfterMs',
+    'a late write of a client that has gone is refused only if it would overwrite a later write': [
+      'replication/commands/late-writes#lateAfterMs',
     ],
     "beyond the limit of gone clients' writes, all older versions count as theirs": [
       'resp/execution/presence#goneWritesMax',

@@ -61,6 +61,11 @@ export class CommandView {
   ttlMs: number | undefined = undefined
   /** Whether the caller asked explicitly for no expiry, so that the default TTL of the cache does not apply. */
   neverExpires = false
+  /**
+   * For a set: whether the value is already stored in the cache, so that the cache's size limit does not apply. Only the
+   * node that creates the command sets and reads it.
+   */
+  isMove = false
   tags: Uint8Array | undefined = undefined
   condition: Condition | undefined = undefined
   ack: 'one' | 'none' | undefined = undefined

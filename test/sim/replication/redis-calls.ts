@@ -7,7 +7,7 @@
  *      take              GETDEL
  */
 import { type ByteCommand, CommandView, type Hit, type Outcome, type RingholdError } from '@ringhold/sdk/protocol'
-import { lateAfterMs } from '#node/replication/commands/writes.js'
+import { lateAfterMs } from '#node/replication/commands/late-writes.js'
 import { isConflict, resendsMax } from '#node/resp/execution/attempts.js'
 import { decodeResult } from '#node/resp/wire/program.js'
 import { operationOf, type RedisCommand } from '../../node/replication/operations.ts'

@@ -6,6 +6,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { OperationEntry, OperationResult, OperationTime } from '../replication/commands/operation.ts'
 import { KeyState } from './commands/key-state.ts'
 import { usageOperation } from './commands/memory.ts'
+import { takeOperation } from './commands/rename.ts'
 import { checkArity, commandOf } from './commands/table.ts'
 import type { ScriptHost } from './eval/script-host.ts'
 import { operationBytesMax } from './execution/operating.ts'
@@ -15,6 +16,9 @@ import { encodeResult, encodeTooLarge, Program, resultBytes, Unexecuted } from '
 
 /** The CPU budget for one batch of commands on a key, in estimated nanoseconds (about 30 ms). */
 export const operationWorkMax = 33_554_432
+
+/** The commands that run at the coordinator in another form than the one that clients send. */
+const internalOperations = [usageOperation, takeOperation]
 
 /**
  * Runs an encoded batch of commands on a key's entry, and returns the new entry and the replies. It stops early when
@@ -65,7 +69,8 @@ function applyNext(
   try {
     const request = program.next()
     if (request === undefined) return undefined
-    const command = request.is(0, usageOperation.name) ? usageOperation : commandOf(request)
+    const command = internalOperations.find(({ name }) => request.is(0, name)) ?? commandOf(request)
+    if (!program.isTransaction) state.beginUnit()
     checkArity(command, request)
     if (!command.isPeek) state.isPeek = false
     if (command.script !== undefined && scripts !== undefined) {

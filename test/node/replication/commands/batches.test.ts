@@ -3,7 +3,7 @@ import { type ByteCommand, CommandView, RingholdError } from '@ringhold/sdk/prot
 import { test } from 'tap'
 import { answerBytesMax } from '#node/replication/commands/batch-execution.js'
 import { batchedBytesMax } from '#node/replication/commands/forward-batches.js'
-import { lateAfterMs } from '#node/replication/commands/writes.js'
+import { lateAfterMs } from '#node/replication/commands/late-writes.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { commandsIn, operationOf } from '../operations.ts'
 import { type Answer, SmallNet } from '../small-net.ts'

@@ -1,23 +1,14 @@
-/** Tests hashes and `RENAME` on two nodes. test/redis compares the replies with those of a real Redis. */
+/** Tests hashes on two nodes. test/redis compares the replies with those of a real Redis. */
 
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { Ringhold } from '@ringhold/sdk'
-import {
-  type ByteCommand,
-  hashFieldsMax,
-  hashType,
-  RingholdError,
-  readHashFields,
-  storedHashOf,
-} from '@ringhold/sdk/protocol'
+import { hashFieldsMax, hashType, readHashFields, storedHashOf } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
-import tap, { type Test, test } from 'tap'
+import tap, { test } from 'tap'
 import { type EntryEdit, readEntry, saveEntry } from '#cli/console/entries.js'
 import type { CacheNode } from '#node/index.js'
 import { hashMatchStepsMax, hashPatternBytesMax } from '#node/resp/commands/hashes.js'
-import { renameAttemptsMax } from '#node/resp/commands/rename.js'
-import { largeReplyBytesMax } from '#node/resp/execution/large-replies.js'
 import { fleetOf } from '../../../cli/backup/backup-fleet.ts'
 import { holds } from '../../../property.ts'
 import { RedisClient } from '../redis-client.ts'
@@ -33,19 +24,6 @@ const range = (length: number): number[] => Array.from({ length }, (_, at) => at
 const fieldsUrl = (key: string): string => `${first.clientUrl}/v1/caches/default/keys/${encodeURIComponent(key)}/fields`
 const oddFields = ['name', 'Ada', '__proto__', 'x', '\xff', '\xfe\0']
 const oddJson = '{"name":"Ada","__proto__":"x","\uf7ff":{"base64":"/gA="}}'
-
-/** Calls `before` with each command that the first node starts during a test. */
-function intercept(t: Test, before: (command: ByteCommand) => void): void {
-  const { executor } = first
-  const { begin } = executor
-  executor.begin = (command, ...rest) => {
-    before(command as ByteCommand)
-    return begin.call(executor, command, ...rest)
-  }
-  t.teardown(() => {
-    executor.begin = begin
-  })
-}
 
 test('commands for the other type fail on the coordinator and on another node, and change nothing', async (t) => {
   const wrongType = '-WRONGTYPE Operation against a key holding the wrong kind of value'
@@ -177,66 +155,6 @@ test('the console edits a hash as JSON, and refuses an edit that would damage it
   await t.rejects(saveEntry(sdk, 'added', { value: 'x', contentType: hashType }), { code: 'RINGHOLD_BAD_REQUEST' })
   t.equal(await save({ value: value.replace('Ada', 'Grace') }), 'saved')
   t.strictSame(await redis.one('HGETALL edited'), oddFields.with(1, 'Grace'))
-})
-
-test('RENAME moves an entry with its TTL, tags and content type, in the order of the commands', async (t) => {
-  await sdk.set('r0', { a: 1 }, { ttlMs: 600_000, tags: ['t'] })
-  const chain = range(8).map((at) => `RENAME r${at} r${at + 1}`)
-  const replies = await redis.all(...chain, 'RENAME r0 r8', 'MULTI', 'RENAME r8 r8', 'PERSIST r8', 'KEYS r?', 'EXEC')
-  t.strictSame([replies[8], replies.at(-1)], ['-ERR no such key', ['+OK', 1, ['r8']]])
-  t.match(await sdk.exportEntry('r8'), { contentType: 'application/json', tags: ['t'] })
-})
-
-test('opposite RENAMEs at the same time never lose both keys', async (t) => {
-  for (const _ of range(20)) {
-    await redis.one('MSET x 1 y 2')
-    await Promise.all([redis.one('RENAME x y'), clients[1]?.one('RENAME y x')])
-    t.ok(Number(await redis.one('EXISTS x y')) > 0)
-  }
-})
-
-test('concurrent RENAMEs of large values hold only as many as the memory for large replies allows', async (t) => {
-  const value = new Uint8Array(2 ** 20)
-  const many = range(12).map(() => new RedisClient(t, first.respPort))
-  await Promise.all(many.map((_, at) => sdk.set(`large${at}`, value)))
-  let [copying, peak] = [0, 0]
-  intercept(t, ({ type }) => {
-    if (type === 'get') peak = Math.max(peak, ++copying)
-    else if (type === 'delete') copying--
-  })
-  const replies = await Promise.all(many.map((client, at) => client.one(`RENAME large${at} large`)))
-  t.strictSame(new Set(replies), new Set(['+OK']))
-  t.ok(peak <= largeReplyBytesMax / value.length, `${peak} values were held at once`)
-})
-
-test('a RENAME that fails keeps the source', async (t) => {
-  await redis.one('SET kept 1')
-  let failing = 'set'
-  intercept(t, ({ type }) => {
-    if (type === failing) throw new RingholdError('RINGHOLD_BAD_REQUEST')
-  })
-  t.match(await redis.all('RENAME kept copy', 'EXISTS kept', 'EXISTS copy'), [/^-ERR/, 1, 0])
-  failing = 'delete'
-  t.match(await redis.all('RENAME kept copy', 'EXISTS kept copy'), [/Both keys may exist/, 2])
-})
-
-test('RENAME copies a key again that was changed meanwhile, but not forever', async (t) => {
-  const key = range(64)
-    .map((at) => `busy${at}`)
-    .find((name) => first.ring.coordinator(first.ring.token(name)) === 'n1') as string
-  let changes = 0
-  intercept(t, ({ type }) => {
-    if (type === 'delete' && changes-- > 0)
-      void first.executor.execute({ type: 'increment', cache: 'default', key: Buffer.from(key), by: 1n }, 'plain')
-  })
-  changes = renameAttemptsMax - 1
-  t.strictSame(await redis.all(`SET ${key} 0`, `RENAME ${key} moved`, `MGET ${key} moved`), [
-    '+OK',
-    '+OK',
-    [null, '15'],
-  ])
-  changes = renameAttemptsMax
-  t.match(await redis.all(`SET ${key} 0`, `RENAME ${key} moved`, `GET ${key}`), ['+OK', /Both keys may exist/, '16'])
 })
 
 test('a pipelined HTTP read of the fields keeps its place among the writes of its key', async (t) => {

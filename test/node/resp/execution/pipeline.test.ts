@@ -110,3 +110,14 @@ test('the buffers of large requests and transactions are released however they e
   await released()
   t.equal(held?.value.length, value.length, 'a command in flight keeps its value after its connection has closed')
 })
+
+test('a read that is answered before an earlier read of its key is repeated', async (t) => {
+  await redis.one('SET read old')
+  let reads = 0
+  const port = new Interceptor(t, node, (_, { type }) => (type === 'get' && reads++ === 0 ? 'hold' : undefined))
+  const replies = new RedisClient(t, node.respPort).all('GET read', 'GET read', 'STRLEN read')
+  await until(() => reads === 3, 'all reads have started')
+  await redis.one('SET read newer')
+  port.release()
+  t.strictSame(await replies, ['newer', 'newer', 5])
+})

@@ -1,6 +1,7 @@
 /** Tests the delayed writes of clients that have closed their connection. */
 import tap, { type Test, test } from 'tap'
-import { lateAfterMs } from '#node/replication/commands/writes.js'
+import { lateAfterMs } from '#node/replication/commands/late-writes.js'
+import { overtaken } from '#node/resp/execution/key-steps.js'
 import { Arrivals, GoneWrites, goneWritesMax, Presence } from '#node/resp/execution/presence.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../../integration/in-process-fleet.ts'
@@ -29,11 +30,49 @@ async function delayed(
   return replies
 }
 
-test('a late write of a client that has gone loses to a later write, unless it only adds', async (t) => {
-  const commands = ['SET a old', 'DEL b', 'GETSET c old', 'MSET d old e old', 'INCR f']
-  const replies = await delayed(t, { commands, count: 6, later: ['DEL a', 'MSET b new c new d new f 5'], closes: true })
-  t.match(replies, [/OK/, 0, /^-ERR the command was not executed/, /OK/, 6])
-  t.strictSame(await redis.one('MGET a b c d e'), [null, 'new', 'new', 'new', 'old'])
+const refused = `-${overtaken.message}`
+
+test('a late write of a client that has gone is refused only if it would overwrite a later write', async (t) => {
+  const commands = ['SET a old', 'DEL b', 'GETSET c old', 'MSET d old e old', 'INCR f', 'SETNX n old', 'HDEL o x']
+  const later = ['DEL a', 'MSET b new c new d new f 5 n new', 'HSET o x 1 y 2']
+  const replies = await delayed(t, { commands, count: 8, later, closes: true })
+  t.strictSame(replies, [refused, 1, refused, `${refused} The other keys may have been changed.`, 6, 0, 1])
+  t.strictSame(await redis.one('MGET a b c d e n'), [null, null, 'new', 'new', 'old', 'new'])
+})
+
+test('a late write that has run does not let the next one undo a later write', async (t) => {
+  const commands = ['DEL i', 'SET i old', 'INCR j', 'SET j 0', 'RENAME k moved', 'SET k old']
+  const replies = await delayed(t, { commands, count: 2, later: ['DEL i', 'MSET j 5 k new'], closes: true })
+  t.strictSame(replies, [0, refused, 6, refused, '+OK', refused])
+  t.strictSame(await redis.one('MGET i j k moved'), [null, '6', null, 'new'])
+})
+
+test('late counts run with their EXPIRE, in a pipeline, a transaction and a script', async (t) => {
+  const script = "redis.call('EXPIRE',KEYS[1],900)return(redis.call('INCR',KEYS[1]))"
+  const commands = [
+    ...['HINCRBY p n 1', 'HSET p by late', 'EXPIRE p 900'],
+    ...['MULTI', 'SET q 0 NX', 'INCR q', 'EXPIRE q 900', 'EXEC'],
+    `EVAL ${script} 1 r`,
+  ]
+  const replies = await delayed(t, { commands, count: 3, later: ['HSET p n 5', 'MSET q 5 r 5'], closes: true })
+  t.strictSame([...replies.slice(0, 3), ...replies.slice(-2)], [6, refused, 1, [null, 6, 1], 6])
+  t.strictSame(await redis.all('HLEN p', 'TTL p', 'TTL q', 'TTL r'), [1, 900, 900, 900])
+})
+
+test('a late transaction or script that would overwrite a later write is refused as a whole', async (t) => {
+  const script = "redis.call('HSET',KEYS[1],'a',1)return(redis.call('HINCRBY',KEYS[1],'b',1))"
+  const commands = ['MULTI', 'SET s 0 EX 900 NX', 'INCR s', 'EXEC', `EVAL ${script} 1 u`]
+  const replies = await delayed(t, { commands, count: 2, later: ['DEL s u'], closes: true })
+  t.strictSame(replies.slice(-2), [[refused, refused], refused])
+  t.equal(await redis.one('EXISTS s u'), 0)
+})
+
+test('a later change of only the TTL does not stop a late write, and does not hide a later write', async (t) => {
+  await redis.one('MSET v old w old')
+  const later = ['GETEX v EX 900', 'SET w new', 'EXPIRE w 900', 'PERSIST v']
+  const replies = await delayed(t, { commands: ['SET v late', 'SET w late'], count: 2, later, closes: true })
+  t.strictSame(replies, ['+OK', refused])
+  t.strictSame(await redis.one('MGET v w'), ['late', 'new'])
 })
 
 test('a late write of a client that has gone does not undo a flush', async (t) => {
@@ -51,6 +90,13 @@ test('the late writes of a half-closed client do not lose to its own earlier one
   const commands = ['SET own 1', 'INCR own', 'SET own 3', 'DEL own', 'DEL own', 'SET own 4', 'FLUSHDB', 'SET own 5']
   const replies = await delayed(t, { commands: [...commands, 'GET own'], count: 1, later: [], closes: true })
   t.strictSame(replies, ['+OK', 2, '+OK', 1, 0, '+OK', '+OK', '+OK', '5'])
+})
+
+test("the writes of RENAME count as its client's own", async (t) => {
+  const commands = ['SET staging 1', 'RENAME staging live', 'SET staging 2', 'RENAME staging live', 'SET live 3']
+  const replies = await delayed(t, { commands, count: 1, later: [], closes: true })
+  t.strictSame(new Set(replies), new Set(['+OK']))
+  t.strictSame(await redis.one('MGET staging live'), [null, '3'])
 })
 
 test('input that is read just after a stall counts as received before it', async (t) => {
@@ -71,7 +117,7 @@ test("a write that completes during a stall still counts as its client's own", a
   connection.hasGone = true
   presence.gone()
   t.match(await new Promise((decided) => presence.decide(50, decided)), { version: 50 })
-  t.equal(await new Promise((decided) => presence.decide(51, decided)), 'lost')
+  t.equal(await new Promise((decided) => presence.decide(51, decided)), 'overtaken')
 })
 
 test("beyond the limit of gone clients' writes, all older versions count as theirs", async (t) => {

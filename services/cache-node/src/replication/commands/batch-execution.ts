@@ -21,8 +21,8 @@ import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
 import { ForwardedReader } from '../wire/forwarded.ts'
 import type { PeerReply, PeerRequest } from '../wire/messages.ts'
 import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './command-result.ts'
+import { lateAfterMs } from './late-writes.ts'
 import type { LocalExecution } from './local-execution.ts'
-import { lateAfterMs } from './writes.ts'
 
 /** The most bytes of values in the reply to one batch. Commands that do not fit must be forwarded again separately. */
 export const answerBytesMax = 262_144

@@ -8,12 +8,19 @@ import type { Entry } from '../../store/store.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
 
 /**
+ * What a write does to its key's value: a 'touch' changes only the TTL, an 'update' adds to the value or deletes all or
+ * part of it, and an 'overwrite' stores data in the place of other data. Only an overwrite can bring an old value back.
+ */
+export type WriteEffect = 'touch' | 'update' | 'overwrite'
+
+/**
  * The write that a read-modify-write command produces. `outcome` builds the reply once the version and the number of
  * copies are known.
  */
 export interface DerivedWrite {
   /** The entry to store, or undefined to delete the key. */
   readonly entry: Omit<Entry, 'version'> | undefined
+  readonly effect: WriteEffect
   /** Whether the deduplication table saves the reply, to answer retries. */
   readonly isReplySaved: boolean
   /** The size of the reply, if it can be large and is not the new entry's value. */
@@ -70,6 +77,7 @@ export function derive(command: CommandView, stored: Entry | undefined, now: num
   if (command.type === 'take')
     return {
       entry: undefined,
+      effect: 'update',
       isReplySaved: true,
       returnedBytes: value.length,
       outcome: hit(ttlMsLeft(expiresAt, now)),
@@ -77,9 +85,14 @@ export function derive(command: CommandView, stored: Entry | undefined, now: num
   const { ttlMs } = command
   const entry = { value, contentType, expiresAt: ttlMs === undefined ? undefined : now + ttlMs, tags }
   if (command.type === 'touch')
-    return { entry, isReplySaved: true, outcome: (version, copies) => ({ type: 'replaced', version, copies }) }
+    return {
+      entry,
+      effect: 'touch',
+      isReplySaved: true,
+      outcome: (version, copies) => ({ type: 'replaced', version, copies }),
+    }
   // The reply to a get-and-touch is not saved, because a retry can read the value from the store again.
-  return { entry, isReplySaved: false, outcome: hit(ttlMs) }
+  return { entry, effect: 'touch', isReplySaved: false, outcome: hit(ttlMs) }
 }
 
 function increment(command: CommandView, present: Entry | undefined, now: number): DerivedWrite {
@@ -93,6 +106,7 @@ function increment(command: CommandView, present: Entry | undefined, now: number
   const created = present === undefined
   const expiresAt = created ? (ttlMs === undefined ? undefined : now + ttlMs) : present.expiresAt
   return {
+    effect: 'update',
     isReplySaved: true,
     entry: {
       value: new TextEncoder().encode(String(value)),

@@ -15,7 +15,7 @@ import type { ReplicationContext } from '../context.ts'
 import { replyType } from '../dedup/saved-replies.ts'
 import type { OpenRounds } from '../invalidation/open-rounds.ts'
 import type { Ownership } from '../ownership/ownership.ts'
-import type { DerivedWrite } from './derive.ts'
+import type { DerivedWrite, WriteEffect } from './derive.ts'
 import type { Counters } from './local-execution.ts'
 
 /**
@@ -23,6 +23,8 @@ import type { Counters } from './local-execution.ts'
  */
 export interface OperationEntry extends Omit<Entry, 'version'> {
   readonly valueBytes: number
+  /** For an entry that the commands have written: their combined effect on the stored value. */
+  readonly effect?: WriteEffect
 }
 
 /** The time at which Redis commands run on a key. `now` is monotonic like `expiresAt`, and `wallMs` is Unix time. */
@@ -109,6 +111,7 @@ export class Operations {
         expiresAt: entry.expiresAt,
         tags: entry.tags,
       },
+      effect: entry?.effect ?? 'update',
       isReplySaved: reply.length <= savedReplyBytesMax,
       returnedBytes: reply.length,
       outcome: (version) => outcomeOf(reply, version),

@@ -13,14 +13,7 @@
  *
  * Keys are grouped into slots by a 16-bit hash. Keys that collide wait for each other, which is harmless.
  */
-import {
-  type CommandView,
-  cachesMax,
-  type Outcome,
-  RingholdError,
-  type Version,
-  withUnknownOutcome,
-} from '@ringhold/sdk/protocol'
+import { type CommandView, cachesMax, type Outcome, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
 import { type ByteRange, hash32Range } from '@ringhold/sdk/ring'
 import type { Leases } from '../../leases/leases.ts'
 import { absenceOf } from '../../store/content-types.ts'
@@ -37,6 +30,7 @@ import type { CommandCallback, CommandResult } from './command-result.ts'
 import { type DerivedWrite, derive, isDeduplicated, isDerived, savedReplyOf } from './derive.ts'
 import { GroupCommit } from './group-commit.ts'
 import { type Applied, conditionHolds, Write } from './in-flight-write.ts'
+import { LateWrites, unlessOverwriting } from './late-writes.ts'
 import type { Counters } from './local-execution.ts'
 import { mapWithout } from './map-without.ts'
 import { ModifyBudget } from './modify-budget.ts'
@@ -50,11 +44,6 @@ const slots = 65_536
  * that the keys of one ring token spread over all slots.
  */
 const slotSeed = 0x5107
-/**
- * A write counts as delayed this long after its client was last seen connected, and is then rejected if its key has
- * changed since. Prompt writes skip that check, because concurrent writes of one key would keep failing it.
- */
-export const lateAfterMs = 50
 const retryAfterMs = 1_000
 const accepted: Outcome = { type: 'accepted' }
 const absent: Outcome = { type: 'absent' }
@@ -98,6 +87,7 @@ export class Writes {
   #applied = new Map<number, Write>()
   readonly #groups: GroupCommit
   readonly #budget: ModifyBudget
+  readonly #late: LateWrites
   #size = 0
   #readsWaitUntil = Number.NEGATIVE_INFINITY
 
@@ -110,6 +100,7 @@ export class Writes {
     this.#watches = options.watches
     this.#groups = new GroupCommit(options.replicas)
     this.#budget = new ModifyBudget(options.context)
+    this.#late = new LateWrites(options.context, slots)
   }
 
   /**
@@ -121,7 +112,7 @@ export class Writes {
       command.condition !== undefined ||
       isRetry ||
       isDerived(command) ||
-      this.#isLate(command) ||
+      this.#late.isLate(command) ||
       this.#wouldOvertake(command)
     if (!isOrdered && this.#queues.size === 0) return false
     const slot = slotOf(command)
@@ -140,7 +131,7 @@ export class Writes {
    * command. Returns undefined if the command must use the stored entry.
    */
   #pendingEntry(command: CommandView): Entry | undefined {
-    if (this.#size === 0 || !isGrouped(command) || command.condition !== undefined || this.#isLate(command))
+    if (this.#size === 0 || !isGrouped(command) || command.condition !== undefined || this.#late.isLate(command))
       return undefined
     const slot = slotOf(command)
     if (this.#queues.has(slot)) return undefined
@@ -203,11 +194,14 @@ export class Writes {
     }
     const pendingEntry = this.#pendingEntry(command)
     if (command.reserved > 0) this.#checkInDoubt(command, pendingEntry)
-    const overtaken = command.guard && this.#checkGuard(command, command.guard.version)
-    if (overtaken !== undefined) return this.#resultOf(overtaken)
+    const newer = this.#late.isLate(command) ? this.#late.newerVersion(command, slotOf(command)) : undefined
+    if (newer !== undefined && command.guard?.version !== unlessOverwriting.version)
+      return this.#resultOf({ type: 'condition-failed', version: newer })
     const derived = isDerived(command) ? this.#derive(command, pendingEntry) : undefined
     if (derived === 'must-wait') return derived
     if (derived !== undefined && 'type' in derived) return this.#resultOf(derived)
+    if (newer !== undefined && (derived === undefined ? command.type === 'set' : derived.effect === 'overwrite'))
+      return this.#resultOf({ type: 'condition-failed', version: newer })
     if (replicas.length === 0 && this.#size === 0) return this.#resultOf(this.#writeUnreplicated(command, derived))
     if (replicas.length > 0) this.#admit(command)
     // This write may have no replicas while other writes are in flight. It still needs a Write object, so that it is
@@ -238,22 +232,6 @@ export class Writes {
     if ('entry' in derived) ofCache.total.hits++
     else ofCache.addMisses(entry === undefined ? (store.missReason(command, now) ?? 'never') : absenceOf(entry), 1)
     return derived
-  }
-
-  #isLate({ guard }: CommandView): boolean {
-    return guard !== undefined && guard.lateAt <= this.#context.now
-  }
-
-  /**
-   * Keeps a delayed write from undoing a newer one. Returns 'condition-failed' if the write is delayed and its key was
-   * written, deleted or cleared after `since`, the version at which its client was last seen connected.
-   */
-  #checkGuard(command: CommandView, since: Version): Outcome | undefined {
-    if (!this.#isLate(command)) return undefined
-    const { store, now } = this.#context
-    const written = store.version(command, now) ?? store.expiredVersion(command) ?? 0
-    const version = Math.max(written, store.clearedVersion(command.cache))
-    return version > since ? { type: 'condition-failed', version } : undefined
   }
 
   /**
@@ -342,8 +320,12 @@ export class Writes {
 
   /** Builds the entry or tombstone that a command writes, and assigns its version. */
   #change(command: CommandView, derived: DerivedWrite | undefined): Change {
-    const { now, settings } = this.#context
+    const { store, now, settings } = this.#context
     const version = command.reserved || this.#context.clock.next(this.#context.wallMs)
+    if (derived?.effect === 'touch') {
+      const before = this.#pendingEntry(command)?.version ?? store.version(command, now)
+      this.#late.touched(slotOf(command), version, before ?? version)
+    }
     if (derived?.entry !== undefined) return { type: 'entry', version, ...derived.entry }
     if (derived !== undefined || command.type !== 'set')
       return { type: 'tombstone', version, keptUntil: now + settings.tombstoneGraceMs }

@@ -50,7 +50,7 @@ function add(key: KeyState, by: bigint): number | bigint {
   const current = entry === undefined ? 0n : parseInteger(entry.value)
   if (current === undefined) throw notAnInteger()
   const sum = integerSumOf(current, by)
-  key.modify(digitsOf(String(sum)), entry === undefined ? jsonType : key.contentType)
+  key.modify(digitsOf(String(sum)), 'update', entry === undefined ? jsonType : key.contentType)
   return sum
 }
 
@@ -66,7 +66,7 @@ function addFloat(key: KeyState, { request }: Arguments): Uint8Array {
   checkString(key)
   const value = floatSumOf(key, key.entry === undefined ? zero : floatOf(key.entry.value), floatOf(request.view(2)))
   // Keep the JSON content type of a counter, so that the SDK still reads it as a number.
-  key.modify(value, key.contentType === jsonType ? jsonType : undefined)
+  key.modify(value, 'update', key.contentType === jsonType ? jsonType : undefined)
   return value
 }
 

@@ -39,6 +39,7 @@ export function* execParts(calls: QueuedCalls): Generator<Part> {
     const end = yield* endOfRun(calls, index, key)
     const parts = end - index > 1 ? runParts(calls, folds, key as Key, index, end) : callParts(calls, folds, index)
     for (const part of parts) {
+      if (part instanceof Operating) part.isTransaction = true
       if (stage !== undefined && part instanceof Step && part.token >= 0) {
         part.stage = stage
         before = stage

@@ -3,6 +3,7 @@ import { ttlMsMax } from '@ringhold/sdk/protocol'
 import { CommandError, notAnInteger } from '../wire/errors.ts'
 import { int64Max, int64Min } from '../wire/integer.ts'
 import type { Arguments } from './command.ts'
+import type { KeyState } from './key-state.ts'
 
 /** How an argument gives an expiry: as a duration or as a Unix time, and in which unit. */
 export interface ExpiryUnit {
@@ -78,17 +79,14 @@ export class Expire {
     this.#isAbsolute = unit.isAbsolute
   }
 
-  /**
-   * Returns whether the `NX`, `XX`, `GT` and `LT` options allow changing a key with this TTL. Undefined means no
-   * expiry.
-   */
-  allows(currentTtlMs: number | undefined): boolean {
+  /** Returns whether the `NX`, `XX`, `GT` and `LT` options allow changing a key's TTL. */
+  allows({ ttlMs: currentTtlMs, hasDefaultTtl }: KeyState): boolean {
     const given = this.#conditions
     if (currentTtlMs === undefined) return !given.includes('xx') && !given.includes('gt')
     const gainMs = this.ttlMs - currentTtlMs
     const marginMs = this.#isAbsolute ? sameExpiryMs : 0
     if (given.includes('gt')) return gainMs > marginMs
-    return given.includes('lt') ? gainMs < -marginMs : !given.includes('nx')
+    return given.includes('lt') ? gainMs < -marginMs : hasDefaultTtl || !given.includes('nx')
   }
 }
 

@@ -1,24 +1,36 @@
 /** A working copy of one key for a batch of commands. Nothing reaches the store until they have all run. */
+import type { WriteEffect } from '../../replication/commands/derive.ts'
 import type { OperationEntry, OperationTime } from '../../replication/commands/operation.ts'
 import { ttlMsLeft } from '../../replication/hit-sink.ts'
 import type { ProgramSettings } from '../wire/program.ts'
 import { checkSize, contentTypeOf } from './values.ts'
 
+/** When an entry expires. */
+interface Expiry {
+  readonly expiresAt: number | undefined
+  /** If the TTL is the cache's default, the number of the atomic unit (see `beginUnit`) that has assigned it. */
+  readonly defaultedIn?: number | undefined
+}
+
+const never: Expiry = { expiresAt: undefined, defaultedIn: undefined }
+
 /** An entry that a command has written. Its content type is inferred lazily, as a later command may replace it. */
-class WrittenEntry implements OperationEntry {
+class WrittenEntry implements OperationEntry, Expiry {
   readonly value: Uint8Array
   readonly valueBytes: number
+  readonly effect: WriteEffect
   readonly expiresAt: number | undefined
-  readonly tags: Uint8Array | undefined
+  readonly defaultedIn: number | undefined
+  tags: Uint8Array | undefined = undefined
   /** The explicit content type, or undefined to infer it from the value. */
-  readonly givenType: string | undefined
+  givenType: string | undefined = undefined
 
-  constructor(value: Uint8Array, expiresAt: number | undefined, tags?: Uint8Array, givenType?: string) {
+  constructor(value: Uint8Array, effect: WriteEffect, { expiresAt, defaultedIn }: Expiry) {
     this.value = value
     this.valueBytes = value.length
+    this.effect = effect
     this.expiresAt = expiresAt
-    this.tags = tags
-    this.givenType = givenType
+    this.defaultedIn = defaultedIn
   }
 
   get contentType(): string {
@@ -28,7 +40,7 @@ class WrittenEntry implements OperationEntry {
 
 export class KeyState {
   /** The key's entry, or undefined if the key does not exist. A write replaces the object, and never changes it. */
-  entry: OperationEntry | undefined
+  entry: (OperationEntry & Expiry) | undefined
   isWritten = false
   /** Whether all commands so far have only inspected the key's type or size. */
   isPeek = true
@@ -41,6 +53,7 @@ export class KeyState {
   readonly wallMs: number
   readonly peers: OperationTime['peers']
   readonly #now: number
+  #unit = 0
   /** The value after the last `append`, and its backing buffer, whose spare capacity the next `append` can use. */
   #appended: { readonly value: Uint8Array; readonly buffer: Uint8Array } | undefined
 
@@ -52,9 +65,23 @@ export class KeyState {
     this.#now = now
   }
 
-  /** The remaining TTL in milliseconds, or undefined if the key does not exist or never expires. */
+  /**
+   * Begins a command, script or transaction. A new key gets the cache's default TTL only at the end of its unit, so that
+   * a rate limiter that looks for a key without a TTL finds one.
+   */
+  beginUnit(): void {
+    this.#unit++
+  }
+
+  /** The remaining TTL in milliseconds, or undefined if the key does not exist or has no TTL. */
   get ttlMs(): number | undefined {
-    return ttlMsLeft(this.entry?.expiresAt, this.#now)
+    const { entry } = this
+    return entry?.defaultedIn === this.#unit ? undefined : ttlMsLeft(entry?.expiresAt, this.#now)
+  }
+
+  /** Whether the key's TTL is known to be the cache's default. The store does not keep that fact. */
+  get hasDefaultTtl(): boolean {
+    return this.entry?.defaultedIn !== undefined
   }
 
   /** The entry's content type. It is undefined for a missing key, or a new value whose type is yet to be inferred. */
@@ -75,22 +102,35 @@ export class KeyState {
    */
   replace(value: Uint8Array, ttlMs: number | 'kept' | undefined): void {
     checkSize(this.settings, value.length)
-    if (ttlMs === 'kept') this.#write(new WrittenEntry(value, this.#keptExpiry()))
-    else if (ttlMs !== undefined && ttlMs <= 0) this.delete()
-    else this.#write(new WrittenEntry(value, this.#expiryOf(ttlMs ?? this.settings.defaultTtlMs)))
+    if (typeof ttlMs === 'number' && ttlMs <= 0) this.delete()
+    else if (ttlMs === 'kept') this.#write(new WrittenEntry(value, 'overwrite', this.entry ?? this.#defaultExpiry()))
+    else
+      this.#write(
+        new WrittenEntry(value, 'overwrite', ttlMs === undefined ? this.#defaultExpiry() : this.#expiryOf(ttlMs)),
+      )
   }
 
   /** Changes the value, and keeps the entry's tags and TTL. */
-  modify(value: Uint8Array, contentType?: string): void {
-    checkSize(this.settings, value.length)
-    this.#write(new WrittenEntry(value, this.#keptExpiry(), this.entry?.tags, contentType))
+  modify(value: Uint8Array, effect: 'update' | 'overwrite', contentType?: string): void {
+    const { entry } = this
+    this.checkGrowth(value.length)
+    const combined = entry?.effect === 'overwrite' ? 'overwrite' : effect
+    this.#rewrite(new WrittenEntry(value, combined, entry ?? this.#defaultExpiry()), contentType)
+  }
+
+  /**
+   * Throws if the value may not grow to this size. A value that was stored under a higher limit can still be changed, as
+   * long as it does not grow.
+   */
+  checkGrowth(bytes: number): void {
+    if (bytes > (this.entry?.valueBytes ?? 0)) checkSize(this.settings, bytes)
   }
 
   /** Adds bytes to the end of the value, and returns its new length. Many calls together take linear time. */
   append(suffix: Uint8Array): number {
     const before = this.entry?.valueBytes ?? 0
     const length = before + suffix.length
-    checkSize(this.settings, length)
+    this.checkGrowth(length)
     const isRepeated = this.#appended !== undefined && this.#appended.value === this.entry?.value
     let buffer = isRepeated ? this.#appended?.buffer : undefined
     if (buffer === undefined || buffer.length < length) {
@@ -100,7 +140,7 @@ export class KeyState {
     }
     buffer.set(suffix, before)
     this.#appended = { value: buffer.subarray(0, length), buffer }
-    this.modify(this.#appended.value)
+    this.modify(this.#appended.value, 'update')
     return length
   }
 
@@ -109,7 +149,7 @@ export class KeyState {
     const { entry } = this
     if (entry === undefined) return
     if (ttlMs !== undefined && ttlMs <= 0) this.delete()
-    else this.#write(new WrittenEntry(entry.value, this.#expiryOf(ttlMs), entry.tags, this.contentType))
+    else this.#rewrite(new WrittenEntry(entry.value, entry.effect ?? 'touch', this.#expiryOf(ttlMs)), this.contentType)
   }
 
   /**
@@ -124,11 +164,19 @@ export class KeyState {
     this.isWritten = true
   }
 
-  #keptExpiry(): number | undefined {
-    return this.entry === undefined ? this.#expiryOf(this.settings.defaultTtlMs) : this.entry.expiresAt
+  /** Writes an entry with the current tags. */
+  #rewrite(entry: WrittenEntry, contentType: string | undefined): void {
+    entry.tags = this.entry?.tags
+    entry.givenType = contentType
+    this.#write(entry)
   }
 
-  #expiryOf(ttlMs: number | undefined): number | undefined {
-    return ttlMs === undefined ? undefined : this.#now + ttlMs
+  #defaultExpiry(): Expiry {
+    const { defaultTtlMs } = this.settings
+    return defaultTtlMs === undefined ? never : { expiresAt: this.#now + defaultTtlMs, defaultedIn: this.#unit }
+  }
+
+  #expiryOf(ttlMs: number | undefined): Expiry {
+    return ttlMs === undefined ? never : { expiresAt: this.#now + ttlMs, defaultedIn: undefined }
   }
 }

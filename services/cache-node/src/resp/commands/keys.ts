@@ -42,9 +42,9 @@ export const keyCommands: readonly Command[] = [
     keys: 'first',
     summary: 'Removes the TTL of a key.',
     apply: (key) => {
-      if (key.ttlMs === undefined) return 0
-      key.expire(undefined)
-      return 1
+      const hasTtl = key.ttlMs !== undefined
+      if (hasTtl || key.hasDefaultTtl) key.expire(undefined)
+      return hasTtl ? 1 : 0
     },
   },
   ttlCommand('ttl', expiryUnits.ex),
@@ -62,7 +62,7 @@ function remove(key: KeyState): number {
 function expireCommand(name: string, unit: ExpiryUnit): Command {
   const apply: Command['apply'] = (key, call) => {
     const expire = new Expire(call, unit, key.wallMs)
-    if (key.entry === undefined || !expire.allows(key.ttlMs)) return 0
+    if (key.entry === undefined || !expire.allows(key)) return 0
     key.expire(expire.ttlMs)
     return 1
   }

@@ -18,7 +18,6 @@ import type { Request } from '../wire/request.ts'
 import { Slices } from '../wire/slices.ts'
 import type { KeyState } from './key-state.ts'
 import { NameSet } from './name-set.ts'
-import { checkSize } from './values.ts'
 
 /** The estimated CPU cost per field, in nanoseconds: for skipping it, and for looking it up or listing it. */
 const passWork = 20
@@ -126,8 +125,8 @@ export class StoredHash {
   }
 
   /**
-   * Sets the fields, stores the new hash, and returns the number of new fields. Each field gets `value` if given, and
-   * otherwise the argument after its name.
+   * Sets the fields, stores the new hash, and returns the number of new fields. Each field gets `value` if given, which
+   * is the result of an increment, and otherwise the argument after its name.
    */
   set({ count, presentCount, present, indexes, offsets }: Found, request: Request, value?: Uint8Array): number {
     const { bytes } = this
@@ -141,7 +140,7 @@ export class StoredHash {
       length += 2 * headBytes + request.lengthOf(index) + (value?.length ?? request.lengthOf(index + 1))
       if (at >= 0) length -= this.#endOf(at) - at
     }
-    checkSize(this.#key.settings, length)
+    this.#key.checkGrowth(length)
     const writer = new FrameWriter(length)
     let from = 0
     for (let nth = 0; nth < presentCount; nth++) {
@@ -157,7 +156,7 @@ export class StoredHash {
       writeItem(writer, request, indexes[field] as number, undefined)
       writeItem(writer, request, (indexes[field] as number) + 1, value)
     }
-    this.#write(writer.buffer)
+    this.#write(writer.buffer, value === undefined ? 'overwrite' : 'update')
     return count - presentCount
   }
 
@@ -175,13 +174,13 @@ export class StoredHash {
       from = this.#endOf(offsetOf(nth))
     }
     copy(writer, bytes, from, bytes.length)
-    this.#write(writer.buffer)
+    this.#write(writer.buffer, 'update')
   }
 
-  #write(bytes: Uint8Array): void {
+  #write(bytes: Uint8Array, effect: 'update' | 'overwrite'): void {
     this.#key.work += bytes.length
     if (bytes.length === 0) this.#key.delete()
-    else this.#key.modify(bytes, hashType)
+    else this.#key.modify(bytes, effect, hashType)
   }
 
   #endOf(at: number): number {

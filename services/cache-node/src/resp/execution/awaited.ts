@@ -1,40 +1,56 @@
 /** A promise API for Ringhold's own commands, for Redis commands such as `RENAME` that are made of several. */
 import type { CommandView, Outcome } from '@ringhold/sdk/protocol'
-import { CommandError } from '../wire/errors.ts'
 import { submit } from './attempts.ts'
+import type { Caller } from './backend.ts'
 import { GuardedStep } from './key-steps.ts'
 import type { Barrier } from './steps.ts'
 
+/** The caller of commands that must run even if the connection closes. */
+const persistent: Caller = { destroyed: false, checkHangUp: () => {} }
+
 /**
- * Executes a command with retries. A write with a `guard` rejects if its client has disconnected and the key has been
- * written since.
+ * How a command relates to its client:
+ *
+ *      'begins'      it is an ordinary command: it stops with the connection, and is refused if it overwrites too late
+ *      'continues'   it runs even if the connection closes, because it continues what an earlier command has begun
+ *      'corrects'    it also has no guard, because it overwrites what an earlier command has written
  */
-export function outcomeOf(barrier: Barrier, command: CommandView): Promise<Outcome> {
-  const { host, caller, acceptedAt, client, commandName } = barrier
-  return new Promise((resolve, reject) => {
-    if (command.guard === undefined)
-      submit(host.backend, command, { caller, acceptedAt, client, commandName, resolve, reject })
-    else Object.assign(new AwaitedWrite(command, resolve, reject), { host, acceptedAt, commandName }).start()
-  })
+export type Role = 'begins' | 'continues' | 'corrects'
+
+/** Executes a command of a barrier, with retries. */
+export function outcomeOf(barrier: Barrier, command: CommandView, role: Role = 'begins'): Promise<Outcome> {
+  return new Promise((resolve, reject) => new AwaitedCommand({ barrier, command, role }, resolve, reject).start())
 }
 
-/** A write that reports its outcome to a promise, instead of replying through the connection's pipeline. */
-class AwaitedWrite extends GuardedStep {
+/** A command that reports its outcome to a promise, instead of replying through the connection's pipeline. */
+class AwaitedCommand extends GuardedStep {
   protected readonly completed: (outcome: Outcome) => void
   override readonly reject: (error: unknown) => void
+  readonly #role: Role
 
-  constructor(command: CommandView, resolve: (outcome: Outcome) => void, reject: (error: unknown) => void) {
-    super(command.token, true)
+  constructor(
+    { barrier, command, role }: { barrier: Barrier; command: CommandView; role: Role },
+    resolve: (outcome: Outcome) => void,
+    reject: (error: unknown) => void,
+  ) {
+    super(command.token, command.isWrite)
+    this.host = barrier.host
+    this.acceptedAt = role === 'begins' ? barrier.acceptedAt : barrier.host.backend.now()
+    this.commandName = barrier.commandName
     this.command = command
+    this.mayOverwrite = role === 'begins' && command.type === 'set'
     this.completed = resolve
     this.reject = reject
+    this.#role = role
+  }
+
+  override get caller(): Caller {
+    return this.#role === 'begins' ? this.host.caller : persistent
   }
 
   start(): void {
-    submit(this.host.backend, this.command as CommandView, this)
-  }
-
-  protected lost(): void {
-    this.reject(new CommandError('ERR the client has closed the connection, and the key was written since.'))
+    const command = this.command as CommandView
+    if (this.#role === 'corrects') submit(this.host.backend, command, this)
+    else this.send(command)
   }
 }

@@ -1,10 +1,24 @@
 /** The steps that use Ringhold's own get, set and delete, and the base class of all steps that can write a key. */
-import { type CommandView, freshOf, type Hit, hashType, type Miss, type Outcome } from '@ringhold/sdk/protocol'
-import { wrongType } from '../wire/errors.ts'
+import {
+  type CommandView,
+  freshOf,
+  type Hit,
+  hashType,
+  type Miss,
+  type Outcome,
+  type Version,
+} from '@ringhold/sdk/protocol'
+import { unlessOverwriting } from '../../replication/commands/late-writes.ts'
+import { CommandError, wrongType } from '../wire/errors.ts'
 import { noReply, ok } from '../wire/reply.ts'
 import { type Receiver, submit } from './attempts.ts'
 import type { Key } from './key.ts'
 import { Step } from './steps.ts'
+
+/** The reply to a late write that would have overwritten a newer value (see presence.ts). */
+export const overtaken = new CommandError(
+  'ERR the command was not executed, because the client has closed the connection and the key was written since',
+)
 
 /**
  * A step that replies with a key's value. If earlier replies are pending and there is no memory to keep the value, it
@@ -29,7 +43,8 @@ export class Read extends Step implements Receiver {
 
   resolve(outcome: Outcome): void {
     const fresh = freshOf(outcome as Hit | Miss)
-    if (fresh.type === 'miss') this.finish(null)
+    if (this.host.isAhead(this)) this.defer()
+    else if (fresh.type === 'miss') this.finish(null)
     else if (fresh.contentType === hashType) this.#refuseHash()
     else this.host.deliver(this, fresh.value)
   }
@@ -41,34 +56,59 @@ export class Read extends Step implements Receiver {
 }
 
 /**
- * The base class for writes. It drops a delayed write from a disconnected client if that would overwrite a newer value
- * (see presence.ts).
+ * The base class of every write of a Redis client. It applies the rule for late writes, and records which versions are
+ * the client's own (see presence.ts).
  */
 export abstract class GuardedStep extends Step implements Receiver {
   /** The command that was submitted last. */
   protected command: CommandView | undefined = undefined
+  /** Whether the step's commands can overwrite the key. If so, the coordinator decides whether they really would. */
+  protected mayOverwrite = false
+  #isOvertaken = false
 
   resolve(outcome: Outcome): void {
-    const { presence, backend } = this.host
     const command = this.command as CommandView
-    if (outcome.type === 'condition-failed') {
-      presence.decide(outcome.version as number, (guard) => {
-        if (guard === 'lost') return this.lost()
-        // Reset the idempotency key before resubmitting, unless an earlier attempt may have taken effect.
-        if (command.reserved === 0) command.client = command.sequence = 0
-        command.guard = guard
-        submit(backend, command, this)
-      })
-      return
-    }
-    if (command.isWrite && 'version' in outcome && outcome.version) presence.wrote(outcome.version)
-    this.completed(outcome)
+    if (outcome.type !== 'condition-failed') {
+      const isOwn = command.isWrite && !this.#isOvertaken
+      if (isOwn && 'version' in outcome && outcome.version) this.host.presence.wrote(outcome.version)
+      this.completed(outcome)
+    } else if (!this.#hasGuardFailed(command, outcome.version)) this.completed(outcome)
+    else if (this.#isOvertaken) this.refuse()
+    else this.#resend(command, outcome.version as Version)
+  }
+
+  /** Submits a command, with a guard if it writes. */
+  protected send(command: CommandView): void {
+    if (command.isWrite) command.guard = this.host.presence.guard
+    this.command = command
+    this.#isOvertaken = false
+    submit(this.host.backend, command, this)
   }
 
   protected abstract completed(outcome: Outcome): void
 
-  /** Called when the write is dropped, because its client has disconnected and the key has been written since. */
-  protected abstract lost(): void
+  /** Called instead of `completed` for an overtaken write that would have overwritten the key. */
+  protected refuse(): void {
+    this.reject(overtaken)
+  }
+
+  /** Returns whether a command may have failed because of its guard, and not because of its own condition. */
+  #hasGuardFailed({ condition, guard }: CommandView, version: Version = 0): boolean {
+    if (condition === undefined) return true
+    return guard !== undefined && version > guard.version && guard.lateAt <= this.host.backend.now()
+  }
+
+  #resend(command: CommandView, version: Version): void {
+    this.host.presence.decide(version, (decision) => {
+      this.#isOvertaken = decision === 'overtaken'
+      if (decision !== 'overtaken') command.guard = decision
+      // A coordinator of version 0.3.0 fails every write with `unlessOverwriting`, so others go without a guard.
+      else command.guard = this.mayOverwrite ? unlessOverwriting : undefined
+      // Reset the idempotency key before resubmitting, unless an earlier attempt may have taken effect.
+      if (command.reserved === 0) command.client = command.sequence = 0
+      submit(this.host.backend, command, this)
+    })
+  }
 }
 
 /** An unconditional set or delete. */
@@ -76,21 +116,15 @@ export class PlainWrite extends GuardedStep {
   constructor(command: CommandView) {
     super(command.token, true)
     this.command = command
+    this.mayOverwrite = command.type === 'set'
     this.sentBytes = command.value.length
   }
 
   start(): void {
-    const command = this.command as CommandView
-    command.guard = this.host.presence.guard
-    submit(this.host.backend, command, this)
+    this.send(this.command as CommandView)
   }
 
   protected completed({ type }: Outcome): void {
     this.finish(type === 'deleted' ? 1 : type === 'absent' ? 0 : ok)
-  }
-
-  /** Acknowledges a dropped write, as if it had run and then been overwritten by the newer one. */
-  protected lost(): void {
-    this.finish(this.command?.type === 'delete' ? 0 : ok)
   }
 }

@@ -7,21 +7,21 @@
  */
 import { type Hit, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
-import { CommandError } from '../wire/errors.ts'
+import type { CommandError } from '../wire/errors.ts'
 import {
   commandBytes,
   decodeResult,
   encodeProgram,
   type KeyArguments,
   scriptFlags,
+  transactionFlag,
   Unexecuted,
   unexecutedIn,
 } from '../wire/program.ts'
 import { noReply, type Protocol, Replies, type Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
-import { submit } from './attempts.ts'
 import type { Key } from './key.ts'
-import { GuardedStep } from './key-steps.ts'
+import { GuardedStep, overtaken } from './key-steps.ts'
 import { errorReplyOf, Total } from './steps.ts'
 
 /**
@@ -41,10 +41,6 @@ const largeReplyBytes = 65_536
 /** A reply of more bytes may have taken long to compute, so the node serves other clients before computing it again. */
 const costlyReplyBytes = 524_288
 
-const overtaken = new CommandError(
-  'ERR the command was not executed, because the client has closed the connection and the key was written since',
-)
-
 /** A Redis command narrowed to one of its keys, such as one key-value pair of an `MSET`. */
 export interface KeyCommand extends KeyArguments {
   /** Whether the command only reads, adds to the value, or replaces the value or its TTL. */
@@ -63,11 +59,14 @@ interface Insertion {
 }
 
 export class Operating extends GuardedStep {
+  /** Whether the commands belong to a `MULTI`. Otherwise they are together only because they arrived together. */
+  isTransaction = false
   readonly #key: Key | undefined
   readonly #commands: KeyCommand[] = []
   #insertions: Insertion[] | undefined
   #inserted = 0
-  #overwrites = false
+  /** Whether the commands are sent one by one, because an overtaken overwrite among them must not stop the others. */
+  #isSplit = false
   /** The number of commands answered so far. `#replies` holds those replies that are still unsent. */
   #answered = 0
   #replies: Reply[] = []
@@ -99,7 +98,7 @@ export class Operating extends GuardedStep {
     this.sentBytes += commandBytes(command)
     if (command.script !== undefined) this.#scriptFlags |= scriptFlags.hasScripts
     this.isWrite ||= command.effect !== 'reads'
-    this.#overwrites ||= command.effect === 'overwrites'
+    this.mayOverwrite ||= command.effect === 'overwrites'
   }
 
   /** Adds a locally produced reply, to be sent after the replies of the commands added so far. */
@@ -111,7 +110,8 @@ export class Operating extends GuardedStep {
   /** Appends the command of `next` to this batch if both are small and have the same key. Returns whether it did. */
   merge(next: Operating): boolean {
     const isSmall = this.#commands.length < mergedCommandsMax && this.sentBytes + next.sentBytes <= mergedBytesMax
-    if (!isSmall || next.#commands.length > 1 || next.#insertions || next.stage !== this.stage) return false
+    if (!isSmall || next.#commands.length > 1) return false
+    if (this.isTransaction || next.isTransaction) return false
     if (this.#key === undefined || !next.#key?.equals(this.#key)) return false
     for (const command of next.#commands) this.add(command)
     return true
@@ -146,8 +146,8 @@ export class Operating extends GuardedStep {
   }
 
   #submit(neededBytes: number): void {
-    const { backend, presence, expectedBytes } = this.host
-    const commands = this.#answered === 0 ? this.#commands : this.#commands.slice(this.#answered)
+    const { backend, expectedBytes } = this.host
+    const commands = this.#nextCommands()
     const usualBytes = Math.min(largeReplyBytes, Math.max(smallReplyBytes, 2 * expectedBytes))
     const replyBytesMax = Math.max(neededBytes, usualBytes + replyBytesPerCommand * commands.length)
     const cache = this.#key?.cache ?? ''
@@ -155,7 +155,7 @@ export class Operating extends GuardedStep {
     // `HELLO` always ends a batch, so all of these commands use the same RESP version.
     const { protocol } = commands[0] as KeyCommand
     const settings = { replyBytesMax, valueBytesMax, defaultTtlMs: backend.caches.get(cache)?.ttlMs, protocol, cache }
-    const program = encodeProgram(settings, commands, this.#scriptFlags)
+    const program = encodeProgram(settings, commands, this.#scriptFlags | (this.isTransaction ? transactionFlag : 0))
     if (this.#key === undefined) {
       this.#runHere(program)
       return
@@ -164,9 +164,13 @@ export class Operating extends GuardedStep {
     command.operation = program
     command.contentType = 'application/octet-stream'
     command.valueBytesMax = replyBytesMax
-    if (this.#overwrites) command.guard = presence.guard
-    this.command = command
-    submit(backend, command, this)
+    this.send(command)
+  }
+
+  #nextCommands(): readonly KeyCommand[] {
+    const from = this.#answered
+    if (this.#isSplit) return this.#commands.slice(from, from + 1)
+    return from === 0 ? this.#commands : this.#commands.slice(from)
   }
 
   #runHere(program: Uint8Array): void {
@@ -187,7 +191,8 @@ export class Operating extends GuardedStep {
   }
 
   protected completed(outcome: Outcome): void {
-    this.#receive((outcome as Hit).value)
+    if (!this.isWrite && this.host.isAhead(this)) this.#deferLater()
+    else this.#receive((outcome as Hit).value)
   }
 
   #receive(bytes: Uint8Array): void {
@@ -202,12 +207,14 @@ export class Operating extends GuardedStep {
       this.host.expect(Math.min(result, largeReplyBytes))
     } else this.#scriptFlags |= result === Unexecuted.postponed ? scriptFlags.hasTurn : scriptFlags.hasSources
     // Request the retry asynchronously, because the pipeline would miss it while it is still inside `start()`.
-    if (this.#neededBytes <= costlyReplyBytes) queueMicrotask(() => this.#defer())
+    if (this.#neededBytes <= costlyReplyBytes) queueMicrotask(() => this.defer())
     else this.#deferLater()
   }
 
-  protected lost(): void {
-    this.#fail(overtaken)
+  protected override refuse(): void {
+    const { length } = this.#nextCommands()
+    this.#isSplit = !this.isTransaction
+    this.#deliver(this.#isSplit && length > 1 ? [] : new Array<Reply>(length).fill(overtaken))
   }
 
   #fail(error: CommandError): void {
@@ -247,11 +254,6 @@ export class Operating extends GuardedStep {
   /** Lets the pipeline start the step again after a moment, in which the node serves other clients. */
   #deferLater(): void {
     this.#release()
-    setTimeout(() => this.#defer(), 1)
-  }
-
-  #defer(): void {
-    this.state = 'deferred'
-    this.host.changed(this)
+    setTimeout(() => this.defer(), 1)
   }
 }

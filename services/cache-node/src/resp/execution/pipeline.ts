@@ -5,6 +5,8 @@
  *      GET b ─►                       a step on another key starts at once, but its reply waits for its turn
  *      INCR c · INCR c ─►             neighbouring operations on one key are merged
  *
+ * A read that gets its result before an earlier read of its key is repeated, so that values never go back in time.
+ *
  * Keys are told apart by their ring token. Keys that share a token wait for each other, which is harmless.
  */
 import { answerBytesMax } from '../../replication/commands/batch-execution.ts'
@@ -27,6 +29,8 @@ const smallValueBytes = 4_096
  * The expected value size is a decaying maximum of the recent sizes. Each smaller value multiplies it by this factor.
  */
 const valueSizeDecay = 7 / 8
+/** Unfinished steps are counted by ring token in this many buckets, which spares most searches for a step's key. */
+const buckets = 256
 
 export interface PipelineOptions
   extends Pick<StepHost, 'backend' | 'fallback' | 'largeReplies' | 'presence' | 'caller' | 'output' | 'record'> {
@@ -61,6 +65,7 @@ export class Pipeline implements StepHost {
   /** The number of steps that are blocked by earlier ones. `#writes` counts the unfinished writes. */
   #waiting = 0
   #writes = 0
+  readonly #unfinished = new Uint16Array(buckets)
   #sentBytes = 0
   /** Whether a step has finished since the waiting steps were last checked. */
   #hasFinished = false
@@ -130,6 +135,16 @@ export class Pipeline implements StepHost {
     return this.#steps[0] === step && !step.list?.hasFailed
   }
 
+  isAhead(step: Step): boolean {
+    const { token } = step
+    if (this.#unfinished[token % buckets] === 1) return false
+    for (const other of this.#steps) {
+      if (other === step) break
+      if (other.token === token && other.state !== 'done') return true
+    }
+    return false
+  }
+
   deliver(step: Step, value: Uint8Array): void {
     const { output } = this
     const { length } = value
@@ -144,8 +159,7 @@ export class Pipeline implements StepHost {
       step.finish(noReply)
     } else {
       step.awaitedBytes = length
-      step.state = 'deferred'
-      this.changed(step)
+      step.defer()
     }
     // Free a large value now. That is safe because it was not part of a batch, so nothing else shares its buffer.
     if (length > answerBytesMax) free(new Uint8Array(value.buffer))
@@ -168,6 +182,7 @@ export class Pipeline implements StepHost {
       if (reply !== noReply) this.#hold(bytesOf(reply))
       // Misses and writes lower the expectation too, or one large value would slow the connection down for good.
       if (step.token >= 0) this.expect(reply instanceof Uint8Array ? reply.length : 0)
+      if (step.token >= 0) this.#countUnfinished(step, -1)
       if (step.isWrite) this.#writes--
       this.#sentBytes -= step.sentBytes
       if (stage !== undefined) stage.unfinished--
@@ -207,6 +222,7 @@ export class Pipeline implements StepHost {
     step.commandName = this.record.lastCommand
     step.position = position
     if (step.stage !== undefined) step.stage.unfinished++
+    if (step.token >= 0) this.#countUnfinished(step, 1)
     this.#steps.push(step)
     this.#count(1)
   }
@@ -238,7 +254,7 @@ export class Pipeline implements StepHost {
   #mayStart(step: Step, index: number): boolean {
     const { token, isWrite, stage, blocker } = step
     if (stage?.before?.unfinished || (blocker !== undefined && blocker.state !== 'done')) return false
-    if (!isWrite && this.#writes === 0) return true
+    if ((!isWrite && this.#writes === 0) || this.#unfinished[token % buckets] === 1) return true
     for (let at = index - 1; at >= 0; at--) {
       const other = this.#steps[at] as Step
       if (other.token !== token || other.state === 'done' || !(isWrite || other.isWrite)) continue
@@ -303,6 +319,10 @@ export class Pipeline implements StepHost {
 
   #count(steps: number): void {
     if (!this.#isClosed) this.#share.steps += steps
+  }
+
+  #countUnfinished({ token }: Step, steps: number): void {
+    this.#unfinished[token % buckets] = (this.#unfinished[token % buckets] as number) + steps
   }
 
   #hold(bytes: number): void {

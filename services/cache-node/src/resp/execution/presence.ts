@@ -1,19 +1,19 @@
 /**
- * Keeps the delayed writes of a client that has gone from undoing later writes. Such a client has typically timed out,
- * and has continued on a connection to another node.
+ * Keeps the late writes of a client that has gone from undoing later writes. Such a client has typically timed out, and
+ * has continued on a connection to another node.
  *
  * Each write carries a guard: the version at which its client was last seen to be connected. If the write is late, and
- * its key has a higher version, the coordinator does not execute it, and this node checks on the client:
+ * its key has changed since, the coordinator does not execute it (late-writes.ts), and this node checks on the client:
  *
- *      the client is still connected                          the write runs, because the client is waiting for it
- *      the later write came from a gone client of this node   the write runs, in the order of arrival
- *      otherwise                                              the write loses
+ *      the client is still connected                     the write runs, because the client is waiting for it
+ *      the change came from a gone client of this node   the write runs, in the order of arrival
+ *      otherwise, the write is overtaken                 it gets an error if it would overwrite the key, and runs if not
+ *
+ * An overtaken write that has run does not count as its client's own, so the client's next write is overtaken too.
  */
-import type { CommandView, Version } from '@ringhold/sdk/protocol'
-import { lateAfterMs } from '../../replication/commands/writes.ts'
+import type { Version } from '@ringhold/sdk/protocol'
+import { type Guard, lateAfterMs } from '../../replication/commands/late-writes.ts'
 import type { Backend } from './backend.ts'
-
-export type Guard = NonNullable<CommandView['guard']>
 
 /** If the port has done nothing for this long, not even its periodic tick, the process has stalled. */
 const stallMs = 150
@@ -115,15 +115,15 @@ export class Presence {
 
   /**
    * Decides whether a delayed write may still run although its key has since been written at `version`. Calls `done`
-   * asynchronously, with 'lost' to drop the write, or else with the version check (if any) for resubmitting it.
+   * asynchronously, with 'overtaken', or else with the guard (if any) for resubmitting the write.
    */
-  decide(version: Version, done: (guard: Guard | 'lost' | undefined) => void): void {
+  decide(version: Version, done: (guard: Guard | 'overtaken' | undefined) => void): void {
     const connection = this.#connection
     const resolve = (): void => {
       if (!connection.hasGone) done(undefined)
       else if (version <= this.guard.version || this.#arrivals.goneWrites.has(version))
         done({ version: Math.max(version, this.guard.version), lateAt: this.guard.lateAt })
-      else done('lost')
+      else done('overtaken')
     }
     if (connection.hasGone || version <= this.guard.version) queueMicrotask(resolve)
     else connection.readToEnd(resolve)

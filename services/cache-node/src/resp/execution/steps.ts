@@ -27,6 +27,11 @@ export interface StepHost {
   /** Returns whether all replies before the step's own have been written. */
   isNext(step: Step): boolean
   /**
+   * Returns whether a read has got its result before an earlier read of its key. It must then be deferred, because the
+   * earlier read may see a newer value.
+   */
+  isAhead(step: Step): boolean
+  /**
    * Finishes a read with its value, or defers the read if there is no memory for the value yet. The caller must not use
    * the value afterwards.
    */
@@ -92,6 +97,12 @@ export abstract class Step {
 
   reject(error: unknown): void {
     this.finish(errorReplyOf(error, this.host.backend))
+  }
+
+  /** Lets the pipeline start the step again when all earlier steps have been answered. */
+  defer(): void {
+    this.state = 'deferred'
+    this.host.changed(this)
   }
 
   /** Adds a step without a key to the slow log, if it has been running for long. */

@@ -3,7 +3,7 @@
  * travel between nodes. Numbers are little-endian.
  *
  *      program    reply bytes max u32 · value bytes max u32 · default TTL u53 (0: none) · protocol u8 ·
- *                 script flags u8 · cache chars u8 · cache · command …
+ *                 flags u8 · cache chars u8 · cache · command …
  *      command    count u32 · (bytes u32 · argument) …          the key is left empty; for a script, see script-call.ts
  *      result     (tag u8 · payload) …                          one per command that was executed
  *
@@ -44,6 +44,8 @@ export interface KeyArguments {
  * the queue for slow scripts (see scripts/fairness.ts).
  */
 export const scriptFlags = { hasScripts: 1, hasSources: 2, hasTurn: 4 } as const
+/** The flag of a batch whose commands belong to one `MULTI`. Nodes of version 0.3.0 ignore it. */
+export const transactionFlag = 8
 
 const settingsBytes = 19
 const tags = {
@@ -142,6 +144,7 @@ export class Program implements ProgramSettings {
   readonly defaultTtlMs: number | undefined
   readonly protocol: Protocol
   readonly scriptFlags: number
+  readonly isTransaction: boolean
   readonly #bytes: Uint8Array
   #at: number
 
@@ -150,7 +153,9 @@ export class Program implements ProgramSettings {
     this.valueBytesMax = u32At(bytes, 4)
     this.defaultTtlMs = u32At(bytes, 8) + u32At(bytes, 12) * 2 ** 32 || undefined
     this.protocol = bytes[16] === 3 ? 3 : 2
-    this.scriptFlags = bytes[settingsBytes - 2] as number
+    const flags = bytes[settingsBytes - 2] as number
+    this.scriptFlags = flags & ~transactionFlag
+    this.isTransaction = (flags & transactionFlag) !== 0
     this.#bytes = bytes
     this.#at = settingsBytes + (bytes[settingsBytes - 1] as number)
   }

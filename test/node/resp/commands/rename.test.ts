@@ -1,0 +1,182 @@
+/** Tests `RENAME` on two nodes. test/redis compares the replies with those of a real Redis. */
+import { type CommandView, RingholdError } from '@ringhold/sdk/protocol'
+import tap, { type Test, test } from 'tap'
+import type { CacheNode } from '#node/index.js'
+import { DeferredResult } from '#node/replication/commands/command-result.js'
+import { renameAttemptsMax, takeOperation } from '#node/resp/commands/rename.js'
+import { largeReplyBytesMax } from '#node/resp/execution/large-replies.js'
+import { until } from '#support/until.js'
+import { fleetOf } from '../../../cli/backup/backup-fleet.ts'
+import { RedisClient } from '../redis-client.ts'
+
+const { nodes, client: sdk } = await fleetOf(tap, 2, { respPort: 0 })
+const [first, second] = nodes as [CacheNode, CacheNode]
+const [redis, other] = nodes.map((node) => new RedisClient(tap, node.respPort)) as [RedisClient, RedisClient]
+const range = (length: number): number[] => Array.from({ length }, (_, at) => at)
+const noSuchKey = '-ERR no such key'
+
+/** Calls `before` with each command that a node starts during a test. The command waits for a returned promise. */
+function intercept(t: Test, before: (command: CommandView) => unknown, { executor } = first): void {
+  const { begin } = executor
+  executor.begin = (command, origin, ...rest) => {
+    const wait = before(command as CommandView)
+    if (!(wait instanceof Promise)) return begin.call(executor, command, origin, ...rest)
+    const deferred = new DeferredResult()
+    wait
+      .then(() => executor.execute.call({ begin: begin.bind(executor) }, command, origin))
+      .then(
+        (result) => deferred.succeed(result as never),
+        (error: RingholdError) => deferred.fail(error),
+      )
+    return deferred
+  }
+  t.teardown(() => {
+    executor.begin = begin
+  })
+}
+
+/** Runs `meanwhile` after the first node's next rename has made its copy, and before it removes the source. */
+function afterCopy(t: Test, meanwhile: () => Promise<unknown>): void {
+  let deletes = 0
+  intercept(t, ({ type }) => type === 'delete' && deletes++ === 0 && meanwhile())
+}
+
+test('RENAME moves an entry with its TTL, tags and content type, in the order of the commands', async (t) => {
+  await sdk.set('r0', { a: 1 }, { ttlMs: 600_000, tags: ['t'] })
+  const chain = range(8).map((at) => `RENAME r${at} r${at + 1}`)
+  const replies = await redis.all(...chain, 'RENAME r0 r8', 'MULTI', 'RENAME r8 r8', 'PERSIST r8', 'KEYS r?', 'EXEC')
+  t.strictSame([replies[8], replies.at(-1)], ['-ERR no such key', ['+OK', 1, ['r8']]])
+  t.match(await sdk.exportEntry('r8'), { contentType: 'application/json', tags: ['t'] })
+})
+
+test('opposite RENAMEs at the same time never lose both keys', async (t) => {
+  for (const _ of range(20)) {
+    await redis.one('MSET x 1 y 2')
+    await Promise.all([redis.one('RENAME x y'), other.one('RENAME y x')])
+    t.ok(Number(await redis.one('EXISTS x y')) > 0)
+  }
+})
+
+test('concurrent RENAMEs of large values hold only as many as the memory for large replies allows', async (t) => {
+  const value = new Uint8Array(2 ** 20)
+  const many = range(12).map(() => new RedisClient(t, first.respPort))
+  await Promise.all(many.map((_, at) => sdk.set(`large${at}`, value)))
+  let [copying, peak] = [0, 0]
+  intercept(t, ({ type }) => {
+    if (type === 'get') peak = Math.max(peak, ++copying)
+    else if (type === 'delete') copying--
+  })
+  const replies = await Promise.all(many.map((client, at) => client.one(`RENAME large${at} moved${at}`)))
+  t.strictSame(new Set(replies), new Set(['+OK']))
+  t.ok(peak <= largeReplyBytesMax / value.length, `${peak} values were held at once`)
+})
+
+test('a RENAME that fails keeps the source', async (t) => {
+  await redis.one('SET kept 1')
+  let failing = 'set'
+  intercept(t, ({ type }) => {
+    if (type === failing) throw new RingholdError('RINGHOLD_BAD_REQUEST')
+  })
+  t.match(await redis.all('RENAME kept copy', 'EXISTS kept', 'EXISTS copy'), [/^-ERR/, 1, 0])
+  failing = 'delete'
+  t.match(await redis.all('RENAME kept copy', 'EXISTS kept copy'), [/Both keys may exist/, 2])
+})
+
+test('RENAME moves the writes that the source gets while it is being copied', async (t) => {
+  await sdk.set('busy', 1, { tags: ['old'] })
+  afterCopy(t, async () => {
+    await other.one('DEL busy')
+    await second.executor.execute(
+      { type: 'set', cache: 'default', key: Buffer.from('busy'), value: Buffer.from('2'), contentType: 'text/plain' },
+      'plain',
+    )
+    await other.all('INCR busy', 'EXPIRE busy 900')
+  })
+  t.strictSame(await redis.all('RENAME busy claimed', 'MGET busy claimed', 'TTL claimed'), ['+OK', [null, '3'], 900])
+  t.strictSame((await sdk.exportEntry('claimed'))?.tags ?? [], [])
+})
+
+test('RENAME takes a changed source from a coordinator of version 0.3.0 too', async (t) => {
+  const { apply } = takeOperation
+  Object.assign(takeOperation, { apply: undefined })
+  t.teardown(() => void Object.assign(takeOperation, { apply }))
+  await sdk.set('older', 1, { tags: ['kept'], ttlMs: 900_000 })
+  afterCopy(t, () => other.all('INCR older', 'PERSIST older'))
+  t.strictSame(await redis.all('RENAME older newer', 'MGET older newer', 'TTL newer'), ['+OK', [null, '2'], -1])
+  t.strictSame((await sdk.exportEntry('newer'))?.tags, ['kept'])
+})
+
+for (const [name, before, rival, after] of [
+  ['to another key', 'DEL to', 'RENAME from rival', [null, null, '1']],
+  ['to another key, and restores the destination', 'SET to old', 'RENAME from rival', [null, 'old', '1']],
+  ['to the same key, and leaves the value there', 'SET to old', 'RENAME from to', [null, '1', null]],
+  ['or to a delete', 'DEL to', 'GETDEL from', [null, null, null]],
+] as const) {
+  test(`RENAME loses to a rename ${name}`, async (t) => {
+    await other.all('SET from 1', 'DEL rival', before)
+    afterCopy(t, () => other.one(rival))
+    t.strictSame(await redis.all('RENAME from to', 'MGET from to rival'), [noSuchKey, after])
+  })
+}
+
+test('a losing RENAME that has replaced the copy of the winner puts it back', async (t) => {
+  await other.all('SET from 1', 'DEL to')
+  let [loser, isCopied] = [Promise.resolve<unknown>(undefined), false]
+  afterCopy(t, () => {
+    loser = other.one('RENAME from to')
+    return until(() => isCopied, 'the loser has made its copy')
+  })
+  const winner = redis.one('RENAME from to')
+  const waitForWinner = (): Promise<unknown> => {
+    isCopied = true
+    return winner
+  }
+  intercept(t, ({ type }) => type === 'delete' && waitForWinner(), second)
+  t.strictSame([await winner, await loser, await redis.one('MGET from to')], ['+OK', noSuchKey, [null, '1']])
+})
+
+test('RENAME is completed although its client disconnects after the copy', async (t) => {
+  await other.all('SET from 1', 'DEL to')
+  const leaving = new RedisClient(t, first.respPort)
+  await leaving.one('PING')
+  const connections = first.resp?.connections as number
+  afterCopy(t, async () => {
+    leaving.socket.resetAndDestroy()
+    await until(() => (first.resp?.connections as number) < connections, 'the node has closed the connection')
+    await other.one('INCR from')
+  })
+  await leaving.one('RENAME from to')
+  await until(async () => (await other.one('GET to')) === '2', 'the copy is corrected')
+  t.equal(await other.one('EXISTS from'), 0)
+})
+
+test('RENAME overwrites a destination that other clients keep changing', async (t) => {
+  await other.all('SET from 1', 'SET to 0')
+  let writes = 0
+  intercept(t, ({ type }) => type === 'set' && other.one(`SET to changed${++writes}`))
+  t.strictSame(await redis.all('RENAME from to', 'MGET from to'), ['+OK', [null, '1']])
+  t.equal(writes, renameAttemptsMax)
+})
+
+test('workers that claim a busy hash with RENAME collect every increment once', async (t) => {
+  const connect = (at: number): RedisClient => new RedisClient(t, nodes[at % 2]?.respPort)
+  let [added, collected, isRunning] = [0, 0, true]
+  const writers = range(4).map(async (at) => {
+    for (const client = connect(at); isRunning; added++) await client.one('HINCRBY counts n 1')
+  })
+  const claim = async (client: RedisClient, own: string): Promise<void> => {
+    const [reply, count] = await client.all(`RENAME counts ${own}`, `HGET ${own} n`, `DEL ${own}`)
+    if (reply !== (count === null ? noSuchKey : '+OK')) t.fail(`${reply} left the count ${count}`)
+    collected += Number(count)
+  }
+  await Promise.all(
+    range(4).map(async (at) => {
+      const client = connect(at)
+      for (const _ of range(20)) await claim(client, `own${at}`)
+    }),
+  )
+  isRunning = false
+  await Promise.all(writers)
+  await claim(redis, 'last')
+  t.equal(collected, added)
+})
