@@ -125,11 +125,26 @@ function systemLimit(): number | undefined {
       return Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1]) || undefined
     if (reported === undefined) {
       reported = { limit: undefined }
-      const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } }
-      reported = { limit: Number(report.userLimits?.open_files?.soft) || undefined }
+      reported = { limit: reportedLimit() }
     }
     return reported.limit
   } catch {
     return undefined
+  }
+}
+
+/**
+ * Returns the soft limit of open files from a diagnostic report. The report omits the network, because it would
+ * otherwise block on a reverse DNS lookup for every open socket.
+ */
+export function reportedLimit(): number | undefined {
+  const report = process.report as NodeJS.ProcessReport & { excludeNetwork: boolean }
+  const { excludeNetwork } = report
+  report.excludeNetwork = true
+  try {
+    const { userLimits } = report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } }
+    return Number(userLimits?.open_files?.soft) || undefined
+  } finally {
+    report.excludeNetwork = excludeNetwork
   }
 }

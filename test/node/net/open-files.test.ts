@@ -1,0 +1,9 @@
+import { test } from 'tap'
+import { reportedLimit } from '#node/net/open-files.js'
+
+test('the report with the limit of open files omits the network, and leaves that setting as it was', async (t) => {
+  const report = process.report as NodeJS.ProcessReport & { excludeNetwork: boolean }
+  t.capture(report, 'getReport', () => ({ userLimits: { open_files: { soft: report.excludeNetwork ? 256 : 1 } } }))
+  t.equal(reportedLimit(), 256)
+  t.equal(report.excludeNetwork, false)
+})
