@@ -112,11 +112,16 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'other clients are served between slow scripts, however those arrive': ['resp/scripts/fairness#slowWorkMax'],
     'scripts cannot flood the log': ['resp/scripts/script-log#scriptLogLinesMax'],
   },
-  'node/resp/scripts/sharing': {
+  'node/resp/scripts/script-cache': {
     'the cache evicts the least recently used script, and EVAL never evicts a loaded one': [
       'resp/scripts/script-cache#cachedScriptsMax',
       'resp/scripts/script-cache#cachedScriptBytesMax',
     ],
+    'when many access tokens fill the cache, the fullest shares evict and a small one keeps its scripts': [
+      'resp/scripts/script-cache#fullSharesMax',
+    ],
+  },
+  'node/resp/scripts/sharing': {
     'a silent node fails a flush, and delays other commands only briefly': ['resp/scripts/sharing#sharingMsMax'],
   },
   'node/resp/execution/pipeline': {

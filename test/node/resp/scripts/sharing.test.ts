@@ -1,10 +1,15 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import tap, { test } from 'tap'
+import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/index.js'
 import { type Script, scriptOf } from '#node/resp/lua/script.js'
-import { cachedScriptBytesMax, cachedScriptsMax, ScriptCache } from '#node/resp/scripts/script-cache.js'
+import { unnamedOwner } from '#node/resp/scripts/script-cache.js'
+import type { ScriptMessage } from '#node/resp/scripts/sharing-protocol.js'
 import { until } from '#support/until.js'
+import { stateFolder } from '../../../cli/ringhold.ts'
 import { addNode, agree, settle } from '../../../integration/in-process-fleet.ts'
-import { RedisClient } from '../redis-client.ts'
+import { RedisClient, type Words } from '../redis-client.ts'
 
 const first = await addNode(tap, [], 'n1', { respPort: 0 })
 const second = await addNode(tap, [first], 'n2', { respPort: 0 })
@@ -17,7 +22,7 @@ const has = ({ scripts }: CacheNode, { sha }: Script): boolean => scripts.sharin
 /** Puts a script into one node's cache alone, as if it had not been sent yet. Returns its SHA-1. */
 function plant({ scripts }: CacheNode, number: number, wallMs = Date.now()): string {
   const { cache } = scripts.sharing
-  cache.add({ script: returning(number), stamp: cache.nextStamp(wallMs), isLoaded: true })
+  cache.add({ script: returning(number), stamp: cache.nextStamp(wallMs), owners: new Map([[unnamedOwner, true]]) })
   return returning(number).sha
 }
 
@@ -38,6 +43,16 @@ test('a node that lacks a script gets it from another, as the receiving node or 
   t.strictSame(await one.all(...calls), new Array(10).fill(6))
 })
 
+test('a reply has no more scripts than fit into a frame, and the rest can be requested again', async (t) => {
+  const scripts = Array.from({ length: 60 }, (_, at) => returning(200 + at, 60_000))
+  const { cache } = second.scripts.sharing
+  for (const [at, script] of scripts.entries())
+    cache.add({ script, stamp: cache.nextStamp(Date.now()), owners: new Map([[`owner-${at % 4}`, true]]) })
+  const exists = ['SCRIPT', 'EXISTS', ...scripts.map(({ sha }) => sha)]
+  t.ok(((await one.one(exists)) as number[]).includes(1))
+  t.strictSame(await one.one(exists), new Array(60).fill(1))
+})
+
 test('a flush removes the scripts of all nodes whatever their clocks, and later loads stay', async (t) => {
   const sha = plant(second, 7, Date.now() + 3_600_000)
   const flushed = second.scripts.sharing.cache.peek(sha)
@@ -49,7 +64,7 @@ test('a flush removes the scripts of all nodes whatever their clocks, and later 
 
 test('a node that joins is sent all scripts', async (t) => {
   const scripts = [10, 11, 12, 13].map((number) => returning(number, 40_000))
-  for (const script of scripts) await first.scripts.sharing.load(script)
+  for (const script of scripts) await first.scripts.sharing.load(script, unnamedOwner)
   const third = await addNode(t, [first], 'n3')
   await until(() => scripts.every((script) => has(third, script)), 'the new node has the scripts')
   t.notOk(has(third, returning(1)), 'but none that was flushed')
@@ -74,19 +89,42 @@ test('a silent node fails a flush, and delays other commands only briefly', asyn
   await until(async () => (await one.one(`EVALSHA ${sha} 0`)) === 8, 'the node is asked again after it has answered')
 })
 
-test('the cache evicts the least recently used script, and EVAL never evicts a loaded one', async (t) => {
-  for (const [fitting, bytes] of [
-    [cachedScriptsMax, 0],
-    [32, cachedScriptBytesMax / 32],
-  ] as const) {
-    const cache = new ScriptCache()
-    for (let number = 0; number <= fitting + 1; number++) {
-      cache.add({ script: returning(number, bytes), stamp: 1, isLoaded: number === 0 })
-      cache.use(returning(1, bytes).sha)
-    }
-    t.strictSame(
-      [0, 1, 2, 3].filter((number) => cache.peek(returning(number, bytes).sha)),
-      [0, 1, 3],
-    )
-  }
+test('the scripts of one access token do not evict those of another, on any node', async (t) => {
+  const tokens = join(stateFolder(t), 'tokens')
+  writeFileSync(tokens, [lineOf('shop', 'shop', ['write']), lineOf('reports', 'reports', ['read'])].join('\n'))
+  const config = { respPort: 0, tokens, secrets: ['a secret of this very test'] }
+  const nodes = [await addNode(t, [], 'n1', config)]
+  const send = (name: string, ...commands: Words[]) =>
+    new RedisClient(t, nodes.at(-1)?.respPort).all(`AUTH ${name}`, ...commands)
+  const sourceOf = ({ source }: Script) => source.toString()
+  const [loaded, evaluated, borrowed] = [returning(1), returning(2), returning(3)]
+  await send('reports', ...[loaded, evaluated, borrowed].map((script) => ['SCRIPT', 'LOAD', sourceOf(script)]))
+  await send('shop', ['SCRIPT', 'LOAD', sourceOf(loaded)], ['EVAL', sourceOf(evaluated), '0'])
+  await send('shop', `EVALSHA ${borrowed.sha} 0`)
+  const haveAll = () => nodes.every((node) => [loaded, evaluated, borrowed].every((script) => has(node, script)))
+  nodes.push(await addNode(t, nodes, 'n2', config))
+  await agree(nodes)
+  await settle(nodes)
+  await until(haveAll, 'the new node has the scripts')
+
+  const large = Array.from({ length: 40 }, (_, at) => returning(100 + at, 60_000))
+  const flood = large.map((script, at) =>
+    at % 2 ? ['EVAL', sourceOf(script), '0'] : ['SCRIPT', 'LOAD', sourceOf(script)],
+  )
+  await send('reports', ...flood)
+  await nodes[1]?.scripts.sharing.handOver()
+  t.ok(nodes.every((node) => !has(node, large[0] as Script) && has(node, large[39] as Script)))
+  t.ok(haveAll())
+})
+
+test('a node that does not know owners exchanges scripts without them', async (t) => {
+  const { server, cache } = second.scripts.sharing
+  const answer = server.answer.bind(server)
+  t.capture(server, 'answer', (id: number, reply: ScriptMessage) => answer(id, { ...reply, hasOwners: false }))
+  const added = await addNode(t, [first], 'n4')
+  await agree([first, second, added])
+  await added.scripts.sharing.load(returning(20), 'shop')
+  await until(() => has(first, returning(20)) && has(second, returning(20)), 'both nodes have the script')
+  t.strictSame([...(first.scripts.sharing.cache.peek(returning(20).sha)?.owners ?? [])], [['shop', true]])
+  t.strictSame([...(cache.peek(returning(20).sha)?.owners ?? [])], [[unnamedOwner, true]])
 })

@@ -5,7 +5,7 @@ import { type KeyCommand, Operating, operationBytesMax } from '../execution/oper
 import { Barrier, errorReplyOf, type Part, Sequence, type Work } from '../execution/steps.ts'
 import { compileScript } from '../lua/runtime.ts'
 import { type Script, scriptOf } from '../lua/script.ts'
-import { cachedScriptsMax } from '../scripts/script-cache.ts'
+import { cachedScriptsMax, unnamedOwner } from '../scripts/script-cache.ts'
 import type { ScriptSharing } from '../scripts/sharing.ts'
 import { CommandError } from '../wire/errors.ts'
 import { noReply, ok } from '../wire/reply.ts'
@@ -112,8 +112,9 @@ function plan(call: Call): PlannedScript {
   if (command.script?.isSha && request.lengthOf(1) !== shaChars) throw noScript
   const keysEnd = keysEndOf(request)
   checkSizes(request, keysEnd)
-  const script = command.script?.isSha ? sharing.cache.use(shaAt(request, 1)) : remembered(sharing, request)
+  const script = command.script?.isSha ? sharing.cache.use(shaAt(request, 1)) : sentScript(sharing, request)
   if (script === undefined) throw noScript
+  sharing.remember(script, ownerOf(call))
   if (command.script?.isReadOnly && script.hasShebang && !script.isReadOnly)
     throw new CommandError('ERR Can not execute a script with write flag using *_ro command.')
   const isReadOnly = command.script?.isReadOnly || script.isReadOnly
@@ -148,21 +149,26 @@ function checkSizes(request: Request, keysEnd: number): void {
   }
 }
 
-/** Returns the script of an `EVAL`, and caches it if it is new and compiles. */
-function remembered(sharing: ScriptSharing, request: Request): Script {
+/** Returns the script of an `EVAL`. Throws if it is new and does not compile. */
+function sentScript(sharing: ScriptSharing, request: Request): Script {
   const script = scriptOf(request.view(1))
   const known = sharing.cache.use(script.sha)
   if (known !== undefined) return known
   compileScript(script)
-  sharing.remember(script)
   return script
+}
+
+/** Returns the name of the access token to whose share of the script cache a call's script belongs. */
+function ownerOf({ client }: Call): string {
+  return client.record.accessToken ?? unnamedOwner
 }
 
 function load(call: Call): Work {
   const sharing = sharingOf(call)
   const script = scriptOf(call.request.view(2))
   compileScript(script)
-  return new Barrier(() => sharing.load(script).then(() => script.sha))
+  const owner = ownerOf(call)
+  return new Barrier(() => sharing.load(script, owner).then(() => script.sha))
 }
 
 function exists(call: Call): Work {

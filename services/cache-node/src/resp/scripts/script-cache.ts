@@ -4,21 +4,41 @@
  *
  * Each script has a stamp from a logical clock, and a flush removes the scripts up to its own stamp. Nodes can therefore
  * exchange scripts and flushes in any order, and a node that has missed a flush cannot bring scripts back.
+ *
+ * Each access token has two shares of the cache, one for the scripts that it has loaded and one for those that it has
+ * only called. A share that is full evicts its own scripts, and a script stays cached while any share has it.
  */
 import type { Script } from '../lua/script.ts'
 
-/**
- * The limits on the number and total size of cached scripts. They apply to `SCRIPT LOAD` and `EVAL` separately, so that
- * a client that generates `EVAL` scripts cannot evict the loaded ones.
- */
+/** The limits on the number and total size of the scripts in one share. */
 export const cachedScriptsMax = 500
 export const cachedScriptBytesMax = 1_048_576
+/**
+ * All shares of one kind together hold at most as much as this many full ones, however many access tokens there are.
+ * Beyond that, the fullest share evicts.
+ */
+export const fullSharesMax = 8
+
+/** The owner of a script if authentication is off, or if the script came from a node that does not report owners. */
+export const unnamedOwner = ''
 
 export interface CachedScript {
   readonly script: Script
   readonly stamp: number
-  /** Whether the script came from `SCRIPT LOAD`. */
-  readonly isLoaded: boolean
+  /** The names of the access tokens whose shares have the script, and for each whether it sent `SCRIPT LOAD`. */
+  readonly owners: ReadonlyMap<string, boolean>
+}
+
+interface StoredScript extends CachedScript {
+  stamp: number
+  readonly owners: Map<string, boolean>
+  lastUse: number
+}
+
+interface Share {
+  readonly owner: string
+  readonly scripts: Set<StoredScript>
+  bytes: number
 }
 
 /** A node's logical clock for the script cache, and the logical time of the last `SCRIPT FLUSH`. */
@@ -30,7 +50,10 @@ export interface Stamps {
 export class ScriptCache implements Stamps {
   clock = 0
   flushedAt = 0
-  readonly #scripts = new Map<string, CachedScript & { lastUse: number }>()
+  readonly #scripts = new Map<string, StoredScript>()
+  /** The shares that are not empty, by owner. */
+  readonly #loaded = new Map<string, Share>()
+  readonly #called = new Map<string, Share>()
   #uses = 0
 
   get shas(): Iterable<string> {
@@ -55,17 +78,22 @@ export class ScriptCache implements Stamps {
   }
 
   /** Stores a copy of a script, unless its timestamp shows that it predates the last `SCRIPT FLUSH`. */
-  add({ script, stamp, isLoaded }: CachedScript): void {
+  add({ script, stamp, owners }: CachedScript): void {
     if (stamp <= this.flushedAt) return
-    const known = this.#scripts.get(script.sha)
-    const added = {
-      script: known?.script ?? { ...script, source: new Uint8Array(script.source) },
-      stamp: Math.max(stamp, known?.stamp ?? 0),
-      isLoaded: isLoaded || known?.isLoaded === true,
-      lastUse: ++this.#uses,
+    const stored = this.#scripts.get(script.sha) ?? {
+      script: { ...script, source: new Uint8Array(script.source) },
+      stamp,
+      owners: new Map<string, boolean>(),
+      lastUse: 0,
     }
-    this.#scripts.set(script.sha, added)
-    if (added.isLoaded !== known?.isLoaded) this.#evict(added.isLoaded)
+    stored.stamp = Math.max(stamp, stored.stamp)
+    stored.lastUse = ++this.#uses
+    for (const [owner, isLoaded] of owners) {
+      const wasLoaded = stored.owners.get(owner)
+      if (wasLoaded === true || wasLoaded === isLoaded) continue
+      if (wasLoaded === false) this.#leaveShare(stored, owner)
+      this.#enterShare(stored, owner, isLoaded)
+    }
   }
 
   /** Merges a node's logical clock. If it reports a newer `SCRIPT FLUSH`, removes the scripts that predate it. */
@@ -73,16 +101,43 @@ export class ScriptCache implements Stamps {
     this.clock = Math.max(this.clock, clock)
     if (flushedAt <= this.flushedAt) return
     this.flushedAt = flushedAt
-    for (const [sha, { stamp }] of this.#scripts) if (stamp <= flushedAt) this.#scripts.delete(sha)
+    for (const stored of this.#scripts.values())
+      if (stored.stamp <= flushedAt) for (const owner of stored.owners.keys()) this.#leaveShare(stored, owner)
   }
 
-  /** Evicts the least recently used scripts of `SCRIPT LOAD` (if `isLoaded`) or of `EVAL`, until the rest fit. */
-  #evict(isLoaded: boolean): void {
-    const ofKind = [...this.#scripts.values()].filter((cached) => cached.isLoaded === isLoaded)
-    let bytes = 0
-    for (const [rank, { script }] of ofKind.sort((a, b) => b.lastUse - a.lastUse).entries()) {
-      bytes += script.source.length
-      if (rank >= cachedScriptsMax || bytes > cachedScriptBytesMax) this.#scripts.delete(script.sha)
+  #enterShare(stored: StoredScript, owner: string, isLoaded: boolean): void {
+    const shares = isLoaded ? this.#loaded : this.#called
+    const share = shares.get(owner) ?? { owner, scripts: new Set(), bytes: 0 }
+    shares.set(owner, share)
+    share.scripts.add(stored)
+    share.bytes += stored.script.source.length
+    stored.owners.set(owner, isLoaded)
+    this.#scripts.set(stored.script.sha, stored)
+    for (let full = shareToEvictFrom(shares); full !== undefined; full = shareToEvictFrom(shares)) {
+      const leastRecent = [...full.scripts].reduce((a, b) => (b.lastUse < a.lastUse ? b : a))
+      this.#leaveShare(leastRecent, full.owner)
     }
   }
+
+  #leaveShare(stored: StoredScript, owner: string): void {
+    const shares = stored.owners.get(owner) ? this.#loaded : this.#called
+    const share = shares.get(owner) as Share
+    share.scripts.delete(stored)
+    share.bytes -= stored.script.source.length
+    if (share.scripts.size === 0) shares.delete(owner)
+    stored.owners.delete(owner)
+    if (stored.owners.size === 0) this.#scripts.delete(stored.script.sha)
+  }
+}
+
+/** Returns the fullest share if it exceeds its limits, or if all shares together exceed theirs. */
+function shareToEvictFrom(shares: ReadonlyMap<string, Share>): Share | undefined {
+  let fullest: Share | undefined
+  let [highest, sum] = [0, 0]
+  for (const share of shares.values()) {
+    const fullness = Math.max(share.scripts.size / cachedScriptsMax, share.bytes / cachedScriptBytesMax)
+    sum += fullness
+    if (fullness > highest) [fullest, highest] = [share, fullness]
+  }
+  return highest > 1 || sum > fullSharesMax ? fullest : undefined
 }

@@ -1,7 +1,7 @@
 /** Replicates this node's script cache to one peer. Scripts that fail to arrive are resent every second. */
 import { type LinkResult, PeerLink, type PeerLinkOptions } from '../../peers/peer-link.ts'
 import { type CachedScript, cachedScriptBytesMax, type ScriptCache } from './script-cache.ts'
-import { type ScriptMessage, sharingProtocol } from './sharing-protocol.ts'
+import { encodedBytesOf, type ScriptMessage, sharingProtocol } from './sharing-protocol.ts'
 
 /** Scripts are sent to a peer in pages of about this size. The last script of a page may exceed it. */
 const pageBytes = 65_536
@@ -25,6 +25,8 @@ export class ScriptPeer {
   /** The SHA-1 digests of the scripts that the peer may lack. `#flushedAt` is the last flush that it has confirmed. */
   readonly #unsent: Set<string>
   #flushedAt = 0
+  /** Whether the peer can read the owners of scripts. Undefined until its first reply. */
+  #readsOwners: boolean | undefined
   #lastId = 0
   #catchingUp: Promise<Delivery> | undefined
 
@@ -42,17 +44,10 @@ export class ScriptPeer {
 
   /** Sends `scripts` to the peer, requests those with the `wanted` digests, and merges the reply into the cache. */
   async exchange(scripts: readonly CachedScript[], wanted: readonly string[]): Promise<Delivery> {
-    const { clock, flushedAt } = this.#cache
-    const id = ++this.#lastId
-    this.#link.send(id, { clock, flushedAt, scripts, wanted })
-    const result = await new Promise<LinkResult<ScriptMessage>>((resolve) => this.#requests.set(id, resolve))
-    this.#requests.delete(id)
-    if (result.type !== 'failed') this.isUnresponsive = false
-    if (result.type === 'reply') {
-      this.#flushedAt = Math.max(this.#flushedAt, result.message.flushedAt)
-      absorb(this.#cache, result.message)
-    } else for (const { script } of scripts) this.#unsent.add(script.sha)
-    return result.type
+    let delivery = scripts.length > 0 && this.#readsOwners === undefined ? await this.#send([], []) : 'reply'
+    if (delivery === 'reply') delivery = await this.#send(scripts, wanted)
+    if (delivery !== 'reply') for (const { script } of scripts) this.#unsent.add(script.sha)
+    return delivery
   }
 
   /** Sends a script in the background. */
@@ -80,6 +75,21 @@ export class ScriptPeer {
     this.#link.destroy()
   }
 
+  async #send(scripts: readonly CachedScript[], wanted: readonly string[]): Promise<Delivery> {
+    const { clock, flushedAt } = this.#cache
+    const id = ++this.#lastId
+    this.#link.send(id, { clock, flushedAt, scripts, wanted, hasOwners: this.#readsOwners ?? true })
+    const result = await new Promise<LinkResult<ScriptMessage>>((resolve) => this.#requests.set(id, resolve))
+    this.#requests.delete(id)
+    if (result.type !== 'failed') this.isUnresponsive = false
+    if (result.type === 'reply') {
+      this.#flushedAt = Math.max(this.#flushedAt, result.message.flushedAt)
+      this.#readsOwners = result.message.hasOwners
+      absorb(this.#cache, result.message)
+    }
+    return result.type
+  }
+
   #isBehind(): boolean {
     return this.isUnresponsive || this.#unsent.size > 0 || this.#flushedAt < this.#cache.flushedAt
   }
@@ -98,7 +108,7 @@ export class ScriptPeer {
       this.#unsent.delete(sha)
       if (cached === undefined) continue
       page.push(cached)
-      bytes += cached.script.source.length
+      bytes += encodedBytesOf(cached)
       if (bytes >= pageBytes) break
     }
     return page

@@ -2,9 +2,12 @@
  * The wire protocol with which nodes share scripts. Requests and replies have the same form:
  *
  *      clock u53 · flushed at u53 · count u16 · wanted SHA-1 in hex … · count u16 · script …
- *      script     stamp u53 · is loaded u8 · bytes u32 · source
+ *      script     stamp u53 · is loaded u8 · bytes u32 · source · owners, if the frame has the flag
+ *      owners     count u16 · (is loaded u8 · name chars u8 · name) …
  *
- * A node of version 0.2.0 declines the upgrade, and so counts as a node without scripts.
+ * A node of version 0.3.0 ignores the flag and cannot read owners. A message without scripts is the same in both forms,
+ * so a node first sends one with the flag, and sends owners only if the reply has the flag too. A node of version 0.2.0
+ * declines the upgrade, and so counts as a node without scripts.
  */
 import {
   FrameReader,
@@ -17,15 +20,27 @@ import {
 import type { MessageReader, MessageWriter, Protocol } from '../../peers/protocol.ts'
 import { type Script, scriptOf } from '../lua/script.ts'
 import { shaChars } from '../wire/script-call.ts'
-import { type CachedScript, cachedScriptBytesMax, type Stamps } from './script-cache.ts'
+import { type CachedScript, cachedScriptBytesMax, type Stamps, unnamedOwner } from './script-cache.ts'
 
 export interface ScriptMessage extends Stamps {
   /** The SHA-1 digests of the scripts that the sender requests. */
   readonly wanted: readonly string[]
   readonly scripts: readonly CachedScript[]
+  /** Whether the owners of the scripts are transmitted. */
+  readonly hasOwners: boolean
 }
 
 const messageType = 129
+const ownersFlag = 1
+/** The most bytes of scripts in one message. It fits the two full shares of an access token, with their headers. */
+export const messageScriptBytesMax = 2.5 * cachedScriptBytesMax
+
+/** Returns the size of a script in a message that has owners. */
+export function encodedBytesOf({ script, owners }: CachedScript): number {
+  let bytes = 15 + script.source.length
+  for (const owner of owners.keys()) bytes += 2 + owner.length
+  return bytes
+}
 
 export const sharingProtocol: Protocol<ScriptMessage, ScriptMessage> = {
   name: 'ringhold-scripts/1',
@@ -33,7 +48,6 @@ export const sharingProtocol: Protocol<ScriptMessage, ScriptMessage> = {
   isSequential: false,
   isUrgent: false,
   declined: 'refused',
-  // A frame must fit a full cache of `SCRIPT LOAD` scripts, a full cache of `EVAL` scripts, and their headers.
   newReader: (fault) => new ScriptReader({ frameBytesMax: 3 * cachedScriptBytesMax, fault }),
   newWriter: () => new ScriptWriter(0),
   refuse: writeError,
@@ -46,13 +60,13 @@ class ScriptReader extends FrameReader implements MessageReader<ScriptMessage, S
     if (this.type !== messageType) throw this.bad('the frame type is not a message about scripts')
     const [clock, flushedAt] = [this.#stamp(), this.#stamp()]
     const wanted = Array.from({ length: this.u16() }, () => this.latin1(shaChars))
-    const scripts = Array.from({ length: this.u16() }, () => ({
-      stamp: this.#stamp(),
-      isLoaded: this.u8() === 1,
-      script: this.#script(),
-    }))
+    const hasOwners = (this.flags & ownersFlag) !== 0
+    const scripts = Array.from({ length: this.u16() }, () => {
+      const [stamp, isLoaded, script] = [this.#stamp(), this.u8() === 1, this.#script()]
+      return { stamp, script, owners: hasOwners ? this.#owners() : new Map([[unnamedOwner, isLoaded]]) }
+    })
     this.done()
-    return { clock, flushedAt, wanted, scripts }
+    return { clock, flushedAt, wanted, scripts, hasOwners }
   }
 
   reply(): ScriptMessage {
@@ -66,6 +80,15 @@ class ScriptReader extends FrameReader implements MessageReader<ScriptMessage, S
     return stamp
   }
 
+  #owners(): Map<string, boolean> {
+    const owners = new Map<string, boolean>()
+    for (let left = this.u16(); left > 0; left--) {
+      const isLoaded = this.u8() === 1
+      owners.set(this.latin1(this.u8()), isLoaded)
+    }
+    return owners
+  }
+
   #script(): Script {
     const source = new Uint8Array(this.view(this.u32()))
     try {
@@ -77,19 +100,20 @@ class ScriptReader extends FrameReader implements MessageReader<ScriptMessage, S
 }
 
 class ScriptWriter extends FrameWriter implements MessageWriter<ScriptMessage, ScriptMessage> {
-  request(id: number, { clock, flushedAt, wanted, scripts }: ScriptMessage): boolean {
-    const scriptBytes = scripts.reduce((sum, { script }) => sum + 13 + script.source.length, 0)
-    this.begin(messageType, id, 0, 20 + shaChars * wanted.length + scriptBytes)
+  request(id: number, { clock, flushedAt, wanted, scripts, hasOwners }: ScriptMessage): boolean {
+    const scriptBytes = scripts.reduce((sum, script) => sum + encodedBytesOf(script), 0)
+    this.begin(messageType, id, hasOwners ? ownersFlag : 0, 20 + shaChars * wanted.length + scriptBytes)
     this.u53(clock)
     this.u53(flushedAt)
     this.u16(wanted.length)
     for (const sha of wanted) this.latin1(sha)
     this.u16(scripts.length)
-    for (const { stamp, isLoaded, script } of scripts) {
+    for (const { stamp, script, owners } of scripts) {
       this.u53(stamp)
-      this.u8(Number(isLoaded))
+      this.u8(Number([...owners.values()].includes(true)))
       this.u32(script.source.length)
       this.raw(script.source)
+      if (hasOwners) this.#owners(owners)
     }
     this.end()
     return true
@@ -97,5 +121,14 @@ class ScriptWriter extends FrameWriter implements MessageWriter<ScriptMessage, S
 
   reply(id: number, message: ScriptMessage): boolean {
     return this.request(id, message)
+  }
+
+  #owners(owners: CachedScript['owners']): void {
+    this.u16(owners.size)
+    for (const [owner, isLoaded] of owners) {
+      this.u8(Number(isLoaded))
+      this.u8(owner.length)
+      this.latin1(owner)
+    }
   }
 }

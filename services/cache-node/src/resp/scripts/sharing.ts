@@ -17,7 +17,7 @@ import { headersTo, misaddressed } from '../../peers/replication-protocol.ts'
 import type { Script } from '../lua/script.ts'
 import { ScriptCache } from './script-cache.ts'
 import { absorb, type Delivery, ScriptPeer } from './script-peer.ts'
-import { type ScriptMessage, sharingProtocol } from './sharing-protocol.ts'
+import { encodedBytesOf, messageScriptBytesMax, type ScriptMessage, sharingProtocol } from './sharing-protocol.ts'
 
 /** How long a command waits for other nodes to reply when it sends, requests or flushes scripts. */
 export const sharingMsMax = 1_000
@@ -50,22 +50,35 @@ export class ScriptSharing {
       refusal: ({ headers }) => misaddressed(headers, { fleet, name: self }),
       receive: (requestId, message) => {
         absorb(cache, message)
-        const scripts = [...new Set(message.wanted)].flatMap((sha) => cache.peek(sha) ?? [])
-        this.server.answer(requestId, { clock: cache.clock, flushedAt: cache.flushedAt, wanted: [], scripts })
+        let bytes = 0
+        const scripts = [...new Set(message.wanted)]
+          .flatMap((sha) => cache.peek(sha) ?? [])
+          .filter((script) => {
+            bytes += encodedBytesOf(script)
+            return bytes <= messageScriptBytesMax
+          })
+        const { clock, flushedAt } = cache
+        this.server.answer(requestId, { clock, flushedAt, wanted: [], scripts, hasOwners: message.hasOwners })
       },
       onProblem: this.#onProblem,
     })
   }
 
-  /** Caches the script of an `EVAL`, and sends it to the other nodes in the background. */
-  remember(script: Script): void {
-    this.cache.add({ script, stamp: this.cache.nextStamp(Date.now()), isLoaded: false })
+  /**
+   * Adds a script that an access token calls to its share of the cache, unless it is there already, and sends it to the
+   * other nodes in the background. The caller then no longer depends on the share of whichever token sent it first.
+   */
+  remember(script: Script, owner: string): void {
+    const known = this.cache.peek(script.sha)
+    if (known?.owners.has(owner)) return
+    const stamp = known?.stamp ?? this.cache.nextStamp(Date.now())
+    this.cache.add({ script, stamp, owners: new Map([[owner, false]]) })
     for (const peer of this.#peers.values()) peer.offer(script.sha)
   }
 
   /** Caches the script of a `SCRIPT LOAD`, and resolves when a second node has it. */
-  async load(script: Script): Promise<void> {
-    const loaded = { script, stamp: this.cache.nextStamp(Date.now()), isLoaded: true }
+  async load(script: Script, owner: string): Promise<void> {
+    const loaded = { script, stamp: this.cache.nextStamp(Date.now()), owners: new Map([[owner, true]]) }
     this.cache.add(loaded)
     await this.#broadcast(
       (peer) => peer.exchange([loaded], []),
