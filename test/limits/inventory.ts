@@ -507,6 +507,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'pages beyond the limit wait, and many scans of one cache do not starve another cache': [
       'scans/scans#activePagesMax',
     ],
+    'a page of a large fleet covers a fixed share of the ring, wherever other caches have their keys': [
+      'scans/scans#pageEntriesMax',
+    ],
   },
   'node/session/command-stream': {
     'a stream is closed when its unread replies exceed the limit': ['session/command-stream#outputBytesMax'],

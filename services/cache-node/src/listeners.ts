@@ -6,7 +6,7 @@ import { type ByteCommand, CommandView, highestLimits, RingholdError } from '@ri
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import type { Authorizer } from './auth/authorizer.ts'
 import { listableCaches } from './auth/listable-caches.ts'
-import { allowed, type Principal, unrestricted } from './auth/principal.ts'
+import { type Principal, readableBy, unrestricted } from './auth/principal.ts'
 import { limitsOf, valueBytesMaxOf } from './config/caches.ts'
 import type { Certificates } from './config/certificates.ts'
 import type { NodeConfig } from './config/config.ts'
@@ -211,7 +211,9 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
       return httpClients.scansFor(request, action)
     },
     localKeys: (request, caller) => node.scans.localKeys(request, caller),
-    mayList: (request, cache) => allowed(authorizer.principalOf(request), { type: 'keys', cache }),
+    authorizer,
+    storedCaches: () => node.store.stats(node.clock.now()).caches.keys(),
+    countCommand: (request) => httpClients.countCommand(request),
   })
   const executeAuthorized: BatchRouteOptions['execute'] = (request, command, origin) => {
     authorizer.authorize(request, command)
@@ -222,9 +224,8 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   app.register(topologyRoute, { feed: node.topologyFeed, ringChecksum: () => node.ring.checksum, whenRevoked })
   app.register(statsRoute, {
     stats: (cache, request, after) => {
-      const stats = statsOf(node, cache, after)
-      const principal = authorizer.principalOf(request)
-      return { ...stats, hotKeys: stats.hotKeys.filter(({ cache }) => allowed(principal, { type: 'get', cache })) }
+      const hotKeys = node.samples.hotKeys.top(performance.now(), readableBy(authorizer.principalOf(request)))
+      return { ...statsOf(node, cache, after), hotKeys }
     },
   })
   app.register(missesRoute, {
@@ -377,7 +378,7 @@ function sessionHandlerFactory(
       authorizer.check(principal, command)
       return unrestrictedHandler.execute(command, origin, sink, receivedAt, sender)
     }
-    const handler = { ...unrestrictedHandler, execute }
+    const handler = { ...unrestrictedHandler, execute, mayRead: readableBy(principal) }
     byPrincipal.set(principal, handler)
     authorizer.whenRevoked(request, () => {
       byPrincipal.delete(principal)

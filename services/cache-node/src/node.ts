@@ -245,6 +245,7 @@ export class CacheNode {
       engine: this.#engine,
       execute: this.executor.execute.bind(this.executor),
       moment: () => ({ now: this.clock.now(), wallMs: Date.now() }),
+      entries: () => this.store.entries,
       onEffects: () => this.replicator.performSoon(),
     })
     this.gossipServer = new PeerServer({

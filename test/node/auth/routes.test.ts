@@ -2,16 +2,14 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { pino } from 'pino'
 import { type Test, test } from 'tap'
 import { openPaths } from '#node/auth/authorizer.js'
 import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/index.js'
 import { startNode } from '#node/index.js'
-import { clientListener } from '#node/listeners.js'
 import { send } from '../http/wire.ts'
+import { keyRoute as key, routesOf } from './route-list.ts'
 
-const silent = pino({ level: 'silent' })
 const secrets = ['a secret of this very test']
 
 async function guarded(t: Test, extra: readonly string[] = []): Promise<{ node: CacheNode; tokens: string }> {
@@ -31,7 +29,6 @@ interface RequiredScope {
   readonly body?: object
 }
 
-const key = '/v1/caches/:cache/keys/:key'
 const any: RequiredScope = { scope: 'none' }
 
 /**
@@ -66,20 +63,6 @@ const needs: Readonly<Record<string, RequiredScope>> = {
   'GET /v1/events': any,
   'GET /v1/explain/:cache/:key': any,
   'GET /metrics': any,
-}
-
-async function routesOf(node: CacheNode): Promise<{ method: string; url: string }[]> {
-  const { app } = clientListener(node, silent)
-  const routes = [
-    { method: 'GET', url: key },
-    { method: 'HEAD', url: key },
-  ]
-  app.addHook('onRoute', ({ method, url }) => {
-    for (const each of [method].flat()) routes.push({ method: each, url })
-  })
-  await app.ready()
-  await app.close()
-  return routes
 }
 
 test('every route rejects a missing, wrong or insufficient access token without changing anything', async (t) => {
@@ -163,6 +146,28 @@ test('each command of a batch is authorized separately', async (t) => {
   }
   t.strictSame(await ask('default'), [404, 403, 403, 403, 403, 403, 403])
   t.strictSame(await ask('stock'), [404, 201, 404, 201, 404, 404, 404])
+})
+
+test('a listing of all caches counts against the rate limit, whether or not it finds keys', async (t) => {
+  const { node } = await guarded(t, [lineOf('slow', 'token-slow', ['read', '1/s'])])
+  const headers = { authorization: 'Bearer token-slow' }
+  const asked = Array.from({ length: 8 }, () => send(node.clientUrl, { path: '/v1/keys?prefix=absent', headers }))
+  const statuses = (await Promise.all(asked)).map(({ status }) => status)
+  t.strictSame([...new Set(statuses)].sort(), [200, 429])
+})
+
+test('a listing of all caches fails if one that the access token cannot read appears during the scan', async (t) => {
+  const { node } = await guarded(t, [lineOf('shop', 'token-shop', ['stock:read'])])
+  const list = () => send(node.clientUrl, { path: '/v1/keys', headers: { authorization: 'Bearer token-shop' } })
+  t.equal((await list()).status, 200)
+  const localKeys = node.scans.localKeys.bind(node.scans)
+  const scans = t.capture(node.scans, 'localKeys', async (...all: Parameters<typeof localKeys>) => {
+    const headers = { authorization: 'Bearer token-write' }
+    await send(node.clientUrl, { method: 'PUT', path: '/v1/caches/vault/keys/k', headers, body: '1' })
+    return localKeys(...all)
+  })
+  t.strictSame([(await list()).status, (await list()).status], [403, 403])
+  t.equal(scans().length, 1, 'once the cache exists, the request is refused without a scan')
 })
 
 test('a web page cannot reach a node through DNS rebinding or a cross-origin request', async (t) => {

@@ -3,7 +3,7 @@ import { test } from 'tap'
 import type { CacheNode } from '#node/node.js'
 import type { ReplicationEngine } from '#node/replication/engine.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
-import { activePagesMax, PageQueue, Scans } from '#node/scans/scans.js'
+import { activePagesMax, PageQueue, pageEntriesMax, Scans } from '#node/scans/scans.js'
 import { until } from '#support/until.js'
 import { settle, startFleet } from '../../integration/in-process-fleet.ts'
 import { writeEntry } from '../store/entries.ts'
@@ -51,6 +51,39 @@ test('a long scan on a single node lets the event loop run between its pages', a
   t.ok(iterations >= 4, `${iterations} iterations`)
 })
 
+test('a page of a large fleet covers a fixed share of the ring, wherever other caches have their keys', async (t) => {
+  const nodes = await startFleet(t, 2)
+  await settle(nodes)
+  const [node] = nodes as [CacheNode]
+  const entry = { value: Buffer.from('x'), contentType: 'text/plain', version: 1, expiresAt: undefined }
+  const keys = Array.from({ length: 15_000 }, (_, at) => `key-${at}`)
+  for (const [at, key] of keys.entries()) {
+    const location = { token: node.ring.token(key), cache: at < 200 ? 'shop' : 'other', key: Buffer.from(key) }
+    for (const { store, clock } of nodes) writeEntry(store, location, entry, clock.now())
+  }
+  t.intercept(node.store, 'entries', { value: 2 * pageEntriesMax + 1 })
+  const inRange = (from: number, end: number) =>
+    keys.slice(0, 200).filter((key) => node.ring.token(key) >= from && node.ring.token(key) < end)
+  const includesCache = (cache: string) => cache === 'shop'
+  for (const [from, end] of [
+    [0, 5_462],
+    [1, 5_463],
+    [10_921, 16_383],
+    [10_922, undefined],
+  ] as const) {
+    const page = await node.scans.keys({ cache: 'shop', cursor: `${from}` })
+    const local = await node.scans.localKeys({ includesCache, cursor: `${from}` })
+    const expected = inRange(from, end ?? 16_384).sort()
+    t.strictSame([page.cursor, local.cursor], [end?.toString(), end?.toString()])
+    t.strictSame(page.keys.sort(), expected)
+    t.strictSame(
+      local.caches.get('shop')?.sort(),
+      expected.filter((key) => node.ring.coordinator(node.ring.token(key)) === 'n1'),
+    )
+  }
+  t.equal(await node.scans.count({ cache: 'other' }), 14_800)
+})
+
 test('many concurrent clears by prefix never have more deletes in flight than the node admits', async (t) => {
   const deletes = { inFlight: 0, peak: 0, done: 0 }
   const scan: ReplicationEngine['scan'] = ({ keysMax }, _moment, done) =>
@@ -58,6 +91,7 @@ test('many concurrent clears by prefix never have more deletes in flight than th
   const scans = new Scans({
     engine: { scan } as ReplicationEngine,
     moment: () => ({ now: 0, wallMs: 0 }),
+    entries: () => 0,
     onEffects: () => {},
     execute: async () => {
       deletes.peak = Math.max(deletes.peak, ++deletes.inFlight)

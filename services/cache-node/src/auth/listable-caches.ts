@@ -25,3 +25,31 @@ export function listableCaches(
   authorizer.check(principal, { type: 'keys', cache: requested.find(includes) ?? cache ?? 'default' })
   return { includes, isRestricted: !requested.every(includes) }
 }
+
+export interface CompleteListing {
+  readonly includes: (cache: string) => boolean
+  /** Throws RINGHOLD_FORBIDDEN if the listing would now omit a cache. */
+  readonly checkComplete: () => void
+}
+
+/**
+ * Authorizes a request for the keys of the named caches or, without names, of all stored ones. The request counts as one
+ * command. Throws like `Authorizer.check` unless the principal may read all of them, because omitting a cache would make
+ * a backup incomplete. The decision uses only the names of caches, which are open, and so reveals nothing about keys.
+ */
+export function completeListing(
+  authorizer: Authorizer,
+  request: IncomingMessage,
+  named: readonly string[] | undefined,
+  stored: () => Iterable<string>,
+): CompleteListing {
+  const principal = authorizer.principalOf(request)
+  const { includes, isRestricted } = listableCaches(authorizer, request, named?.[0])
+  const checkComplete = (): void => {
+    for (const cache of named ?? (isRestricted ? stored() : []))
+      authorizer.checkPermission(principal, { type: 'keys', cache })
+  }
+  checkComplete()
+  const names = new Set(named)
+  return { includes: named === undefined ? includes : (cache) => names.has(cache), checkComplete }
+}

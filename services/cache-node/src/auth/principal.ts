@@ -55,6 +55,11 @@ export function allowed(principal: Principal, access: AccessRequest): boolean {
   return permissions.indexOf(scope ?? principal.scope) >= permissions.indexOf(needed[access.type])
 }
 
+/** Returns a function that says whether a principal may read a cache. */
+export function readableBy(principal: Principal): (cache: string) => boolean {
+  return (cache) => allowed(principal, { type: 'get', cache })
+}
+
 /**
  * Returns the error for a principal that lacks the permission for a command. Its WWW-Authenticate header names an error
  * only if the client sent an access token (RFC 6750 §3.1).

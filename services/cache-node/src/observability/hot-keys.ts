@@ -117,11 +117,12 @@ export class HotKeys {
     }
   }
 
-  /** Returns the hot keys, hottest first. */
-  top(now: number): HotKey[] {
+  /** Returns the hot keys of the selected caches, hottest first. */
+  top(now: number, includesCache: (cache: string) => boolean = () => true): HotKey[] {
     const seconds = Math.max(1, (this.#pastMs + now - this.#halvedAt) / 1_000)
     return this.#names
       .flatMap((name, at) => (name !== undefined && this.#isHot(at) ? { ...name, count: this.#certainCount(at) } : []))
+      .filter(({ cache }) => includesCache(cache))
       .sort((a, b) => b.count - a.count)
       .slice(0, hotKeysMax)
       .map(({ cache, key, count }) => ({ cache, key, perSecond: Math.round((10 * count) / seconds) / 10 }))

@@ -25,6 +25,8 @@ export interface ScanRequest {
   /** Only keys that start with this prefix are returned. An empty prefix matches all keys. */
   readonly prefix: Uint8Array
   readonly from: ScanPosition
+  /** The ring token before which the scan ends. Default: the end of the ring. */
+  readonly end?: number
   /** The maximum number of keys in a page. */
   readonly keysMax: number
   /**
@@ -38,10 +40,7 @@ export interface ScanRequest {
 }
 
 /** Selects keys on one node, from any number of caches. */
-export interface LocalScanRequest extends Omit<ScanRequest, 'cache'>, Pick<TokenKeysRequest, 'cache'> {
-  /** The ring token before which the scan ends. */
-  readonly end: number
-}
+export type LocalScanRequest = Omit<ScanRequest, 'cache'> & Pick<TokenKeysRequest, 'cache'>
 
 export interface ScanPage {
   readonly keys: readonly Uint8Array[]
@@ -82,7 +81,7 @@ export class Scan {
 
   /** Fetches the next page of keys from all coordinators. `done` is called once, possibly synchronously. */
   page(asked: ScanRequest, done: ScanCallback): void {
-    const { from, keysMax } = asked
+    const { from, end = tokenCount, keysMax } = asked
     const { context } = this.#options
     const { ring, self } = context
     const listings = asked.isClearing ? ring.ownersPerToken : 1
@@ -105,7 +104,7 @@ export class Scan {
           const to = asked.isClearing ? from.token : nextTokenOf(ring, index, from.token)
           shares.push({ type: 'scanned', keys: [], to })
         }
-        if (shares.length === names.length) done(error ?? pageOf(ring, shares, { from, keysMax }))
+        if (shares.length === names.length) done(error ?? pageOf(ring, shares, { from, end, keysMax }))
       }
       if (name === self) onResult({ type: 'reply', reply: this.serve(request) })
       else this.#options.rpc.request(name, request, onResult)
@@ -121,19 +120,19 @@ export class Scan {
     const { ring } = context
     if (request.ring !== ring.checksum) return { type: 'other-ring', ring: ring.checksum }
     const loadingByToken = request.isClearing ? leases.loadingKeys(request.cache, request.prefix) : undefined
-    return this.#collect({ ...request, end: tokenCount }, loadingByToken)
+    return this.#collect(request, loadingByToken)
   }
 
   /** Returns the next keys of the ring tokens that this node coordinates, without asking other nodes. */
   localPage(request: LocalScanRequest): ScanPage {
-    const { from, end, keysMax } = request
+    const { from, end = tokenCount, keysMax } = request
     const { keys, to } = this.#collect(request)
     if (keys.length === keysMax) return { keys, next: { token: to, after: keys.at(-1) } }
     return { keys, next: to >= end ? undefined : to === from.token ? from : { token: to, after: undefined } }
   }
 
   #collect(request: LocalScanRequest, loadingByToken?: ReadonlyMap<number, Uint8Array[]>): ScanShare {
-    const { cache, prefix, from, end, keysMax, isClearing, includesStale = isClearing } = request
+    const { cache, prefix, from, end = tokenCount, keysMax, isClearing, includesStale = isClearing } = request
     const { context, isReady } = this.#options
     const { ring, store, now, self } = context
     const index = ring.members.findIndex(({ name }) => name === self)
@@ -179,7 +178,7 @@ function nextTokenOf(ring: Ring, member: number, token: number): number {
 function pageOf(
   ring: Ring,
   shares: readonly ScanShare[],
-  { from, keysMax }: Pick<ScanRequest, 'from' | 'keysMax'>,
+  { from, end, keysMax }: Required<Pick<ScanRequest, 'from' | 'end' | 'keysMax'>>,
 ): ScanPage {
   const to = shares.reduce((least, each) => Math.min(least, each.to), tokenCount)
   const listed = shares.flatMap(({ keys }) => keys.map((key) => ({ token: ring.tokenOfBytes(key), key })))
@@ -189,13 +188,13 @@ function pageOf(
   const isReached = (key: Uint8Array): boolean =>
     lastKeys.every((last) => last !== undefined && ring.tokenOfBytes(last) === to && compareBytes(key, last) <= 0)
   const found = listed
-    .filter(({ token, key }) => token < to || (token === to && isReached(key)))
+    .filter(({ token, key }) => token < end && (token < to || (token === to && isReached(key))))
     .sort((a, b) => a.token - b.token || compareBytes(a.key, b.key))
     .filter(({ key }, at, all) => at === 0 || compareBytes(key, all[at - 1]?.key as Uint8Array) !== 0)
-  const isFull = found.length > keysMax
+  const isFull = found.length >= keysMax
   if (isFull) found.length = keysMax
   const last = found.at(-1) ?? { token: from.token, key: from.after }
   const keys = found.map(({ key }) => key)
   if (isFull || last.token === to) return { keys, next: { token: last.token, after: last.key } }
-  return { keys, next: to === tokenCount ? undefined : { token: to, after: undefined } }
+  return { keys, next: to >= end ? undefined : { token: to, after: undefined } }
 }

@@ -2,6 +2,9 @@
  * Lists, counts, clears and invalidates the keys of a cache for the HTTP API. Each page is collected from the whole
  * fleet by the replication engine, and has a cursor for the next page. A cursor is valid on any node, even after nodes
  * join or leave. Its format is `<ring token>` or `<ring token>.<last key in base64url>`.
+ *
+ * A page ends at its last key if it is full, and otherwise after a fixed number of ring tokens. It does not end where a
+ * node paused its scan, because that position would reveal which ring tokens have keys of other caches.
  */
 
 import { setImmediate as nextIteration } from 'node:timers/promises'
@@ -19,12 +22,14 @@ import type { InvalidationRequest } from '../replication/invalidation/invalidati
 import type { Origin } from '../replication/ownership/decide.ts'
 import type { ScanPosition } from '../replication/wire/messages.ts'
 import { tagHash } from '../store/tag-log.ts'
-import type { ScanPage, ScanRequest } from './scan.ts'
+import type { LocalScanRequest, ScanPage, ScanRequest } from './scan.ts'
 
 export interface ScansOptions {
   readonly engine: ReplicationEngine
   readonly execute: (command: ByteCommand, origin: Origin) => unknown
   readonly moment: () => Moment
+  /** Returns the number of entries on this node, in all caches. */
+  readonly entries: () => number
   /** Called when the replication engine has queued effects, such as messages to send. */
   readonly onEffects: () => void
 }
@@ -43,8 +48,8 @@ export interface KeysRequest {
 
 /** Selects keys in the ring tokens that this node coordinates. */
 export interface LocalKeysRequest extends Omit<KeysRequest, 'cache'> {
-  /** The names of the caches to list. Default: all caches. */
-  readonly caches?: readonly string[] | undefined
+  /** Returns whether to list the keys of a cache. */
+  readonly includesCache: (cache: string) => boolean
   /** The exclusive end of the range of ring tokens to list. Default: the end of the ring. */
   readonly end?: number | undefined
 }
@@ -78,6 +83,8 @@ interface PageOptions {
 
 const keysMax = 10_000
 const keysDefault = 1_000
+/** The approximate number of entries that a node examines for one page, in short steps between other work. */
+export const pageEntriesMax = 65_536
 /** The maximum length in bytes of a key with its cache name in front, as in `cache/key`. */
 const qualifiedKeyBytes = 64 + 1 + defaultLimits.keyBytesMax
 /**
@@ -111,21 +118,17 @@ export class Scans {
    * proportion to its entries. Rejects with a RingholdError.
    */
   async localKeys(request: LocalKeysRequest, caller?: Requester): Promise<LocalKeysPage> {
-    const { prefix = '', limit = keysDefault, end = tokenCount, includeStale } = request
+    const { includesCache: cache, prefix = '', limit = keysDefault, end = tokenCount, includeStale } = request
     const { engine, moment } = this.#options
-    const names = request.caches && new Set(request.caches)
-    for (const name of names ?? []) checkCacheName(name)
     checkLimit(limit)
     if (end > tokenCount) throw badRequest(`the end must be an integer from 0 to ${tokenCount}, not ${end}`)
     const from = parseCursor(request.cursor, qualifiedKeyBytes)
-    const cache = (name: string) => names?.has(name) ?? true
     const scan = { cache, prefix: Buffer.from(prefix), from, end, keysMax: limit, includesStale: includeStale === true }
     // The queue serves cache names round-robin. Pages that span all caches use the empty name, which no cache has, so
     // they get their own turn.
-    const { keys, next } = await this.#queue.run('', async () => {
-      checkConnected(caller)
-      return engine.scanLocally(scan, moment())
-    })
+    const { keys, next } = await this.#queue.run('', () =>
+      this.#fill(scan, caller, (step) => engine.scanLocally(step, moment())),
+    )
     if (next === from) throw new RingholdError('RINGHOLD_RING_UNSETTLED')
     const caches = new Map<string, string[]>()
     for (const qualified of keys.map(textOf)) {
@@ -202,16 +205,16 @@ export class Scans {
 
   async #page(request: ScanRequest, { caller, visit }: PageOptions): Promise<ScanPage> {
     const { engine, moment, onEffects } = this.#options
+    const scan = (step: ScanRequest) =>
+      new Promise<ScanPage>((resolve, reject) => {
+        engine.scan(step, moment(), (found) => (found instanceof RingholdError ? reject(found) : resolve(found)))
+        onEffects()
+      })
     let startedAt: number | undefined
     for (;;) {
       const page = await this.#queue.run(request.cache, async () => {
-        checkConnected(caller)
         startedAt ??= moment().now
-        const found = await new Promise<ScanPage | RingholdError>((resolve) => {
-          engine.scan(request, moment(), resolve)
-          onEffects()
-        })
-        if (found instanceof RingholdError) throw found
+        const found = await this.#fill(request, caller, scan)
         await visit?.(found.keys)
         return found
       })
@@ -219,6 +222,29 @@ export class Scans {
       if (moment().now - (startedAt as number) > retryTimeoutMs)
         throw new RingholdError('RINGHOLD_RING_UNSETTLED', { retryAfterMs: 1_000 })
       await new Promise((resolve) => setTimeout(resolve, retryDelayMs))
+    }
+  }
+
+  /**
+   * Repeats `scan` until a page is full, has covered its ring tokens, or has reached one that is unavailable. The number
+   * of ring tokens follows from the node's total of entries, which every access token may read.
+   */
+  async #fill<Request extends LocalScanRequest>(
+    request: Request,
+    caller: Requester,
+    scan: (step: Request) => ScanPage | Promise<ScanPage>,
+  ): Promise<ScanPage> {
+    const { end: scanEnd = tokenCount, keysMax } = request
+    const pages = Math.max(1, Math.ceil(this.#options.entries() / pageEntriesMax))
+    const end = Math.min(scanEnd, request.from.token + Math.ceil(tokenCount / pages))
+    const keys: Uint8Array[] = []
+    for (let { from } = request; ; await nextIteration()) {
+      checkConnected(caller)
+      const { keys: found, next } = await scan({ ...request, from, end, keysMax: keysMax - keys.length })
+      keys.push(...found)
+      if (next === undefined) return { keys, next: end < scanEnd ? { token: end, after: undefined } : undefined }
+      if (keys.length === keysMax || (found.length === 0 && next.token === from.token)) return { keys, next }
+      from = next
     }
   }
 }

@@ -30,6 +30,8 @@ export interface SessionHandler {
   readonly ahead: CommandPrefetcher
   /** The clients' subscriptions to key invalidations. */
   readonly watches: Watches
+  /** Returns whether the client may read a cache. Default: it may read all. */
+  readonly mayRead?: (cache: string) => boolean
   /**
    * Records the start of a traced command and returns a function to call when it ends. Absent if debug logging is off.
    */

@@ -173,6 +173,7 @@ export class Responder {
       hasRoom,
       onWritten: this.#onReply,
       acceptsTags: this.#acceptsTags,
+      mayRead: this.#handler.mayRead,
     })
   }
 

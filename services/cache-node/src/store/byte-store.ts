@@ -364,6 +364,10 @@ export class ByteStore implements ReplicatedStore {
     return this.#engine.entryTable.counters.evictions
   }
 
+  get entries(): number {
+    return this.#engine.entryTable.counters.entries
+  }
+
   stats(now: number): ByteStoreStats {
     this.sweep(now, expiriesPerStats)
     const { counters, logs, index, segments, wheel, names, compaction } = this.#engine.entryTable

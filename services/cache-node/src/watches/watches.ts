@@ -17,7 +17,7 @@ import { hash32Bytes, tokenCount } from '@ringhold/sdk/ring'
 
 /**
  * The most caches that one client stream can watch individually. A stream that watches more gets the invalidation
- * messages of all caches, which keeps the index of subscriptions bounded.
+ * messages of all caches that it may read, which keeps the index of subscriptions bounded.
  */
 export const watchedCachesMax = 64
 /** The most tag hashes in one invalidation message. A larger batch is reported as if the cache had been cleared. */
@@ -32,6 +32,8 @@ export interface WatchPort {
   readonly onWritten: () => void
   /** Whether the client accepts tag hashes in a message. Otherwise a tag invalidation is reported as a clear. */
   readonly acceptsTags: boolean
+  /** Returns whether the client may read a cache. Default: it may read all. */
+  readonly mayRead?: ((cache: string) => boolean) | undefined
 }
 
 /** A key that clients may be watching, with its ring token. */
@@ -87,7 +89,7 @@ export class Watches {
   cleared(cache: string, tags?: readonly number[]): void {
     const listed = tags !== undefined && tags.length <= tagsPerMessageMax ? tags : undefined
     for (const watch of this.#byCache.get(cache) ?? []) watch.cleared(cache, listed)
-    for (const watch of this.#ofAllCaches) watch.cleared(cache, listed)
+    for (const watch of this.#ofAllCaches) if (watch.mayRead(cache)) watch.cleared(cache, listed)
   }
 
   /** Notifies all watchers that this node has stopped coordinating some tokens, and so will miss changes to them. */
@@ -98,7 +100,7 @@ export class Watches {
   #notifyOfKey(watchers: ReadonlySet<Watch>, location: WatchedKey): void {
     let hash: number | undefined
     for (const watch of watchers) {
-      if (!watch.has(location.token)) continue
+      if (!watch.has(location.token) || !watch.mayRead(location.cache)) continue
       hash ??= hash32Bytes(location.key, this.#seed)
       watch.changed(hash)
     }
@@ -140,6 +142,11 @@ export class Watch {
   constructor(port: WatchPort, subscribe: (cache: string) => void) {
     this.#port = port
     this.#subscribe = subscribe
+  }
+
+  /** Returns whether the client may read a cache. A short key can be recovered from its hash in a message. */
+  mayRead(cache: string): boolean {
+    return this.#port.mayRead?.(cache) ?? true
   }
 
   has(token: number): boolean {

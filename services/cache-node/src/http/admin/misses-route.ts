@@ -4,7 +4,7 @@ import { checkCacheName } from '@ringhold/sdk/protocol'
 import type { Static } from 'typebox'
 import * as Type from 'typebox'
 import type { Authorizer } from '../../auth/authorizer.ts'
-import { allowed } from '../../auth/principal.ts'
+import { readableBy } from '../../auth/principal.ts'
 import { type CacheReads, missesOf, noReads, readsOf } from '../../observability/cache-reads.ts'
 import type { CacheStats } from '../../store/store.ts'
 import { Count, strict } from '../schema.ts'
@@ -48,7 +48,7 @@ export const missesRoute: FastifyPluginCallbackTypebox<MissesRouteOptions> = (ap
   app.get('/v1/misses', { schema }, async ({ query: { cache }, raw }, reply) => {
     const principal = options.authorizer.principalOf(raw)
     reply.header('cache-control', 'no-store')
-    if (cache === undefined) return replyOf(options, (name) => allowed(principal, { type: 'get', cache: name }))
+    if (cache === undefined) return replyOf(options, readableBy(principal))
     checkCacheName(cache)
     options.authorizer.checkPermission(principal, { type: 'get', cache })
     return replyOf(options, (name) => name === cache)

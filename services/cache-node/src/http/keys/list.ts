@@ -1,8 +1,10 @@
 /** Routes that list, count, clear or invalidate the keys of whole caches. Single-key routes are in routes.ts. */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { parseTags, RingholdError } from '@ringhold/sdk/protocol'
+import { checkCacheName, parseTags, RingholdError } from '@ringhold/sdk/protocol'
 import * as Type from 'typebox'
+import type { Authorizer } from '../../auth/authorizer.ts'
+import { completeListing } from '../../auth/listable-caches.ts'
 import type { Scans } from '../../scans/scans.ts'
 import { Count, NoQuery, strict } from '../schema.ts'
 
@@ -13,8 +15,11 @@ export interface KeysRoutesOptions {
     asked: { readonly type: 'keys' | 'count' | 'clear' | 'invalidate'; readonly cache: string },
   ) => Pick<Scans, 'keys' | 'count' | 'clear' | 'invalidate'>
   readonly localKeys: Scans['localKeys']
-  /** Returns whether the request may list the keys of a cache. */
-  readonly mayList: (request: IncomingMessage, cache: string) => boolean
+  readonly authorizer: Authorizer
+  /** Returns the names of the caches that have entries on this node. */
+  readonly storedCaches: () => Iterable<string>
+  /** Counts a request as a command of its connection. */
+  readonly countCommand: (request: IncomingMessage) => void
 }
 
 const params = Type.Object({ cache: Type.String() })
@@ -56,7 +61,7 @@ const caches = Type.Optional(Type.String({ description: 'Cache names, separated 
 const end = Type.Optional(Type.String({ pattern: '^\\d{1,5}$', title: 'an integer from 0 to 16384' }))
 const localListSchema = {
   operationId: 'listLocalKeys',
-  description: 'Requires the read permission for every cache that is named or has keys on the page.',
+  description: 'Requires the read permission for every named cache or, without names, every cache on this node.',
   summary: 'List the keys that this node coordinates, in all caches, one page at a time',
   querystring: Type.Object({ caches, end, prefix, limit, cursor, stale }, strict),
   parsedQuery: Type.Object({
@@ -108,7 +113,7 @@ const invalidateSchema = {
 }
 
 export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app, options, done) => {
-  const { enter, localKeys, mayList } = options
+  const { enter, localKeys, authorizer, storedCaches, countCommand } = options
   app.addHook('onSend', async (_request, reply) => {
     reply.header('cache-control', 'no-store')
   })
@@ -123,14 +128,14 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
 
   app.get('/v1/keys', { schema: localListSchema }, async ({ raw, query }) => {
     const named = query.caches?.split(',')
+    for (const cache of named ?? []) checkCacheName(cache)
+    const { includes, checkComplete } = completeListing(authorizer, raw, named, storedCaches)
+    countCommand(raw)
     const numbers = { limit: numberOf(query.limit), end: numberOf(query.end) }
-    const request = { ...query, ...numbers, caches: named, includeStale: query.stale === 'true' }
+    const request = { ...query, ...numbers, includesCache: includes, includeStale: query.stale === 'true' }
     const { caches, cursor } = await localKeys(request, raw.socket)
-    // If the client may not list one of the caches, fail the whole request, because omitting that cache would make a
-    // backup incomplete. `enter` is called only once, so the page counts once against the rate limit.
-    const names = named ?? [...caches.keys()]
-    const checked = names.find((cache) => !mayList(raw, cache)) ?? names[0]
-    if (checked !== undefined) enter(raw, { type: 'keys', cache: checked })
+    // Rebalancing may have brought the first entries of another cache while the page was waiting.
+    checkComplete()
     return { caches: [...caches].map(([cache, keys]) => ({ cache, keys })), ...(cursor !== undefined && { cursor }) }
   })
 
