@@ -334,6 +334,17 @@ test('in the smallest container, transactions and pipelines that are sent before
   t.strictSame(await Promise.all([0, 1, 2, 3].map(receivedValues)), [15, 15, 15, 15])
 })
 
+test('a transaction that holds up the input of other clients does not wait for them to read', async (t) => {
+  const pools = new BufferPools(0)
+  const { port } = await listenerOn(t, node, { pools })
+  await redis.one(['SET', 'swapped', megabyte])
+  // These replies belong to clients that will read only after they have sent their pipelines.
+  pools.unpooledBytes += pools.unpooledBytesMax + 1
+  const swaps = new Array(8).fill(['GETSET', 'swapped', megabyte])
+  const replies = await new RedisClient(t, port).all('MULTI', ...swaps, 'EXEC')
+  t.ok((replies.at(-1) as string[]).every((value) => value === megabyte))
+})
+
 test('repeated options count against the limit of a transaction, although they are not queued', async (t) => {
   const repeated = ['SET', 'repeated', '1', ...new Array(40).fill(['EX', '1'.repeat(250_000)]).flat(), 'EX', '9']
   const replies = await redis.all('MULTI', repeated, repeated, repeated, repeated, 'EXEC')

@@ -204,9 +204,9 @@ class RenameQueue {
   }
 
   /** Waits until the node's memory for large replies has this many bytes free, and reserves them. */
-  #reserve({ host: { backend, largeReplies }, caller, acceptedAt }: Barrier, bytes: number): Promise<void> {
+  #reserve({ host: { backend, largeReplies, output }, caller, acceptedAt }: Barrier, bytes: number): Promise<void> {
     const poll = async (): Promise<void> => {
-      while (!largeReplies.reserve(bytes)) {
+      while (!largeReplies.reserve(bytes, output)) {
         if (caller.destroyed || backend.now() - acceptedAt > retryMsMax)
           throw new RingholdError('RINGHOLD_OVERLOADED', { detail: 'the node has no free memory to copy the value' })
         await pause(1)

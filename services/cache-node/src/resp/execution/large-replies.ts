@@ -4,6 +4,7 @@
  * plain read drops its value while memory is scarce, and runs again when the pool has a buffer for it.
  */
 import type { BufferPools } from '../../net/buffer-pools.ts'
+import type { Output } from './output.ts'
 
 /** The most bytes of large replies that may be on their way from coordinators. One reply is always allowed. */
 export const largeReplyBytesMax = 8_388_608
@@ -24,11 +25,14 @@ export class LargeReplies {
     return this.heldBytes + this.#pools.unpooledBytes > waitingReplyBytesMax
   }
 
-  /** Reserves memory for a reply. Returns false while too many replies are on their way, or are waiting to be read. */
-  reserve(bytes: number): boolean {
+  /**
+   * Reserves memory for a reply. Returns false while too many replies are on their way, or are waiting to be read. A
+   * connection with `mustNotWait` ignores unread replies, because their clients may be waiting for its input memory.
+   */
+  reserve(bytes: number, { mustNotWait }: Pick<Output, 'mustNotWait'>): boolean {
     const { unpooledBytes, unpooledBytesMax } = this.#pools
     const isFull = this.#reservedBytes > 0 && this.#reservedBytes + bytes > largeReplyBytesMax
-    if (isFull || unpooledBytes > unpooledBytesMax) return false
+    if (isFull || (unpooledBytes > unpooledBytesMax && !mustNotWait)) return false
     this.#reservedBytes += bytes
     return true
   }

@@ -139,7 +139,7 @@ export class Operating extends GuardedStep {
     const neededBytes = Math.ceil(this.#neededBytes * 1.125)
     if (this.#commands.length === 0) this.#deliver([])
     else if (neededBytes <= largeReplyBytes) this.#submit(neededBytes)
-    else if (output.hasCapacity() && largeReplies.reserve(neededBytes)) {
+    else if (output.hasCapacity() && largeReplies.reserve(neededBytes, output)) {
       this.#reservedBytes = neededBytes
       this.#submit(neededBytes)
     } else this.#deferLater()

@@ -1,7 +1,6 @@
 /** A connection's replies on their way to the socket. The store copies the value of a hit straight into this buffer. */
 import { FrameWriter, hashType } from '@ringhold/sdk/protocol'
-import type { PoolUser } from '../../net/buffer-pool.ts'
-import { type BufferPools, ReplyBuffers } from '../../net/buffer-pools.ts'
+import { type BufferPools, ReplyBuffers, type ReplyUser } from '../../net/buffer-pools.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import { highWaterMarkOf, type SessionTransport } from '../../session/session.ts'
 import { CommandError } from '../wire/errors.ts'
@@ -14,7 +13,7 @@ const nowhere = new Uint8Array(0)
 export interface OutputOptions {
   readonly transport: SessionTransport
   readonly pools: BufferPools
-  readonly user: PoolUser
+  readonly user: ReplyUser
   /** Called for each error reply. */
   readonly onError: (error: CommandError) => void
 }
@@ -46,6 +45,11 @@ export class Output implements HitSink {
   /** Whether the unsent replies have outgrown the connection's own buffer. */
   get isLarge(): boolean {
     return this.#writer.isLent
+  }
+
+  /** Whether the connection must not wait for the replies of other connections to be read (see `ReplyUser`). */
+  get mustNotWait(): boolean {
+    return this.#options.user.mustNotWait?.() === true
   }
 
   /** Returns whether the client reads its replies fast enough to get more. Flushes a full buffer first. */
