@@ -8,9 +8,9 @@
 import { spawnSync } from 'node:child_process'
 import { delimiter, dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { testedNodeVersions as supported } from '#node/runtime/tuning/v8-flags.js'
 import { nodeOf } from './node-of.js'
 
-const supported = ['20', '22', '24', '26']
 const root = fileURLToPath(new URL('..', import.meta.url))
 
 const chosen = process.argv.length > 2 ? process.argv.slice(2) : supported

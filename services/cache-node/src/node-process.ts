@@ -7,6 +7,7 @@ import { refuseSmallContainer, respShortfallBytes, serviceVariables, shortfallWa
 import { exitCodeOf } from './config/start-failures.ts'
 import { secretWarnings } from './config/values.ts'
 import { freeEarly } from './runtime/tuning/free.ts'
+import { isTestedNodeVersion, testedNodeVersions } from './runtime/tuning/v8-flags.ts'
 import { endLog, helpText, newLogger, newNode, oneLine } from './start-node.ts'
 
 /**
@@ -34,6 +35,10 @@ export async function runNode(): Promise<void> {
       refuseSmallContainer(config.memoryBytesMax, process.constrainedMemory())
       const shortfallBytes = respShortfallBytes(config)
       if (shortfallBytes > 0) newLogger(config).warn(shortfallWarning(shortfallBytes))
+      if (!isTestedNodeVersion)
+        newLogger(config).warn(
+          `Node.js ${process.version} is untested, so the node leaves V8 untuned and may exceed its memory bound; use one of the versions ${testedNodeVersions.join(', ')}`,
+        )
       const ignored = serviceVariables(process.env)
       if (ignored.length > 0)
         newLogger(config).warn({ ignored }, 'ignoring variables injected for Kubernetes Services or Docker links')

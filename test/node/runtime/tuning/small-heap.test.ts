@@ -78,3 +78,14 @@ test('V8 recognizes every flag, and the node also loads without them', async (t)
   const runNode = new URL('../../node-process.js', path).href
   t.match(load(runNode), { status: 0, stderr: '' })
 })
+
+test('an untested version of Node.js gets no flags', async (t) => {
+  const exposesGc = (version: string): string => {
+    const script = `
+      Object.defineProperty(process.versions, 'node', { value: '${version}' })
+      await import(${JSON.stringify(path)})
+      console.log((await import('node:vm')).runInNewContext('typeof gc'))`
+    return execFileSync(process.execPath, ['--input-type=module', '--eval', script], { env: {}, encoding: 'utf8' })
+  }
+  t.strictSame(['24.1.0', '25.0.0', '99.0.0'].map(exposesGc), ['function\n', 'undefined\n', 'undefined\n'])
+})

@@ -12,21 +12,19 @@
  * - The Maglev compiler is off. Its code takes 10 MiB, and hot functions still reach TurboFan.
  * - TurboFan starts earlier instead. A V8 that started with Maglev waits for 10,000 complete runs of a function, so code
  *   that runs once per message would stay unoptimized for minutes. Node 20 starts early enough, and lacks the flag.
- *
- * A V8 version that does not know one of these flags prints a warning on stderr and uses more memory.
  */
-import { setFlagsFromString } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
+import { setV8Flag } from './v8-flags.ts'
 
 // V8 flags apply to the whole process. A test fleet runs its nodes in worker threads, and must not change the flags of
 // the application's process.
 if (isMainThread) {
-  setFlagsFromString('--semi-space-growth-factor=1')
-  setFlagsFromString('--heap-growing-percent=25')
-  if (!process.version.startsWith('v20.')) setFlagsFromString('--invocation-count-for-turbofan=2000')
-  setFlagsFromString('--no-maglev')
-  setFlagsFromString('--no-allocation-site-pretenuring')
-  setFlagsFromString('--no-parallel-scavenge')
-  setFlagsFromString('--no-concurrent-array-buffer-sweeping')
-  setFlagsFromString('--expose-gc')
+  setV8Flag('--semi-space-growth-factor=1')
+  setV8Flag('--heap-growing-percent=25')
+  if (!process.version.startsWith('v20.')) setV8Flag('--invocation-count-for-turbofan=2000')
+  setV8Flag('--no-maglev')
+  setV8Flag('--no-allocation-site-pretenuring')
+  setV8Flag('--no-parallel-scavenge')
+  setV8Flag('--no-concurrent-array-buffer-sweeping')
+  setV8Flag('--expose-gc')
 }

@@ -1,0 +1,15 @@
+/**
+ * Sets V8 flags in a running process. Node.js warns that this can crash a process, and V8 changes its flags with every
+ * version, so they are set only on the versions that `npm run test:nodes` covers.
+ */
+import { setFlagsFromString } from 'node:v8'
+
+export const testedNodeVersions: readonly string[] = ['20', '22', '24', '26']
+
+/** Whether this version of Node.js gets V8 flags. Without them, a process takes more memory. */
+export const isTestedNodeVersion = testedNodeVersions.includes(process.versions.node.split('.')[0] as string)
+
+/** Sets a flag, unless this version of Node.js is untested. */
+export function setV8Flag(flag: string): void {
+  if (isTestedNodeVersion) setFlagsFromString(flag)
+}
