@@ -41,6 +41,29 @@ test('concurrent scripts on one key are atomic, and so is a MULTI around them', 
   t.equal(await redis.one('GET hot'), '40')
 })
 
+test('each script and each TIME command sees a later time than the one before', async (t) => {
+  const reading = "local t = redis.call('TIME') assert(t[2] == redis.call('TIME')[2]) return t"
+  const isIncreasing = (replies: unknown): boolean =>
+    (replies as string[][])
+      .map(([seconds, micros]) => Number(seconds) * 1e6 + Number(micros))
+      .every((us, at, all) => us > (all[at - 1] ?? 0))
+  const [local = '', remote = ''] = ['n1', 'n2'].map((name) => keysOn(name, 'clock')[0])
+  // A reply of this size is refused at first, so that its batch runs twice.
+  const large = "local t = redis.call('TIME') t[3] = string.rep('x', 20000) return t"
+  const forms = {
+    'on a local key': evalOf(reading, local),
+    'on a remote key': evalOf(reading, remote),
+    'without keys': evalOf(reading),
+    'that run twice': evalOf(large, remote),
+    'TIME itself': ['TIME'],
+  }
+  for (const [name, form] of Object.entries(forms)) {
+    const calls = range(40).map(() => form)
+    t.ok(isIncreasing(await redis.all(...calls)), `pipelined, ${name}`)
+    t.ok(isIncreasing((await redis.all('MULTI', ...calls, 'EXEC')).at(-1)), `in MULTI, ${name}`)
+  }
+})
+
 test('a raised error undoes only its own script, and a returned error keeps the writes', async (t) => {
   const after = (end: string): string[] => evalOf(`redis.call('APPEND', KEYS[1], 'x') ${end}`, 'undone')
   const replies = await redis.all(

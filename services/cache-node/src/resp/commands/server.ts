@@ -12,6 +12,7 @@ import { withUnreadiness } from './health.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 import { slowLogCommand } from './slow-log.ts'
 import { withSubcommands } from './subcommands.ts'
+import { readTime } from './time.ts'
 
 /** The Redis version whose behaviour the commands follow. Clients choose commands and options by it. */
 export const redisVersion = '7.2.0'
@@ -27,7 +28,7 @@ export const serverCommands: readonly Command[] = [
     name: 'time',
     arity: 1,
     summary: 'Returns the Unix time of this node, in seconds and microseconds.',
-    run: () => timeReplyOf(Date.now()),
+    run: readTime,
   },
   slowLogCommand,
   withSubcommands({ name: 'config', summary: 'Reads settings.' }, [
@@ -150,9 +151,4 @@ function* configGet({ request, client, cache }: Call): Sliced<Work> {
 
 function inMebibytes(bytes: number): string {
   return `${(bytes / 2 ** 20).toFixed(2)}M`
-}
-
-/** Returns the reply of `TIME` for a Unix time in milliseconds. */
-export function timeReplyOf(wallMs: number): string[] {
-  return [String(Math.floor(wallMs / 1_000)), String((wallMs % 1_000) * 1_000)]
 }

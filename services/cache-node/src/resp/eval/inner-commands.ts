@@ -2,7 +2,6 @@
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Command } from '../commands/command.ts'
 import type { KeyState } from '../commands/key-state.ts'
-import { timeReplyOf } from '../commands/server.ts'
 import { commandOf } from '../commands/table.ts'
 import { Total } from '../execution/steps.ts'
 import { ScriptAbort } from '../lua/limits.ts'
@@ -14,8 +13,8 @@ import type { ScriptCall } from '../wire/script-call.ts'
 /** The estimated CPU cost per key of a multi-key command, in nanoseconds. */
 const keyWork = 1_000
 
-const keyless: Readonly<Record<string, (request: Request, wallMs: number) => Reply>> = {
-  time: (_, wallMs) => timeReplyOf(wallMs),
+const keyless: Readonly<Record<string, (request: Request, time: () => Reply) => Reply>> = {
+  time: (_, time) => time(),
   echo: (request) => request.view(1),
   ping: (request) => (request.count > 2 ? wrongArity('ping') : request.count === 2 ? request.view(1) : status('PONG')),
 }
@@ -37,8 +36,8 @@ export function innerCommandOf(request: Request): Command {
 }
 
 /** Runs a keyless command (`TIME`, `ECHO` or `PING`) and returns its reply. Returns undefined for any other command. */
-export function keylessReplyOf({ name, apply }: Command, request: Request, wallMs: number): Reply | undefined {
-  return apply === undefined ? keyless[name]?.(request, wallMs) : undefined
+export function keylessReplyOf({ name, apply }: Command, request: Request, time: () => Reply): Reply | undefined {
+  return apply === undefined ? keyless[name]?.(request, time) : undefined
 }
 
 /** Returns whether two arguments have the same bytes. */
@@ -50,10 +49,20 @@ export function isSameArgument(one: Request, oneAt: number, other: Request, othe
   return true
 }
 
-/** Runs one `redis.call` of a script. `outer` is the `EVAL` request. A command that throws changes nothing. */
-export function callInner(request: Request, state: KeyState, outer: Request, { keyAt, writes }: ScriptCall): Reply {
+/** One run of a script. */
+export interface ScriptRun {
+  /** The `EVAL` request. */
+  readonly outer: Request
+  readonly call: ScriptCall
+  /** Returns the reply of `TIME`. */
+  readonly time: () => Reply
+}
+
+/** Runs one `redis.call` of a script. A command that throws changes nothing. */
+export function callInner(request: Request, state: KeyState, { outer, call, time }: ScriptRun): Reply {
+  const { keyAt, writes } = call
   const command = innerCommandOf(request)
-  const reply = keylessReplyOf(command, request, state.wallMs)
+  const reply = keylessReplyOf(command, request, time)
   if (reply !== undefined) return reply
   const keyStep = command.keys === 'all' ? 1 : command.keys === 'pairs' ? 2 : request.count - 1
   if ((request.count - 1) % keyStep !== 0) throw wrongArity(command.name)

@@ -1,5 +1,6 @@
 /** Runs Lua scripts on this node, and holds the script cache and the CPU budgets that all connections share. */
 import type { KeyState } from '../commands/key-state.ts'
+import { frozenTime } from '../commands/time.ts'
 import type { Scripts } from '../execution/backend.ts'
 import { ScriptAbort, scriptWorkMax } from '../lua/limits.ts'
 import { compileScript, runScript } from '../lua/runtime.ts'
@@ -57,7 +58,7 @@ export class ScriptHost implements Scripts {
     if (script === undefined) return Unexecuted.unknownScript
     const budget = this.#budgetOf(program)
     if (!admitsSlow && budget.isSlow(script.sha, state.work)) return Unexecuted.postponed
-    const call = readScriptCall(request, script)
+    const run = { outer: request, call: readScriptCall(request, script), time: frozenTime() }
     const withheld = admitsSlow ? 0 : scriptWorkMax - quickWork
     const work = { used: withheld }
     const workBefore = state.work
@@ -71,7 +72,7 @@ export class ScriptHost implements Scripts {
         call: (inner) => {
           state.work = 0
           try {
-            return callInner(inner, state, request, call)
+            return callInner(inner, state, run)
           } finally {
             work.used += state.work
           }
@@ -93,6 +94,7 @@ export class ScriptHost implements Scripts {
    */
   findKey(script: Script, request: Request): number {
     const keysEnd = keysEndOf(request)
+    const time = frozenTime()
     let keyAt = firstKeyAt
     compileScript(script)
     try {
@@ -102,7 +104,7 @@ export class ScriptHost implements Scripts {
         protocol: 2,
         work: { used: scriptWorkMax - keySearchWorkMax },
         call: (inner) => {
-          const reply = keylessReplyOf(innerCommandOf(inner), inner, Date.now())
+          const reply = keylessReplyOf(innerCommandOf(inner), inner, time)
           if (reply !== undefined) return reply
           while (keyAt < keysEnd && !isSameArgument(inner, 1, request, keyAt)) keyAt++
           throw keyFound
