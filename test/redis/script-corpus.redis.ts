@@ -1,6 +1,7 @@
 /** Compares the replies to a corpus of scripts on three nodes and on a real Redis. */
 import { test } from 'tap'
 import { Connection, type Reply } from '#support/resp-connection.js'
+import { run } from '../node/resp/lua/run.ts'
 import { corpus, corpusArguments, numberArguments } from './script-corpus.ts'
 import { replicated, startNodes, startRedis } from './servers.ts'
 
@@ -28,5 +29,28 @@ test('scripts convert numbers, replies and errors as in Redis', { timeout: 120_0
       const [found, wanted] = replies.map((reply) => JSON.stringify(isExact ? reply : essenceOf(source, reply)))
       t.equal(found, wanted, `RESP${protocol}: ${JSON.stringify(source)}`)
     }
+  }
+})
+
+test("every part of Redis' Lua either exists, or is counted when a script fails for lack of it", async (t) => {
+  const [server, [node]] = await Promise.all([startRedis(t), startNodes(t, 1)])
+  const redis = await Connection.open(server.port)
+  const ours = await Connection.open(node?.port as number)
+  for (const connection of [redis, ours]) t.teardown(() => connection.close())
+  const listing = `local names = {}
+    for name, value in pairs(_G) do
+      names[#names + 1] = name
+      if type(value) == 'table' and name ~= '_G' then
+        for member in pairs(value) do names[#names + 1] = name .. '.' .. member end
+      end
+    end
+    return ' ' .. table.concat(names, ' ')`
+  const namesOn = async (each: Connection) => `${await each.send('EVAL', listing, '0')}`.split(' ').slice(1)
+  const present = await namesOn(ours)
+  const absent = (await namesOn(redis)).filter((name) => !present.includes(name))
+  t.ok(absent.includes('cmsgpack'))
+  for (const name of absent) {
+    const error = t.throws(() => run(`${name}()`))
+    t.match(error, { refusal: /^lua:/ }, name)
   }
 })

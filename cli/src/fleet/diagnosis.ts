@@ -34,6 +34,7 @@ export type FindingCode =
   | 'too-slow'
   | 'commands-refused'
   | 'script-limit'
+  | 'oversized-writes'
   | 'eviction-misses'
   | NodeNotice['code']
 
@@ -81,6 +82,7 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...load(evidence),
     ...refusals(evidence),
     ...scriptLimits(evidence),
+    ...oversizedWrites(evidence),
   ]
   return [...findings.filter(isProblem), ...findings.filter((finding) => !isProblem(finding))]
 }
@@ -245,7 +247,7 @@ function refusals({ stats }: Evidence): Finding[] {
   const counts = unsupportedOf([...stats.values()]).map(
     ({ command, count }) => `${printable(command)} (${countText(count)})`,
   )
-  const text = `unsupported Redis commands were refused since the nodes started: ${counts.join(', ')}`
+  const text = `unsupported Redis commands or scripts were refused since the nodes started: ${counts.join(', ')}`
   const advice =
     'A library may hide these errors, and then fail to cache, invalidate or limit. To find the client, search the logs of the nodes for "refused a Redis command".'
   return [notice('commands-refused', namesOf(refusing), text, advice)]
@@ -258,6 +260,16 @@ function scriptLimits({ stats }: Evidence): Finding[] {
   const text = `${plural(total, 'call')} of Lua scripts exceeded a limit since the nodes started`
   const advice = `The error reply names the limit; make the script smaller or let it do less work. To find the client, search the logs of the nodes for "${scriptLimit}".`
   return [notice('script-limit', namesOf(counts.filter(([, count]) => count > 0)), text, advice)]
+}
+
+function oversizedWrites({ stats }: Evidence): Finding[] {
+  const refusing = [...stats].filter(([, each]) => each.oversizedWrites)
+  const total = refusing.reduce((sum, [, each]) => sum + (each.oversizedWrites ?? 0), 0)
+  if (total === 0) return []
+  const text = `${plural(total, 'write was', 'writes were')} refused as too large since the nodes started`
+  const advice =
+    'A library may hide these errors, and then never cache those values. Make them smaller, or raise valueBytesMax in RINGHOLD_CACHES. To find the client, search the logs of the nodes for "refused a write as too large".'
+  return [notice('oversized-writes', namesOf(refusing), text, advice)]
 }
 
 function groupsOf(stats: Evidence['stats'], keyOf: (stats: NodeStats) => string): Map<string, string[]> {

@@ -37,6 +37,8 @@ export interface NodeStats {
   readonly hotKeys?: readonly HotKey[]
   /** The counts of unsupported Redis commands, by name. Older nodes and nodes without a Redis port have none. */
   readonly refusedCommands?: Readonly<Record<string, number>> | undefined
+  /** Writes that were refused as too large. Absent up to version 0.3.0. */
+  readonly oversizedWrites?: number
   /** The node's Ringhold version. Older nodes do not report it. */
   readonly release?: string
   readonly gossip?: { readonly stretch: number }

@@ -194,6 +194,11 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     else void detectHangUp(request.raw.socket).then(() => done())
   })
   httpClients.watch(app)
+  const onOversizedWrite = ({ socket }: IncomingMessage) => node.oversizedWrites.record(node.clients.of(socket, 'http'))
+  app.addHook('onSend', (request, reply, _payload, done) => {
+    if (reply.statusCode === 413) onOversizedWrite(request.raw)
+    done()
+  })
   upgradeTo(app.server, offers, self)
   new UnsentReplies().guard(app, (route) => largeReplyRoute.test(route))
   app.register(rootRoute, { self, consoleUrl: node.config.consoleUrl })
@@ -219,7 +224,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     authorizer.authorize(request, command)
     return executor.execute(withRetryLimit(command, request), origin, undefined, httpClients.countCommand(request))
   }
-  app.register(batchRoute, { self, execute: executeAuthorized, pool: pools.commands })
+  app.register(batchRoute, { self, execute: executeAuthorized, pool: pools.commands, onOversizedWrite })
   app.register(fieldsRoute, { execute: executeAuthorized, order: keys.order })
   app.register(topologyRoute, { feed: node.topologyFeed, ringChecksum: () => node.ring.checksum, whenRevoked })
   app.register(statsRoute, {
@@ -301,6 +306,7 @@ export function respListener(
     pools: node.pools,
     timer,
     logger,
+    oversizedWrites: node.oversizedWrites,
     unreadiness: () => unreadinessOf(node),
     // The data for INFO. Some clients send INFO on every connection, so the Ringhold version is cached instead of
     // calling the expensive `statsOf` each time.
@@ -407,6 +413,7 @@ function sessionHandler(node: ClientPortParts, logger: FastifyBaseLogger): Sessi
     isServing: () => node.readiness(clock.now()) === 'yes',
     ringChecksum: () => node.ring.checksum,
     trace: commandLog(logger),
+    onOversizedWrite: (sender) => node.oversizedWrites.record(sender ?? { interface: 'sdk' }),
     onFault: (error) => logger.error({ err: error }, 'a command failed'),
   }
 }

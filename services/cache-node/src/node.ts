@@ -45,6 +45,7 @@ import { ClientList, clientTickMs } from './observability/client-list.ts'
 import { EventLog } from './observability/event-log.ts'
 import { CommandSamples } from './observability/hot-keys.ts'
 import { Observer } from './observability/observer.ts'
+import { OversizedWrites } from './observability/oversized-writes.ts'
 import { SlowLog } from './observability/slow-log.ts'
 import { type GossipProtocol, gossipProtocol } from './peers/gossip-protocol.ts'
 import { type GossipCounters, Gossiper } from './peers/gossiper.ts'
@@ -113,6 +114,7 @@ export class CacheNode {
   readonly startedAt = this.clock.now()
   readonly clients = new ClientList(() => this.clock.now())
   readonly slowLog: SlowLog
+  readonly oversizedWrites: OversizedWrites
   readonly events: EventLog
   readonly #observer: Observer
   readonly samples = new CommandSamples(Math.random, performance.now())
@@ -189,6 +191,7 @@ export class CacheNode {
       }),
       log: new ScriptLog(logger, () => this.clock.now()),
     })
+    this.oversizedWrites = new OversizedWrites(logger)
     this.slowLog = new SlowLog({ thresholdMs: config.slowMs ?? slowMsDefault, wallMs: Date.now })
     this.#engine = new ReplicationEngine({
       slowLog: this.slowLog,

@@ -12,6 +12,7 @@ import type { ProcessMetrics } from './http/admin/metrics-route.ts'
 import { listedMax, type NodeStats } from './http/admin/stats-route.ts'
 import type { OwnCopy } from './http/keys/read.ts'
 import type { CommandSamples } from './observability/hot-keys.ts'
+import type { OversizedWrites } from './observability/oversized-writes.ts'
 import type { Counters } from './replication/commands/local-execution.ts'
 import { ttlMsLeft } from './replication/hit-sink.ts'
 import type { Readiness } from './replication/ownership/decide.ts'
@@ -46,6 +47,7 @@ export interface StatsSource extends StoreSource {
   readonly unsentBytes: number
   readonly cachesFile?: { readonly status: NonNullable<NodeStats['cachesFile']> } | undefined
   readonly resp: RespStats | undefined
+  readonly oversizedWrites: OversizedWrites
 }
 
 /** The parts of a node that decide whether it is ready for requests. */
@@ -118,6 +120,7 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
     },
     hotKeys: node.samples.hotKeys.top(performance.now()),
     gossip: node.gossip,
+    oversizedWrites: node.oversizedWrites.count,
     ...(node.resp && { refusedCommands: node.resp.refusedCommands }),
   }
 }

@@ -89,6 +89,7 @@ test('each kind of problem produces one finding with advice', async (t) => {
     [{ stats: { caches: { users: { settings: { ttlMs: 2 } } } } }, 'caches-differ', 'problem', /\(a, b\) vs\. \(c\)/],
     [{ stats: { gossip: { stretch: 3 } } }, 'too-slow', 'problem', /^c is short of CPU/],
     [{ stats: { refusedCommands: { 'script:limit': 2 } } }, 'script-limit', 'notice', /^2 calls of Lua scripts/],
+    [{ stats: { oversizedWrites: 3 } }, 'oversized-writes', 'notice', /^3 writes were refused as too large/],
   ]
   for (const [changes, code, level, text] of rows) {
     const [finding, ...others] = diagnose(fleetWhere(changes))

@@ -5,8 +5,13 @@ import { lineOf } from '#node/auth/token-list.js'
 import { commands } from '#node/resp/commands/table.js'
 import { probeNames, unsupportedNames } from '#node/resp/commands/unsupported.js'
 import { scriptBytesMax } from '#node/resp/lua/limits.js'
+import { operate } from '#node/resp/operate.js'
+import { CommandError } from '#node/resp/wire/errors.js'
+import { decodeResult, encodeProgram } from '#node/resp/wire/program.js'
+import { Request } from '#node/resp/wire/request.js'
 import { called } from '../../cli/ringhold.ts'
 import { addNode, agree } from '../../integration/in-process-fleet.ts'
+import { run } from './lua/run.ts'
 import { listenerOn, RedisClient } from './redis-client.ts'
 
 test('no supported command is listed as unsupported', async (t) => {
@@ -51,12 +56,61 @@ test("a refused script counts at the client's node, wherever it ran", async (t) 
   await client.all('MULTI', script("redis.call('GET', 'second')"), 'EXEC')
   await client.all(script("redis.call('ZADD', KEYS[1], 1, 'a')"), script("redis.call('KEYS', '*')"))
   await client.all(script('while true do end'), script(' '.repeat(scriptBytesMax)))
-  t.strictSame(node.resp?.refusedCommands, { 'script:keys': 1, zadd: 1, 'script:command': 1, 'script:limit': 2 })
+  await client.all(script('cmsgpack.pack(1)'))
+  t.strictSame(node.resp?.refusedCommands, {
+    'script:keys': 1,
+    zadd: 1,
+    'script:command': 1,
+    'script:limit': 2,
+    'lua:cmsgpack': 1,
+  })
   t.strictSame(coordinator.resp?.refusedCommands, {})
 
   const without = await addNode(t, [], 'n3', { respPort: 0, runsScripts: false })
   await new RedisClient(t, without.respPort).one(script(''))
   t.strictSame(without.resp?.refusedCommands, { 'script:off': 1 })
+})
+
+test("a script that fails for lack of a part of Redis' Lua is refused under that part's name", async (t) => {
+  const refusalOf = (source: string): unknown => {
+    const call = (): CommandError => new CommandError('ERR no such command', 'zadd')
+    try {
+      const reply = run(source, { call })
+      return reply instanceof CommandError ? reply.refusal : reply
+    } catch (error) {
+      return (error as CommandError).refusal
+    }
+  }
+  const rows = [
+    ['return cmsgpack.pack(1)', 'lua:cmsgpack'],
+    ['return _G.struct.size("d")', 'lua:struct'],
+    ['return os.clock()', 'lua:os'],
+    ['redis.set_repl(3)', 'lua:redis.set_repl'],
+    ['return redis.REDIS_VERSION_NUM > 0', 'lua:redis.REDIS_VERSION_NUM'],
+    ['local new = cjson.new return new()', 'lua:cjson.new'],
+    ['error("a script of its own")', undefined],
+    ['return misspelled', undefined],
+    ['return redis.misspelled()', undefined],
+    ['return redis[{}] or redis.set_repl or 7', 7],
+    ['if not redis.set_repl then return redis.error_reply("over the limit") end', undefined],
+    ['return redis.pcall("ZADD")', 'zadd'],
+    ['if redis.pcall("ZADD").err then error("reworded") end', 'zadd'],
+    ['redis.pcall("ZADD") return 7', 7],
+    ['error("ERR Script exceeded the patience of its author", 0)', undefined],
+  ] as const
+  for (const [source, refusal] of rows) t.equal(refusalOf(source), refusal, source)
+})
+
+test('a coordinator sends refusal codes only to a node that can decode them', async (t) => {
+  const settings = { replyBytesMax: 999, valueBytesMax: 1, defaultTtlMs: undefined, protocol: 2, cache: 'c' } as const
+  const append = { request: new Request(Buffer.from('APPENDkvv'), 0, [0, 6, 6, 7, 7, 9]), from: 2, to: 3 }
+  const ping = { request: new Request(Buffer.from('PINGk'), 0, [0, 4, 4, 5]), from: 2, to: 2 }
+  const program = encodeProgram(settings, [append, ping])
+  const refusalsOf = (bytes: Uint8Array): unknown[] =>
+    (decodeResult(operate(bytes, undefined, { now: 0, wallMs: 0 }).reply) as CommandError[]).map((each) => each.refusal)
+  t.strictSame(refusalsOf(program), ['oversized-write', undefined])
+  // Version 0.3.0 sends no flag in this byte for a program without scripts.
+  t.strictSame(refusalsOf(program.fill(0, 17, 18)), [undefined, undefined])
 })
 
 test('the first refusal of each name is logged without its arguments, if the client is authenticated', async (t) => {

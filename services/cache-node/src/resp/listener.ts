@@ -11,6 +11,7 @@ import type { ConnectionLimit } from '../net/connection-limit.ts'
 import { type AddressLimit, limitAddresses } from '../net/listener.ts'
 import { LoopCounter } from '../net/time-slice.ts'
 import type { TlsOptions } from '../net/tls-server.ts'
+import type { OversizedWrites } from '../observability/oversized-writes.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import type { ServerInfo } from './commands/command.ts'
 import { Connection, type Shared } from './connection.ts'
@@ -34,6 +35,7 @@ export interface RespListenerOptions {
   /** The input size that only one connection at a time may exceed (input-budget.ts). */
   readonly turnBytes: number
   readonly logger: Pick<FastifyBaseLogger, 'warn'>
+  readonly oversizedWrites: OversizedWrites
   readonly timer: Pick<SharedTimer, 'every'>
   readonly facts: () => NodeInfo
   readonly unreadiness: () => Unreadiness
@@ -93,7 +95,7 @@ export class RespListener {
       share,
       budget: new InputBudget(pools.commands.bytes / 2, share, options.turnBytes),
       counters: this.#counters,
-      refusals: new Refusals(options.logger),
+      refusals: new Refusals(options.logger, options.oversizedWrites),
       unreadiness: options.unreadiness,
       facts: () => ({
         ...options.facts(),

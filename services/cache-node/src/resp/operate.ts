@@ -48,7 +48,14 @@ export function operate(
     ;({ entry, isWritten, hits, misses } = state)
   }
   if (replyBytes > program.replyBytesMax) return unchanged(stored, encodeTooLarge(replyBytes))
-  return { isWritten, entry, reply: encodeResult(replies, replyBytes), hits, misses, isPeek: state.isPeek }
+  return {
+    isWritten,
+    entry,
+    reply: encodeResult(replies, replyBytes, program.readsRefusals),
+    hits,
+    misses,
+    isPeek: state.isPeek,
+  }
 }
 
 function unchanged(entry: OperationEntry | undefined, reply: Uint8Array): OperationResult {

@@ -73,9 +73,12 @@ export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, 
     session.sendHello()
     let bytes = 0
     request.on('data', (chunk: Buffer) => {
+      if (bytes > bodyBytesMax) return
       bytes += chunk.length
-      if (bytes > bodyBytesMax) session.refuse(new RingholdError('RINGHOLD_VALUE_TOO_LARGE'))
-      else session.receive(isFromWire(request) ? chunk : new Uint8Array(chunk))
+      if (bytes > bodyBytesMax) {
+        handler.onOversizedWrite?.(record)
+        session.refuse(new RingholdError('RINGHOLD_VALUE_TOO_LARGE'))
+      } else session.receive(isFromWire(request) ? chunk : new Uint8Array(chunk))
     })
     request.on('end', () => session.finish())
   })

@@ -42,6 +42,8 @@ export interface SessionHandler {
   readonly isServing: () => boolean
   /** Returns the checksum of the current ring. */
   readonly ringChecksum: () => string
+  /** Called when a write is refused as too large. */
+  readonly onOversizedWrite?: (sender: ClientRecord | undefined) => void
   /** Called with unexpected errors, which indicate a bug in the node. */
   readonly onFault: (error: unknown) => void
 }

@@ -23,6 +23,7 @@ import {
   writeOutcome,
 } from '@ringhold/sdk/protocol'
 import type { ClientRecord } from '../observability/client-list.ts'
+import { isOversizedWrite } from '../observability/oversized-writes.ts'
 import { type CommandCallback, type CommandResult, DeferredResult } from '../replication/commands/command-result.ts'
 import { tooLarge } from '../replication/commands/derive.ts'
 import type { Watch } from '../watches/watches.ts'
@@ -194,6 +195,7 @@ export class Responder {
       } else if (executed instanceof DeferredResult) this.#wait(id, executed, command.type)
       else this.#reply(id, executed.outcome)
     } catch (error) {
+      this.#countIfOversized(command.type, error)
       this.#refuse(id, error, isHedge ? undefined : command)
     }
   }
@@ -205,11 +207,16 @@ export class Responder {
   }
 
   readonly #completed = ({ id, type }: AwaitedReply, outcome: Outcome | undefined, error?: RingholdError): void => {
+    this.#countIfOversized(type, error)
     if (outcome === undefined) this.#refuse(id, error)
     else this.#reply(id, outcome)
     this.waiting--
     if (type !== 'lease') this.inFlight--
     this.#onReply()
+  }
+
+  #countIfOversized(type: CommandView['type'], error: unknown): void {
+    if (isOversizedWrite(type, error)) this.#handler.onOversizedWrite?.(this.#record)
   }
 
   #reply(id: number, outcome: Outcome): void {

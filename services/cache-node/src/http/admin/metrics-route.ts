@@ -177,6 +177,9 @@ function addNode(add: Add, node: NodeStats, members: ReadonlyMap<string, number>
   add('ringhold_replica_reads_total', 'counter', 'Hedged reads that this node answered as a replica.', [
     node.replicaReads,
   ])
+  add('ringhold_oversized_writes_total', 'counter', 'Writes of clients that were refused as too large.', [
+    node.oversizedWrites ?? 0,
+  ])
   add('ringhold_evictions_total', 'counter', 'Entries evicted to free memory.', [node.evictions])
   add('ringhold_expirations_total', 'counter', 'Entries removed because their TTL expired.', [node.expirations])
   add(

@@ -150,6 +150,9 @@ const NodeStats = Type.Object({
         'Redis commands and scripts that were refused as unsupported, by name. Absent if the Redis port is off.',
     }),
   ),
+  oversizedWrites: Type.Optional(
+    Type.Integer({ minimum: 0, description: 'Writes of clients that were refused as too large, on all interfaces.' }),
+  ),
   store: StoreStats,
   copies: CopiesStats,
   gossip: GossipStats,

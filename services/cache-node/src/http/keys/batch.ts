@@ -37,6 +37,8 @@ import { conditionOf, executeWithAnyCondition } from './preconditions.ts'
 import { type CommandFields, Counter, commandOf, countedOf, counterFields } from './write.ts'
 
 export interface BatchRouteOptions {
+  /** Called for each write of a batch that is refused as too large. */
+  readonly onOversizedWrite?: (request: IncomingMessage) => void
   /** The name of this node. */
   readonly self: string
   readonly execute: (
@@ -133,7 +135,8 @@ const schema = {
 /** The most commands of a batch that run concurrently. Each may fetch a value of the maximum size from another node. */
 const concurrencyMax = 32
 
-export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app, { self, execute, pool }, done) => {
+export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app, options, done) => {
+  const { self, execute, pool, onOversizedWrite } = options
   acceptOnlyJson(app, { pool, bytesMax: batchBytesMax, onParsed: keepValueTexts })
 
   app.post('/v1/caches/:cache/batch', { schema }, async (request, reply) => {
@@ -159,6 +162,8 @@ export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app,
     while (outcomes.length < commands.length) {
       outcomes.push(...(await batch.run(distinctFrom(commands, outcomes.length))))
     }
+    for (const [at, { type }] of commands.entries())
+      if (type === 'set' && outcomes[at]?.status === 413) onOversizedWrite?.(request.raw)
     reply.header('cache-control', 'no-store').type('application/json; charset=utf-8')
     reply.serializer(() => `{"outcomes":[${outcomes.map(outcomeTextOf).join(',')}]}`)
     return { outcomes }

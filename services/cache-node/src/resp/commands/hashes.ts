@@ -107,7 +107,7 @@ export const hashCommands: readonly Command[] = [
 ]
 
 function checkNames({ request: { count } }: Arguments): void {
-  if (count - 2 > hashFieldsMax) throw tooManyFields(`the command has ${count - 2}`)
+  if (count - 2 > hashFieldsMax) throw tooManyFields(`the command has ${count - 2}`, false)
 }
 
 function checkPairs({ command, request: { count } }: Arguments): void {

@@ -141,6 +141,7 @@ function checkSizes(request: Request, keysEnd: number): void {
   if (count > scriptArgumentsMax || bytes > operationBytesMax)
     throw new CommandError(
       `ERR the script has ${count} keys and arguments of ${bytes} bytes, but the limits are ${scriptArgumentsMax} and ${operationBytesMax} bytes`,
+      'script:limit',
     )
   for (let index = firstKeyAt; index < keysEnd; index++) {
     if (request.lengthOf(index) <= longKeyBytesMax) continue

@@ -12,7 +12,7 @@ import {
   hashItemHeadBytes as headBytes,
 } from '@ringhold/sdk/protocol'
 import { copy } from '../wire/copy.ts'
-import { CommandError, wrongType } from '../wire/errors.ts'
+import { CommandError, oversizedWrite, wrongType } from '../wire/errors.ts'
 import { type IntegerArray, integerArray } from '../wire/integer-array.ts'
 import type { Request } from '../wire/request.ts'
 import { Slices } from '../wire/slices.ts'
@@ -196,9 +196,10 @@ function writeItem(writer: FrameWriter, request: Request, index: number, given: 
 }
 
 /** Returns the error for exceeding `hashFieldsMax`. `subject` is the start of the message, up to the word "fields". */
-export function tooManyFields(subject: string): CommandError {
+export function tooManyFields(subject: string, isWrite = true): CommandError {
   return new CommandError(
     `ERR RINGHOLD_VALUE_TOO_LARGE: ${subject} fields, but the limit is ${hashFieldsMax}; split it into several`,
+    isWrite ? oversizedWrite : undefined,
   )
 }
 

@@ -14,9 +14,12 @@ import { serverCommands } from './server.ts'
 import { stringCommands } from './strings.ts'
 import { withSubcommands } from './subcommands.ts'
 import { transactionCommands } from './transactions.ts'
+import { refusalOfCommand } from './unsupported.ts'
 
 /** The most characters of arguments that the "unknown command" error quotes. */
 const quotedChars = 128
+/** StackExchange.Redis subscribes to this channel whenever it connects, and works without it. */
+const probeChannel = '__Booksleeve_MasterChanged'
 
 const commandCommand: Command = withSubcommands(
   { name: 'command', summary: 'Describes the supported commands.', run: () => commands.map(infoOf) },
@@ -65,9 +68,13 @@ export function commandOf(request: Request): Command {
   const command = byHash.get(hashOf(request.bytes, from, Math.min(request.to(0), from + longestName)))
   if (command === undefined || !request.is(0, command.name)) throw unknownCommand(request)
   if (command.subcommands === undefined || request.count === 1) return command
-  const subcommand = byName.get(`${command.name}|${request.text(1).toLowerCase()}`)
+  const name = `${command.name}|${request.text(1).toLowerCase()}`
+  const subcommand = byName.get(name)
   if (subcommand !== undefined) return subcommand
-  throw new CommandError(`ERR unknown subcommand '${request.text(1)}'. Try ${command.name.toUpperCase()} HELP.`)
+  throw new CommandError(
+    `ERR unknown subcommand '${request.text(1)}'. Try ${command.name.toUpperCase()} HELP.`,
+    refusalOfCommand(name),
+  )
 }
 
 /** Throws Redis' error if a request has the wrong number of arguments for its command. */
@@ -89,7 +96,8 @@ function unknownCommand(request: Request): Error {
   let quoted = ''
   for (let index = 1; index < request.count && quoted.length < quotedChars; index++)
     quoted += `'${request.text(index, quotedChars - quoted.length)}' `
-  return new CommandError(`ERR unknown command '${request.text(0)}', with args beginning with: ${quoted}`)
+  const refusal = request.count > 1 && request.text(1) === probeChannel ? undefined : refusalOfCommand(request.text(0))
+  return new CommandError(`ERR unknown command '${request.text(0)}', with args beginning with: ${quoted}`, refusal)
 }
 
 /** Looks up the commands listed after `COMMAND INFO` or `COMMAND DOCS`. Returns all commands if none is listed. */

@@ -1,6 +1,6 @@
 /** `MULTI` and `EXEC`: a batch of commands that run in order, and atomically for each key (see exec.ts). */
 import { Sequence } from '../execution/steps.ts'
-import { CommandError } from '../wire/errors.ts'
+import { CommandError, oversizedWrite } from '../wire/errors.ts'
 import { ok, type Reply, status } from '../wire/reply.ts'
 import type { Call, ClientState, Command, Transaction } from './command.ts'
 import { selectedCacheOf } from './databases.ts'
@@ -54,6 +54,7 @@ export function enqueue(transaction: Transaction, call: Call): Reply {
   if (transaction.memoryBytes > transactionBytesMax)
     throw new CommandError(
       `ERR the queued commands exceed the limit of ${transactionBytesMax} bytes; use smaller batches`,
+      oversizedWrite,
     )
   return queued
 }

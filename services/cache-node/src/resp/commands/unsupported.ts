@@ -1,5 +1,12 @@
 /** The names of Redis commands that a node does not have. A subcommand's name has the form `config|set`. */
 
+/** Returns the refusal code of an unknown command, or undefined if its clients expect the error. */
+export function refusalOfCommand(name: string): string | undefined {
+  const lowercase = name.toLowerCase()
+  if (probeNames.has(lowercase)) return undefined
+  return unsupportedNames.has(lowercase) ? lowercase : 'other'
+}
+
 /**
  * The commands that clients try while they connect, to discover the topology or an optional feature, and that
  * redis_exporter tries on every scrape. They expect that a server may refuse them.

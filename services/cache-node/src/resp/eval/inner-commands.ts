@@ -3,6 +3,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Command } from '../commands/command.ts'
 import type { KeyState } from '../commands/key-state.ts'
 import { commandOf } from '../commands/table.ts'
+import { unsupportedNames } from '../commands/unsupported.ts'
 import { Total } from '../execution/steps.ts'
 import { ScriptAbort } from '../lua/limits.ts'
 import { CommandError, commandErrorOf, wrongArity } from '../wire/errors.ts'
@@ -25,13 +26,15 @@ export function innerCommandOf(request: Request): Command {
   try {
     command = commandOf(request)
   } catch {
-    throw new CommandError(`ERR Unknown Redis command called from script: '${request.text(0)}'`)
+    const name = request.text(0)
+    const refusal = unsupportedNames.has(name.toLowerCase()) ? name.toLowerCase() : 'script:command'
+    throw new CommandError(`ERR Unknown Redis command called from script: '${name}'`, refusal)
   }
   const { name, arity, apply } = command
   if (arity > 0 ? request.count !== arity : request.count < -arity)
     throw new CommandError('ERR Wrong number of args calling Redis command from script')
   if (apply === undefined && keyless[name] === undefined)
-    throw new CommandError(`ERR This Redis command is not allowed from script: '${name}'`)
+    throw new CommandError(`ERR This Redis command is not allowed from script: '${name}'`, 'script:command')
   return command
 }
 
@@ -101,6 +104,7 @@ function otherKeyError(accessed: string, outer: Request, keyAt: number): ScriptA
   return new ScriptAbort(
     'ERR a script may access only one key, which must be passed in KEYS, because keys are stored on different nodes. ' +
       `This call ${own} and tried to access '${accessed}', so it has changed nothing.`,
+    'script:keys',
   )
 }
 

@@ -42,7 +42,10 @@ export class ScriptHost implements Scripts {
   checkEnabled(): void {
     const { isEnabled, self } = this.#options
     if (!isEnabled)
-      throw new CommandError(`ERR scripts are turned off on ${self}; set RINGHOLD_SCRIPTS=1 to allow them`)
+      throw new CommandError(
+        `ERR scripts are turned off on ${self}; set RINGHOLD_SCRIPTS=1 to allow them`,
+        'script:off',
+      )
   }
 
   /** Returns whether this event-loop iteration has CPU budget left for the slow scripts of a batch of commands. */

@@ -23,7 +23,7 @@ export const compiledScriptsBytesMax = 4 * 1024 * 1024
 export class ScriptAbort extends CommandError {}
 
 function exceeded(limit: string, advice: string): ScriptAbort {
-  return new ScriptAbort(`ERR Script exceeded the ${limit}, and changed nothing. ${advice}`)
+  return new ScriptAbort(`ERR Script exceeded the ${limit}, and changed nothing. ${advice}`, 'script:limit')
 }
 
 export function tooMuchWork(): ScriptAbort {

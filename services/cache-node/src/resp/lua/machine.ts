@@ -50,7 +50,10 @@ export class Machine {
 
   constructor() {
     if (typeof WebAssembly === 'undefined') {
-      throw new CommandError('ERR Scripts need WebAssembly, which this node lacks. Start Node.js without --jitless.')
+      throw new CommandError(
+        'ERR Scripts need WebAssembly, which this node lacks. Start Node.js without --jitless.',
+        'script:off',
+      )
     }
     const api = this.#instantiate()
     this.api = api
@@ -159,7 +162,10 @@ export class Machine {
       return new WebAssembly.Instance(module, { env: imports, wasi_snapshot_preview1: imports }).exports as CApi
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException
-      throw new CommandError(`ERR This node cannot load its Lua runtime, dist/lua.wasm: ${code ?? message}`)
+      throw new CommandError(
+        `ERR This node cannot load its Lua runtime, dist/lua.wasm: ${code ?? message}`,
+        'script:off',
+      )
     }
   }
 

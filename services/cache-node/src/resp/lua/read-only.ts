@@ -12,13 +12,21 @@ const refusal = 'Attempt to modify a readonly table'
 /** Maps the address of each read-only proxy table to the Lua registry slot that holds the real table. */
 type Targets = Map<Pointer, number>
 
-/** Replaces Lua's globals table with a read-only proxy, and pushes the real, writable table on the stack. */
-export function protectGlobals(stack: Stack): void {
+/**
+ * Replaces Lua's globals table with a read-only proxy, and pushes the real, writable table on the stack. `onMissing` is
+ * called before the error for reading an undefined global is raised.
+ */
+export function protectGlobals(stack: Stack, onMissing: (name: string) => void): void {
   const { api, thread } = stack
   const targets: Targets = new Map()
   guardRawAccess(stack, targets)
   stack.pushCopy(globalsIndex)
   const globals = stack.top
+  const missingGlobal: HostFunction = (caller) => {
+    const name = caller.text(2)
+    onMissing(name)
+    return caller.fail(`Script attempted to access nonexistent global variable '${name}'`)
+  }
   const handlers = stack.pushTable()
   define(stack, handlers, { __index: missingGlobal, __newindex: (caller) => caller.fail(refusal) })
   stack.pushCopy(handlers)
@@ -58,10 +66,6 @@ export function protectGlobals(stack: Stack): void {
   wrap()
   stack.setField(stringMetatable, '__metatable')
   stack.top = globals
-}
-
-function missingGlobal(stack: Stack): never {
-  return stack.fail(`Script attempted to access nonexistent global variable '${stack.text(2)}'`)
 }
 
 /** Wraps `rawset`, `next` and others that bypass metamethods, so that read-only tables allow reads but not writes. */

@@ -16,6 +16,8 @@ import type { Stack } from './stack.ts'
 export class RedisLibrary {
   /** The protocol in which the script sees the replies of its commands. */
   protocol: Protocol = 2
+  /** The refusal code of the script's latest command that was refused. */
+  refusal: string | undefined
   #invocation: Invocation | undefined
 
   constructor(main: Stack) {
@@ -41,6 +43,7 @@ export class RedisLibrary {
   reset(invocation?: Invocation): void {
     this.#invocation = invocation
     this.protocol = 2
+    this.refusal = undefined
   }
 
   /** Executes the command on the stack, pushes its reply, and returns whether it succeeded. */
@@ -57,6 +60,7 @@ export class RedisLibrary {
       reply = error
     }
     if (reply instanceof ScriptAbort) throw reply
+    if (reply instanceof CommandError) this.refusal = reply.refusal ?? this.refusal
     // Move the command's CPU cost from `work` to the interpreter's budget, so that the limit applies at once. The
     // interpreter's total is added to `work` when the script ends.
     const charged = work.used - before

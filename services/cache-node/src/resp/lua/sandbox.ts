@@ -2,6 +2,7 @@
 import { CommandError } from '../wire/errors.ts'
 import type { Reply } from '../wire/reply.ts'
 import { latin1Of } from '../wire/request.ts'
+import { refusalOfGlobal, watchAbsentMembers } from './absent.ts'
 import { openStandardLibraries, pushCompiled } from './base-library.ts'
 import { openBitLibrary } from './bit-library.ts'
 import { fullCollection } from './c-api.ts'
@@ -39,6 +40,8 @@ export class Sandbox {
   /** A memory snapshot of the interpreter with its libraries loaded, but without a script. */
   readonly #blank: Image
   #sha = ''
+  /** The refusal code of the latest absent part of Redis' Lua that the running script has looked for. */
+  #absent: string | undefined
 
   constructor() {
     const stack = this.#stack
@@ -48,7 +51,12 @@ export class Sandbox {
     this.#json = new JsonLibrary(stack)
     this.#redis = new RedisLibrary(stack)
     pushErrorHandler(stack, () => this.#sha)
-    protectGlobals(stack)
+    watchAbsentMembers(stack, (refusal) => {
+      this.#absent = refusal
+    })
+    protectGlobals(stack, (name) => {
+      this.#absent = refusalOfGlobal(name)
+    })
     this.#blank = this.#save()
   }
 
@@ -59,6 +67,7 @@ export class Sandbox {
   run(script: Script, invocation: Invocation): Reply {
     const image = this.compile(script, invocation.work)
     this.#sha = script.sha
+    this.#absent = undefined
     this.#random.reset()
     this.#json.reset()
     this.#redis.reset(invocation)
@@ -86,10 +95,16 @@ export class Sandbox {
     pushArray(stack, args, 2)
     stack.setField(writableGlobalsIndex, 'ARGV')
     const status = stack.api.lua_pcall(stack.thread, 0, 1, handlerIndex)
-    if (status === 0) return new ReplyReader(stack, protocol, this.#redis.protocol).pop()
+    const { refusal } = this.#redis
+    if (status === 0) {
+      const reply = new ReplyReader(stack, protocol, this.#redis.protocol).pop()
+      // A returned error is not blamed on an absent part, because the script has evidently coped without it.
+      return reply instanceof CommandError && refusal !== undefined ? new CommandError(reply.message, refusal) : reply
+    }
     this.machine.spend(costs.error)
-    const message = stack.text(-1)
-    throw new CommandError(status === runtimeError ? message : `ERR Error running script ${this.#sha}, ${message}`)
+    const text = stack.text(-1)
+    const message = status === runtimeError ? text : `ERR Error running script ${this.#sha}, ${text}`
+    throw new CommandError(message, refusal ?? this.#absent)
   }
 
   /** Takes a memory snapshot. It collects garbage first, so that a short script never triggers a collection. */

@@ -22,6 +22,7 @@ export function scriptOf(source: Uint8Array): Script {
     throw new CommandError(
       `ERR Script of ${source.length} bytes exceeds the size limit (scriptBytesMax, ${scriptBytesMax} bytes). ` +
         'Pass data as arguments.',
+      'script:limit',
     )
   }
   const hasShebang = source[0] === 0x23 && source[1] === 0x21

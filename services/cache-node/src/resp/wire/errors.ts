@@ -8,12 +8,26 @@
 import { errorTable, type RingholdError } from '@ringhold/sdk/protocol'
 
 /** Thrown to answer a command with an error. The message is the reply's text, with one character per byte. */
-export class CommandError extends Error {}
+export class CommandError extends Error {
+  /**
+   * The code under which the error is counted if Redis would have run the command (see refusals.ts), such as `sadd` or
+   * `script:limit`. The codes are a fixed set, whatever clients send.
+   */
+  readonly refusal: string | undefined
+
+  constructor(message: string, refusal?: string) {
+    super(message)
+    this.refusal = refusal
+  }
+}
+
+/** The refusal code of a write that is too large. */
+export const oversizedWrite = 'oversized-write'
 
 /** Thrown for input after which the connection cannot continue. The client gets the message, and is disconnected. */
 export class ProtocolError extends CommandError {
-  constructor(detail: string) {
-    super(`ERR Protocol error: ${detail}`)
+  constructor(detail: string, refusal?: string) {
+    super(`ERR Protocol error: ${detail}`, refusal)
   }
 }
 
@@ -41,6 +55,7 @@ export function commandErrorOf(error: RingholdError): CommandError {
   const message = retryable ? `${error.facts.detail ?? errorTable[code].title}.` : error.message
   const text = `${code}: ${Buffer.from(message).toString('latin1')}`
   if (code === 'RINGHOLD_FORBIDDEN') return new CommandError(`NOPERM ${text}`)
+  if (code === 'RINGHOLD_VALUE_TOO_LARGE' && executed === 'no') return new CommandError(`ERR ${text}`, oversizedWrite)
   if (executed === 'unknown') return new CommandError(`ERR ${text} The command may have taken effect.`)
   return new CommandError(`ERR ${text}${retryable ? ' Try again later.' : ''}`)
 }

@@ -12,7 +12,7 @@
  */
 import { highestLimits } from '@ringhold/sdk/protocol'
 import { allocateManual, free, leaveToCollector } from '../../runtime/tuning/free.ts'
-import { ProtocolError } from './errors.ts'
+import { oversizedWrite, ProtocolError } from './errors.ts'
 import { parseInline } from './inline.ts'
 import { largeRequestBytes, memoryOf, Request } from './request.ts'
 
@@ -277,10 +277,16 @@ export class RequestParser {
     const { valueBytesMax } = highestLimits
     if (length < 0) throw new ProtocolError('invalid bulk length')
     if (length > valueBytesMax)
-      throw new ProtocolError(`invalid bulk length: ${length} bytes exceed the limit of ${valueBytesMax}`)
+      throw new ProtocolError(
+        `invalid bulk length: ${length} bytes exceed the limit of ${valueBytesMax}`,
+        oversizedWrite,
+      )
     if (length > unauthenticatedBytesMax && !isAuthenticated) throw new ProtocolError('unauthenticated bulk length')
     if (requestBytes > requestBytesMax)
-      throw new ProtocolError(`the request exceeds the limit of ${requestBytesMax} bytes; split it into smaller ones`)
+      throw new ProtocolError(
+        `the request exceeds the limit of ${requestBytesMax} bytes; split it into smaller ones`,
+        oversizedWrite,
+      )
   }
 
   #inline(): Request | undefined {

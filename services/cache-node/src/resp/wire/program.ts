@@ -7,6 +7,9 @@
  *      command    count u32 · (bytes u32 · argument) …          the key is left empty; for a script, see script-call.ts
  *      result     (tag u8 · payload) …                          one per command that was executed
  *
+ * The payload of a text or of bytes starts with its length (u32). An error with a refusal code is preceded by that
+ * code, with the tag `refusal`, but only if the program has `refusalsFlag`.
+ *
  * A result can instead be the one tag `tooLarge`, with the number of bytes that the replies need, or the tag
  * of another reason why nothing was executed.
  */
@@ -46,6 +49,8 @@ export interface KeyArguments {
 export const scriptFlags = { hasScripts: 1, hasSources: 2, hasTurn: 4 } as const
 /** The flag of a batch whose commands belong to one `MULTI`. Nodes of version 0.3.0 ignore it. */
 export const transactionFlag = 8
+/** The flag of a node that decodes refusal codes. Nodes of version 0.3.0 neither set nor read it. */
+const refusalsFlag = 128
 
 const settingsBytes = 19
 const tags = {
@@ -60,6 +65,7 @@ const tags = {
   encoded: 8,
   unknownScript: 9,
   postponed: 10,
+  refusal: 11,
 } as const
 /** Batches of commands up to this size are encoded in one shared buffer, instead of allocating one each. */
 const smallProgramBytes = 2_048
@@ -93,7 +99,7 @@ export function encodeProgram(settings: ProgramSettings, commands: readonly KeyA
   writer.u32(settings.valueBytesMax)
   writer.u53(settings.defaultTtlMs ?? 0)
   writer.u8(settings.protocol)
-  writer.u8(flags)
+  writer.u8(flags | refusalsFlag)
   writer.u8(cache.length)
   writer.latin1(cache)
   for (const { request, from, to, script } of commands) {
@@ -145,6 +151,8 @@ export class Program implements ProgramSettings {
   readonly protocol: Protocol
   readonly scriptFlags: number
   readonly isTransaction: boolean
+  /** Whether the client's node can decode refusal codes in the result. */
+  readonly readsRefusals: boolean
   readonly #bytes: Uint8Array
   #at: number
 
@@ -154,8 +162,9 @@ export class Program implements ProgramSettings {
     this.defaultTtlMs = u32At(bytes, 8) + u32At(bytes, 12) * 2 ** 32 || undefined
     this.protocol = bytes[16] === 3 ? 3 : 2
     const flags = bytes[settingsBytes - 2] as number
-    this.scriptFlags = flags & ~transactionFlag
+    this.scriptFlags = flags & ~(transactionFlag | refusalsFlag)
     this.isTransaction = (flags & transactionFlag) !== 0
+    this.readsRefusals = (flags & refusalsFlag) !== 0
     this.#bytes = bytes
     this.#at = settingsBytes + (bytes[settingsBytes - 1] as number)
   }
@@ -176,20 +185,26 @@ export class Program implements ProgramSettings {
   }
 }
 
-/** Returns the size of a reply as `encodeResult` encodes it, in bytes. */
+/** Returns the most bytes that `encodeResult` needs for a reply. */
 export function resultBytes(reply: FlatReply): number {
   if (reply === null || reply === ok) return 1
   if (typeof reply === 'number' || typeof reply === 'bigint') return reply >= 0 && reply < 256 ? 2 : 9
-  return 5 + payloadOf(reply).length
+  const refusal = reply instanceof CommandError ? reply.refusal : undefined
+  return 5 + payloadOf(reply).length + (refusal === undefined ? 0 : 5 + refusal.length)
 }
 
-/** Encodes the replies of an operation, which take `bytes` bytes together. */
-export function encodeResult(replies: readonly FlatReply[], bytes: number): Uint8Array {
+/** Encodes the replies of an operation, which take at most `bytes` bytes together. */
+export function encodeResult(replies: readonly FlatReply[], bytes: number, hasRefusals: boolean): Uint8Array {
   const writer = new FrameWriter(bytes)
   for (const reply of replies) {
     if (reply === null || reply === ok) writer.u8(reply === null ? tags.null : tags.ok)
     else if (typeof reply === 'number' || typeof reply === 'bigint') writeInteger(writer, reply)
     else {
+      if (hasRefusals && reply instanceof CommandError && reply.refusal !== undefined) {
+        writer.u8(tags.refusal)
+        writer.u32(reply.refusal.length)
+        writer.latin1(reply.refusal)
+      }
       const payload = payloadOf(reply)
       if (typeof payload === 'string') writer.u8(reply instanceof Raw ? tags.raw : tags.error)
       else writer.u8(reply instanceof Encoded ? tags.encoded : tags.bytes)
@@ -198,7 +213,7 @@ export function encodeResult(replies: readonly FlatReply[], bytes: number): Uint
       else writer.raw(payload)
     }
   }
-  return writer.buffer
+  return writer.length === bytes ? writer.buffer : writer.bytes
 }
 
 /** Encodes the result "nothing was executed, because the replies are too large", with the size that they need. */
@@ -216,6 +231,7 @@ export function unexecutedIn(bytes: Uint8Array): Unexecuted | undefined {
 export function decodeResult(bytes: Uint8Array): Reply[] | number {
   if (bytes[0] === tags.tooLarge) return u32At(bytes, 1)
   const replies: Reply[] = []
+  let refusal: string | undefined
   for (let at = 0; at < bytes.length; ) {
     const tag = bytes[at++]
     if (tag === tags.null || tag === tags.ok) replies.push(tag === tags.null ? null : ok)
@@ -229,7 +245,9 @@ export function decodeResult(bytes: Uint8Array): Reply[] | number {
       at += 4 + payload.length
       if (tag === tags.bytes) replies.push(payload)
       else if (tag === tags.encoded) replies.push(new Encoded(payload))
-      else replies.push(tag === tags.raw ? new Raw(latin1Of(payload)) : new CommandError(latin1Of(payload)))
+      else if (tag === tags.raw) replies.push(new Raw(latin1Of(payload)))
+      else if (tag !== tags.refusal) replies.push(new CommandError(latin1Of(payload), refusal))
+      refusal = tag === tags.refusal ? latin1Of(payload) : undefined
     }
   }
   return replies
