@@ -16,7 +16,6 @@ import {
   framesContentType,
   frameTypes,
   type Hello,
-  type HttpReply,
   RingholdError,
   readHello,
   readTopology,
@@ -26,7 +25,7 @@ import { offAbort, onAbort } from '../time/aborts.ts'
 import { now, setImmediate, soon, Waiters } from '../time/timers.ts'
 import type { Attempt, AttemptFailure, TransportOptions } from './attempt.ts'
 import { connectionFailure } from './attempt.ts'
-import { Credentials, replyErrorOf } from './credentials.ts'
+import { Credentials, type NodeReply, replyErrorOf } from './credentials.ts'
 import { type Exchanged, type ExchangeRequest, HttpExchange, HttpPool } from './http.ts'
 import { PostTransport } from './post-transport.ts'
 import { StreamTransport } from './stream-transport.ts'
@@ -357,7 +356,7 @@ class NodeConnection implements Connection {
   }
 }
 
-function helloOf(reply: HttpReply): Hello {
+function helloOf(reply: NodeReply): Hello {
   if (reply.status !== 200) throw replyErrorOf(reply)
   const reader = new FrameReader({ frameBytesMax: replyBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
   reader.feed(reply.body)
@@ -375,7 +374,7 @@ function topologyAnswerOf(exchanged: Exchanged): TopologyAnswer {
   }
 }
 
-function topologyReplyOf(reply: HttpReply): TopologyReply {
+function topologyReplyOf(reply: NodeReply): TopologyReply {
   if (reply.status === 304) return undefined
   if (reply.status !== 200) throw replyErrorOf(reply)
   const { etag } = reply.headers

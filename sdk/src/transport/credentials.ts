@@ -82,11 +82,16 @@ export class Credentials {
   }
 }
 
+/** A node's reply. If it has the status 401, `isAnonymous` says whether the request lacked an access token. */
+export interface NodeReply extends HttpReply {
+  readonly isAnonymous?: boolean
+}
+
 /** Returns the error of a node's reply. A node explains a failed authentication in HTTP's terms, so this rewords it. */
-export function replyErrorOf(reply: HttpReply): RingholdError {
+export function replyErrorOf(reply: NodeReply): RingholdError {
   const error = errorOf(reply)
   if (error.code !== 'RINGHOLD_UNAUTHORIZED') return error
-  const detail = error.facts.detail?.includes('has no access token')
+  const detail = reply.isAnonymous
     ? 'the client has no access token, but the node requires one'
     : "the node does not accept the client's access token"
   const advice = 'Set the `token` option to an access token that `ringhold token` has created for this fleet.'

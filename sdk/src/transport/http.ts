@@ -6,7 +6,7 @@ import type { Dispatcher, Pool } from 'undici'
 import { type HttpReply, RingholdError } from '../protocol/index.ts'
 import { clearTimeout, setTimeout } from '../time/timers.ts'
 import { type AttemptFailure, connectionFailure } from './attempt.ts'
-import { type Credentials, renewalsMax, type TokenHeaders } from './credentials.ts'
+import { type Credentials, renewalsMax, type NodeReply, type TokenHeaders } from './credentials.ts'
 
 /** Loads undici on first use, because importing it takes longer than importing the rest of the SDK. */
 export function loadHttp(): Promise<typeof import('undici')> {
@@ -87,7 +87,7 @@ export interface HttpTarget {
 }
 
 /** The result of an HTTP request: a complete response, or a failure. */
-export type Exchanged = { readonly type: 'answered'; readonly reply: HttpReply } | AttemptFailure
+export type Exchanged = { readonly type: 'answered'; readonly reply: NodeReply } | AttemptFailure
 
 /**
  * Sends one HTTP request through a pool, and streams its response or buffers it up to a size limit. If the node rejects
@@ -158,7 +158,9 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
   onResponseEnd(): void {
     const [first = noBytes] = this.#chunks
     const body = this.#chunks.length > 1 ? Buffer.concat(this.#chunks, this.#bytes) : first
-    const answered = { type: 'answered', reply: { status: this.#status, headers: this.#headers, body } } as const
+    const reply = { status: this.#status, headers: this.#headers, body }
+    const isAnonymous = this.#token.authorization === undefined
+    const answered = { type: 'answered', reply: this.#status === 401 ? { ...reply, isAnonymous } : reply } as const
     if (this.#status !== 401 || this.#hasEnded || this.#renewals++ === renewalsMax) {
       this.#end(answered)
       return
