@@ -218,8 +218,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   }
 
   shed(): void {
-    const { name, url } = this.endpoint as Endpoint
-    shedCall(this, name ?? url)
+    const { name, url, connection } = this.endpoint as Endpoint
+    shedCall(this, name ?? url, connection.isLagging === true)
   }
 
   succeed(outcome: Outcome): void {

@@ -34,6 +34,7 @@ import {
 import { now, soon } from '../time/timers.ts'
 import { retryChannel } from '../tracing/channels.ts'
 import type { AttemptFailure } from '../transport/attempt.ts'
+import { readLagAdvice } from '../transport/read-lag.ts'
 import type { Call, Counters } from './call.ts'
 import { type KeyOrder, keyIdOf, resolveOvertaken } from './key-order.ts'
 import { KeyQueue, type KnownRoute } from './key-queue.ts'
@@ -246,7 +247,7 @@ export class Recovery {
     const detail = `no response from ${node} within ${settings.timeoutMs} ms${before}`
     return new RingholdError('RINGHOLD_TIMEOUT', {
       detail,
-      advice: tlsAdviceOf(cause),
+      advice: tlsAdviceOf(cause) ?? (endpoint?.connection.isLagging ? readLagAdvice : undefined),
       node,
       executed: isSent ? 'unknown' : 'no',
       cause,

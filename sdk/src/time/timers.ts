@@ -14,6 +14,15 @@ export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeou
 /** Returns `performance.now()`, even if a test has replaced that function. */
 export const now: () => number = performance.now.bind(performance)
 
+/** Returns the total time for which the event loop has been busy. It stays 0 in runtimes that do not measure it. */
+export function activeMs(): number {
+  try {
+    return performance.eventLoopUtilization().active
+  } catch {
+    return 0
+  }
+}
+
 const resolved = Promise.resolve()
 
 /** Runs a task in a separate microtask. */

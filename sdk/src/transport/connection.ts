@@ -70,6 +70,8 @@ export interface Connection {
   distrust(sinceMs: number): void
   /** Reports a call's timeout, and returns whether the reason is that the node responds but has fallen behind. */
   noteTimeout(timeoutMs: number): boolean
+  /** Whether this process is too busy to read the node's replies in time. */
+  readonly isLagging?: boolean
   topology(etag: string | undefined, signal: AbortSignal): Promise<TopologyAnswer>
   /** Sends a plain HTTP request and buffers the response. */
   exchange(request: ExchangeRequest, signal: AbortSignal): Promise<Exchanged | Aborted>
@@ -211,6 +213,10 @@ class NodeConnection implements Connection {
 
   noteTimeout(timeoutMs: number): boolean {
     return this.#streams.noteTimeout(timeoutMs)
+  }
+
+  get isLagging(): boolean {
+    return this.#streams.isLagging
   }
 
   async topology(etag: string | undefined, signal: AbortSignal): Promise<TopologyAnswer> {

@@ -6,7 +6,7 @@ import type { Dispatcher, Pool } from 'undici'
 import { type HttpReply, RingholdError } from '../protocol/index.ts'
 import { clearTimeout, setTimeout } from '../time/timers.ts'
 import { type AttemptFailure, connectionFailure } from './attempt.ts'
-import { type Credentials, renewalsMax, type NodeReply, type TokenHeaders } from './credentials.ts'
+import { type Credentials, type NodeReply, renewalsMax, type TokenHeaders } from './credentials.ts'
 
 /** Loads undici on first use, because importing it takes longer than importing the rest of the SDK. */
 export function loadHttp(): Promise<typeof import('undici')> {

@@ -79,6 +79,10 @@ export class StreamTransport implements Transport {
     return this.#streams.filter((stream) => stream.noteTimeout(timeoutMs)).length > 0
   }
 
+  get isLagging(): boolean {
+    return this.#streams.some((stream) => stream.isLagging)
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true
     this.#abort.abort()

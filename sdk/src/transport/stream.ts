@@ -25,7 +25,7 @@ import {
   writeSignal,
   writeSilent,
 } from '../protocol/index.ts'
-import { clearInterval, now, setImmediate, setInterval } from '../time/timers.ts'
+import { activeMs, clearInterval, now, setImmediate, setInterval } from '../time/timers.ts'
 import { flushMin, flushSizeOf } from '../tuning/flush-size.ts'
 import {
   type Attempt,
@@ -39,6 +39,7 @@ import {
 } from './attempt.ts'
 import { InvalidationStream } from './invalidation-stream.ts'
 import { PendingRequests, pendingMax } from './pending-requests.ts'
+import { ReadLag } from './read-lag.ts'
 import { SendWindow, sheddingWindowMin } from './send-window.ts'
 import type { Opened } from './upgrade.ts'
 
@@ -75,6 +76,7 @@ export class Stream {
   readonly #writer = new FrameWriter()
   readonly #pending: PendingRequests
   readonly #window: SendWindow
+  readonly #readLag = new ReadLag(now(), activeMs())
   readonly #checks: NodeJS.Timeout
   readonly #flushNow = () => {
     this.#isScheduled = false
@@ -158,6 +160,11 @@ export class Stream {
   /** Number of attempts that are queued or waiting for a response. */
   get load(): number {
     return this.#pending.size + this.#queue.length
+  }
+
+  /** Whether this process is too busy to read the node's replies in time. */
+  get isLagging(): boolean {
+    return this.#readLag.isLagging
   }
 
   /** Returns whether a response is outstanding and nothing has been received since `sinceMs`. */
@@ -360,6 +367,7 @@ export class Stream {
     this.#isPinged = false
     this.#receivedMs = now()
     this.#bytesSinceInput = 0
+    this.#readLag.bytes += chunk.length
     this.#options.onResponse?.()
     try {
       const { errors } = this.#pending
@@ -379,6 +387,7 @@ export class Stream {
     this.#reported.length = 0
     const window = this.#window
     window.check(now())
+    this.#readLag.check(now(), activeMs())
     if (window.wantsPing && !this.#socket.writableEnded && (window.isLimited || this.#pending.size > sheddingWindowMin))
       this.ping()
     if (this.#isPinged) {
