@@ -205,7 +205,9 @@ export class CacheNode {
       readiness: (now) => this.readiness(now),
       memory: this.#pool,
       operate: (program, entry, { now, wallMs }) => {
+        const startedAt = performance.now()
         const result = operate(program, entry, { now, wallMs, peers: this.replicator }, this.scripts)
+        this.slowLog.executed(performance.now() - startedAt)
         countCopiedBytes(result.reply.length + (result.isWritten ? (result.entry?.valueBytes ?? 0) : 0))
         return result
       },

@@ -80,6 +80,28 @@ test('a node that stalled blames its event loop and not the replica, before and 
   )
 })
 
+test('a write that ran for long blames itself, and the writes around it blame the event loop', async (t) => {
+  const log = newLog()
+  log.now = 5
+  const [before, slow] = [started(log), started(log)]
+  log.executed(30)
+  slow.done.executed(30_000)
+  const after = started(log)
+  log.now = 36
+  log.replicaReplied('n2', 5)
+  const later = started(log)
+  for (const { done } of [before, slow, after]) done.succeed(created)
+  log.now = 60
+  log.replicaReplied('n2', 36)
+  later.done.succeed(created)
+  t.strictSame(log.entries.map(({ waitedFor, peer }) => peer ?? waitedFor).reverse(), [
+    'event-loop',
+    'execution',
+    'event-loop',
+    'n2',
+  ])
+})
+
 test('the log keeps the newest entries, and a burst of one cause does not hide another', async (t) => {
   const log = newLog()
   const slow = { durationMs: 10, command: 'get', cache: 'c', bytes: 0, waitedFor: 'node', ...sender } as const

@@ -20,6 +20,9 @@ export class CommandTimer {
   #name = ''
   #bytes = 0
   #startedUs = 0
+  /** The time of the command's own execution, and the node's total (`SlowLog.executedUs`) when the timer started. */
+  #executedUs = 0
+  #totalExecutedUs = 0
   /** The current wait. */
   #cause: WaitCause = 'replica'
   #peer: string | undefined = undefined
@@ -37,9 +40,15 @@ export class CommandTimer {
     this.#peer = peer
   }
 
+  /** Adds time for which the command itself has run. The first call may precede `startTimer`. */
+  executed(us: number): void {
+    this.#executedUs += us
+  }
+
   /** Prepares a timer that was never started for another command. */
   resetTimer(): void {
     this.#key = undefined
+    this.#executedUs = 0
   }
 
   /** Starts timing a command that the replication engine has just accepted. A lease waits on purpose, and is ignored. */
@@ -52,6 +61,7 @@ export class CommandTimer {
     this.#bytes = sentBytesOf(command)
     this.#sinceUs = microsecondsOf(log.now)
     this.#startedUs = this.#sinceUs
+    this.#totalExecutedUs = log.executedUsAtNow
   }
 
   /** Adds the time that the command took before it began to wait. Call it directly after `startTimer`. */
@@ -65,22 +75,28 @@ export class CommandTimer {
   protected stopTimer(outcome: Outcome | undefined, error?: string): void {
     const log = this.#log
     if (log === undefined) return
-    const durationUs = (microsecondsOf(log.now) - this.#startedUs) | 0
+    const durationUs = Math.max((microsecondsOf(log.now) - this.#startedUs) | 0, this.#executedUs)
     if (durationUs >= log.thresholdMs * 1_000) this.#record(log, durationUs / 1_000, outcome, error)
   }
 
   #record(log: SlowLog, durationMs: number, outcome: Outcome | undefined, error: string | undefined): void {
     this.#endWait(log)
-    // Do not blame a peer whose reply was waiting in a socket while this node was stalled.
-    const wasStalled =
-      this.#longestCause !== 'execution' && log.stalls.blockedMs(log.now - durationMs, log.now) > durationMs / 2
-    const waitedFor = wasStalled ? 'event-loop' : this.#longestCause
+    const localCause = this.#localCause(log, durationMs)
+    const waitedFor = localCause ?? this.#longestCause
     if (!log.admits(waitedFor)) return
     const { client, commandName: command = this.#name } = this.#sender as Sender
     const key = this.#key as StableKey
     const bytes = Math.max(this.#bytes, returnedBytesOf(outcome))
-    const peer = wasStalled ? undefined : this.#longestPeer
+    const peer = localCause === undefined ? this.#longestPeer : undefined
     log.add({ durationMs, command, cache: key.cache, key: keyTextOf(key), bytes, waitedFor, peer, error, client })
+  }
+
+  /** Returns the cause if this node was busy or stalled for most of the time, so that no peer is blamed for it. */
+  #localCause(log: SlowLog, durationMs: number): WaitCause | undefined {
+    if (this.#longestCause === 'execution' || this.#executedUs / 1_000 > durationMs / 2) return 'execution'
+    const busyMs = ((log.executedUsAtNow - this.#totalExecutedUs) | 0) / 1_000
+    const blockedMs = log.stalls.blockedMs(log.now - durationMs, log.now)
+    return Math.max(busyMs, blockedMs) > durationMs / 2 ? 'event-loop' : undefined
   }
 
   #endWait(log: SlowLog): void {
@@ -92,6 +108,14 @@ export class CommandTimer {
     this.#longestCause = this.#cause
     this.#longestPeer = this.#cause === 'replica' ? log.replicaBehind(waitedUs / 1_000) : this.#peer
   }
+}
+
+/** Logs a forwarded command that has completed at once, if it ran for long. `sinceUs` is `log.executedUs` before it. */
+export function logIfExecutedLong(log: SlowLog, command: CommandView, { client }: Sender, sinceUs: number): void {
+  const durationMs = ((log.executedUs - sinceUs) | 0) / 1_000
+  if (command.operation === undefined || durationMs < log.thresholdMs || !log.admits('execution')) return
+  const entry = { command: nameOf(command), cache: command.cache, key: keyTextOf(command), bytes: sentBytesOf(command) }
+  log.add({ ...entry, durationMs, waitedFor: 'execution', client })
 }
 
 /** Returns the sender of the commands that another node has forwarded. */

@@ -29,8 +29,6 @@ export interface Sender {
   readonly client: ClientIdentity
   /** The command's name in the client's protocol. Default: Ringhold's own name. */
   readonly commandName?: string | undefined
-  /** Whether the command can compute for a long time although it is small, like a script. */
-  readonly isCostly?: boolean
 }
 
 export interface SlowCommand {
@@ -71,6 +69,9 @@ export class SlowLog {
   lateAt: number
   /** The number of slow commands that were left out because of `slowEntriesPerTickMax`. */
   skipped = 0
+  /** The total time for which this node has run Redis commands and scripts, in microseconds modulo 2^32. */
+  executedUs = 0
+  readonly #beforeEvent = { now: Number.NaN, executedUs: 0 }
   readonly #wallMs: () => number
   readonly #entries: SlowEntry[] = []
   readonly #addedInTick = new Uint16Array(waitCauses.length)
@@ -88,6 +89,18 @@ export class SlowLog {
   /** A copy of the entries, newest first. */
   get entries(): SlowEntry[] {
     return [...this.#entries].reverse()
+  }
+
+  /** The value that `executedUs` had at the time `now`. */
+  get executedUsAtNow(): number {
+    return this.#beforeEvent.now === this.now ? this.#beforeEvent.executedUs : this.executedUs
+  }
+
+  /** Notes how long a batch of Redis commands has run. The replication engine cannot tell, because `now` stands still. */
+  executed(ms: number): void {
+    this.#beforeEvent.executedUs = this.executedUsAtNow
+    this.#beforeEvent.now = this.now
+    this.executedUs = (this.executedUs + ms * 1_000) | 0
   }
 
   /** Returns whether a slow command may be added, and counts it. Call it before building the entry. */

@@ -18,7 +18,7 @@ import type { View } from '@ringhold/sdk/membership'
 import { type ByteCommand, CommandView, type Limits, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { Leases } from '../leases/leases.ts'
-import { forwardedBy } from '../observability/command-timer.ts'
+import { forwardedBy, logIfExecutedLong } from '../observability/command-timer.ts'
 import type { Sender, SlowLog } from '../observability/slow-log.ts'
 import { type LocalScanRequest, Scan, type ScanPage, type ScanRequest } from '../scans/scan.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
@@ -650,15 +650,19 @@ export class ReplicationEngine {
       },
       fail: (error) => reply({ type: 'refused', error }),
     })
-    const { now, wallMs } = this.#context
+    const { now, wallMs, slowLog } = this.#context
+    const sinceUs = slowLog.executedUs
     try {
       const view = CommandView.of(command)
       const sentAtMs = now - this.#context.clock.agoMs(sentAt, wallMs)
       if (view.sequence !== 0) view.dueAt = sentAtMs + view.leftMs
       if (guard !== undefined) view.guard = { version: guard.version, lateAt: sentAtMs + guard.leftMs }
       const executed = this.execute(view, hedge ? 'hedge' : failover ? 'failover' : 'forwarded', { now, wallMs }, done)
-      if (executed === undefined) done.startTimer(this.#context.slowLog, view, sender)
-      else if (executed !== HIT_IN_SINK) done.succeed(executed)
+      if (executed === undefined) done.startTimer(slowLog, view, sender)
+      else if (executed !== HIT_IN_SINK) {
+        logIfExecutedLong(slowLog, view, sender, sinceUs)
+        done.succeed(executed)
+      }
     } catch (error) {
       if (!(error instanceof RingholdError)) throw error
       done.fail(error)

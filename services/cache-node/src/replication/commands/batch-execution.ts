@@ -14,7 +14,7 @@ import {
   writeHitHead,
   writeOutcome,
 } from '@ringhold/sdk/protocol'
-import { CommandTimer } from '../../observability/command-timer.ts'
+import { CommandTimer, logIfExecutedLong } from '../../observability/command-timer.ts'
 import type { Sender } from '../../observability/slow-log.ts'
 import type { ReplicationContext } from '../context.ts'
 import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
@@ -87,13 +87,15 @@ export class BatchExecution {
     const sink = this.#sink
     sink.id = command.id
     const done = command.isWrite ? new Answer(answers, command.id) : undefined
+    const { slowLog } = this.#context
+    const sinceUs = slowLog.executedUs
     const result = this.#tryExecute(command, done ?? noCallback, sink)
     if (result === 'must-wait') return declined
     if (result === HIT_IN_SINK) return sink.isDeferred ? declined : undefined
     if (result === undefined) {
       answers.missing++
-      done?.startTimer(this.#context.slowLog, command, sender)
-    }
+      done?.startTimer(slowLog, command, sender)
+    } else logIfExecutedLong(slowLog, command, sender, sinceUs)
     // Hand a delayed write back to the forwarding node if its key may have changed in the meantime. Only that node
     // knows whether the client is still connected, and so whether the write should still run.
     return command.guard !== undefined && result?.outcome.type === 'condition-failed' ? declined : result?.outcome

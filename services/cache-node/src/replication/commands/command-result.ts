@@ -26,6 +26,8 @@ export interface CommandCallback {
   fail(error: RingholdError): void
   /** Notes for the slow log what the command waits for. */
   readonly waitsFor?: CommandTimer['waitsFor']
+  /** Notes for the slow log how long the command itself has run. */
+  readonly executed?: CommandTimer['executed']
 }
 
 /**

@@ -181,7 +181,7 @@ export class Executor implements CommandPrefetcher {
     const log = this.#slowLog
     const begunAt = this.#moment.now
     const bytes = Math.max(sentBytesOf(command), returnedBytes)
-    const isCostly = bytes >= timedBytes || sender.isCostly === true
+    const isCostly = bytes >= timedBytes || command.operation !== undefined
     if (!isCostly && begunAt < log.lateAt) return
     const arrivedAt = Math.min(begunAt, log.stalls.unreadSince)
     const now = isCostly ? this.#options.now() : begunAt

@@ -87,6 +87,15 @@ export class LocalExecution {
     done: CommandCallback,
     sink?: HitSink,
   ): CommandResult | typeof HIT_IN_SINK | 'must-wait' | undefined {
+    if (command.operation === undefined) return this.#tryExecute(command, done, sink)
+    const { slowLog } = this.#context
+    const sinceUs = slowLog.executedUs
+    const result = this.#tryExecute(command, done, sink)
+    done.executed?.((slowLog.executedUs - sinceUs) | 0)
+    return result
+  }
+
+  #tryExecute(command: CommandView, done: CommandCallback, sink?: HitSink): ReturnType<LocalExecution['tryExecute']> {
     if (command.type === 'get') return this.#writes.mustReadWait(command) ? 'must-wait' : this.#read(command, sink)
     const hasIdempotencyKey = isDeduplicated(command)
     const number = hasIdempotencyKey ? this.#dedup.find(command) : 0

@@ -84,10 +84,6 @@ export class Operating extends GuardedStep {
     if (key === undefined) this.state = 'deferred'
   }
 
-  get isCostly(): boolean {
-    return this.#scriptFlags !== 0
-  }
-
   hasCapacityFor({ memoryBytes }: Request): boolean {
     const { length } = this.#commands
     return length === 0 || (length < operationCommandsMax && this.sentBytes + memoryBytes <= operationBytesMax)
