@@ -35,6 +35,7 @@ export type FindingCode =
   | 'commands-refused'
   | 'script-limit'
   | 'oversized-writes'
+  | 'default-ttl-kept'
   | 'eviction-misses'
   | NodeNotice['code']
 
@@ -83,6 +84,7 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...refusals(evidence),
     ...scriptLimits(evidence),
     ...oversizedWrites(evidence),
+    ...keptDefaultTtls(evidence),
   ]
   return [...findings.filter(isProblem), ...findings.filter((finding) => !isProblem(finding))]
 }
@@ -270,6 +272,17 @@ function oversizedWrites({ stats }: Evidence): Finding[] {
   const advice =
     'A library may hide these errors, and then never cache those values. Make them smaller, or raise valueBytesMax in RINGHOLD_CACHES. To find the client, search the logs of the nodes for "refused a write as too large".'
   return [notice('oversized-writes', namesOf(refusing), text, advice)]
+}
+
+function keptDefaultTtls({ stats }: Evidence): Finding[] {
+  const cachesOf = ([, each]: [string, NodeStats]): string[] => Object.keys(each.keptDefaultTtls ?? {})
+  const affected = [...stats].filter((node) => cachesOf(node).length > 0)
+  if (affected.length === 0) return []
+  const caches = [...new Set(affected.flatMap(cachesOf))].sort().map(printable)
+  const text = `EXPIRE NX has failed on keys that probably had the default TTL of their cache: ${caches.join(', ')}`
+  const advice =
+    'A rate limiter then blocks its users for the default TTL instead of its own window. Send its commands in one MULTI or script, or give it a cache without ttlMs.'
+  return [notice('default-ttl-kept', namesOf(affected), text, advice)]
 }
 
 function groupsOf(stats: Evidence['stats'], keyOf: (stats: NodeStats) => string): Map<string, string[]> {

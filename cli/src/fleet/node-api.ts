@@ -39,6 +39,8 @@ export interface NodeStats {
   readonly refusedCommands?: Readonly<Record<string, number>> | undefined
   /** Writes that were refused as too large. Absent up to version 0.3.0. */
   readonly oversizedWrites?: number
+  /** `EXPIRE … NX` commands that probably failed because of a default TTL, by cache. Absent up to version 0.3.0. */
+  readonly keptDefaultTtls?: Readonly<Record<string, number>>
   /** The node's Ringhold version. Older nodes do not report it. */
   readonly release?: string
   readonly gossip?: { readonly stretch: number }

@@ -44,6 +44,7 @@ import { PeerBufferPool } from './net/peer-buffer-pool.ts'
 import { ClientList, clientTickMs } from './observability/client-list.ts'
 import { EventLog } from './observability/event-log.ts'
 import { CommandSamples } from './observability/hot-keys.ts'
+import { KeptDefaultTtls } from './observability/kept-default-ttls.ts'
 import { Observer } from './observability/observer.ts'
 import { OversizedWrites } from './observability/oversized-writes.ts'
 import { SlowLog } from './observability/slow-log.ts'
@@ -115,6 +116,7 @@ export class CacheNode {
   readonly clients = new ClientList(() => this.clock.now())
   readonly slowLog: SlowLog
   readonly oversizedWrites: OversizedWrites
+  readonly keptDefaultTtls = new KeptDefaultTtls()
   readonly events: EventLog
   readonly #observer: Observer
   readonly samples = new CommandSamples(Math.random, performance.now())
@@ -208,6 +210,7 @@ export class CacheNode {
         const startedAt = performance.now()
         const result = operate(program, entry, { now, wallMs, peers: this.replicator }, this.scripts)
         this.slowLog.executed(performance.now() - startedAt)
+        if (result.keptDefaultTtlIn !== undefined) this.keptDefaultTtls.record(result.keptDefaultTtlIn)
         countCopiedBytes(result.reply.length + (result.isWritten ? (result.entry?.valueBytes ?? 0) : 0))
         return result
       },

@@ -48,6 +48,7 @@ export interface StatsSource extends StoreSource {
   readonly cachesFile?: { readonly status: NonNullable<NodeStats['cachesFile']> } | undefined
   readonly resp: RespStats | undefined
   readonly oversizedWrites: OversizedWrites
+  readonly keptDefaultTtls: { readonly counts: Record<string, number> }
 }
 
 /** The parts of a node that decide whether it is ready for requests. */
@@ -121,6 +122,7 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
     hotKeys: node.samples.hotKeys.top(performance.now()),
     gossip: node.gossip,
     oversizedWrites: node.oversizedWrites.count,
+    keptDefaultTtls: node.keptDefaultTtls.counts,
     ...(node.resp && { refusedCommands: node.resp.refusedCommands }),
   }
 }

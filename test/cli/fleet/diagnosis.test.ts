@@ -90,6 +90,7 @@ test('each kind of problem produces one finding with advice', async (t) => {
     [{ stats: { gossip: { stretch: 3 } } }, 'too-slow', 'problem', /^c is short of CPU/],
     [{ stats: { refusedCommands: { 'script:limit': 2 } } }, 'script-limit', 'notice', /^2 calls of Lua scripts/],
     [{ stats: { oversizedWrites: 3 } }, 'oversized-writes', 'notice', /^3 writes were refused as too large/],
+    [{ stats: { keptDefaultTtls: { db1: 3 } } }, 'default-ttl-kept', 'notice', /^EXPIRE NX has failed .*: db1$/],
   ]
   for (const [changes, code, level, text] of rows) {
     const [finding, ...others] = diagnose(fleetWhere(changes))

@@ -55,6 +55,7 @@ export function operate(
     hits,
     misses,
     isPeek: state.isPeek,
+    keptDefaultTtlIn: state.hasKeptDefaultTtl ? program.cache : undefined,
   }
 }
 

@@ -29,6 +29,15 @@ test('pipelined commands see the default TTL, and EXPIRE NX replaces it', async 
   t.strictSame(await redis.all('INCR h', 'TTL h', 'EXPIRE h 5 NX', 'EXPIRE h 9 NX', 'TTL h'), [1, 3_600, 1, 0, 5])
 })
 
+test('a node reports a separate EXPIRE NX that fails on the default TTL, but not one that fails on its own', async (t) => {
+  const reported = async () => JSON.parse(await (await fetch(`${node.clientUrl}/v1/stats`)).text()).keptDefaultTtls
+  await redis.all('SET own 1 EX 5', 'SET long 1 EX 7200', 'INCR limited')
+  t.strictSame(await redis.all('EXPIRE own 5 NX', 'EXPIRE long 5 NX', 'EXPIRE limited 5 GT'), [0, 0, 0])
+  t.strictSame(await reported(), {})
+  t.equal(await redis.one('EXPIRE limited 5 NX'), 0)
+  t.strictSame(await reported(), { default: 1 })
+})
+
 test('a value above a lowered size limit can be changed and renamed, but cannot grow', async (t) => {
   await redis.all(`HSET large a ${'x'.repeat(50)} b 11 c 11`, 'SET count 100000', 'SET text abcdef')
   settings.valueBytesMax = 4

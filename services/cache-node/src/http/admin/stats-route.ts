@@ -153,6 +153,11 @@ const NodeStats = Type.Object({
   oversizedWrites: Type.Optional(
     Type.Integer({ minimum: 0, description: 'Writes of clients that were refused as too large, on all interfaces.' }),
   ),
+  keptDefaultTtls: Type.Optional(
+    Type.Record(Type.String(), Count, {
+      description: 'Redis `EXPIRE NX` commands that probably failed because the key had the default TTL, by cache.',
+    }),
+  ),
   store: StoreStats,
   copies: CopiesStats,
   gossip: GossipStats,

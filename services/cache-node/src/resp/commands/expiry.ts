@@ -88,6 +88,15 @@ export class Expire {
     if (given.includes('gt')) return gainMs > marginMs
     return given.includes('lt') ? gainMs < -marginMs : hasDefaultTtl || !given.includes('nx')
   }
+
+  /**
+   * Returns whether `NX` fails on a TTL that is probably the cache's default. A TTL that an earlier call of the same
+   * command has set cannot be longer than the new one.
+   */
+  isStoppedByDefaultTtl({ ttlMs = 0, hasDefaultTtl, settings: { defaultTtlMs = 0 } }: KeyState): boolean {
+    const isLonger = ttlMs > Math.max(0, this.ttlMs) + sameExpiryMs
+    return isLonger && ttlMs <= defaultTtlMs && !hasDefaultTtl && this.#conditions.includes('nx')
+  }
 }
 
 function invalidExpiry(command: string): CommandError {

@@ -44,6 +44,8 @@ export class KeyState {
   isWritten = false
   /** Whether all commands so far have only inspected the key's type or size. */
   isPeek = true
+  /** Whether an `EXPIRE … NX` has probably failed because of the cache's default TTL. */
+  hasKeptDefaultTtl = false
   hits = 0
   misses = 0
   /** The estimated CPU cost of the commands so far. One unit is about a nanosecond, or the copying of one byte. */
