@@ -1,22 +1,26 @@
 #!/usr/bin/env node
 /**
- * Records the public API and wire frames of a release. The compatibility tests compare every later build with this
- * record.
+ * Records the public API and wire frames of a release. The compatibility tests compare every later build with the
+ * records of all releases.
  *
  *       npm run surface                 records this checkout; run it when releasing
+ *       npm run surface -- FOLDER       records the API of another checkout, which must be installed and built
  *
- * Frames recorded by earlier versions are never changed. Only new frames are added.
+ * The records of other versions and the frames that are already recorded never change.
  */
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
+import { join, resolve } from 'node:path'
 import { framesToday } from '../test/dist/release/frames.js'
 import { surfaceOf } from '../test/dist/release/surface.js'
 
-const root = fileURLToPath(new URL('..', import.meta.url))
-const surfaceFile = `${root}test/release/released-surface.json`
-const framesFile = `${root}test/release/released-frames.json`
+const root = resolve(import.meta.dirname, '..')
+const checkout = resolve(process.argv[2] ?? root)
+const { version } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'))
+const surfaceFile = join(root, `test/release/surfaces/${version}.json`)
+const framesFile = join(root, 'test/release/released-frames.json')
 
-writeFileSync(surfaceFile, JSON.stringify(await surfaceOf(root)))
-writeFileSync(framesFile, JSON.stringify({ ...framesToday(), ...JSON.parse(readFileSync(framesFile, 'utf8')) }))
+writeFileSync(surfaceFile, JSON.stringify(await surfaceOf(checkout)))
+if (checkout === root)
+  writeFileSync(framesFile, JSON.stringify({ ...framesToday(), ...JSON.parse(readFileSync(framesFile, 'utf8')) }))
 execFileSync('npx', ['biome', 'format', '--write', surfaceFile, framesFile], { cwd: root })

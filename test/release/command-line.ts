@@ -10,6 +10,9 @@ type Run = (
   env: NodeJS.ProcessEnv,
 ) => Promise<number>
 
+/** The sections of `ringhold --help` that list none of Ringhold's commands. `Commands` has only `help`. */
+const otherSections = ['Examples', 'Options', 'Commands', 'Exit codes', 'Environment']
+
 export class CommandLine {
   readonly #run: Run
   readonly #env: NodeJS.ProcessEnv
@@ -40,7 +43,7 @@ export class CommandLine {
   async flags(): Promise<Record<string, readonly string[]>> {
     const help = await this.run('--help')
     const commands = [...sectionsOf(help)]
-      .filter(([title]) => ['Local fleet', 'Fleet', 'Keys'].includes(title))
+      .filter(([title]) => !otherSections.includes(title))
       .flatMap(([, lines]) => lines.map((line) => line.split(' ')[0] as string))
     const flags: Record<string, readonly string[]> = { ringhold: flagsOf(help) }
     for (const command of commands.sort()) flags[command] = flagsOf(await this.run(command, '--help'))

@@ -1,18 +1,31 @@
-/** Checks backward compatibility: the current build must still provide everything listed in released-surface.json. */
-import { readFileSync } from 'node:fs'
-import { resolve } from 'node:path'
+/** Checks backward compatibility: the current build must still provide everything that surfaces/ lists. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { basename, join, resolve } from 'node:path'
 import { test } from 'tap'
 import { breakingChanges } from './fields.ts'
 import { type Surface, surfaceOf } from './surface.ts'
 
 const root = resolve(import.meta.dirname, '../../..')
-const released = JSON.parse(readFileSync(resolve(root, 'test/release/released-surface.json'), 'utf8')) as Surface
+const folder = join(root, 'test/release/surfaces')
+const versions = readdirSync(folder).map((file) => basename(file, '.json'))
 
-test('the released public API is still available', async (t) => {
+test('the public API of every released version is still available', async (t) => {
   const today = await surfaceOf(root)
-  for (const part of Object.keys(released) as (keyof Surface)[]) {
-    t.strictSame(breakingChanges(released[part], today[part]), [], part)
+  for (const version of versions) {
+    const released = JSON.parse(readFileSync(join(folder, `${version}.json`), 'utf8')) as Partial<Surface>
+    for (const part of Object.keys(released) as (keyof Surface)[])
+      t.strictSame(breakingChanges(released[part], today[part]), [], `${part} of ${version}`)
   }
+})
+
+test('every earlier version in the changelog has a recorded surface', async (t) => {
+  const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string }
+  const listed = readFileSync(join(root, 'CHANGELOG.md'), 'utf8').match(/(?<=^## )\d+\.\d+\.\d+/gm) ?? []
+  t.strictSame(
+    listed.filter((each) => each !== version && !versions.includes(each)),
+    [],
+    'record these with `npm run surface -- FOLDER`',
+  )
 })
 
 test('the comparison reports removals and changes, and ignores additions', async (t) => {

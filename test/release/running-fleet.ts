@@ -10,12 +10,20 @@ import { plainNode } from '#support/plain-node.js'
 
 export interface UpEvent {
   readonly event: string
-  readonly nodes?: readonly { readonly name: string; readonly url: string; readonly pid: number }[]
+  readonly nodes?: readonly UpNode[]
+}
+
+interface UpNode {
+  readonly name: string
+  readonly url: string
+  readonly pid: number
+  readonly respPort?: number
 }
 
 const nodes = 3
 /** Reserves ports for one additional node. */
 const portsEach = nodes + 1
+const portFlags = ['--port', '--peer-port', '--resp-port']
 
 export class RunningFleet {
   readonly events: UpEvent[] = []
@@ -27,7 +35,7 @@ export class RunningFleet {
   private constructor(launcher: string, folder: string, port: number) {
     this.#folder = folder
     this.env = { PATH: process.env.PATH, RINGHOLD_STATE_DIR: folder }
-    const ports = ['--port', `${port}`, '--peer-port', `${port + portsEach}`]
+    const ports = portFlags.flatMap((flag, at) => [flag, `${port + at * portsEach}`])
     this.#up = spawn('env', [...plainNode, launcher, 'up', '--json', '--nodes', `${nodes}`, ...ports], {
       env: this.env,
       stdio: ['ignore', 'pipe', 'inherit'],
@@ -41,7 +49,7 @@ export class RunningFleet {
 
   static async start(launcher: string): Promise<RunningFleet> {
     const folder = await mkdtemp(join(tmpdir(), 'ringhold-release-'))
-    const [port = 0] = await freePorts(2 * portsEach)
+    const [port = 0] = await freePorts(portFlags.length * portsEach)
     const fleet = new RunningFleet(launcher, folder, port)
     try {
       await fleet.until('ready')

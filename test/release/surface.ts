@@ -1,6 +1,6 @@
 /**
  * Collects the public API of a built checkout into one JSON document. `scripts/released-surface.js` records it for a
- * release, and released.test.ts compares the current build with that record.
+ * release, and released.test.ts compares the current build with every such record.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,6 +8,7 @@ import { pathToFileURL } from 'node:url'
 import { CommandLine } from './command-line.ts'
 import { fieldsOf } from './fields.ts'
 import { type Entry, importsOf } from './imports.ts'
+import { type Metric, metricsOf, redisCommandsOf, routesOf } from './interfaces.ts'
 import { type Answer, answersOf } from './requests.ts'
 import { RunningFleet, type UpEvent } from './running-fleet.ts'
 
@@ -22,6 +23,10 @@ export interface Surface {
   /** The fields of each command's `--json` output. */
   readonly documents: Readonly<Record<string, readonly string[]>>
   readonly answers: Readonly<Record<string, Answer>>
+  /** The HTTP routes with their parameters. */
+  readonly routes: Readonly<Record<string, readonly string[]>>
+  readonly redisCommands: readonly string[]
+  readonly metrics: Readonly<Record<string, Metric>>
 }
 
 /**
@@ -40,11 +45,16 @@ export async function surfaceOf(root: string): Promise<Surface> {
   try {
     const line = await CommandLine.of(root, fleet.env)
     const { nodes: [node] = [] } = await fleet.until('ready')
-    if (node === undefined) throw new Error('the ready event lists no nodes')
+    if (node?.respPort === undefined) throw new Error('the ready event lists no node with a Redis port')
     const commands = await line.flags()
     const answers = await answersOf(node.url)
-    const documents = { ...(await documentsOf(line)), ...(await eventsOf(fleet, node.pid)) }
-    return { ...still, commands, documents, answers }
+    const routes = await routesOf(node.url)
+    const redisCommands = await redisCommandsOf(node.respPort)
+    const outputs = await documentsOf(line)
+    // A node omits the metrics of caches until it has entries, so read them after the commands have stored some.
+    const metrics = await metricsOf(node.url)
+    const documents = { ...outputs, ...(await eventsOf(fleet, node.pid)) }
+    return { ...still, commands, documents, answers, routes, redisCommands, metrics }
   } finally {
     await fleet.stop()
   }
@@ -81,7 +91,13 @@ const commandLines = [
   'set greeting hello --ttl-ms 600000',
   'get greeting',
   'get nothing',
+  'ttl greeting',
+  'touch greeting --ttl-ms 600000',
   'del greeting',
+  'incr visits',
+  'caches',
+  'count',
+  'invalidate users',
   'add',
   'kill node-4',
   'start node-4',
