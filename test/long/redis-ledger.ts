@@ -32,6 +32,11 @@ const kinds: Record<string, Kind> = {
     commandsOf: (key) => [['MULTI'], ['INCR', key], ['EXPIRE', key, '3600'], ['EXEC']],
     isExplained: (writes, value, ttl) => isCounted(writes, value) && (value === '' || /^:[1-9]/.test(ttl)),
   },
+  EVAL: {
+    roundsPerKey: 20,
+    commandsOf: (key) => [['EVAL', "return redis.call('INCR', KEYS[1])", '1', key]],
+    isExplained: isCounted,
+  },
   APPEND: {
     roundsPerKey: 20,
     commandsOf: (key, id) => [['APPEND', key, id]],

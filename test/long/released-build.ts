@@ -18,8 +18,10 @@ export const releases = {
   first: '6f8e199c4fa4a20cf15e1390cc0365c36a127396',
   /** Version 0.1.0. */
   withTags: '1fa058695483d3f4c4ed16e3795f3906b02ec7c6',
-  /** Version 0.2.0, the oldest whose nodes are supported as peers. */
-  previous: 'bbf6fac3d30a0538d7c6e4941c476fb40d69041e',
+  /** Version 0.2.0. The CLI can still back up a fleet of this version. */
+  withRedis: 'bbf6fac3d30a0538d7c6e4941c476fb40d69041e',
+  /** Version 0.3.0, from which a fleet can upgrade node by node. */
+  previous: '9ea77fb3e79ae719af62611776a6acbb70fe2945',
 }
 
 /** Returns the client class of a released version. */

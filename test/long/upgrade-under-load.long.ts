@@ -1,10 +1,10 @@
 /**
- * A rolling upgrade from the previous version, while clients of three versions write, delete and invalidate, and Redis
+ * A rolling upgrade from the previous version, while clients of four versions write, delete and invalidate, and Redis
  * clients write through old and new nodes. The soak test's model checks the values, and a ledger checks the Redis writes
  * that must take effect exactly once. The memory is never full, so no miss is excused as an eviction.
  */
 import { Ringhold } from '@ringhold/sdk'
-import { test } from 'tap'
+import { type Test, test } from 'tap'
 import { type AnyCaller, type Caller, CheckedCache, type Write } from '#chaos/soak/checked-cache.js'
 import { Findings } from '#chaos/soak/findings.js'
 import { type Activity, Pacer } from '#chaos/soak/pacer.js'
@@ -35,21 +35,27 @@ const timeoutMs = 30_000
 const redisWritesPerSecond = 60
 const env = { RINGHOLD_RESP_PORT: '0' }
 
+/** The numbers of enough keys to reach every coordinator. */
+const probes = Array.from({ length: 20 }, (_, at) => at)
+
 const random = new Random(1)
 
 test('a rolling upgrade under load fails no SDK call, and neither loses, resurrects nor repeats a write', {
   timeout: 10 * patienceMs,
 }, async (t) => {
   const [Oldest, Previous] = [await releasedSdk(releases.withTags), await releasedSdk(releases.previous)]
+  const Older = await releasedSdk(releases.withRedis)
   const fleet = await RollingFleet.start(t, { env, program: await releasedNode(releases.previous) })
   await fleet.whole()
   const options = { nodes: fleet.urls, timeoutMs, connectTimeoutMs: timeoutMs }
   await using oldestClient = await Oldest.connect(options)
+  await using olderClient = await Older.connect(options)
   await using oldClient = await Previous.connect(options)
   await using newClient = await Ringhold.connect(options)
-  const oldCaller: Caller = { name: 'the client of 0.2.0', cache: oldClient.cache('pages'), lagMs: 0 }
+  const oldCaller: Caller = { name: 'the client of 0.3.0', cache: oldClient.cache('pages'), lagMs: 0 }
   const callers = [
     { name: 'the client of 0.1.0', cache: oldestClient.cache('pages'), lagMs: 0 },
+    { name: 'the client of 0.2.0', cache: olderClient.cache('pages'), lagMs: 0 },
     oldCaller,
     { name: 'the new client', cache: newClient.cache('pages'), lagMs: 0 },
   ]
@@ -100,28 +106,21 @@ test('a rolling upgrade under load fails no SDK call, and neither loses, resurre
     t.strictSame(faults(), [], `no call has failed, and no reply was wrong, ${stage}`)
     t.ok(findings.hits - hits > keyCount / 2, 'the reads found values to check')
   }
-  /** Creates hashes through the first node, on enough keys to reach every coordinator, and returns the replies. */
-  const createHashes = async (): Promise<string[]> => {
-    const client = new PlainClient(t, await fleet.nodes[0]?.respPort())
-    const replies = await client.all(...indexes.slice(0, 50).map((index) => `HSET hash:${index} a b`))
-    return [...new Set(replies.map((reply) => String(reply).replace(/:.*/, '')))]
-  }
   try {
     await verify('before the upgrade')
     for (const index of fleet.urls.keys()) {
       await fleet.replace(index, { env })
       await verify(`with ${index + 1} of 3 nodes upgraded`)
-      t.strictSame(
-        await createHashes(),
-        [index < 2 ? '-ERR RINGHOLD_UNSUPPORTED' : '1'],
-        'hashes need all nodes upgraded',
-      )
+      const ports = await Promise.all(fleet.nodes.map((node) => node.respPort()))
+      await checkHashes(t, ports, index)
+      await checkClaims(t, ports, index)
+      await checkHalfClosed(t, ports, index)
     }
-    t.strictSame(await newClient.get('hash:0'), { a: 'b' })
+    t.strictSame(await newClient.get('hash:0:0'), { a: 'b' })
     t.strictSame(
-      await oldClient.get('hash:0'),
+      await olderClient.get('hash:0:0'),
       Uint8Array.of(1, 0, 0, 0, 97, 1, 0, 0, 0, 98),
-      'an old client gets bytes',
+      'a client of 0.2.0 gets bytes',
     )
     await fleet.replace(0, { env })
     await verify('after a restart of the upgraded fleet')
@@ -133,6 +132,53 @@ test('a rolling upgrade under load fails no SDK call, and neither loses, resurre
   t.ok(retryableReplies < findings.redisKeys / 200, `few Redis calls got a retryable error: ${retryableReplies}`)
   t.strictSame(await ledger.audit(), [], `each Redis write counts once; ${findings.unknownOutcomes} calls got no reply`)
 })
+
+/** Checks that old and new nodes create hashes on each other. */
+async function checkHashes(t: Test, ports: readonly number[], stage: number): Promise<void> {
+  const clients = ports.map((port) => new PlainClient(t, port))
+  const create = (at: number) => clients[at % clients.length]?.one(`HSET hash:${stage}:${at} a b`)
+  t.strictSame(new Set(await Promise.all(probes.map(create))), new Set([1]), 'every node creates hashes')
+}
+
+/**
+ * Checks that workers which claim a busy counter with `RENAME` get each increment exactly once. All nodes increment and
+ * coordinate the counters. Only nodes up to `lastUpgraded` rename, because those of 0.3.0 can give a value to two workers.
+ */
+async function checkClaims(t: Test, ports: readonly number[], lastUpgraded: number): Promise<void> {
+  const rounds = 10
+  const writers = ports.map((port) => new PlainClient(t, port))
+  const workers = ports.map((_, at) => new PlainClient(t, ports[Math.min(at, lastUpgraded)]))
+  const totals: number[] = []
+  for (const probe of probes) {
+    const key = `busy:${lastUpgraded}:${probe}`
+    const claimsOf = (worker: number) => Array.from({ length: rounds }, (_, round) => `${key}:${worker}:${round}`)
+    const increment = async (writer: PlainClient) => {
+      for (let round = 0; round < rounds; round++) await writer.one(`INCR ${key}`)
+    }
+    const claim = async (worker: PlainClient, at: number) => {
+      for (const name of claimsOf(at)) await worker.one(`RENAME ${key} ${name}`)
+    }
+    await Promise.all([...writers.map(increment), ...workers.map(claim)])
+    const counts = (await writers[0]?.one(['MGET', key, ...workers.flatMap((_, at) => claimsOf(at))])) as unknown[]
+    totals.push(counts.reduce((sum: number, count) => sum + Number(count), 0))
+  }
+  t.strictSame(new Set(totals), new Set([rounds * writers.length]), 'RENAME neither loses nor repeats an increment')
+}
+
+/** Checks that every node executes and answers a pipeline whose client closes its sending side at once. */
+async function checkHalfClosed(t: Test, ports: readonly number[], stage: number): Promise<void> {
+  for (const [at, port] of ports.entries()) {
+    const keys = probes.map((probe) => `closed:${stage}:${at}:${probe}`)
+    const client = new PlainClient(t, port)
+    const replies = client.all(...keys.flatMap((key) => [`SET ${key} 1`, `GET ${key}`]))
+    client.socket.end()
+    t.strictSame(
+      [await replies, await new PlainClient(t, port).one(['MGET', ...keys])],
+      [keys.flatMap(() => ['+OK', '1']), keys.map(() => '1')],
+      `a half-closed pipeline through node ${at + 1}`,
+    )
+  }
+}
 
 function activitiesOf(cache: CheckedCache, caller: Caller, share: number): Activity[] {
   const changing = (count: number): number[] => Array.from({ length: count }, () => random.below(changingCount))

@@ -36,6 +36,7 @@ test('a rolling upgrade from the oldest supported version loses no data and fail
 }, async (t) => {
   const First = await releasedSdk(releases.first)
   const WithTags = await releasedSdk(releases.withTags)
+  const WithRedis = await releasedSdk(releases.withRedis)
   const Previous = await releasedSdk(releases.previous)
   const fleet = await RollingFleet.start(t, { program: await releasedNode(releases.previous) })
   const { urls: nodes } = fleet
@@ -45,12 +46,13 @@ test('a rolling upgrade from the oldest supported version loses no data and fail
   await using today = await Ringhold.connect(options)
   await using byPost = await Ringhold.connect({ ...options, transport: 'post' })
   await using withLeases = await WithTags.connect(options)
+  await using withRedis = await WithRedis.connect(options)
   await using previous = await Previous.connect(options)
   for (let at = 0; at < entries.length; at += batchSize) {
     const filled = () => before.setMany(entries.slice(at, at + batchSize)).then(() => true)
     await until(filled, 'the fleet is filled: nodes that have just started may still be slow')
   }
-  const clients = { before, withLeases, previous, today }
+  const clients = { before, withLeases, withRedis, previous, today }
   const uses = Object.entries(clients).map(([name, client]) => new Application(client, name, entries))
   for (const at of nodes.keys()) {
     await today.set('tagged', 1, { tags: ['list'] })
@@ -70,6 +72,7 @@ test('a rolling upgrade from the oldest supported version loses no data and fail
   }
   await checkLoads(t, 'after the upgrade', [byPost, withLeases])
   await checkLoads(t, 'after the upgrade, with the previous SDK', [today, previous])
+  await checkLoads(t, 'after the upgrade, with the SDK of 0.2.0', [today, withRedis])
   const read = await today.getMany(entries.map(([key]) => key))
   t.strictSame(
     read,
