@@ -153,6 +153,13 @@ export const requests: Readonly<Record<string, PeerRequest>> = {
     from: { token: 9, after: place.key },
     keysMax: 100,
   },
+  'peer: execute with a guard': {
+    type: 'command',
+    command: { type: 'delete', ...place },
+    guard: { version, leftMs: 900 },
+  },
+  'peer: execute a batch': { type: 'commands', client: idempotencyKey.client, frames: bytes('nested frames') },
+  'peer: follow': { type: 'follow', number: 3, tokens },
 }
 
 /** The idempotency key, deadline and reserved version of a write that a node forwards for a client. */
@@ -180,6 +187,8 @@ export const replies: Readonly<Record<string, PeerReply>> = {
     invalidations,
   },
   'peer: scanned': { type: 'scanned', keys: [place.key], to: 527 },
+  'peer: answers to a batch': { type: 'answers', frames: bytes('nested frames') },
+  'peer: followed': { type: 'followed', isKnown: true, isEmpty: false, entries: 9, tokens },
 }
 
 const member: Member = {
@@ -230,6 +239,9 @@ export function framesToday(): Record<string, string> {
       writer.request(id, { envelope, request }),
     ),
     ...written(replies, newPeerWriter, (writer, reply) => writer.reply(id, { envelope, reply })),
+    ...written({ 'peer: noted while busy': { ...envelope, isBusy: true } }, newPeerWriter, (writer, envelope) =>
+      writer.reply(id, { envelope, reply: { type: 'noted' } }),
+    ),
     ...written(gossip, gossipFrames.newWriter, (writer, message) => writer.request(0, message)),
   }
 }
