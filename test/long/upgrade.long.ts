@@ -1,6 +1,8 @@
 /** Tests a rolling upgrade while applications with every released SDK and the current one use the fleet. */
 import { Ringhold } from '@ringhold/sdk'
 import { type Test, test } from 'tap'
+import { freePorts } from '#support/free-ports.js'
+import { startProcess } from '#support/node-process.js'
 import { patienceMs, until } from '#support/until.js'
 import { Application, type Client } from '../end-to-end/application.ts'
 import { RollingFleet } from '../end-to-end/rolling-fleet.ts'
@@ -30,6 +32,16 @@ async function checkLoads(t: Test, stage: string, clients: readonly [Ringhold, R
     t.equal(await other.count({ prefix: 'load ' }), 0, stage)
   }
 }
+
+test('a node refuses a peer of version 0.2.0, and logs what to do', async (t) => {
+  const program = await releasedNode(releases.withRedis)
+  const [peerPort] = await freePorts(1)
+  const current = startProcess(t, { env: { RINGHOLD_NAME: 'current', RINGHOLD_PEER_PORT: `${peerPort}` } })
+  await current.ready()
+  startProcess(t, { program, env: { RINGHOLD_NAME: 'old', RINGHOLD_SEEDS: `http://127.0.0.1:${peerPort}` } })
+  await until(() => current.output.includes('the peer is older'), 'the node has logged the old peer', { everyMs: 100 })
+  t.match(current.output, /the peer is older than version 0\.3\.0; stop that node/)
+})
 
 test('a rolling upgrade from the oldest supported version loses no data and fails no call', {
   timeout: 10 * patienceMs,

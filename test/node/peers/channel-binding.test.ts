@@ -88,7 +88,7 @@ test('peers keep their MACs with TLS 1.2', async (t) => {
   t.strictSame(await exchange(t, port), ['reply', 2])
 })
 
-test('peers keep their MACs if one does not know the header, like version 0.2.0', async (t) => {
+test('peers keep their MACs if one does not get the header', async (t) => {
   const { port, server } = await listen(t)
   server.prependListener('upgrade', ({ headers }) => delete headers['ringhold-tls-proof'])
   t.strictSame(await exchange(t, port), ['reply', 2])

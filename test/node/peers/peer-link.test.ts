@@ -148,7 +148,7 @@ test('a malformed request gets a coded error and closes only its own connection'
       text += chunk.toString('latin1')
     })
     socket.on('close', () => resolve(text))
-    socket.write(`GET /v1/peer/stream HTTP/1.1\r\nHost: b\r\n${headers}Ringhold-Knows: 16383\r\n\r\n`)
+    socket.write(`GET /v1/peer/stream HTTP/1.1\r\nHost: b\r\n${headers}Ringhold-Knows: ${requiredCapabilities}\r\n\r\n`)
   })
   t.match(received, /101 Switching Protocols/)
   t.match(received, /RINGHOLD_BAD_REQUEST/)
@@ -255,34 +255,36 @@ test('a request is sent only to peers that announce the capability for it', asyn
   t.match(await requester(t, newer.url, { protocol }).ask(reclaim(1)), { type: 'reply', message: { reply: noted } })
 
   const older = await peerListener(t, () => t.fail('the unsupported request was sent'))
-  const { ask, problems } = requester(t, older.url, { protocol })
+  const { ask, link, problems } = requester(t, older.url, { protocol })
+  t.notOk(link.lacks(futureBit), 'the capabilities are unknown before the handshake')
   const unsupported = {
     type: 'reply',
     message: { reply: { type: 'refused', error: { code: 'RINGHOLD_UNSUPPORTED' } } },
   }
   t.match(await ask(reclaim(1)), unsupported, 'before the connection is open')
   t.match(await ask(reclaim(1)), unsupported, 'on an open connection')
+  t.strictSame([link.lacks(futureBit), link.lacks(requiredCapabilities)], [true, false])
   t.strictSame(problems, [])
 })
 
-test('the first request to a peer of version 0.2.0 succeeds, although this node has more capabilities', async (t) => {
-  t.equal(requiredCapabilities, 16_383)
+test('the first request to a peer of version 0.3.0 succeeds, although this node has more capabilities', async (t) => {
+  t.equal(requiredCapabilities, 65_535)
   const current = protocolOf()
   const extensions = { ...(current.extensions as NonNullable<typeof current.extensions>), supported: 2 ** 30 - 1 }
-  const { url } = await peerListener(t, (_request, reply) => reply(noted), { capabilityBits: 16_383 })
+  const { url } = await peerListener(t, (_request, reply) => reply(noted), { capabilityBits: 65_535 })
   const { ask } = requester(t, url, { protocol: { ...current, extensions } })
   t.match(await ask(reclaim(1)), { type: 'reply', message: { reply: noted } })
 })
 
-test('a link refuses peers older than version 0.2.0, and reports only the first within a minute', async (t) => {
+test('a link refuses peers older than version 0.3.0, and reports only the first within a minute', async (t) => {
   const reports: string[] = []
   const protocol = protocolOf(({ message }) => reports.push(message))
-  for (const capabilityBits of [0, 511, 8_191]) {
+  for (const capabilityBits of [0, 511, 8_191, 16_383]) {
     const { url } = await peerListener(t, () => t.fail('a request was sent'), { capabilityBits })
     t.same(await requester(t, url, { protocol }).ask(reclaim(1)), { type: 'refused' })
   }
   t.equal(reports.length, 1)
-  t.match(reports[0], /stop that node.*upgrade the fleet to version 0\.2\.0 \(commit bbf6fac3\) first/)
+  t.match(reports[0], /stop that node.*upgrade the fleet to version 0\.3\.0 \(commit 9ea77fb3\) first/)
 })
 
 test('a server refuses a peer that announces no capabilities', async (t) => {

@@ -2,6 +2,7 @@
  * Scenarios in which a fault hits one phase of a join (joins.ts). A seed varies the timing. Each scenario lists the
  * events that its run must count, which shows that the fault hit the intended phase.
  */
+import { joinStallMsMax } from '#node/replication/joining/fill.js'
 import type { Phase } from './joins.ts'
 import type { Fault, Plan, Trigger } from './plan.ts'
 import { integerBetween, streamOf } from './streams.ts'
@@ -157,18 +158,18 @@ export function joinScenarios(seed: number): Readonly<Record<string, JoinScenari
       reaches: ['repeated fill', 'key checked at readiness'],
       avoids: harm,
     },
-    'a node joins a fleet with a node of version 0.2.0, and a member crashes once it is ready': {
-      ...crashWhenReady(member, { oldNode: 2 }),
+    'a node gives up its fill, and a member crashes once it is ready': {
+      ...crashWhenReady(member, { stallsFills: true, chaosMs: 9_000 + joinStallMsMax }),
       avoids: [...harm, 'filled node'],
     },
     [slowSync]: {
       plan: {
         ...base,
         nodes: 2,
-        oldNode: 2,
+        stallsFills: true,
         hasTickets: true,
         latencyMs: [20, 60],
-        chaosMs: 12_000,
+        chaosMs: 12_000 + joinStallMsMax,
         settings: { pageBytesMax: 100 },
         faults: [{ type: 'join', at: 4_000, nodes: [3] }],
       },
@@ -180,13 +181,13 @@ export function joinScenarios(seed: number): Readonly<Record<string, JoinScenari
         ...base,
         nodes: 1,
         copies: 1,
-        oldNode: 1,
+        stallsFills: true,
         expiring: 0.4,
         keys: 200,
         gapMs: 16,
         settings: { pageBytesMax: 100, pullsMax: 1, claimTokensMax: 16_384 },
         latencyMs: [20, 60],
-        chaosMs: 7_000,
+        chaosMs: 7_000 + joinStallMsMax,
         faults: [
           { type: 'join', at: 3_000, nodes: [2] },
           { type: 'leave', node: 1, ms: forGood, at: 0, when: { node: 2, phase: 'switching', afterMs: 60 } },
@@ -199,24 +200,19 @@ export function joinScenarios(seed: number): Readonly<Record<string, JoinScenari
       plan: {
         ...base,
         nodes: 1,
-        oldNode: 1,
+        stallsFills: true,
         keys: 20,
         clients: 6,
         gapMs: 4,
         latencyMs: [0.5, 3],
         settings: {},
-        chaosMs: 2_500,
+        chaosMs: 2_500 + joinStallMsMax,
         faults: [
-          { type: 'reset', at: at - 300, ms: 300, share: 1 },
+          { type: 'reset', at: at + joinStallMsMax - 300, ms: 300, share: 1 },
           { type: 'join', at, nodes: [2, 3] },
         ],
       },
       reaches: ['reset', 'claim'],
-    },
-    'a node of version 0.2.0 joins during a fill': {
-      plan: join([{ type: 'join', nodes: [5], ...during('following') }], { oldNode: 5, latencyMs: [10, 20] }),
-      reaches: ['refused follow while following'],
-      avoids: harm,
     },
     'with one copy, the follower crashes': stop('crash', 4, 'following', { copies: 1 }),
     'with one copy, a coordinator leaves while it is followed': stop('leave', member, 'following', { copies: 1 }),

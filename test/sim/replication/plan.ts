@@ -100,8 +100,8 @@ export interface Plan {
   readonly settings?: Partial<ReplicationSettings>
   /** A node that has half the memory that `limits` gives the others. */
   readonly smallNode?: number
-  /** A node that joins like version 0.2.0: it enters the ring at once, and cannot be followed. */
-  readonly oldNode?: number
+  /** Whether nodes refuse to be followed, so that a joining node gives up its fill and enters the ring unfilled. */
+  readonly stallsFills?: boolean
   readonly chaosMs: number
   readonly faults: readonly Fault[]
 }

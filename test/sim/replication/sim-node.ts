@@ -71,8 +71,6 @@ export class SimNode implements Server {
   readonly name: string
   readonly url: string
   readonly instance: string
-  /** Whether the node joins like version 0.2.0. */
-  readonly isOld: boolean
   readonly membership: Membership
   readonly store: WatchedStore
   readonly engine: ReplicationEngine
@@ -112,7 +110,6 @@ export class SimNode implements Server {
     this.#clock = clock
     this.name = name
     this.url = urlOf(name)
-    this.isOld = name === `node-${plan.oldNode}`
     const memoryShare = name === `node-${plan.smallNode}` ? 0.5 : 1
     const random = streamOf(plan.seed, `${name}/${run}`)
     this.instance = `${name}-${run}`
@@ -123,7 +120,7 @@ export class SimNode implements Server {
       fleet,
       seeds: world.seeds.filter((url) => url !== this.url),
       joinTimeoutMs: 60_000,
-      defersEntry: !this.isOld,
+      defersEntry: true,
       settings: membershipSettings(plan),
       random,
     })
@@ -355,18 +352,17 @@ export class SimNode implements Server {
 
   request(envelope: PeerEnvelope, request: PeerRequest, reply: (answered: Replied) => void): void {
     this.#input(() => {
-      if (this.isOld && request.type === 'follow') return reply(this.#refusedFollow())
+      if (request.type === 'follow' && this.#world.plan.stallsFills) return reply(this.#refusal())
       const id = ++this.#requests
       this.#answers.set(id, { commands: commandsIn(request), reply })
       withBorrowedBuffers(request, (read) => this.#perform(this.engine.receive(id, envelope, read, this.#moment)))
     })
   }
 
-  #refusedFollow(): Replied {
-    this.#world.joins.countByPhase('refused follow')
+  #refusal(): Replied {
     return {
       envelope: { from: this.name, incarnation: this.membership.self.incarnation, clock: this.versions.last },
-      reply: { type: 'refused', error: new RingholdError('RINGHOLD_UNSUPPORTED') },
+      reply: { type: 'refused', error: new RingholdError('RINGHOLD_OVERLOADED') },
     }
   }
 

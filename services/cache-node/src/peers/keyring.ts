@@ -37,7 +37,7 @@ const keyBytes = 32
 const shortMacMarker = Buffer.from('+short/1')
 const nonceHeader = 'ringhold-nonce'
 const proofHeader = 'ringhold-proof'
-/** Sending this header announces the capability to omit MACs. Version 0.2.0 ignores it. */
+/** Sending this header announces the capability to omit MACs. */
 const tlsProofHeader = 'ringhold-tls-proof'
 /** The headers of the upgrade request that the handshake's HMAC covers, so that they cannot be altered in transit. */
 const boundHeaders = ['ringhold-fleet', 'ringhold-to', 'ringhold-knows'] as const

@@ -5,17 +5,16 @@
  *       Upgrade: ringhold-peer/1
  *       Ringhold-Fleet: ringhold
  *       Ringhold-To: node-2
- *       Ringhold-Knows: 16383
+ *       Ringhold-Knows: 65535
  *
  * The caller names the fleet and the node that it wants to reach, because addresses get reused and a write replicated
  * to the wrong node must not count as a copy. Both sides announce their capabilities in `Ringhold-Knows`, because a
- * fleet may run two versions at once (see sdk/src/protocol/capabilities.ts). Peers older than version 0.2.0 are
+ * fleet may run two versions at once (see sdk/src/protocol/capabilities.ts). Peers older than version 0.3.0 are
  * refused.
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { allCapabilities, capabilities, type Limits, RingholdError } from '@ringhold/sdk/protocol'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
-import { operationOf } from '../replication/wire/forwarded.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest } from '../replication/wire/messages.ts'
 import { PeerReader } from '../replication/wire/peer-reader.ts'
 import { PeerWriter } from '../replication/wire/peer-writer.ts'
@@ -37,15 +36,15 @@ export interface ReplicationProtocolOptions {
   readonly self: string
   readonly limits: Limits
   readonly pool: PeerBufferPool
-  /** Called when a peer older than version 0.2.0 is refused, at most once a minute. */
+  /** Called when a peer older than version 0.3.0 is refused, at most once a minute. */
   readonly onPeerTooOld: (error: RingholdError, address: string | undefined) => void
 }
 
 /**
- * The bit mask of the protocol features that every peer must support: those of version 0.2.0, whose highest bit is
- * `capabilities.hedges`.
+ * The bit mask of the protocol features that every peer must support: those of version 0.3.0, whose highest bit is
+ * `capabilities.operations`.
  */
-export const requiredCapabilities = 2 * capabilities.hedges - 1
+export const requiredCapabilities = 2 * capabilities.operations - 1
 const tooOldReportGapMs = 60_000
 
 export function replicationProtocol({
@@ -70,8 +69,8 @@ export function replicationProtocol({
         if ((peerCapabilities & requiredCapabilities) === requiredCapabilities) return undefined
         const error = new RingholdError('RINGHOLD_UNSUPPORTED', {
           detail:
-            'the peer is older than version 0.2.0; stop that node, because it can still join the ring, ' +
-            'and upgrade the fleet to version 0.2.0 (commit bbf6fac3) first',
+            'the peer is older than version 0.3.0; stop that node, because it can still join the ring, ' +
+            'and upgrade the fleet to version 0.3.0 (commit 9ea77fb3) first',
         })
         const now = performance.now()
         if (now - reportedAt >= tooOldReportGapMs) {
@@ -80,7 +79,8 @@ export function replicationProtocol({
         }
         return error
       },
-      bitsOf: ({ request }) => neededCapabilities(request),
+      // Every supported version understands all requests. A new kind of request must return its capability here.
+      bitsOf: () => 0,
       unsupported: refusalOf(new RingholdError('RINGHOLD_UNSUPPORTED')),
     },
     newReader: (fault) => new PeerReader({ limits, fault, room: pool }),
@@ -89,12 +89,6 @@ export function replicationProtocol({
       writer.reply(number, refusalOf(error))
     },
   }
-}
-
-/** Returns the bits of the optional protocol features that a peer must support to understand a request, or 0. */
-function neededCapabilities(request: PeerRequest): number {
-  const isOperation = request.type === 'command' && operationOf(request.command) !== undefined
-  return isOperation || request.type === 'commands' || request.type === 'follow' ? capabilities.operations : 0
 }
 
 /** The fleet and the name of the node that a connection is intended for. */

@@ -41,8 +41,6 @@ export class Peer {
   unreachableAt = never
   /** When to try replicating to the peer again after a failure, or undefined if it has replied since. */
   writeRetryAt: number | undefined = undefined
-  /** The id of the peer's process if it is known to run Ringhold 0.2.0, which cannot receive batches of commands. */
-  oldProcess: string | undefined = undefined
 }
 
 export class PeerStates {
@@ -135,15 +133,6 @@ export class PeerStates {
 
   forwardFailed(member: string): void {
     this.get(member).unreachableAt = this.#context.now
-  }
-
-  /** Records that a member has refused a batch of forwarded commands, because it is of version 0.2.0. */
-  batchUnsupported(member: string): void {
-    this.get(member).oldProcess = this.processOf(member)
-  }
-
-  lacksBatches(member: string): boolean {
-    return this.get(member).oldProcess === this.processOf(member)
   }
 
   /** Resets every peer's `isSilent` flag. Each tick then sets it again for the peers whose replies are still late. */

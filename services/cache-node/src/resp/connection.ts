@@ -19,7 +19,6 @@ import { Client } from './client.ts'
 import type { ServerInfo } from './commands/command.ts'
 import { ConnectionMemory } from './connection-memory.ts'
 import type { Backend, Caller } from './execution/backend.ts'
-import type { CasFallback } from './execution/cas-fallback.ts'
 import type { LargeReplies } from './execution/large-replies.ts'
 import { Output } from './execution/output.ts'
 import { Pipeline } from './execution/pipeline.ts'
@@ -55,7 +54,6 @@ export interface Shared {
   readonly backend: Backend
   readonly authorizer: Authorizer
   readonly pools: BufferPools
-  readonly fallback: CasFallback
   readonly largeReplies: LargeReplies
   readonly arrivals: Arrivals
   readonly share: FairShare
@@ -120,7 +118,7 @@ export class Connection implements Caller, Watched {
   #isClosed = false
 
   constructor(socket: Socket, shared: Shared) {
-    const { backend, authorizer, pools, fallback, largeReplies, arrivals, budget, loop, facts, unreadiness } = shared
+    const { backend, authorizer, pools, largeReplies, arrivals, budget, loop, facts, unreadiness } = shared
     const { now } = backend
     const transport = new SocketTransport(socket, now)
     const workSoon = (): void => this.#workSoon()
@@ -149,7 +147,7 @@ export class Connection implements Caller, Watched {
     this.#output = new Output({ transport, pools, user, onError: (error) => this.#countError(error) })
     this.#presence = new Presence(arrivals, this, now)
     const parts = { output: this.#output, presence: this.#presence, record, share: shared.share }
-    this.#pipeline = new Pipeline({ ...parts, backend, fallback, largeReplies, caller: this, onChange: workSoon })
+    this.#pipeline = new Pipeline({ ...parts, backend, largeReplies, caller: this, onChange: workSoon })
     this.#slice = new TimeSlice({ loop, now })
     const receive = (chunk: Uint8Array): void => this.#receive(chunk)
     const reader = {

@@ -16,7 +16,6 @@ import type { SharedTimer } from '../runtime/shared-timer.ts'
 import type { ServerInfo } from './commands/command.ts'
 import { Connection, type Shared } from './connection.ts'
 import type { Backend } from './execution/backend.ts'
-import { CasFallback } from './execution/cas-fallback.ts'
 import { LargeReplies } from './execution/large-replies.ts'
 import { Arrivals } from './execution/presence.ts'
 import { FairShare } from './fair-share.ts'
@@ -89,7 +88,6 @@ export class RespListener {
       pools,
       loop,
       timeouts,
-      fallback: new CasFallback(backend),
       largeReplies: new LargeReplies(pools),
       arrivals: new Arrivals(backend),
       share,

@@ -90,25 +90,6 @@ test('a large write is forwarded on its own, after the batch that was begun befo
   t.equal(a.storedValue(key), large)
 })
 
-test('a peer without the capability for batches gets single commands', async (t) => {
-  const { net, keysOf, forwards, a, c } = fleet()
-  const keys = keysOf(['a', 'b'], 2)
-  const receive = a.engine.receive.bind(a.engine)
-  const reply = { type: 'refused', error: new RingholdError('RINGHOLD_UNSUPPORTED') } as const
-  a.engine.receive = (requestId, envelope, request, moment) =>
-    request.type === 'commands'
-      ? [{ type: 'reply', requestId, envelope: { ...envelope, from: 'a' }, reply }]
-      : receive(requestId, envelope, request, moment)
-  const writes = c.pipeline(keys.map((key) => set(key)))
-  net.run(10)
-  t.strictSame(writes.map(typeOf), ['created', 'created'])
-  t.strictSame(forwards(), ['a commands 2', 'a command 1', 'a command 1'])
-  const reads = c.pipeline(keys.map(get))
-  net.run(10)
-  t.strictSame(reads.map(typeOf), ['hit', 'hit'])
-  t.strictSame(forwards(), ['a command 1', 'a command 1'], 'the node does not try a batch again')
-})
-
 test('a lost reply to a batch applies no write twice, even if the coordinator then crashes', async (t) => {
   for (const crashes of [false, true]) {
     const { net, keysOf, a, c } = fleet()

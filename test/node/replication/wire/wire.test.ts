@@ -334,22 +334,17 @@ test('a follow request or its reply is rejected if it is cut short, or has a par
   }
 })
 
-test('every reply can say that its sender is busy, but not to a peer of version 0.2.0', async (t) => {
+test('every reply can say that its sender is busy', async (t) => {
   holds(
     t,
     'the flag changes nothing else',
     fc.property(anyReply, (reply) => {
-      const encode = (isBusy: boolean, peerCapabilities: number) => {
-        const writer = Object.assign(newWriter(), { peerCapabilities })
-        writer.reply(1, { envelope: { ...envelope, isBusy }, reply })
-        return writer.take()
-      }
+      const writer = newWriter()
+      writer.reply(1, { envelope: { ...envelope, isBusy: true }, reply })
       const reader = newReader()
-      reader.feed(encode(true, allCapabilities))
+      reader.feed(writer.take())
       reader.next()
       assert.deepEqual(plain(reader.reply()), plain({ envelope: { ...envelope, isBusy: true }, reply }))
-      const released = allCapabilities & ~capabilities.operations
-      assert.deepEqual(encode(true, released), encode(false, released))
     }),
   )
 })

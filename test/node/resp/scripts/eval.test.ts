@@ -1,7 +1,6 @@
 /** Tests how scripts run on a fleet. The tests in ../lua cover the language and its limits. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { RingholdError } from '@ringhold/sdk/protocol'
 import tap, { test } from 'tap'
 import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/index.js'
@@ -185,23 +184,6 @@ test('many quick scripts in one operation count as slow, and alone they do not',
   t.notOk(budget.isUsedUp)
   for (const at of range(100)) budget.record('sha', quickWork, at * quickWork)
   t.strictSame([budget.isUsedUp, budget.isSlow('sha', 0), budget.isSlow('sha', 50 * quickWork)], [true, false, true])
-})
-
-test('a script keeps its limit exactly if the coordinator is too old to run it', async (t) => {
-  for (const { executor } of nodes) {
-    const begin = executor.begin.bind(executor)
-    t.capture(executor, 'begin', (...call: Parameters<typeof begin>) => {
-      if ('operation' in call[0] && call[0].operation)
-        throw new RingholdError('RINGHOLD_UNSUPPORTED', { executed: 'no' })
-      return begin(...call)
-    })
-  }
-  await redis.one('SET old 0')
-  const limited = evalOf("return redis.call('GET', KEYS[1]) + 0 < 30 and redis.call('INCR', KEYS[1])", 'old')
-  const clients = nodes.map((node) => new RedisClient(t, node.respPort))
-  await Promise.all(clients.map((client) => client.one('PING')))
-  const replies = await Promise.all(clients.map((client) => client.all(...range(20).map(() => limited))))
-  t.strictSame([replies.flat().filter(Boolean).length, await redis.one('GET old')], [30, '30'])
 })
 
 test('a script writes only if its caller may and it is not read-only, and a flush needs admin for all caches', async (t) => {

@@ -143,14 +143,11 @@ export class ForwardBatches {
     return isFirstAttempt && dueAt === Number.POSITIVE_INFINITY && !isLate
   }
 
-  /**
-   * Opens a batch for a coordinator. Returns undefined if the coordinator is unhealthy or does not support batches, or
-   * if this node is not ready.
-   */
+  /** Opens a batch for a coordinator. Returns undefined if the coordinator is unhealthy, or this node is not ready. */
   #begin(group: Replica | readonly Replica[], owner: string, command: CommandView): Batch | undefined {
     const { peers, rpc, readiness } = this.#options
     const isHealthy = peers.stateOf(owner) === 'responding' && !peers.isSuspect(owner) && !peers.isUnreachable(owner)
-    if (!isHealthy || peers.lacksBatches(owner) || readiness(this.#context.now) !== 'yes') return undefined
+    if (!isHealthy || readiness(this.#context.now) !== 'yes') return undefined
     const batch = new Batch(owner, command.isWrite, attemptTimeoutMs(command, this.#context, rpc.roundTrips))
     this.#open.set(group, batch)
     return batch
@@ -194,17 +191,15 @@ export class ForwardBatches {
   }
 
   #completed(batch: Batch, result: RpcResult): void {
-    const { waiting, peers } = this.#options
-    const { owner, commands } = batch
+    const { waiting } = this.#options
+    const { commands } = batch
     if (batch.pending.length === 0) waiting.dismissBatched(commands)
     const reply = result.type === 'reply' ? result.reply : undefined
     if (reply?.type === 'answers') {
       this.#answered(batch, reply.frames)
       return
     }
-    const isUnsupported = reply?.type === 'refused' && reply.error.code === 'RINGHOLD_UNSUPPORTED'
-    if (isUnsupported) peers.batchUnsupported(owner)
-    for (let id = 0; id < commands.length; id++) this.#route(batch, id, isUnsupported ? 'declined' : result)
+    for (let id = 0; id < commands.length; id++) this.#route(batch, id, result)
   }
 
   #answered(batch: Batch, frames: Uint8Array): void {

@@ -9,8 +9,7 @@
  * anything, because the node would otherwise miss the invalidations that they broadcast.
  *
  * A fill is only a head start. The claims and anti-entropy repair still compare all digests, and copy what is missing.
- * The node therefore enters the ring at once if the fleet is empty or has a node of version 0.2.0, and gives up on
- * tokens that it cannot follow.
+ * The node therefore enters the ring at once if the fleet is empty, and gives up on tokens that it cannot follow.
  */
 import type { Ring } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
@@ -213,7 +212,6 @@ export class Fill implements PullListener {
       source.isInFlight = false
       if (this.#sources.get(source.name) !== source || result.type !== 'reply') return
       const { reply } = result
-      if (reply.type === 'refused' && reply.error.code === 'RINGHOLD_UNSUPPORTED') this.#end(this.#filled)
       if (reply.type !== 'followed') return
       if (reply.isKnown) source.confirmedAt = sentAt
       source.isEmpty = reply.isEmpty

@@ -431,7 +431,7 @@ export class Claims {
     // request, so its replies to retries no longer say which tokens it held.
     this.#rpc.request(
       name,
-      { type: 'claim', ring: ring.checksum, tokens, readsInvalidationLog: true },
+      { type: 'claim', ring: ring.checksum, tokens },
       onResult,
       settings.requestTimeoutMs * claimTimeoutFactor,
     )

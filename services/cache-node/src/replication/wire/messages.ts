@@ -136,16 +136,7 @@ export type PeerRequest =
    * Asks the receiver to release these ring tokens, under the ring with this checksum. The receiver stops coordinating
    * them, and replies when their writes in flight have finished.
    */
-  | {
-      readonly type: 'claim'
-      readonly ring: string
-      readonly tokens: TokenSet
-      /**
-       * Says that the sender fetches the tag invalidation log separately. It is always true, because a peer of version
-       * 0.2.0 would otherwise put its whole log into the reply.
-       */
-      readonly readsInvalidationLog?: boolean
-    }
+  | { readonly type: 'claim'; readonly ring: string; readonly tokens: TokenSet }
   /**
    * Announces that the sender coordinates these ring tokens. To the tokens' regular coordinator, this means that the
    * sender has failed over and that the tokens should be taken back. To any other receiver, it grants permission to

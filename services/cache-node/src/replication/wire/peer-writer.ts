@@ -1,12 +1,5 @@
 /** Encodes peer requests and replies into one buffer, so that they can be sent with a single socket write. */
-import {
-  CommandView,
-  capabilities,
-  FrameWriter,
-  type WriterMemory,
-  writeError,
-  writeOutcome,
-} from '@ringhold/sdk/protocol'
+import { CommandView, FrameWriter, type WriterMemory, writeError, writeOutcome } from '@ringhold/sdk/protocol'
 import { halved } from '../dedup/dedup-table.ts'
 import type { TokenSet } from '../token-set.ts'
 import {
@@ -129,8 +122,7 @@ export class PeerWriter extends FrameWriter {
   reply(id: number, { envelope, reply }: { readonly envelope: PeerEnvelope; readonly reply: PeerReply }): boolean {
     this.#id = id
     this.#envelope = envelope
-    this.#envelopeFlags =
-      envelope.isBusy && (this.peerCapabilities & capabilities.operations) !== 0 ? frameFlags.busy : 0
+    this.#envelopeFlags = envelope.isBusy ? frameFlags.busy : 0
     switch (reply.type) {
       case 'applied':
         return this.#applied(reply.results)
@@ -162,11 +154,10 @@ export class PeerWriter extends FrameWriter {
     }
   }
 
-  #command({ command, failover, hedge, guard: wanted }: Extract<PeerRequest, { type: 'command' }>): boolean {
+  #command({ command, failover, hedge, guard }: Extract<PeerRequest, { type: 'command' }>): boolean {
     const view = command instanceof CommandView ? command : withoutIdempotencyKey
     const { client, sequence, leftMs, reserved } = view
     const sentMs = reserved === 0 ? 0 : Math.min(this.#envelope.clock - reserved, 0xffff_ffff)
-    const guard = (this.peerCapabilities & capabilities.operations) === 0 ? undefined : wanted
     const route = (failover ? frameFlags.failover : 0) | (hedge ? frameFlags.hedge : 0)
     const flags = route | (client > 0 ? frameFlags.idempotencyKey : 0) | (guard ? frameFlags.guard : 0)
     const start = this.length
@@ -315,9 +306,8 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  #claim({ ring, tokens, readsInvalidationLog }: Extract<PeerRequest, { type: 'claim' }>): boolean {
-    const flags = readsInvalidationLog ? frameFlags.missedInvalidations : 0
-    if (!this.#begin('claim', 1 + ring.length + tokenSetBytes, { flags })) return false
+  #claim({ ring, tokens }: Extract<PeerRequest, { type: 'claim' }>): boolean {
+    if (!this.#begin('claim', 1 + ring.length + tokenSetBytes)) return false
     this.#text(ring)
     this.raw(tokens.bits)
     return this.#end()

@@ -1,5 +1,5 @@
 /** Selects the keys of one type for `SCAN … TYPE`. It runs `TYPE` at each key's coordinator, so no value is fetched. */
-import { type Hit, RingholdError } from '@ringhold/sdk/protocol'
+import type { Hit } from '@ringhold/sdk/protocol'
 import { outcomeOf } from '../execution/awaited.ts'
 import { Key } from '../execution/key.ts'
 import type { Barrier } from '../execution/steps.ts'
@@ -31,14 +31,8 @@ export async function keysOfType(
     const command = key.command('get')
     command.operation = program
     command.valueBytesMax = replyBytes
-    try {
-      const [reply] = decodeResult(((await outcomeOf(step, command)) as Hit).value) as Raw[]
-      return reply?.text === status(type).text
-    } catch (error) {
-      // A coordinator of version 0.2.0 cannot run `TYPE`, but it stores only strings.
-      if (error instanceof RingholdError && error.code === 'RINGHOLD_UNSUPPORTED') return type === 'string'
-      throw error
-    }
+    const [reply] = decodeResult(((await outcomeOf(step, command)) as Hit).value) as Raw[]
+    return reply?.text === status(type).text
   }
   const results = await Promise.all(keys.map(hasType))
   return keys.filter((_, at) => results[at])

@@ -131,7 +131,7 @@ export class StoredHash {
   set({ count, presentCount, present, indexes, offsets }: Found, request: Request, value?: Uint8Array): number {
     const { bytes } = this
     const size = this.size + count - presentCount
-    if (this.size === 0) checkUpgraded(this.#key)
+    if (this.size === 0) this.#key.checkSupported(capabilities.operations, 'hashes')
     if (size > hashFieldsMax) throw tooManyFields(`the hash would have ${size}`)
     let length = bytes.length
     for (let field = 0; field < count; field++) {
@@ -200,15 +200,6 @@ export function tooManyFields(subject: string, isWrite = true): CommandError {
   return new CommandError(
     `ERR RINGHOLD_VALUE_TOO_LARGE: ${subject} fields, but the limit is ${hashFieldsMax}; split it into several`,
     isWrite ? oversizedWrite : undefined,
-  )
-}
-
-/** Throws while a member is of version 0.2.0, which would take a hash for a string and could damage it. */
-function checkUpgraded({ peers }: KeyState): void {
-  const old = peers === undefined ? "the key's coordinator" : peers.memberWithout(capabilities.operations)
-  if (old === undefined) return
-  throw new CommandError(
-    `ERR RINGHOLD_UNSUPPORTED: ${old} is older than version 0.3.0; upgrade every node before creating hashes`,
   )
 }
 

@@ -5,7 +5,7 @@
  * and the batch is sent again once earlier replies are written and memory is free. The reply of an executed write
  * therefore never has to be dropped.
  */
-import { type Hit, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import type { Hit, Outcome } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import type { CommandError } from '../wire/errors.ts'
 import {
@@ -180,10 +180,7 @@ export class Operating extends GuardedStep {
   }
 
   override reject(error: unknown): void {
-    const program = this.command?.operation
-    const isOldNode = error instanceof RingholdError && error.code === 'RINGHOLD_UNSUPPORTED' && error.executed === 'no'
-    if (isOldNode && program !== undefined) this.host.fallback.run(this.#key as Key, program, this)
-    else this.#fail(errorReplyOf(error, this.host.backend))
+    this.#fail(errorReplyOf(error, this.host.backend))
   }
 
   protected completed(outcome: Outcome): void {

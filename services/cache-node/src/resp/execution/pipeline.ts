@@ -33,7 +33,7 @@ const valueSizeDecay = 7 / 8
 const buckets = 256
 
 export interface PipelineOptions
-  extends Pick<StepHost, 'backend' | 'fallback' | 'largeReplies' | 'presence' | 'caller' | 'output' | 'record'> {
+  extends Pick<StepHost, 'backend' | 'largeReplies' | 'presence' | 'caller' | 'output' | 'record'> {
   readonly share: FairShare
   /**
    * Called when a command finishes or is deferred asynchronously. It must schedule `advance()`, not call it directly.
@@ -43,7 +43,6 @@ export interface PipelineOptions
 
 export class Pipeline implements StepHost {
   readonly backend: StepHost['backend']
-  readonly fallback: StepHost['fallback']
   readonly largeReplies: StepHost['largeReplies']
   readonly presence: StepHost['presence']
   readonly caller: StepHost['caller']
@@ -75,7 +74,6 @@ export class Pipeline implements StepHost {
 
   constructor(options: PipelineOptions) {
     this.backend = options.backend
-    this.fallback = options.fallback
     this.largeReplies = options.largeReplies
     this.presence = options.presence
     this.caller = options.caller

@@ -8,7 +8,6 @@ import type { ClientRecord } from '../../observability/client-list.ts'
 import { CommandError, commandErrorOf } from '../wire/errors.ts'
 import { arrayOf, noReply, type Reply } from '../wire/reply.ts'
 import type { Backend, Caller } from './backend.ts'
-import type { CasFallback } from './cas-fallback.ts'
 import type { LargeReplies } from './large-replies.ts'
 import type { Output } from './output.ts'
 import type { Presence } from './presence.ts'
@@ -16,7 +15,6 @@ import type { Presence } from './presence.ts'
 /** The parts of a connection's pipeline that a step uses to execute its command and to deliver the reply. */
 export interface StepHost {
   readonly backend: Backend
-  readonly fallback: CasFallback
   readonly largeReplies: LargeReplies
   readonly presence: Presence
   readonly caller: Caller

@@ -6,8 +6,7 @@
  *      owners     count u16 · (is loaded u8 · name chars u8 · name) …
  *
  * A node of version 0.3.0 ignores the flag and cannot read owners. A message without scripts is the same in both forms,
- * so a node first sends one with the flag, and sends owners only if the reply has the flag too. A node of version 0.2.0
- * declines the upgrade, and so counts as a node without scripts.
+ * so a node first sends one with the flag, and sends owners only if the reply has the flag too.
  */
 import {
   FrameReader,
