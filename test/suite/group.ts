@@ -3,12 +3,18 @@
  * packages takes longer than most tests, and so does compiling their code.
  */
 import { pathToFileURL } from 'node:url'
-import { test } from 'tap'
+import tap, { test } from 'tap'
+import { reportProgress } from './progress.ts'
 
 // The files are not arguments, because tap makes the name of each `t.testdir()` from the arguments.
 const files: string[] = JSON.parse(process.env.GROUP_FILES ?? '[]')
 
-// This test lasts until all files are loaded. Otherwise tap could end while a file waits at a top-level `await`.
-test('all files of the group load', async (t) => {
-  for (const file of files) await t.resolves(import(pathToFileURL(file).href), file)
-})
+reportProgress(tap)
+
+if (files.length === 1) await import(pathToFileURL(files[0] as string).href)
+else {
+  // This test lasts until all files are loaded. Otherwise tap could end while a file waits at a top-level `await`.
+  test('all files of the group load', async (t) => {
+    for (const file of files) await t.resolves(import(pathToFileURL(file).href), file)
+  })
+}

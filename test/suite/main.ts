@@ -8,7 +8,17 @@ import { readdirSync } from 'node:fs'
 import { constants } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { filesOfArea, filesOfTier, type Group, groupsOf, type Lane, lanes, PlanError, testFilesIn } from './plan.ts'
+import {
+  filesOfArea,
+  filesOfTier,
+  type Group,
+  groupsOf,
+  isListed,
+  type Lane,
+  lanes,
+  PlanError,
+  testFilesIn,
+} from './plan.ts'
 import { runGroup } from './run-group.ts'
 import { schedule } from './schedule.ts'
 
@@ -26,6 +36,11 @@ With one, all of its tests run with all cases. So do the quick tests if ALL_CASE
 const jobs: Record<Lane, number> = { exclusive: 1, 'real-time': 2, 'virtual-time': 2 }
 /** Tests allocate many short-lived objects, and the other cores are busy with other tests. */
 const gcFlags = ['--single-threaded-gc', '--min-semi-space-size=32', '--max-semi-space-size=32']
+/** A test that makes no progress fails after `stallMs`, or `graceMs` later if it blocks the event loop. */
+const stallMs = 110_000
+const graceMs = 5_000
+/** The same for the tests that the schedule lists as quiet. */
+const quietStallMs = 480_000
 
 const root = resolve(import.meta.dirname, '../../..')
 const { groups, isSampled } = planOrExit()
@@ -66,6 +81,7 @@ async function runAndReport(group: Group): Promise<void> {
     log,
     env: { ...process.env, SAMPLED_TESTS: isSampled ? '1' : undefined },
     flags: [...(group.lane === 'exclusive' ? [] : gcFlags), ...(isOnly ? ['--enable-source-maps'] : [])],
+    limits: { stallMs: group.files.some((file) => isListed(file, schedule.quiet)) ? quietStallMs : stallMs, graceMs },
     signal: interruption.signal,
   })
   totals.pass += pass

@@ -23,6 +23,8 @@ export interface Schedule {
   readonly tolerant: readonly string[]
   /** Tests that only compute. They run at a low priority, on the CPU time that the others leave idle. */
   readonly virtualTime: readonly string[]
+  /** Tests that install, build or wait for minutes between two assertions. They count as hung only after 8 minutes. */
+  readonly quiet: readonly string[]
   /** Files and folders that get a process of their own. */
   readonly ownProcess: readonly string[]
   /** Tests that start before the others of their lane, so that no core is idle at the end. */

@@ -5,6 +5,7 @@ import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs'
 import { getPriority, setPriority } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { Group } from './plan.ts'
+import { Watchdog, type WatchdogLimits } from './watchdog.ts'
 
 export interface RunOptions {
   /** The folder of the compiled tests. */
@@ -14,6 +15,7 @@ export interface RunOptions {
   readonly env: NodeJS.ProcessEnv
   /** Command-line flags for Node.js. */
   readonly flags: readonly string[]
+  readonly limits: WatchdogLimits
   /** Aborting this signal ends the process. */
   readonly signal: AbortSignal
 }
@@ -26,35 +28,36 @@ export interface Result {
   readonly output: string
 }
 
-/** This timeout only catches hung tests. Each wait has its own deadline, and slow machines need a wide margin. */
+/** The limit for a whole process. It catches a test that makes progress for ever, which the watchdog does not. */
 const timeoutSeconds = 1_800
 const lowPriority = 10
 
 export async function runGroup({ name, files, lane }: Group, options: RunOptions): Promise<Result> {
-  const { compiled, log, env, flags, signal } = options
+  const { compiled, log, env, flags, limits, signal } = options
   const paths = files.map((file) => join(compiled, `${file}.js`))
-  const words = paths.length > 1 ? [join(import.meta.dirname, 'group.js'), lane, name] : paths
+  const words = [join(import.meta.dirname, 'group.js'), lane, name]
   mkdirSync(dirname(log), { recursive: true })
   // A file is used instead of a pipe, which a process that a test left behind would keep open.
   const descriptor = openSync(log, 'w')
   const child = spawn(process.execPath, [...flags, ...words], {
     env: { TAP_TIMEOUT: String(timeoutSeconds), ...env, GROUP_FILES: JSON.stringify(paths) },
-    stdio: ['ignore', descriptor, descriptor],
+    stdio: ['ignore', descriptor, descriptor, 'pipe'],
   })
   closeSync(descriptor)
   if (lane === 'virtual-time' && child.pid !== undefined) setPriority(child.pid, Math.max(getPriority(), lowPriority))
   const stop = () => child.kill()
   signal.addEventListener('abort', stop)
-  // tap's own timeout cannot fire while a test blocks the event loop.
-  const hung = setTimeout(() => child.kill('SIGKILL'), 2 * timeoutSeconds * 1_000)
+  const watchdog = new Watchdog(child, limits)
   const [code, ending] = await once(child, 'exit')
-  clearTimeout(hung)
+  watchdog.stop()
   signal.removeEventListener('abort', stop)
 
   const output = readFileSync(log, 'utf8')
   const totals = output.match(/^# \{ total: .*$/gm)?.at(-1) ?? ''
   const count = (figure: string) => Number(new RegExp(`${figure}: (\\d+)`).exec(totals)?.[1] ?? 0)
   const counts = { pass: count('pass'), fail: count('fail'), skip: count('skip') + count('todo') }
+  if (watchdog.hang !== undefined)
+    return { ...counts, fail: counts.fail + 1, output: `${output}\nnot ok - ${name} ${watchdog.hang}\n` }
   if (counts.fail > 0 || (code === 0 && count('total') > 0)) return { ...counts, output }
   const reason = code === 0 ? 'made no assertion' : `ended with ${code ?? ending}`
   return { ...counts, fail: 1, output: `${output}not ok - the process ${reason}\n` }

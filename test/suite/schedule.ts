@@ -86,6 +86,7 @@ export const schedule: Schedule = {
     'sdk/ring',
     'sim',
   ],
+  quiet: ['contract', 'docker', 'kubernetes', 'long', 'packages', 'redis'],
   ownProcess: [
     // These measure time or change process-wide state.
     'end-to-end/get-or-set',

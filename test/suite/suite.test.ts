@@ -1,10 +1,12 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve, sep } from 'node:path'
 import { type Test, test } from 'tap'
+import { patienceMs } from '#support/until.js'
 import { rotated } from '../sample.ts'
 import { filesOfArea, filesOfTier, groupsOf, isListed, kindOf, type Schedule, testFilesIn } from './plan.ts'
 import { type Result, runGroup } from './run-group.ts'
 import { schedule } from './schedule.ts'
+import type { WatchdogLimits } from './watchdog.ts'
 
 const root = resolve(import.meta.dirname, '../../..')
 const paths = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' }).map((path) =>
@@ -17,6 +19,7 @@ const example: Schedule = {
   exclusive: [],
   tolerant: [],
   virtualTime: ['b'],
+  quiet: [],
   ownProcess: ['a/timers'],
   first: ['b'],
 }
@@ -86,17 +89,62 @@ test('every file that declares tests is run by a command', async (t) => {
   )
 })
 
+/** Runs the sources as the files of one group. */
+function runWith(t: Test, limits: WatchdogLimits, sources: readonly string[]): Promise<Result> {
+  const compiled = t.testdir(Object.fromEntries(sources.map((source, at) => [`${at}.test.js`, source])))
+  const group = { name: 'group', lane: 'real-time', files: sources.map((_, at) => `${at}.test`) } as const
+  const { signal } = new AbortController()
+  return runGroup(group, { compiled, log: join(compiled, 'log'), env: {}, flags: [], limits, signal })
+}
+
+const passing = "import { test } from 'tap'; test('a', async (t) => t.pass())"
+
 test('a group fails if an assertion fails, if its process crashes, or if it asserts nothing', async (t) => {
-  const run = (t: Test, ...sources: string[]): Promise<Result> => {
-    const compiled = t.testdir(Object.fromEntries(sources.map((source, at) => [`${at}.test.js`, source])))
-    const group = { name: 'group', lane: 'real-time', files: sources.map((_, at) => `${at}.test`) } as const
-    const { signal } = new AbortController()
-    return runGroup(group, { compiled, log: join(compiled, 'log'), env: {}, flags: [], signal })
-  }
-  const passing = "import { test } from 'tap'; test('a', async (t) => t.pass())"
+  const run = (t: Test, ...sources: string[]) => runWith(t, { stallMs: patienceMs, graceMs: 5_000 }, sources)
   t.match(await run(t, passing, passing.replace('pass', 'fail')), { pass: 3, fail: 1 })
   t.match(await run(t, 'console.log("# { total: 1, pass: 1 }"); process.exit(3)'), { fail: 1, output: /ended with 3/ })
   const withFolder = passing.replace('t.pass()', 't.ok(t.testdir())')
   t.match(await run(t, withFolder, '', '', ''), { pass: 5, fail: 0 }, 'a large group can use t.testdir()')
   t.match(await run(t, ''), { fail: 1, output: /made no assertion/ })
+})
+
+test('a hung test fails and names itself, unless it declares a longer time', async (t) => {
+  const limits = { stallMs: 1_000, graceMs: 2_000 }
+  const header = `
+    import { test } from 'tap'
+    import { until } from '${import.meta.resolve('#support/until.js')}'
+    const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms))`
+  const rows: Record<string, [source: string, expected: object]> = {
+    'it waits for ever, and the next test still runs': [
+      `test('waits', (t) => new Promise(() => {
+         const timer = setInterval(() => {}, 1000)
+         t.teardown(() => clearInterval(timer))
+       }))
+       test('next', async (t) => t.pass())`,
+      { pass: 1, fail: 1, output: /not ok 1 - the test hung: waits/ },
+    ],
+    'it blocks the event loop': [
+      "test('outer', (t) => t.test('spins', async () => { for (;;); }))",
+      { fail: 1, output: /not ok - group hung for \d+ s in "outer > spins"/ },
+    ],
+    'it keeps the process alive': [
+      "test('leaks', async (t) => t.ok(setInterval(() => {}, 1000)))",
+      { fail: 1, output: /not ok - group hung for \d+ s after "leaks"/ },
+    ],
+    'it declares a timeout': [
+      "test('a', { timeout: 60000 }, (t) => t.test('b', (t) => t.resolves(pause(2000))))",
+      { pass: 1, fail: 0 },
+    ],
+    'it waits with a deadline': [
+      "test('a', (t) => t.resolves(until(() => pause(2000).then(() => true), 'the pause has ended')))",
+      { pass: 1, fail: 0 },
+    ],
+    'it keeps making assertions': [
+      "test('a', async (t) => { for (let n = 0; n < 40; n++) await t.resolves(pause(50)) })",
+      { pass: 40, fail: 0 },
+    ],
+  }
+  t.jobs = 2
+  for (const [title, [source, expected]] of Object.entries(rows))
+    t.test(title, async (t) => t.match(await runWith(t, limits, [`${header}\n${source}`]), expected))
 })

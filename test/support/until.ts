@@ -1,3 +1,4 @@
+import { channel } from 'node:diagnostics_channel'
 import { setTimeout as pause } from 'node:timers/promises'
 
 /**
@@ -13,6 +14,16 @@ export interface WaitOptions {
   readonly everyMs?: number
 }
 
+/** The diagnostics channel on which the test runner learns of waits, so that it does not take them for hangs. */
+export const waitChannel = 'ringhold-tests:wait'
+
+export interface WaitEvent {
+  readonly wait: { readonly withinMs: number }
+  readonly hasEnded: boolean
+}
+
+const waits = channel(waitChannel)
+
 /**
  * Polls `condition` and resolves with its first truthy result. On timeout it rejects with an error that includes
  * `what`, and whose cause is the last result or error.
@@ -26,6 +37,8 @@ export async function until<T>(
   let last: unknown
   // Keep the event loop alive, because the condition may be waiting only for an unreferenced timer.
   const isWaiting = setInterval(() => {}, 1_000)
+  const wait = { withinMs }
+  waits.publish({ wait, hasEnded: false } satisfies WaitEvent)
   try {
     do {
       try {
@@ -39,6 +52,7 @@ export async function until<T>(
     } while (performance.now() < end)
   } finally {
     clearInterval(isWaiting)
+    waits.publish({ wait, hasEnded: true } satisfies WaitEvent)
   }
   throw new Error(`timed out after ${withinMs} ms waiting until ${what}`, { cause: last })
 }

@@ -14,7 +14,7 @@ const seedsMax = 200
 const execArguments = ['--import', new URL('plant.js', import.meta.url).href]
 
 for (const { name, ...plant } of clockBugs) {
-  test(`the simulator catches: ${name}`, async (t) => {
+  test(`the simulator catches: ${name}`, { timeout: 900_000 }, async (t) => {
     const words = [...execArguments, fileURLToPath(new URL('../suspend.test.js', import.meta.url))]
     const { stdout } = spawnSync(process.execPath, words, { env: { SIM_PLANT: JSON.stringify(plant) } })
     t.match(stdout.toString(), /not ok .*SIM_SEED=/)

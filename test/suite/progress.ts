@@ -1,0 +1,64 @@
+/**
+ * Runs in a test process, and reports its progress to the runner's watchdog (watchdog.ts). Progress is an assertion, or
+ * the start or end of a test or of an `until`.
+ */
+import { subscribe } from 'node:diagnostics_channel'
+import { writeSync } from 'node:fs'
+import type { Test } from 'tap'
+import { type WaitEvent, waitChannel } from '#support/until.js'
+import { expirySignal, type Progress, progressDescriptor } from './watchdog.ts'
+
+/** Assertions are reported at most this often, because some tests make thousands. */
+const reportGapMs = 200
+/** An `until` gets this long after its own deadline to fail, because its error says what it has waited for. */
+const waitMarginMs = 2_000
+
+export function reportProgress(root: Test): void {
+  // Some tests replace the clocks.
+  const now = performance.now.bind(performance)
+  /** The tests that have started and not ended, outermost first. */
+  const running = new Set<Test>()
+  const waits = new Set<WaitEvent['wait']>()
+  let reportedAt = 0
+
+  const report = (): void => {
+    reportedAt = now()
+    const progress: Progress = {
+      title: Array.from(running, ({ name }) => name).join(' > '),
+      declaredMs: Math.max(
+        0,
+        ...Array.from(running, ({ options }) => options.timeout ?? 0),
+        ...Array.from(waits, ({ withinMs }) => withinMs + waitMarginMs),
+      ),
+    }
+    writeSync(progressDescriptor, `${JSON.stringify(progress)}\n`)
+  }
+  const watch = (parent: Test): void => {
+    parent.on('assert', () => {
+      if (now() - reportedAt >= reportGapMs) report()
+    })
+    parent.on('subtestStart', (test) => {
+      if (!running.has(test as Test)) watch(test as Test)
+      running.add(test as Test)
+      report()
+    })
+    parent.on('subtestEnd', (test) => {
+      running.delete(test as Test)
+      report()
+    })
+  }
+
+  watch(root)
+  report()
+  subscribe(waitChannel, (event) => {
+    const { wait, hasEnded } = event as WaitEvent
+    if (hasEnded) waits.delete(wait)
+    else waits.add(wait)
+    report()
+  })
+  // Failing the test through tap runs its teardown, and lets the remaining tests run.
+  process.on(expirySignal, () => {
+    const test = [...running].at(-1)
+    test?.timeout({ expired: test.name, message: `the test hung: ${test.name}` })
+  })
+}
