@@ -108,21 +108,21 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/resp/scripts/eval': {
     'invalid and oversized calls are refused': ['resp/commands/scripts#scriptArgumentsMax'],
-    'a script with several keys runs on the one that it accesses': ['resp/eval/script-host#keySearchWorkMax'],
+    'a script with several keys runs on the one that it accesses': ['resp/scripts/script-host#keySearchWorkMax'],
     'other clients are served between slow scripts, however those arrive': ['resp/scripts/fairness#slowWorkMax'],
     'scripts cannot flood the log': ['resp/scripts/script-log#scriptLogLinesMax'],
   },
   'node/resp/scripts/script-cache': {
     'the cache evicts the least recently used script, and EVAL never evicts a loaded one': [
-      'resp/scripts/script-cache#cachedScriptsMax',
-      'resp/scripts/script-cache#cachedScriptBytesMax',
+      'resp/scripts/cache/script-cache#cachedScriptsMax',
+      'resp/scripts/cache/script-cache#cachedScriptBytesMax',
     ],
     'when many access tokens fill the cache, the fullest shares evict and a small one keeps its scripts': [
-      'resp/scripts/script-cache#fullSharesMax',
+      'resp/scripts/cache/script-cache#fullSharesMax',
     ],
   },
   'node/resp/scripts/sharing': {
-    'a silent node fails a flush, and delays other commands only briefly': ['resp/scripts/sharing#sharingMsMax'],
+    'a silent node fails a flush, and delays other commands only briefly': ['resp/scripts/cache/sharing#sharingMsMax'],
   },
   'node/resp/execution/pipeline': {
     'a large MSET or MULTI sends only a few of its values at a time': ['resp/execution/pipeline#sentBytesMax'],

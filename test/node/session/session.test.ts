@@ -2,7 +2,7 @@ import { test } from 'tap'
 import { BufferPools } from '#node/net/buffer-pools.js'
 import { LoopCounter, sliceMs } from '#node/net/time-slice.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
-import type { CommandResult } from '#node/replication/commands/executor.js'
+import type { CommandResult } from '#node/replication/executor.js'
 import type { SessionHandler } from '#node/session/handler.js'
 import { checksBetweenFlushes, Session, type SessionOptions, waitingMax } from '#node/session/session.js'
 import {

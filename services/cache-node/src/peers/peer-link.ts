@@ -81,7 +81,7 @@ export class PeerLink<Request, Reply> {
   /** The wire ids of the requests that are buffered but not yet sent. */
   #unsent: number[] = []
   /** Requests that older versions do not support. They wait here until the handshake shows what the peer supports. */
-  #held: { readonly id: number; readonly request: Request }[] = []
+  #beforeHandshake: { readonly id: number; readonly request: Request }[] = []
   #capabilities = 0
   /**
    * Whether `#capabilities` is up to date. False before the first handshake, and from a peer's restart to the next one.
@@ -219,16 +219,16 @@ export class PeerLink<Request, Reply> {
     this.#unsent = []
     this.#writer.clear()
     this.#completeAll(this.#pending.numbers(), 'failed')
-    this.#giveUpHeld('failed')
+    this.#failBeforeHandshake('failed')
   }
 
   #hold(id: number, request: Request): void {
-    if (this.#isClosed || this.#held.length >= inFlightMax) {
+    if (this.#isClosed || this.#beforeHandshake.length >= inFlightMax) {
       setImmediate(() => this.#options.onCompleted(id, { type: 'failed' }))
       return
     }
-    this.#held.push({ id, request })
-    if (this.#held.length === 1) setImmediate(() => this.#connect())
+    this.#beforeHandshake.push({ id, request })
+    if (this.#beforeHandshake.length === 1) setImmediate(() => this.#connect())
   }
 
   #nextNumber(): number {
@@ -248,7 +248,7 @@ export class PeerLink<Request, Reply> {
   }
 
   async #connect(): Promise<void> {
-    if (this.#isConnecting || this.#isClosed || this.#unsent.length + this.#held.length === 0) return
+    if (this.#isConnecting || this.#isClosed || this.#unsent.length + this.#beforeHandshake.length === 0) return
     if (this.#failure !== undefined && performance.now() - this.#failure.at < retryGapMs) {
       return this.#giveUpUnsent(this.#failure.type)
     }
@@ -295,7 +295,7 @@ export class PeerLink<Request, Reply> {
 
   #giveUpUnsent(type: 'refused' | 'failed'): void {
     this.#giveUpWritten(type)
-    this.#giveUpHeld(type)
+    this.#failBeforeHandshake(type)
   }
 
   #giveUpWritten(type: 'refused' | 'failed'): void {
@@ -305,8 +305,8 @@ export class PeerLink<Request, Reply> {
     this.#completeAll(unsent, type)
   }
 
-  #giveUpHeld(type: 'refused' | 'failed'): void {
-    for (const { id } of this.#held.splice(0)) this.#options.onCompleted(id, { type })
+  #failBeforeHandshake(type: 'refused' | 'failed'): void {
+    for (const { id } of this.#beforeHandshake.splice(0)) this.#options.onCompleted(id, { type })
   }
 
   #open({ socket, head, sessionKeys }: Established): void {
@@ -339,7 +339,7 @@ export class PeerLink<Request, Reply> {
       closed: () => this.#lose(),
     })
     if (head.length > 0) this.#connection.receive(head)
-    for (const { id, request } of this.#held.splice(0)) this.send(id, request)
+    for (const { id, request } of this.#beforeHandshake.splice(0)) this.send(id, request)
     this.#connection.flush()
   }
 

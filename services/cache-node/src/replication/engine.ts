@@ -5,7 +5,7 @@
  *               ├─► Writes ─► ReplicaLogs ─► peers          writes: replicate, apply, acknowledge
  *               ├─► ForwardBatches ─► peers                 commands for a healthy coordinator
  *               └─► Routing ─► peers, WaitingCommands       commands that must wait, or be forwarded on their own
- *      receive ─► Claims, PeerRequestHandler, store         requests from peers
+ *      receive ─► RequestDispatcher                         requests from peers
  *      requestCompleted ─► PeerRpc                          replies from peers
  *      viewChanged ─► Claims ─► TokenSync ─► Repair, Strays token ownership and rebalancing
  *      fill ─► Fill ─► Followers on the peers                copying to a node before it enters the ring
@@ -18,15 +18,14 @@ import type { View } from '@ringhold/sdk/membership'
 import { type ByteCommand, CommandView, type Limits, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { Leases } from '../leases/leases.ts'
-import { forwardedBy, logIfExecutedLong } from '../observability/command-timer.ts'
-import type { Sender, SlowLog } from '../observability/slow-log.ts'
+import type { SlowLog } from '../observability/slow-log.ts'
 import { type LocalScanRequest, Scan, type ScanPage, type ScanRequest } from '../scans/scan.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import type { ReplicatedStore } from '../store/store.ts'
 import type { Watches } from '../watches/watches.ts'
 import type { BackgroundWork } from './background-work.ts'
-import { answerBytesMax, BatchExecution } from './commands/batch-execution.ts'
-import { type CommandCallback, type CommandResult, DeferredResult, HIT_IN_SINK } from './commands/command-result.ts'
+import { BatchExecution } from './commands/batch-execution.ts'
+import { type CommandCallback, type CommandResult, declined, type HIT_IN_SINK } from './commands/command-result.ts'
 import { ForwardBatches } from './commands/forward-batches.ts'
 import { HintedHandoff } from './commands/hinted-handoff.ts'
 import type { Counters } from './commands/local-execution.ts'
@@ -54,13 +53,14 @@ import { Failover } from './ownership/failover.ts'
 import { Ownership, type TokenState } from './ownership/ownership.ts'
 import type { PeerStates } from './peer-states.ts'
 import { ReplicaProgress } from './replica-progress.ts'
+import { RequestDispatcher } from './request-dispatcher.ts'
 import type { PeerRpc } from './rpc.ts'
 import { defaultReplicationSettings, type ReplicationSettings } from './settings.ts'
 import { sharedParts } from './shared-parts.ts'
 import { type ReplicationStatus, replicationStatus } from './status.ts'
-import { TokenSet } from './token-set.ts'
+import type { TokenSet } from './token-set.ts'
 import { Urgency } from './urgency.ts'
-import type { PeerEnvelope, PeerReply, PeerRequest, RpcResult, TokenDigest } from './wire/messages.ts'
+import type { PeerEnvelope, PeerRequest, RpcResult } from './wire/messages.ts'
 
 /**
  * The time at which the replication engine handles a command, message or tick. `now` is monotonic, and `wallMs` is Unix
@@ -121,13 +121,12 @@ export class ReplicationEngine {
   readonly #invalidator: Invalidator
   readonly #hints: HintedHandoff
   readonly #replicas: ReplicaLogs
-  readonly #replicaWrites: ReplicaWrites
   readonly #waiting: WaitingCommands
   readonly #execution: LocalExecution
   readonly #failovers: Failover
   readonly #routing: Routing
   readonly #batches: ForwardBatches
-  readonly #batchExecution: BatchExecution
+  readonly #requests: RequestDispatcher
   readonly #scan: Scan
   readonly #writes: Writes
   readonly #permits: Permits
@@ -187,7 +186,6 @@ export class ReplicationEngine {
     this.#invalidator = invalidator
     this.#hints = hints
     this.#replicas = replicas
-    this.#replicaWrites = new ReplicaWrites({ ...shared, claims, fill: this.#data.fill, limits })
     this.#waiting = waiting
     this.#execution = execution
     this.#failovers = new Failover(context)
@@ -204,12 +202,25 @@ export class ReplicationEngine {
       hedges,
     })
     this.#batches = new ForwardBatches({ ...shared, replicas, waiting, hedges, routing: this.#routing })
-    this.#batchExecution = new BatchExecution({
+    const batchExecution = new BatchExecution({
       context,
       tryExecute: (command, done, sink) => {
         this.#prepare(command)
         return this.#isReady(command.token) ? execution.tryExecute(command, done, sink) : 'must-wait'
       },
+    })
+    this.#requests = new RequestDispatcher({
+      context,
+      data,
+      claims,
+      permits,
+      invalidator,
+      replicaReads,
+      batchExecution,
+      scan: this.#scan,
+      failovers: this.#failovers,
+      replicaWrites: new ReplicaWrites({ ...shared, claims, fill: data.fill, limits }),
+      execute: (command, origin, done) => this.execute(command, origin, context, done),
     })
   }
 
@@ -317,7 +328,7 @@ export class ReplicationEngine {
     this.#begin(moment)
     this.#context.observeVersion(envelope.clock)
     this.#peers.received(envelope.from, 'request')
-    this.#serve(requestId, envelope, request)
+    this.#requests.serve(requestId, envelope, request)
     return this.#end()
   }
 
@@ -576,9 +587,11 @@ export class ReplicationEngine {
 
   /** Answers a hedged read from this replica's copy, or declines it. */
   #readAsReplica(command: CommandView, done: CommandCallback): CommandResult | undefined {
-    const declined = { outcome: { type: 'held' }, by: this.#context.self } as const
-    if (command.type !== 'get' || !this.#replicaReads.mayAnswer(command.token)) return declined
-    this.#replicaReads.read(command.isBorrowed ? command.kept() : command, (result) => done.succeed(result ?? declined))
+    const unanswered = { outcome: declined, by: this.#context.self }
+    if (command.type !== 'get' || !this.#replicaReads.mayAnswer(command.token)) return unanswered
+    this.#replicaReads.read(command.isBorrowed ? command.kept() : command, (result) =>
+      done.succeed(result ?? unanswered),
+    )
     return undefined
   }
 
@@ -603,70 +616,6 @@ export class ReplicationEngine {
       for (const pending of resumable) this.#routing.resume(pending)
     }
     return this.#replicas.buffered > this.#bufferedBefore ? this.takeEffects() : this.#rpc.takeEffects()
-  }
-
-  #serve(requestId: number, envelope: PeerEnvelope, request: PeerRequest): void {
-    const { from, clock } = envelope
-    const reply = (message: PeerReply) => this.#context.sendReply(requestId, message)
-    if (request.type === 'command') this.#serveCommand(request, clock, forwardedBy(from), reply)
-    else if (request.type === 'commands') this.#batchExecution.serve(request, clock, forwardedBy(from), reply)
-    else if (request.type === 'claim') this.#serveClaim(request, from, reply)
-    else if (request.type === 'follow') reply(this.#data.followers.serve(request, envelope))
-    else if (request.type === 'permit') reply(this.#replicaReads.handlePermit(request, envelope))
-    else if (request.type === 'invalidate' || request.type === 'missed-invalidations')
-      reply(this.#invalidator.serve(request))
-    else if (request.type === 'scan') reply(this.#scan.serve(request))
-    else if (request.type === 'apply') {
-      reply({ type: 'applied', results: this.#replicaWrites.apply(request.records, from) })
-    } else if (request.type === 'announce') {
-      this.#failovers.announced(request.tokens, from)
-      this.#claims.handleAnnouncement(request.tokens, from)
-      reply({ type: 'noted' })
-    } else {
-      if (request.type === 'compare') this.#failovers.announced(tokensIn(request.digests), from)
-      reply(this.#data.peerRequests.serve(request, from))
-    }
-  }
-
-  #serveClaim(claim: PeerRequest & { type: 'claim' }, from: string, reply: (reply: PeerReply) => void): void {
-    if (this.#permits.isAnyBlocked(claim.tokens)) this.#permits.afterReply(() => this.#serveClaim(claim, from, reply))
-    else this.#claims.handleClaim(claim, from, reply)
-  }
-
-  #serveCommand(
-    { command, failover, hedge, guard }: PeerRequest & { type: 'command' },
-    sentAt: Version,
-    sender: Sender,
-    reply: (reply: PeerReply) => void,
-  ): void {
-    const done = new DeferredResult()
-    done.deliverTo({
-      succeed: ({ outcome }) => {
-        reply({ type: 'outcome', outcome })
-        // Free a large value after the reply is sent. Only a read's value is a private copy; a write's may be saved to
-        // answer retries.
-        if (command.type === 'get' && outcome.type === 'hit' && outcome.value.length > answerBytesMax)
-          this.#context.effects.push({ type: 'free', bytes: outcome.value })
-      },
-      fail: (error) => reply({ type: 'refused', error }),
-    })
-    const { now, wallMs, slowLog } = this.#context
-    const sinceUs = slowLog.executedUs
-    try {
-      const view = CommandView.of(command)
-      const sentAtMs = now - this.#context.clock.agoMs(sentAt, wallMs)
-      if (view.sequence !== 0) view.dueAt = sentAtMs + view.leftMs
-      if (guard !== undefined) view.guard = { version: guard.version, lateAt: sentAtMs + guard.leftMs }
-      const executed = this.execute(view, hedge ? 'hedge' : failover ? 'failover' : 'forwarded', { now, wallMs }, done)
-      if (executed === undefined) done.startTimer(slowLog, view, sender)
-      else if (executed !== HIT_IN_SINK) {
-        logIfExecutedLong(slowLog, view, sender, sinceUs)
-        done.succeed(executed)
-      }
-    } catch (error) {
-      if (!(error instanceof RingholdError)) throw error
-      done.fail(error)
-    }
   }
 
   #held(): TokenSet {
@@ -715,8 +664,4 @@ function expiredError(node: string): RingholdError {
     node,
     executed: 'no',
   })
-}
-
-function tokensIn(digests: readonly TokenDigest[]): TokenSet {
-  return TokenSet.of(digests.map(({ token }) => token))
 }

@@ -1,6 +1,11 @@
 import { test } from 'tap'
 import { type Script, scriptOf } from '#node/resp/lua/script.js'
-import { cachedScriptBytesMax, cachedScriptsMax, fullSharesMax, ScriptCache } from '#node/resp/scripts/script-cache.js'
+import {
+  cachedScriptBytesMax,
+  cachedScriptsMax,
+  fullSharesMax,
+  ScriptCache,
+} from '#node/resp/scripts/cache/script-cache.js'
 
 const returning = (number: number, bytes = 0): Script => scriptOf(Buffer.from(`return ${number}`.padEnd(bytes)))
 /** How many scripts of which size fill a share. */

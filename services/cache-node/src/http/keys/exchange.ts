@@ -22,7 +22,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import { quoted } from '../../net/validation-errors.ts'
-import type { CommandResult } from '../../replication/commands/executor.ts'
+import type { CommandResult } from '../../replication/executor.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
 

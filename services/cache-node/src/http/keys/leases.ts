@@ -9,7 +9,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { type ByteCommand, type Condition, headerNames, RingholdError } from '@ringhold/sdk/protocol'
 import { quoted } from '../../net/validation-errors.ts'
-import type { CommandResult } from '../../replication/commands/executor.ts'
+import type { CommandResult } from '../../replication/executor.ts'
 import { conditionOf } from './preconditions.ts'
 
 /** The longest lease that a client may request for loading a missing key. */

@@ -12,8 +12,8 @@ import {
   type Version,
 } from '@ringhold/sdk/protocol'
 import { quoted } from '../../net/validation-errors.ts'
-import type { CommandResult } from '../../replication/commands/executor.ts'
 import { conditionHolds } from '../../replication/commands/in-flight-write.ts'
+import type { CommandResult } from '../../replication/executor.ts'
 
 /**
  * The maximum number of compare-and-set attempts for a write whose condition lists too many entity tags for one frame.

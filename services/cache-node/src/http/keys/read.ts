@@ -25,7 +25,7 @@ import type { FastPath } from '../../net/listener.ts'
 import { problemReply } from '../../net/problems.ts'
 import { checkCoding, checkHead } from '../../net/strictness.ts'
 import { quoted } from '../../net/validation-errors.ts'
-import type { CommandResult } from '../../replication/commands/executor.ts'
+import type { CommandResult } from '../../replication/executor.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
 import { etags, routeField } from '../header-schemas.ts'
 import {

@@ -18,7 +18,7 @@ import * as Type from 'typebox'
 import { whenClosed } from '../../net/connection-end.ts'
 import { sendProblem } from '../../net/problems.ts'
 import { checkCoding } from '../../net/strictness.ts'
-import type { CommandResult } from '../../replication/commands/executor.ts'
+import type { CommandResult } from '../../replication/executor.ts'
 import { ackOf, type WriteQuery } from '../schema.ts'
 import {
   type KeyOrder,

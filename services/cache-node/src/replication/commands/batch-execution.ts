@@ -1,6 +1,6 @@
 /**
  * Executes a batch of commands that another node has forwarded to this coordinator (forward-batches.ts). A command that
- * cannot start at once is declined with a `held` frame, so that it does not delay the others, and the sender then
+ * cannot start at once is declined, so that it does not delay the others, and the sender then
  * forwards it separately. The reply is sent when the writes of the batch have been replicated.
  */
 
@@ -20,14 +20,13 @@ import type { ReplicationContext } from '../context.ts'
 import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
 import { ForwardedReader } from '../wire/forwarded.ts'
 import type { PeerReply, PeerRequest } from '../wire/messages.ts'
-import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './command-result.ts'
+import { type CommandCallback, type CommandResult, declined, HIT_IN_SINK } from './command-result.ts'
 import { lateAfterMs } from './late-writes.ts'
 import type { LocalExecution } from './local-execution.ts'
 
 /** The most bytes of values in the reply to one batch. Commands that do not fit must be forwarded again separately. */
 export const answerBytesMax = 262_144
 
-const declined: Outcome = { type: 'held' }
 const nowhere = new Uint8Array(0)
 
 export interface BatchExecutionOptions {

@@ -20,6 +20,16 @@ export interface CommandResult {
  */
 export const HIT_IN_SINK = 'hit-in-sink'
 
+/**
+ * The outcome of a batched or hedged command that a node has not executed, so that its sender must route it elsewhere.
+ * Between nodes it shares its frame with the reply to a lease that another client has, which is never batched or hedged.
+ */
+export const declined: Outcome = { type: 'held' }
+
+export function isDeclined({ type }: Outcome): boolean {
+  return type === declined.type
+}
+
 /** Receives the result of a command that could not complete synchronously. It succeeds or fails exactly once. */
 export interface CommandCallback {
   succeed(executed: CommandResult): void

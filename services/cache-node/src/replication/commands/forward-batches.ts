@@ -25,7 +25,7 @@ import type { PeerRpc } from '../rpc.ts'
 import { writeForwarded } from '../wire/forwarded.ts'
 import { messageBytesMax } from '../wire/layout.ts'
 import type { RpcResult } from '../wire/messages.ts'
-import type { CommandCallback } from './command-result.ts'
+import { type CommandCallback, isDeclined } from './command-result.ts'
 import type { Counters } from './local-execution.ts'
 import type { Replica, ReplicaLogs } from './replica-logs.ts'
 import { type Routing, replyMarginMs } from './routing.ts'
@@ -213,7 +213,7 @@ export class ForwardBatches {
       if (done === undefined) throw reader.bad(`the batch has no command with the id ${id}`)
       if (outcome instanceof RingholdError)
         this.#route(batch, id, { type: 'reply', reply: { type: 'refused', error: outcome } })
-      else if (outcome.type === 'held') this.#route(batch, id, 'declined')
+      else if (isDeclined(outcome)) this.#route(batch, id, 'declined')
       else if (pending.length > 0) this.#route(batch, id, { type: 'reply', reply: { type: 'outcome', outcome } })
       else done.succeed({ outcome, by: owner })
     }

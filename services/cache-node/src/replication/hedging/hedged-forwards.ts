@@ -4,7 +4,7 @@
  * silent, the replica is asked first.
  */
 import { type CommandView, HedgeBudget } from '@ringhold/sdk/protocol'
-import type { CommandResult } from '../commands/command-result.ts'
+import { type CommandResult, isDeclined } from '../commands/command-result.ts'
 import type { Counters } from '../commands/local-execution.ts'
 import type { PendingCommand, WaitingCommands } from '../commands/waiting.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -123,5 +123,5 @@ export class HedgedForwards {
 function answerIn(result: RpcResult, by: string): CommandResult | undefined {
   if (result.type !== 'reply' || result.reply.type !== 'outcome') return undefined
   const { outcome } = result.reply
-  return outcome.type === 'held' ? undefined : { outcome, by, isHedged: true }
+  return isDeclined(outcome) ? undefined : { outcome, by, isHedged: true }
 }

@@ -7,14 +7,14 @@ import type { Operate } from '../../replication/commands/operation.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Scans } from '../../scans/scans.ts'
 import type { Script } from '../lua/script.ts'
-import type { Turns } from '../scripts/fairness.ts'
-import type { ScriptSharing } from '../scripts/sharing.ts'
+import type { ScriptSharing } from '../scripts/cache/sharing.ts'
+import type { PostponedScripts } from '../scripts/fairness.ts'
 import type { Request } from '../wire/request.ts'
 
 /** What the script commands of all connections share. */
 export interface Scripts {
   readonly sharing: ScriptSharing
-  readonly turns: Turns
+  readonly postponed: PostponedScripts
   /** Throws if scripts are turned off. */
   checkEnabled(): void
   /** Returns the index of the key that a call with several keys accesses first. */

@@ -74,8 +74,8 @@ export class Operating extends GuardedStep {
   #neededBytes = 0
   #reservedBytes = 0
   #scriptFlags = 0
-  /** Lets the next postponed script run. It is set while this batch holds its turn in the queue of slow scripts. */
-  #endTurn: (() => void) | undefined
+  /** Lets the next postponed script run. It is set while this batch is first in the queue of slow scripts. */
+  #leaveQueue: (() => void) | undefined
 
   /** `key` is undefined for a script without keys, which runs on this node instead of a coordinator. */
   constructor(key: Key | undefined) {
@@ -114,15 +114,15 @@ export class Operating extends GuardedStep {
   }
 
   start(): void {
-    if (this.#scriptFlags & scriptFlags.hasTurn) this.#awaitTurn()
+    if (this.#scriptFlags & scriptFlags.wasPostponed) this.#joinQueue()
     else this.#attempt()
   }
 
-  #awaitTurn(): void {
+  #joinQueue(): void {
     const { backend } = this.host
-    backend.scripts.turns.wait((end) => {
+    backend.scripts.postponed.wait((end) => {
       if (this.caller.destroyed) return end()
-      this.#endTurn = end
+      this.#leaveQueue = end
       this.acceptedAt = backend.now()
       this.#attempt()
     })
@@ -198,7 +198,7 @@ export class Operating extends GuardedStep {
     if (typeof result === 'number') {
       this.#neededBytes = result
       this.host.expect(Math.min(result, largeReplyBytes))
-    } else this.#scriptFlags |= result === Unexecuted.postponed ? scriptFlags.hasTurn : scriptFlags.hasSources
+    } else this.#scriptFlags |= result === Unexecuted.postponed ? scriptFlags.wasPostponed : scriptFlags.hasSources
     // Request the retry asynchronously, because the pipeline would miss it while it is still inside `start()`.
     if (this.#neededBytes <= costlyReplyBytes) queueMicrotask(() => this.defer())
     else this.#deferLater()
@@ -240,8 +240,8 @@ export class Operating extends GuardedStep {
   #release(): void {
     if (this.#reservedBytes > 0) this.host.largeReplies.release(this.#reservedBytes)
     this.#reservedBytes = 0
-    this.#endTurn?.()
-    this.#endTurn = undefined
+    this.#leaveQueue?.()
+    this.#leaveQueue = undefined
   }
 
   /** Lets the pipeline start the step again after a moment, in which the node serves other clients. */

@@ -13,7 +13,7 @@ const quickOperationWork = 2_000_000
 /** The CPU budget for slow scripts per event-loop iteration (about 5 ms). Further ones are postponed. */
 export const slowWorkMax = 10_000_000
 /** The longest time that a resent script holds up the queue of postponed scripts, if its coordinator does not reply. */
-const turnMs = 100
+const blockingMs = 100
 
 export class SlowBudget {
   /** The SHA-1 digests of the scripts that have run slowly in this event-loop iteration. */
@@ -43,8 +43,8 @@ export class SlowBudget {
   }
 }
 
-/** Retries postponed slow scripts one at a time. Each connection has at most one entry, so connections take turns. */
-export class Turns {
+/** Retries postponed slow scripts one at a time. Each connection has at most one entry, so connections alternate. */
+export class PostponedScripts {
   readonly #waiting: ((end: () => void) => void)[] = []
 
   /**
@@ -62,7 +62,7 @@ export class Turns {
       this.#waiting.shift()
       if (this.#waiting.length > 0) setImmediate(() => this.#startFirst())
     }
-    const timer = setTimeout(end, turnMs)
+    const timer = setTimeout(end, blockingMs)
     start?.(end)
   }
 }

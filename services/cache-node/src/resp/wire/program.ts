@@ -46,7 +46,7 @@ export interface KeyArguments {
  * The flags of an encoded batch of commands: it calls scripts, it includes their sources, and it has already waited in
  * the queue for slow scripts (see scripts/fairness.ts).
  */
-export const scriptFlags = { hasScripts: 1, hasSources: 2, hasTurn: 4 } as const
+export const scriptFlags = { hasScripts: 1, hasSources: 2, wasPostponed: 4 } as const
 /** The flag of a batch whose commands belong to one `MULTI`. Nodes of version 0.3.0 ignore it. */
 export const transactionFlag = 8
 /** The flag of a node that decodes refusal codes. Nodes of version 0.3.0 neither set nor read it. */

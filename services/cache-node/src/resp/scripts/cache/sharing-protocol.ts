@@ -16,9 +16,9 @@ import {
   readAnswer,
   writeError,
 } from '@ringhold/sdk/protocol'
-import type { MessageReader, MessageWriter, Protocol } from '../../peers/protocol.ts'
-import { type Script, scriptOf } from '../lua/script.ts'
-import { shaChars } from '../wire/script-call.ts'
+import type { MessageReader, MessageWriter, Protocol } from '../../../peers/protocol.ts'
+import { type Script, scriptOf } from '../../lua/script.ts'
+import { shaChars } from '../../wire/script-call.ts'
 import { type CachedScript, cachedScriptBytesMax, type Stamps, unnamedOwner } from './script-cache.ts'
 
 export interface ScriptMessage extends Stamps {

@@ -1,7 +1,7 @@
 import { test } from 'tap'
 import { HitFrame } from '#node/session/hit-frame.js'
 import { FrameWriter } from '#sdk/protocol/index.js'
-import { restApp } from '../../http/rest-app.ts'
+import { restApp } from '../http/rest-app.ts'
 
 const key = Buffer.from('k')
 const get = { type: 'get', cache: 'default', key } as const

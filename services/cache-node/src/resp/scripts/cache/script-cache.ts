@@ -8,7 +8,7 @@
  * Each access token has two shares of the cache, one for the scripts that it has loaded and one for those that it has
  * only called. A share that is full evicts its own scripts, and a script stays cached while any share has it.
  */
-import type { Script } from '../lua/script.ts'
+import type { Script } from '../../lua/script.ts'
 
 /** The limits on the number and total size of the scripts in one share. */
 export const cachedScriptsMax = 500

@@ -1,23 +1,23 @@
 /**
  * The single entry point for commands from the HTTP API and from client streams. It applies per-cache settings, samples
- * commands, and passes them to the replication engine, which validates and routes them (routing.ts).
+ * commands, and passes them to the replication engine, which validates and routes them (commands/routing.ts).
  *
  * Reads, and writes that wait for no replica, complete synchronously. Only commands that have to wait get a
  * DeferredResult or a promise.
  */
 
 import { type ByteCommand, CommandView, KeysAhead, type Version } from '@ringhold/sdk/protocol'
-import { applyCacheSettings, type Caches } from '../../config/caches.ts'
-import { keyTextOf, returnedBytesOf, sentBytesOf } from '../../observability/command-timer.ts'
-import type { CommandSamples } from '../../observability/hot-keys.ts'
-import type { Sender, SlowLog } from '../../observability/slow-log.ts'
-import type { Store } from '../../store/store.ts'
-import type { Moment, ReplicationEngine } from '../engine.ts'
-import type { HitSink } from '../hit-sink.ts'
-import type { Origin } from '../ownership/decide.ts'
-import { type CommandResult, DeferredResult } from './command-result.ts'
+import { applyCacheSettings, type Caches } from '../config/caches.ts'
+import { keyTextOf, returnedBytesOf, sentBytesOf } from '../observability/command-timer.ts'
+import type { CommandSamples } from '../observability/hot-keys.ts'
+import type { Sender, SlowLog } from '../observability/slow-log.ts'
+import type { Store } from '../store/store.ts'
+import { type CommandResult, DeferredResult } from './commands/command-result.ts'
+import type { Moment, ReplicationEngine } from './engine.ts'
+import type { HitSink } from './hit-sink.ts'
+import type { Origin } from './ownership/decide.ts'
 
-export type { CommandResult } from './command-result.ts'
+export type { CommandResult } from './commands/command-result.ts'
 
 /** The parts of the node that the executor depends on. */
 export interface ExecutorOptions {

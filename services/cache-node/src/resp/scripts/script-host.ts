@@ -5,15 +5,15 @@ import type { Scripts } from '../execution/backend.ts'
 import { ScriptAbort, scriptWorkMax } from '../lua/limits.ts'
 import { compileScript, runScript } from '../lua/runtime.ts'
 import { type Script, scriptOf } from '../lua/script.ts'
-import { quickWork, SlowBudget, Turns } from '../scripts/fairness.ts'
-import type { ScriptLog } from '../scripts/script-log.ts'
-import type { ScriptSharing } from '../scripts/sharing.ts'
 import { CommandError } from '../wire/errors.ts'
 import { type Program, scriptFlags, Unexecuted } from '../wire/program.ts'
 import type { Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 import { firstKeyAt, keysEndOf, readScriptCall, shaIn, sourceIn } from '../wire/script-call.ts'
+import type { ScriptSharing } from './cache/sharing.ts'
+import { PostponedScripts, quickWork, SlowBudget } from './fairness.ts'
 import { callInner, innerCommandOf, isSameArgument, keylessReplyOf } from './inner-commands.ts'
+import type { ScriptLog } from './script-log.ts'
 
 /** The CPU budget for the dry run that finds which of its `KEYS` a script uses. If exceeded, `KEYS[1]` is assumed. */
 export const keySearchWorkMax = 1_000_000
@@ -29,10 +29,10 @@ export interface ScriptHostOptions {
 
 export class ScriptHost implements Scripts {
   readonly sharing: ScriptSharing
-  readonly turns = new Turns()
+  readonly postponed = new PostponedScripts()
   readonly #options: ScriptHostOptions
   readonly #budget = new SlowBudget()
-  readonly #budgetOfTurns = new SlowBudget()
+  readonly #budgetOfPostponed = new SlowBudget()
 
   constructor(options: ScriptHostOptions) {
     this.sharing = options.sharing
@@ -122,7 +122,7 @@ export class ScriptHost implements Scripts {
   }
 
   #budgetOf(program: Program): SlowBudget {
-    return program.scriptFlags & scriptFlags.hasTurn ? this.#budgetOfTurns : this.#budget
+    return program.scriptFlags & scriptFlags.wasPostponed ? this.#budgetOfPostponed : this.#budget
   }
 }
 
