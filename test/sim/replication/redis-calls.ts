@@ -95,7 +95,7 @@ function programOf(command: ByteCommand, isMulti: boolean): RedisCommand[] | und
   return [[...set, condition.type === 'absent' ? 'NX' : 'XX', 'GET']]
 }
 
-/** Translates an operation's reply, whose version is 0 if the operation has written nothing. */
+/** Translates an operation's reply, whose version is 0 if a write has written nothing. */
 function outcomeOf({ oracle }: World, { type, key }: ByteCommand, { value: result, version }: Hit): Outcome {
   const replies = decodeResult(result)
   if (typeof replies === 'number' || replies.some((reply) => reply instanceof Error))

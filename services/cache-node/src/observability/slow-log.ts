@@ -91,7 +91,7 @@ export class SlowLog {
     return [...this.#entries].reverse()
   }
 
-  /** The value that `executedUs` had at the time `now`. */
+  /** The total run time of Redis commands before the event that the replication engine is handling now. */
   get executedUsAtNow(): number {
     return this.#beforeEvent.now === this.now ? this.#beforeEvent.executedUs : this.executedUs
   }

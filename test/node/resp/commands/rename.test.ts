@@ -41,6 +41,15 @@ function afterCopy(t: Test, meanwhile: () => Promise<unknown>): void {
   intercept(t, ({ type }) => type === 'delete' && deletes++ === 0 && meanwhile())
 }
 
+/** Changes the source after each copy of the first node's next rename, and runs `last` after its last copy. */
+function keepChanging(t: Test, source: string, last: () => Promise<unknown>): void {
+  let deletes = 0
+  intercept(t, ({ type }) => {
+    if (type !== 'delete' || ++deletes > renameAttemptsMax) return undefined
+    return deletes === renameAttemptsMax ? last() : other.one(`INCRBY ${source} 0`)
+  })
+}
+
 test('RENAME moves an entry with its TTL, tags and content type, in the order of the commands', async (t) => {
   await sdk.set('r0', { a: 1 }, { ttlMs: 600_000, tags: ['t'] })
   const chain = range(8).map((at) => `RENAME r${at} r${at + 1}`)
@@ -84,7 +93,7 @@ test('a RENAME that fails keeps the source', async (t) => {
 
 test('RENAME moves the writes that the source gets while it is being copied', async (t) => {
   await sdk.set('busy', 1, { tags: ['old'] })
-  afterCopy(t, async () => {
+  keepChanging(t, 'busy', async () => {
     await other.one('DEL busy')
     await second.executor.execute(
       { type: 'set', cache: 'default', key: Buffer.from('busy'), value: Buffer.from('2'), contentType: 'text/plain' },
@@ -96,12 +105,22 @@ test('RENAME moves the writes that the source gets while it is being copied', as
   t.strictSame((await sdk.exportEntry('claimed'))?.tags ?? [], [])
 })
 
+test('RENAME writes nothing after it has removed a source that changed only once', async (t) => {
+  await other.all('SET from 1', 'DEL to')
+  const types: string[] = []
+  intercept(t, ({ type }) => void types.push(type))
+  afterCopy(t, () => other.one('INCR from'))
+  t.equal(await redis.one('RENAME from to'), '+OK')
+  t.equal(types.at(-1), 'delete')
+  t.strictSame(await other.one('MGET from to'), [null, '2'])
+})
+
 test('RENAME takes a changed source from a coordinator of version 0.3.0 too', async (t) => {
   const { apply } = takeOperation
   Object.assign(takeOperation, { apply: undefined })
   t.teardown(() => void Object.assign(takeOperation, { apply }))
   await sdk.set('older', 1, { tags: ['kept'], ttlMs: 900_000 })
-  afterCopy(t, () => other.all('INCR older', 'PERSIST older'))
+  keepChanging(t, 'older', () => other.all('INCR older', 'PERSIST older'))
   t.strictSame(await redis.all('RENAME older newer', 'MGET older newer', 'TTL newer'), ['+OK', [null, '2'], -1])
   t.strictSame((await sdk.exportEntry('newer'))?.tags, ['kept'])
 })
@@ -118,6 +137,14 @@ for (const [name, before, rival, after] of [
     t.strictSame(await redis.all('RENAME from to', 'MGET from to rival'), [noSuchKey, after])
   })
 }
+
+test('a RENAME whose source and copy expire does not claim to have kept the destination', async (t) => {
+  await other.all('SET to old', 'SET from 1 PX 300')
+  afterCopy(t, () => until(async () => (await other.one('EXISTS from to')) === 0, 'both keys have expired'))
+  const [reply, destination] = await redis.all('RENAME from to', 'GET to')
+  // On a slow machine, the source may have expired before the rename began.
+  t.strictSame([reply, destination], reply === '+OK' ? ['+OK', null] : [noSuchKey, 'old'])
+})
 
 test('a losing RENAME that has replaced the copy of the winner puts it back', async (t) => {
   await other.all('SET from 1', 'DEL to')
@@ -146,8 +173,8 @@ test('RENAME is completed although its client disconnects after the copy', async
     await other.one('INCR from')
   })
   await leaving.one('RENAME from to')
-  await until(async () => (await other.one('GET to')) === '2', 'the copy is corrected')
-  t.equal(await other.one('EXISTS from'), 0)
+  await until(async () => (await other.one('EXISTS from')) === 0, 'the source is removed')
+  t.equal(await other.one('GET to'), '2')
 })
 
 test('RENAME overwrites a destination that other clients keep changing', async (t) => {

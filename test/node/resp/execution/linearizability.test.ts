@@ -28,6 +28,8 @@ interface Action {
   readonly run: (state: State) => readonly [State, Value]
   /** Whether the action may be refused as a late write. */
   readonly overwrites?: boolean
+  /** Whether the action may be refused after a refused write of its key. */
+  readonly adds?: boolean
   /** The key to which the action moves the value. Its final value then counts as the reply. */
   readonly movesTo?: string
 }
@@ -52,9 +54,14 @@ const actions: readonly ((key: string, id: string) => Action)[] = [
   (key) => ({ commands: [`GETDEL ${key}`], run: ({ value }) => [absent, value] }),
   (key) => ({ commands: [`GETEX ${key} EX 900`], run: (state) => [touched(state), state.value] }),
   (key) => ({ commands: [`EXPIRE ${key} 900`], run: (state) => [touched(state), state.value === null ? 0 : 1] }),
-  (key) => ({ commands: [`INCR ${key}`], run: (state) => [{ ...state, value: `${counted(state)}` }, counted(state)] }),
+  (key) => ({
+    commands: [`INCR ${key}`],
+    adds: true,
+    run: (state) => [{ ...state, value: `${counted(state)}` }, counted(state)],
+  }),
   (key) => ({
     commands: ['MULTI', `INCR ${key}`, `EXPIRE ${key} 900`, 'EXEC'],
+    adds: true,
     run: (state) => [{ value: `${counted(state)}`, hasTtl: true }, [counted(state), 1]],
   }),
   (key, id) => ({ commands: [`SET ${key} ${id}`], overwrites: true, run: () => [{ value: id, hasTtl: false }, '+OK'] }),
@@ -124,13 +131,17 @@ async function runClients(t: Test, seed: number): Promise<Call[]> {
     const redis = new RedisClient(t, port)
     await redis.one('PING')
     await delay(startMs)
+    const refusedKeys = new Set<string>()
     const answers = planned.map(async (action) => {
       const call: Call = { ...action, client, sentAt: performance.now(), answeredAt: Infinity, reply: undefined }
       calls.push(call)
-      const reply = (await redis.all(...action.commands)).at(-1)
+      const last = (await redis.all(...action.commands)).at(-1)
+      const reply = Array.isArray(last) && last.every((each) => each === `-${overtaken.message}`) ? last[0] : last
       if (ending === 'closes') return
       Object.assign(call, { reply, answeredAt: performance.now() })
-      if (reply === `-${overtaken.message}` && !(action.overwrites && ending === 'half-closes'))
+      if (reply !== `-${overtaken.message}`) return
+      if (action.overwrites && ending === 'half-closes') refusedKeys.add(action.key)
+      else if (!(action.adds && refusedKeys.has(action.key)))
         t.fail(`seed ${seed}: ${action.commands} was refused for a client that ${ending}`)
     })
     if (ending === 'half-closes') redis.socket.end()

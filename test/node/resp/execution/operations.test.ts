@@ -44,12 +44,14 @@ test('a short transaction runs strictly in order, and a longer one only for each
 })
 
 test('commands on one key beyond the limits of an operation run in parts, each exactly once', async (t) => {
-  const { results } = new Interceptor(t, node)
+  const isWrite: boolean[] = []
+  const { results } = new Interceptor(t, node, (_, command) => void isWrite.push(command.isWrite))
   const run = async (...commands: Words[]): Promise<[writes: number, last: Value | undefined]> => {
-    results.length = 0
+    results.length = isWrite.length = 0
     const replies = await exec(...commands)
     // A write that a busy machine delays fails its guard once, which has a version too but writes nothing.
-    return [results.filter(({ outcome }) => outcome.type === 'hit' && outcome.version).length, replies.at(-1)]
+    const writes = results.filter(({ outcome }, at) => isWrite[at] && outcome.type === 'hit' && outcome.version)
+    return [writes.length, replies.at(-1)]
   }
   const increments = times(operationCommandsMax, () => 'INCR many')
   t.strictSame(await run(...increments), [1, operationCommandsMax])

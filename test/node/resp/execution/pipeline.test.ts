@@ -111,13 +111,19 @@ test('the buffers of large requests and transactions are released however they e
   t.equal(held?.value.length, value.length, 'a command in flight keeps its value after its connection has closed')
 })
 
-test('a read that is answered before an earlier read of its key is repeated', async (t) => {
+test('a read that is answered before an earlier read of its key is repeated only if the key has changed', async (t) => {
+  const port = new Interceptor(t, node)
+  const overtake = async (meanwhile: string): Promise<unknown[]> => {
+    let reads = 0
+    port.rule = (_, { type }) => (type === 'get' && reads++ === 0 ? 'hold' : undefined)
+    const replies = new RedisClient(t, node.respPort).all('GET read', 'GET read', 'STRLEN read')
+    await until(() => reads === 3, 'all reads have started')
+    await redis.one(meanwhile)
+    port.release()
+    return [...(await replies), reads]
+  }
   await redis.one('SET read old')
-  let reads = 0
-  const port = new Interceptor(t, node, (_, { type }) => (type === 'get' && reads++ === 0 ? 'hold' : undefined))
-  const replies = new RedisClient(t, node.respPort).all('GET read', 'GET read', 'STRLEN read')
-  await until(() => reads === 3, 'all reads have started')
-  await redis.one('SET read newer')
-  port.release()
-  t.strictSame(await replies, ['newer', 'newer', 5])
+  t.strictSame(await overtake('SET other 1'), ['old', 'old', 3, 3])
+  t.strictSame(await overtake('SET read newer'), ['newer', 'newer', 5, 5])
+  t.strictSame(await overtake('DEL read'), [null, null, 0, 5])
 })

@@ -67,6 +67,12 @@ test('a late transaction or script that would overwrite a later write is refused
   t.equal(await redis.one('EXISTS s u'), 0)
 })
 
+test('a late count does not create the key whose SET with a TTL was refused', async (t) => {
+  const commands = ['SET x 0 EX 900 NX', 'INCR x', 'GETEX x EX 900', 'SET y 0 EX 900', 'INCR y', 'INCR z']
+  const replies = await delayed(t, { commands, count: 3, later: ['DEL x y z'], closes: true })
+  t.strictSame(replies, [refused, refused, null, refused, refused, 1])
+})
+
 test('a later change of only the TTL does not stop a late write, and does not hide a later write', async (t) => {
   await redis.one('MSET v old w old')
   const later = ['GETEX v EX 900', 'SET w new', 'EXPIRE w 900', 'PERSIST v']

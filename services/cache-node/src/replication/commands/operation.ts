@@ -83,13 +83,14 @@ export class Operations {
     this.#context = options.context
   }
 
-  /** Runs an operation that only reads. */
+  /** Runs an operation that only reads. Its outcome has the version that it has read, or 0 for a missing key. */
   read(command: CommandView): Outcome {
-    const result = this.#run(command, this.#stored(command, this.#peekedHead))
+    const entry = this.#stored(command, this.#peekedHead)
+    const result = this.#run(command, entry)
     // Only the result shows whether the commands have used the entry, so a second lookup counts the access.
     if (!result.isPeek) this.#context.store.readInto(command.token, command, this.#context.now, this.#head)
     this.#count(command, result)
-    return outcomeOf(result.reply, 0)
+    return outcomeOf(result.reply, entry?.version ?? 0)
   }
 
   /**
@@ -128,7 +129,7 @@ export class Operations {
    * Returns the key's stored entry. For a write, an entry that a running clear or tag invalidation is about to delete
    * counts as absent, because rewriting it with a new version would let it survive (see open-rounds.ts).
    */
-  #stored(command: CommandView, head: EntryHead): OperationEntry | undefined {
+  #stored(command: CommandView, head: EntryHead): StoredEntry | undefined {
     const { store, now } = this.#context
     const { ownership, openRounds } = this.#options
     const found = store.readInto(command.token, command, now, head)

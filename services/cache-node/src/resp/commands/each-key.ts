@@ -35,7 +35,7 @@ export function workOf(call: Call, foldOf?: FoldOf): Work {
 export function keyCommandOf({ command, request, client }: Call, keyAt: number, total?: Total): KeyCommand {
   const { keys, access, isCumulative } = command
   const to = keys === 'first' ? request.count : keys === 'pairs' ? keyAt + 2 : keyAt + 1
-  const effect = access === 'get' ? 'reads' : isCumulative ? 'adds' : 'overwrites'
+  const effect = access === 'get' ? 'reads' : isCumulative ? 'adds' : access === 'set' ? 'overwrites' : 'changes'
   return { request, from: keyAt + 1, to, effect, protocol: client.protocol, total }
 }
 

@@ -90,8 +90,8 @@ export class Expire {
   }
 
   /**
-   * Returns whether `NX` fails on a TTL that is probably the cache's default. A TTL that an earlier call of the same
-   * command has set cannot be longer than the new one.
+   * Returns whether `NX` fails on a TTL that is probably the cache's default. A rate limiter always asks for the
+   * same window, so a remaining TTL that exceeds the window is not one that the limiter has set.
    */
   isStoppedByDefaultTtl({ ttlMs = 0, hasDefaultTtl, settings: { defaultTtlMs = 0 } }: KeyState): boolean {
     const isLonger = ttlMs > Math.max(0, this.ttlMs) + sameExpiryMs

@@ -1,9 +1,10 @@
 /**
  * `RENAME`. The two keys have different owners, so the node that has the client's connection moves the entry:
  *
- *      copy the source to the destination ─► remove the source atomically ─┬─ it was unchanged: done
- *                                                                          ├─ it was newer: correct the copy
- *                                                                          └─ it was gone: undo the copy
+ *      read the source ─► copy it to the destination ─► delete the source if it is unchanged, or else start again
+ *
+ * A source that keeps changing is in the end taken atomically, and the copy is then corrected. That is the last resort,
+ * because it overwrites what other clients have done to the copy. If the source is gone, the copy is undone.
  *
  * Only one client can remove a value, so it goes to exactly one rename. The copy exists before the source is removed, so
  * a failure can leave both keys, but never neither. The copy is a compare-and-set, so that undoing it restores exactly
@@ -18,6 +19,7 @@ import {
   freshOf,
   type Hit,
   type Miss,
+  type Outcome,
   RingholdError,
   readAnswer,
   type Version,
@@ -37,8 +39,8 @@ import { Request } from '../wire/request.ts'
 import type { Command } from './command.ts'
 import type { KeyState } from './key-state.ts'
 
-/** The most attempts to copy an entry while other clients keep changing the destination. The last is unconditional. */
-export const renameAttemptsMax = 8
+/** The most attempts while other clients keep changing one of the keys. The last attempt cannot conflict with them. */
+export const renameAttemptsMax = 16
 
 const summary = 'Copies an entry to another key, and then deletes it.'
 const noSuchKey = new CommandError('ERR no such key')
@@ -57,7 +59,7 @@ export const renameCommand: Command = {
       const { largeReplies } = step.host
       const queue = queues.get(largeReplies) ?? new RenameQueue()
       queues.set(largeReplies, queue)
-      return queue.run(step, [source, destination], (holds) => rename(step, source, destination, holds))
+      return queue.run(step, [source, destination], (holds) => new Rename(step, source, destination).run(holds))
     })
   },
 }
@@ -70,78 +72,113 @@ export const takeOperation: Command = { name: 'rename', arity: 2, summary, apply
 
 /** A copy at the destination. */
 interface Copy {
-  /** The entry that was read from the source. */
-  readonly entry: Hit
-  /** The version of the copy. */
   readonly version: Version
-  /** The entry that the copy has replaced, if any. */
+  /** The monotonic time before which the copy cannot have expired. */
+  readonly expiresAt: number
+  /** The entry that undoing the copy restores, if any. */
   readonly replaced: Hit | undefined
 }
 
-async function rename(step: Barrier, source: Key, destination: Key, holds: (bytes: number) => void): Promise<Reply> {
-  if (source.equals(destination)) return (await read(step, source)) === undefined ? noSuchKey : ok
-  const copy = await makeCopy(step, source, destination)
-  if (copy === undefined) return noSuchKey
-  holds(copy.entry.value.length + (copy.replaced?.value.length ?? 0))
-  let state = 'Both keys may exist now.'
-  try {
-    const removal = entryCommand(source, undefined, atVersion(copy.entry.version))
-    if (!isConflict(await outcomeOf(step, removal, 'continues'))) return ok
-    const taken = await take(step, source, copy.entry)
-    if (taken === undefined) {
-      state = 'The old key was gone, but the new key may have a copy of it.'
-      await outcomeOf(step, entryCommand(destination, copy.replaced, atVersion(copy.version)), 'corrects')
-      return noSuchKey
+/** One execution of `RENAME`. */
+class Rename {
+  readonly #step: Barrier
+  readonly #source: Key
+  readonly #destination: Key
+  #copy: Copy | undefined
+  /** The sentence that tells the client what a failure may have left behind. */
+  #damage: string | undefined
+
+  constructor(step: Barrier, source: Key, destination: Key) {
+    this.#step = step
+    this.#source = source
+    this.#destination = destination
+  }
+
+  /** `holds` is called with the bytes of the values that the rename keeps in memory, once they are known. */
+  async run(holds: (bytes: number) => void): Promise<Reply> {
+    try {
+      return await this.#move(holds)
+    } catch (error) {
+      if (this.#damage === undefined) throw error
+      return new CommandError(`${errorReplyOf(error, this.#step.host.backend).message} ${this.#damage}`)
     }
-    state = 'The old key is gone, and the new key may lack its last writes.'
-    await outcomeOf(step, entryCommand(destination, taken), 'corrects')
+  }
+
+  async #move(holds: (bytes: number) => void): Promise<Reply> {
+    let replaced: Hit | undefined
+    let expected: Condition = { type: 'absent' }
+    for (let attempts = 1; ; attempts++) {
+      const entry = await this.#read(this.#source)
+      if (entry === undefined) return this.#undo()
+      if (this.#source.equals(this.#destination)) return ok
+      const isLast = attempts === renameAttemptsMax
+      const expiresAt = this.#step.host.backend.now() + (entry.ttlMs ?? Number.POSITIVE_INFINITY)
+      const written = await this.#execute(entryCommand(this.#destination, entry, isLast ? undefined : expected))
+      if (written.type !== 'created' && written.type !== 'replaced') {
+        replaced = await this.#read(this.#destination)
+        expected = replaced === undefined ? { type: 'absent' } : atVersion(replaced.version)
+        continue
+      }
+      this.#copy = { version: written.version, expiresAt, replaced }
+      this.#damage = 'Both keys may exist now.'
+      expected = atVersion(written.version)
+      holds(entry.value.length + (replaced?.value.length ?? 0))
+      if (!isConflict(await this.#execute(entryCommand(this.#source, undefined, atVersion(entry.version))))) return ok
+      if (isLast) return this.#takeAndCorrect(entry)
+    }
+  }
+
+  async #takeAndCorrect(copied: Hit): Promise<Reply> {
+    this.#damage = 'The old key may be gone, and the new key may lack its last writes.'
+    const taken = await this.#take(copied)
+    if (taken === undefined) return this.#undo()
+    await outcomeOf(this.#step, entryCommand(this.#destination, taken), 'corrects')
     return ok
-  } catch (error) {
-    return new CommandError(`${errorReplyOf(error, step.host.backend).message} ${state}`)
   }
-}
 
-/** Copies an entry with its TTL and tags. Returns undefined, and changes nothing, if the source does not exist. */
-async function makeCopy(step: Barrier, source: Key, destination: Key): Promise<Copy | undefined> {
-  let replaced: Hit | undefined
-  for (let attempts = 1; ; attempts++) {
-    const entry = await read(step, source)
-    if (entry === undefined) return undefined
-    const expected: Condition = replaced === undefined ? { type: 'absent' } : atVersion(replaced.version)
-    const write = entryCommand(destination, entry, attempts < renameAttemptsMax ? expected : undefined)
-    const outcome = await outcomeOf(step, write)
-    if (outcome.type === 'created' || outcome.type === 'replaced') return { entry, version: outcome.version, replaced }
-    replaced = await read(step, destination)
+  /** Ends a rename whose source is gone. */
+  async #undo(): Promise<Reply> {
+    if (this.#copy === undefined) return noSuchKey
+    const { version, expiresAt, replaced } = this.#copy
+    this.#damage = 'The old key was gone, but the new key may have a copy of it.'
+    const undo = await outcomeOf(this.#step, entryCommand(this.#destination, replaced, atVersion(version)), 'corrects')
+    // If the copy has expired like its source, the old destination is gone too, as after a rename just in time.
+    const hasExpired = isConflict(undo) && this.#step.host.backend.now() >= expiresAt
+    return hasExpired && replaced !== undefined ? ok : noSuchKey
   }
-}
 
-async function read(step: Barrier, key: Key): Promise<Hit | undefined> {
-  const command = key.command('get')
-  command.isWhole = true
-  const found = freshOf((await outcomeOf(step, command)) as Hit | Miss)
-  return found.type === 'hit' ? found : undefined
-}
-
-/** Deletes a key and returns its entry, or undefined if it does not exist. `earlier` is an earlier read of the key. */
-async function take(step: Barrier, key: Key, earlier: Hit): Promise<Hit | undefined> {
-  const command = key.command('set')
-  const { cache } = key
-  const valueBytesMax = valueBytesMaxOf(step.host.backend.caches, cache)
-  const settings = { replyBytesMax: messageBytesMax, valueBytesMax, defaultTtlMs: undefined, cache }
-  command.operation = encodeProgram({ ...settings, protocol: 2 }, [{ request: takeRequest, from: 1, to: 1 }])
-  command.contentType = 'application/octet-stream'
-  command.valueBytesMax = messageBytesMax
-  const [reply] = decodeResult(((await outcomeOf(step, command, 'continues')) as Hit).value) as Reply[]
-  if (reply === null) return undefined
-  if (reply instanceof Uint8Array) {
-    const reader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_INTERNAL' })
-    reader.feed(reply)
-    reader.next()
-    return readAnswer(reader) as Hit
+  async #read(key: Key): Promise<Hit | undefined> {
+    const command = key.command('get')
+    command.isWhole = true
+    const found = freshOf((await this.#execute(command)) as Hit | Miss)
+    return found.type === 'hit' ? found : undefined
   }
-  // The coordinator is of version 0.3.0, and has refused the operation. Assume that the tags have not changed.
-  const found = (await outcomeOf(step, key.command('take'), 'continues')) as Hit | Miss
-  return found.type === 'hit' ? { ...earlier, ...found, ttlMs: found.ttlMs } : undefined
+
+  /** Deletes the source and returns its entry, or undefined if it does not exist. */
+  async #take(copied: Hit): Promise<Hit | undefined> {
+    const { cache } = this.#source
+    const command = this.#source.command('set')
+    const valueBytesMax = valueBytesMaxOf(this.#step.host.backend.caches, cache)
+    const settings = { replyBytesMax: messageBytesMax, valueBytesMax, defaultTtlMs: undefined, cache }
+    command.operation = encodeProgram({ ...settings, protocol: 2 }, [{ request: takeRequest, from: 1, to: 1 }])
+    command.contentType = 'application/octet-stream'
+    command.valueBytesMax = messageBytesMax
+    const [reply] = decodeResult(((await this.#execute(command)) as Hit).value) as Reply[]
+    if (reply === null) return undefined
+    if (reply instanceof Uint8Array) {
+      const reader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_INTERNAL' })
+      reader.feed(reply)
+      reader.next()
+      return readAnswer(reader) as Hit
+    }
+    // The coordinator is of version 0.3.0, and has refused the operation. Assume that the tags have not changed.
+    const found = (await this.#execute(this.#source.command('take'))) as Hit | Miss
+    return found.type === 'hit' ? { ...copied, ...found, ttlMs: found.ttlMs } : undefined
+  }
+
+  #execute(command: CommandView): Promise<Outcome> {
+    return outcomeOf(this.#step, command, this.#copy === undefined ? 'begins' : 'continues')
+  }
 }
 
 function takeWhole(key: KeyState): Uint8Array | null {

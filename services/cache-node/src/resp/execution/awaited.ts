@@ -13,7 +13,7 @@ const persistent: Caller = { destroyed: false, checkHangUp: () => {} }
  *
  *      'begins'      it is an ordinary command: it stops with the connection, and is refused if it overwrites too late
  *      'continues'   it runs even if the connection closes, because it continues what an earlier command has begun
- *      'corrects'    it also has no guard, because it overwrites what an earlier command has written
+ *      'corrects'    like 'continues', and it is never refused as late, because it repairs the barrier's own write
  */
 export type Role = 'begins' | 'continues' | 'corrects'
 

@@ -1,6 +1,7 @@
 /** The steps that use Ringhold's own get, set and delete, and the base class of all steps that can write a key. */
 import {
   type CommandView,
+  type Condition,
   freshOf,
   type Hit,
   hashType,
@@ -20,6 +21,8 @@ export const overtaken = new CommandError(
   'ERR the command was not executed, because the client has closed the connection and the key was written since',
 )
 
+const present: Condition = { type: 'present' }
+
 /**
  * A step that replies with a key's value. If earlier replies are pending and there is no memory to keep the value, it
  * reads the key again after they have been written.
@@ -36,6 +39,7 @@ export class Read extends Step implements Receiver {
     const { backend, output, now } = this.host
     const sink = this.host.isNext(this) ? output : undefined
     if (!submit(backend, this.#key.command('get'), this, sink, now)) return
+    this.readVersion = output.version
     if (output.isDeferred) this.state = 'deferred'
     else if (output.contentType === hashType) this.#refuseHash()
     else this.finish(noReply)
@@ -43,8 +47,8 @@ export class Read extends Step implements Receiver {
 
   resolve(outcome: Outcome): void {
     const fresh = freshOf(outcome as Hit | Miss)
-    if (this.host.isAhead(this)) this.defer()
-    else if (fresh.type === 'miss') this.finish(null)
+    if (this.host.holdsBack(this, outcome as Hit | Miss)) return
+    if (fresh.type === 'miss') this.finish(null)
     else if (fresh.contentType === hashType) this.#refuseHash()
     else this.host.deliver(this, fresh.value)
   }
@@ -64,6 +68,8 @@ export abstract class GuardedStep extends Step implements Receiver {
   protected command: CommandView | undefined = undefined
   /** Whether the step's commands can overwrite the key. If so, the coordinator decides whether they really would. */
   protected mayOverwrite = false
+  /** Whether the step's commands can create the key by adding to it, as `INCR` does. */
+  protected mayAdd = false
   #isOvertaken = false
 
   resolve(outcome: Outcome): void {
@@ -89,21 +95,31 @@ export abstract class GuardedStep extends Step implements Receiver {
 
   /** Called instead of `completed` for an overtaken write that would have overwritten the key. */
   protected refuse(): void {
+    this.noteRefusal()
     this.reject(overtaken)
   }
 
+  protected noteRefusal(): void {
+    const { presence } = this.host
+    presence.refusedTokens ??= new Set()
+    presence.refusedTokens.add(this.token)
+  }
+
   /** Returns whether a command may have failed because of its guard, and not because of its own condition. */
-  #hasGuardFailed({ condition, guard }: CommandView, version: Version = 0): boolean {
-    if (condition === undefined) return true
+  #hasGuardFailed({ condition, operation, guard }: CommandView, version: Version = 0): boolean {
+    if (condition === undefined || operation !== undefined) return true
     return guard !== undefined && version > guard.version && guard.lateAt <= this.host.backend.now()
   }
 
   #resend(command: CommandView, version: Version): void {
-    this.host.presence.decide(version, (decision) => {
+    const { presence } = this.host
+    presence.decide(version, (decision) => {
       this.#isOvertaken = decision === 'overtaken'
-      if (decision !== 'overtaken') command.guard = decision
-      // A coordinator of version 0.3.0 fails every write with `unlessOverwriting`, so others go without a guard.
-      else command.guard = this.mayOverwrite ? unlessOverwriting : undefined
+      // A write that cannot overwrite runs in any case. It had a guard only to learn whether it is overtaken.
+      if (!this.mayOverwrite) command.guard = undefined
+      else command.guard = decision === 'overtaken' ? unlessOverwriting : decision
+      // After a refused `SET key 0 EX 60 NX`, an `INCR` must not create the counter, because it would never expire.
+      if (this.#isOvertaken && this.mayAdd && presence.refusedTokens?.has(this.token)) command.condition = present
       // Reset the idempotency key before resubmitting, unless an earlier attempt may have taken effect.
       if (command.reserved === 0) command.client = command.sequence = 0
       submit(this.host.backend, command, this)

@@ -27,7 +27,8 @@ export class LargeReplies {
 
   /**
    * Reserves memory for a reply. Returns false while too many replies are on their way, or are waiting to be read. A
-   * connection with `mustNotWait` ignores unread replies, because their clients may be waiting for its input memory.
+   * connection with `mustNotWait` ignores unread replies. It has a turn (input-budget.ts), and other clients may read
+   * their replies only after that turn has ended.
    */
   reserve(bytes: number, { mustNotWait }: Pick<Output, 'mustNotWait'>): boolean {
     const { unpooledBytes, unpooledBytesMax } = this.#pools

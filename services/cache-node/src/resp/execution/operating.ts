@@ -43,8 +43,8 @@ const costlyReplyBytes = 524_288
 
 /** A Redis command narrowed to one of its keys, such as one key-value pair of an `MSET`. */
 export interface KeyCommand extends KeyArguments {
-  /** Whether the command only reads, adds to the value, or replaces the value or its TTL. */
-  readonly effect: 'reads' | 'adds' | 'overwrites'
+  /** The most that the command can do: read, delete the key or change its TTL, add to the value, or replace it. */
+  readonly effect: 'reads' | 'changes' | 'adds' | 'overwrites'
   /** The protocol in which the client expects the reply. */
   readonly protocol: Protocol
   /** Collects the per-key replies of a command such as `DEL a b`. If undefined, the reply is sent directly. */
@@ -94,6 +94,7 @@ export class Operating extends GuardedStep {
     this.sentBytes += commandBytes(command)
     if (command.script !== undefined) this.#scriptFlags |= scriptFlags.hasScripts
     this.isWrite ||= command.effect !== 'reads'
+    this.mayAdd ||= command.effect === 'adds'
     this.mayOverwrite ||= command.effect === 'overwrites'
   }
 
@@ -106,8 +107,8 @@ export class Operating extends GuardedStep {
   /** Appends the command of `next` to this batch if both are small and have the same key. Returns whether it did. */
   merge(next: Operating): boolean {
     const isSmall = this.#commands.length < mergedCommandsMax && this.sentBytes + next.sentBytes <= mergedBytesMax
-    if (!isSmall || next.#commands.length > 1) return false
-    if (this.isTransaction || next.isTransaction) return false
+    if (!isSmall || next.#commands.length > 1 || next.#insertions || next.stage !== this.stage) return false
+    if (this.isTransaction !== next.isTransaction) return false
     if (this.#key === undefined || !next.#key?.equals(this.#key)) return false
     for (const command of next.#commands) this.add(command)
     return true
@@ -144,6 +145,7 @@ export class Operating extends GuardedStep {
   #submit(neededBytes: number): void {
     const { backend, expectedBytes } = this.host
     const commands = this.#nextCommands()
+    if (this.#isSplit) this.mayAdd = commands[0]?.effect === 'adds'
     const usualBytes = Math.min(largeReplyBytes, Math.max(smallReplyBytes, 2 * expectedBytes))
     const replyBytesMax = Math.max(neededBytes, usualBytes + replyBytesPerCommand * commands.length)
     const cache = this.#key?.cache ?? ''
@@ -184,7 +186,7 @@ export class Operating extends GuardedStep {
   }
 
   protected completed(outcome: Outcome): void {
-    if (!this.isWrite && this.host.isAhead(this)) this.#deferLater()
+    if (!this.isWrite && this.host.holdsBack(this, outcome as Hit)) this.#release()
     else this.#receive((outcome as Hit).value)
   }
 
@@ -207,7 +209,9 @@ export class Operating extends GuardedStep {
   protected override refuse(): void {
     const { length } = this.#nextCommands()
     this.#isSplit = !this.isTransaction
-    this.#deliver(this.#isSplit && length > 1 ? [] : new Array<Reply>(length).fill(overtaken))
+    const refused = this.#isSplit && length > 1 ? 0 : length
+    if (refused > 0) this.noteRefusal()
+    this.#deliver(new Array<Reply>(refused).fill(overtaken))
   }
 
   #fail(error: CommandError): void {

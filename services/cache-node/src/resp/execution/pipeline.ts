@@ -5,14 +5,16 @@
  *      GET b ─►                       a step on another key starts at once, but its reply waits for its turn
  *      INCR c · INCR c ─►             neighbouring operations on one key are merged
  *
- * A read that gets its result before an earlier read of its key is repeated, so that values never go back in time.
+ * A read that gets its result before an earlier read of its key is repeated if that one sees another version.
  *
  * Keys are told apart by their ring token. Keys that share a token wait for each other, which is harmless.
  */
+import type { Hit, Miss } from '@ringhold/sdk/protocol'
 import { answerBytesMax } from '../../replication/commands/batch-execution.ts'
 import { free } from '../../runtime/tuning/free.ts'
 import type { FairShare } from '../fair-share.ts'
 import { bytesOf, noReply, type Reply } from '../wire/reply.ts'
+import type { Receiver } from './attempts.ts'
 import { Operating } from './operating.ts'
 import { Barrier, DeferredReply, ListHeader, type Part, Step, type StepHost } from './steps.ts'
 
@@ -133,20 +135,21 @@ export class Pipeline implements StepHost {
     return this.#steps[0] === step && !step.list?.hasFailed
   }
 
-  isAhead(step: Step): boolean {
-    const { token } = step
-    if (this.#unfinished[token % buckets] === 1) return false
-    for (const other of this.#steps) {
-      if (other === step) break
-      if (other.token === token && other.state !== 'done') return true
-    }
-    return false
+  holdsBack(step: Step & Pick<Receiver, 'resolve'>, outcome: Hit | Miss): boolean {
+    step.readVersion = outcome.type === 'hit' ? outcome.version : 0
+    const earlier = this.#unfinished[step.token % buckets] === 1 ? undefined : this.#earlierRead(step)
+    if (earlier === undefined) return false
+    step.state = 'waiting'
+    step.blocker = earlier
+    this.#waiting++
+    if (outcome.type === 'miss' || this.#mayHold(outcome.value.length)) this.#keep(step, outcome, earlier)
+    return true
   }
 
   deliver(step: Step, value: Uint8Array): void {
     const { output } = this
     const { length } = value
-    if (length <= smallValueBytes || this.heldBytes + length <= this.#heldBytesLimit) {
+    if (this.#mayHold(length)) {
       step.finish(value)
       return
     }
@@ -291,8 +294,39 @@ export class Pipeline implements StepHost {
   }
 
   #start(step: Step): void {
+    const { resume } = step
     step.state = 'running'
-    step.start()
+    step.resume = undefined
+    if (!resume?.()) step.start()
+  }
+
+  /**
+   * Returns the unfinished read of the same ring token that a read must follow. It prefers one that is not waiting
+   * itself, so that the reads behind it continue together.
+   */
+  #earlierRead(step: Step): Step | undefined {
+    let earlier: Step | undefined
+    for (const other of this.#steps) {
+      if (other === step) break
+      if (other.token !== step.token || other.state === 'done') continue
+      if (other.state !== 'waiting' || earlier === undefined) earlier = other
+    }
+    return earlier
+  }
+
+  #keep(step: Step & Pick<Receiver, 'resolve'>, outcome: Hit | Miss, earlier: Step): void {
+    const bytes = outcome.type === 'hit' ? outcome.value.length : 0
+    this.#hold(bytes)
+    step.resume = () => {
+      this.#hold(-bytes)
+      if (earlier.readVersion !== step.readVersion) return false
+      step.resolve(outcome)
+      return true
+    }
+  }
+
+  #mayHold(bytes: number): boolean {
+    return bytes <= smallValueBytes || this.heldBytes + bytes <= this.#heldBytesLimit
   }
 
   #writeFirst(): void {

@@ -74,6 +74,8 @@ export interface Watched {
 export class Presence {
   /** The stamp for new writes: the version when the client was last seen connected, and when they count as delayed. */
   guard: Guard
+  /** The ring tokens of the client's writes that were refused. Only a client that has gone has any. */
+  refusedTokens: Set<number> | undefined
   readonly #arrivals: Arrivals
   readonly #connection: Watched
   readonly #now: () => number

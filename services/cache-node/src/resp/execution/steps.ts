@@ -3,10 +3,11 @@
  * command with several keys, and `EXEC`, are a sequence of steps.
  */
 
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { type Hit, type Miss, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ClientRecord } from '../../observability/client-list.ts'
 import { CommandError, commandErrorOf } from '../wire/errors.ts'
 import { arrayOf, noReply, type Reply } from '../wire/reply.ts'
+import type { Receiver } from './attempts.ts'
 import type { Backend, Caller } from './backend.ts'
 import type { LargeReplies } from './large-replies.ts'
 import type { Output } from './output.ts'
@@ -25,10 +26,10 @@ export interface StepHost {
   /** Returns whether all replies before the step's own have been written. */
   isNext(step: Step): boolean
   /**
-   * Returns whether a read has got its result before an earlier read of its key. It must then be deferred, because the
-   * earlier read may see a newer value.
+   * Returns true if a read has got its outcome before an earlier read of its key, which may yet see a newer value. When
+   * that read has ended, the pipeline resolves this one again if both saw the same version, and otherwise restarts it.
    */
-  isAhead(step: Step): boolean
+  holdsBack(step: Step & Pick<Receiver, 'resolve'>, outcome: Hit | Miss): boolean
   /**
    * Finishes a read with its value, or defers the read if there is no memory for the value yet. The caller must not use
    * the value afterwards.
@@ -70,6 +71,10 @@ export abstract class Step {
   blocker: Step | undefined = undefined
   /** The output buffer size that a read is waiting for, after it had to drop its value for lack of memory. */
   awaitedBytes = 0
+  /** The version that a read has seen, which is 0 for a miss. */
+  readVersion: Version | undefined = undefined
+  /** Set while the pipeline holds back the outcome of a read. It continues the read, and returns false if it cannot. */
+  resume: (() => boolean) | undefined = undefined
 
   constructor(token: number, isWrite: boolean) {
     this.token = token
