@@ -115,6 +115,13 @@ test('RENAME writes nothing after it has removed a source that changed only once
   t.strictSame(await other.one('MGET from to'), [null, '2'])
 })
 
+test('RENAME does not overwrite its copy for a source whose TTL alone keeps changing', async (t) => {
+  await other.all('SET sliding 1', 'DEL to')
+  keepChanging(t, 'sliding', () => other.one('EXPIRE sliding 900'))
+  intercept(t, ({ operation }) => operation !== undefined && other.one('DEL to'))
+  t.strictSame(await redis.all('RENAME sliding to', 'MGET sliding to'), ['+OK', [null, null]])
+})
+
 test('RENAME takes a changed source from a coordinator of version 0.3.0 too', async (t) => {
   const { apply } = takeOperation
   Object.assign(takeOperation, { apply: undefined })
@@ -160,6 +167,19 @@ test('a losing RENAME that has replaced the copy of the winner puts it back', as
   }
   intercept(t, ({ type }) => type === 'delete' && waitForWinner(), second)
   t.strictSame([await winner, await loser, await redis.one('MGET from to')], ['+OK', noSuchKey, [null, '1']])
+})
+
+test('two renames to one key that lose to a delete leave no copy', async (t) => {
+  await other.all('SET from 1', 'DEL to')
+  let [rival, reads] = [Promise.resolve<unknown>(undefined), 0]
+  afterCopy(t, async () => {
+    rival = other.one('RENAME from to')
+    await until(() => reads >= 4, 'the second rename has seen the first copy and the source')
+    await new RedisClient(t, first.respPort).one('GETDEL from')
+  })
+  const own = redis.one('RENAME from to')
+  intercept(t, ({ type }) => (type === 'delete' || (type === 'get' && ++reads === 4)) && own, second)
+  t.strictSame([await own, await rival, await redis.one('EXISTS from to')], [noSuchKey, noSuchKey, 0])
 })
 
 test('RENAME is completed although its client disconnects after the copy', async (t) => {

@@ -74,11 +74,11 @@ test('a late count does not create the key whose SET with a TTL was refused', as
 })
 
 test('a later change of only the TTL does not stop a late write, and does not hide a later write', async (t) => {
-  await redis.one('MSET v old w old')
-  const later = ['GETEX v EX 900', 'SET w new', 'EXPIRE w 900', 'PERSIST v']
-  const replies = await delayed(t, { commands: ['SET v late', 'SET w late'], count: 2, later, closes: true })
-  t.strictSame(replies, ['+OK', refused])
-  t.strictSame(await redis.one('MGET v w'), ['late', 'new'])
+  await redis.one('MSET v old w old from late to old')
+  const later = ['GETEX v EX 900', 'SET w new', 'EXPIRE w 900', 'PERSIST v', 'EXPIRE to 900']
+  const commands = ['SET v late', 'SET w late', 'RENAME from to']
+  t.strictSame(await delayed(t, { commands, count: 2, later, closes: true }), ['+OK', refused, '+OK'])
+  t.strictSame(await redis.one('MGET v w to'), ['late', 'new', 'late'])
 })
 
 test('a late write of a client that has gone does not undo a flush', async (t) => {

@@ -45,6 +45,7 @@ export const renameAttemptsMax = 16
 const summary = 'Copies an entry to another key, and then deletes it.'
 const noSuchKey = new CommandError('ERR no such key')
 const takeRequest = new Request(new TextEncoder().encode('rename'), 0, [0, 'rename'.length])
+const noBytes = new Uint8Array(0)
 const queues = new WeakMap<LargeReplies, RenameQueue>()
 
 export const renameCommand: Command = {
@@ -105,18 +106,23 @@ class Rename {
   }
 
   async #move(holds: (bytes: number) => void): Promise<Reply> {
-    let replaced: Hit | undefined
-    let expected: Condition = { type: 'absent' }
+    const { backend, presence } = this.#step.host
+    // A late rename cannot just assume that the destination is absent, because a conflict would count as a newer write.
+    let replaced = presence.guard.lateAt <= backend.now() ? await this.#read(this.#destination) : undefined
+    let expected = conditionFor(replaced)
     for (let attempts = 1; ; attempts++) {
       const entry = await this.#read(this.#source)
       if (entry === undefined) return this.#undo()
       if (this.#source.equals(this.#destination)) return ok
       const isLast = attempts === renameAttemptsMax
-      const expiresAt = this.#step.host.backend.now() + (entry.ttlMs ?? Number.POSITIVE_INFINITY)
-      const written = await this.#execute(entryCommand(this.#destination, entry, isLast ? undefined : expected))
-      if (written.type !== 'created' && written.type !== 'replaced') {
+      const expiresAt = backend.now() + (entry.ttlMs ?? Number.POSITIVE_INFINITY)
+      // Let another rename of this value end first. If both lost, this one would restore the other's copy.
+      const yields = !isLast && this.#copy === undefined && replaced !== undefined && isCopyOf(replaced, entry)
+      const write = entryCommand(this.#destination, entry, isLast ? undefined : expected)
+      const written = yields ? undefined : await this.#execute(write)
+      if (written?.type !== 'created' && written?.type !== 'replaced') {
         replaced = await this.#read(this.#destination)
-        expected = replaced === undefined ? { type: 'absent' } : atVersion(replaced.version)
+        expected = conditionFor(replaced)
         continue
       }
       this.#copy = { version: written.version, expiresAt, replaced }
@@ -132,7 +138,11 @@ class Rename {
     this.#damage = 'The old key may be gone, and the new key may lack its last writes.'
     const taken = await this.#take(copied)
     if (taken === undefined) return this.#undo()
-    await outcomeOf(this.#step, entryCommand(this.#destination, taken), 'corrects')
+    // A new TTL alone is not worth overwriting what other clients may have done to the copy.
+    const { version, expiresAt } = this.#copy as Copy
+    const isGoodCopy = isSameValue(taken, copied) && this.#step.host.backend.now() < expiresAt
+    const correction = entryCommand(this.#destination, taken, isGoodCopy ? atVersion(version) : undefined)
+    await outcomeOf(this.#step, correction, 'corrects')
     return ok
   }
 
@@ -198,6 +208,20 @@ function entryCommand(key: Key, entry: Hit | undefined, condition?: Condition): 
   if (entry === undefined) return command
   const { value, contentType, tags, ttlMs } = entry
   return Object.assign(command, { value, contentType, tags, ttlMs, neverExpires: ttlMs === undefined, isMove: true })
+}
+
+/** Returns the condition that a key still has this entry, or is still absent. */
+function conditionFor(entry: Hit | undefined): Condition {
+  return entry === undefined ? { type: 'absent' } : atVersion(entry.version)
+}
+
+function isCopyOf(copy: Hit, original: Hit): boolean {
+  return copy.version > original.version && isSameValue(copy, original)
+}
+
+function isSameValue(one: Hit, other: Hit): boolean {
+  const isEqual = (a: Uint8Array = noBytes, b: Uint8Array = noBytes): boolean => Buffer.compare(a, b) === 0
+  return one.contentType === other.contentType && isEqual(one.tags, other.tags) && isEqual(one.value, other.value)
 }
 
 function atVersion(version: Version): Condition {
