@@ -28,7 +28,7 @@ export interface Result {
   readonly output: string
 }
 
-/** The limit for a whole process. It catches a test that makes progress for ever, which the watchdog does not. */
+/** The limit for a whole process. It catches a test that makes progress forever, which the watchdog does not. */
 const timeoutSeconds = 1_800
 const lowPriority = 10
 

@@ -115,7 +115,7 @@ test('a hung test fails and names itself, unless it declares a longer time', asy
     import { until } from '${import.meta.resolve('#support/until.js')}'
     const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms))`
   const rows: Record<string, [source: string, expected: object]> = {
-    'it waits for ever, and the next test still runs': [
+    'it waits forever, and the next test still runs': [
       `test('waits', (t) => new Promise(() => {
          const timer = setInterval(() => {}, 1000)
          t.teardown(() => clearInterval(timer))
