@@ -14,7 +14,7 @@ const builds = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'ri
 
 /** The commits of the released versions. The SDKs of all of them are supported. */
 export const releases = {
-  /** Version 0.1.0, which has neither tags nor leases. */
+  /** The release before 0.1.0, which has neither tags nor leases. */
   first: '6f8e199c4fa4a20cf15e1390cc0365c36a127396',
   /** Version 0.1.0. */
   withTags: '1fa058695483d3f4c4ed16e3795f3906b02ec7c6',

@@ -91,6 +91,7 @@ export const schedule: Schedule = {
     // These measure time or change process-wide state.
     'end-to-end/get-or-set',
     'end-to-end/near-cache',
+    'node/peers/channel-binding',
     'node/runtime/tuning/shared-read-buffer',
     'sdk/call/failure',
     'sdk/fake-timers',

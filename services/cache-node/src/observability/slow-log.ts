@@ -96,7 +96,7 @@ export class SlowLog {
     return this.#beforeEvent.now === this.now ? this.#beforeEvent.executedUs : this.executedUs
   }
 
-  /** Notes how long a batch of Redis commands has run. The replication engine cannot tell, because `now` is paused. */
+  /** Notes how long a batch of Redis commands has run. The replication engine cannot tell, because `now` is fixed. */
   executed(ms: number): void {
     this.#beforeEvent.executedUs = this.executedUsAtNow
     this.#beforeEvent.now = this.now

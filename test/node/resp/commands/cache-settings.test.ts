@@ -46,11 +46,6 @@ test('a value above a lowered size limit can be changed and renamed, but cannot 
   })
   const changes = ['HDEL large c', 'HSET large b 22', 'HINCRBY large b 1', 'RENAME large moved', 'INCR count']
   t.strictSame(await redis.all(...changes, ['APPEND', 'text', '']), [1, 0, 23, '+OK', 100_001, 6])
-  t.strictSame(await redis.all('SET text ghijkl', 'SETEX text 900 mnopqr', 'GETSET text stuvw'), [
-    '+OK',
-    '+OK',
-    'mnopqr',
-  ])
   for (const reply of await redis.all(
     'SET text abcdef',
     'SET absent abcde',

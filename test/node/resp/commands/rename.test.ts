@@ -71,8 +71,8 @@ test('concurrent RENAMEs of large values hold only as many as the memory for lar
   const many = range(12).map(() => new RedisClient(t, first.respPort))
   await Promise.all(many.map((_, at) => sdk.set(`large${at}`, value)))
   let [copying, peak] = [0, 0]
-  intercept(t, ({ type }) => {
-    if (type === 'get') peak = Math.max(peak, ++copying)
+  intercept(t, ({ type, key }) => {
+    if (type === 'get' && Buffer.from(key).includes('large')) peak = Math.max(peak, ++copying)
     else if (type === 'delete') copying--
   })
   const replies = await Promise.all(many.map((client, at) => client.one(`RENAME large${at} moved${at}`)))

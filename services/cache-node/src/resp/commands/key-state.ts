@@ -116,7 +116,7 @@ export class KeyState {
    * TTL. A TTL that is not positive deletes the key.
    */
   replace(value: Uint8Array, ttlMs: number | 'kept' | undefined): void {
-    this.checkGrowth(value.length)
+    checkSize(this.settings, value.length)
     if (typeof ttlMs === 'number' && ttlMs <= 0) this.delete()
     else if (ttlMs === 'kept') this.#write(new WrittenEntry(value, 'overwrite', this.entry ?? this.#defaultExpiry()))
     else
@@ -134,7 +134,7 @@ export class KeyState {
   }
 
   /**
-   * Throws if the value may not grow to this size. A value that was stored under a higher limit can still be written, as
+   * Throws if the value may not grow to this size. A value that was stored under a higher limit can still be changed, as
    * long as it does not grow.
    */
   checkGrowth(bytes: number): void {

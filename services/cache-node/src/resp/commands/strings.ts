@@ -66,7 +66,7 @@ export const stringCommands: readonly Command[] = [
     ...writing,
     summary: 'Stores a value unless the key has one.',
     apply: (key, { request }) => {
-      key.checkGrowth(request.lengthOf(2))
+      checkSize(key.settings, request.lengthOf(2))
       if (key.entry !== undefined) return 0
       key.replace(request.view(2), undefined)
       return 1
@@ -147,8 +147,7 @@ function timedSet(name: string, unit: ExpiryUnit, unitName: string): Command {
       key.replace(call.request.view(3), positiveTtlMs(call, 2, unit, key.wallMs))
       return ok
     },
-    plain: (call, key) =>
-      isOversized(call, 3) ? undefined : store(key, call.request.borrow(3), positiveTtlMs(call, 2, unit, Date.now())),
+    plain: (call, key) => store(key, call.request.borrow(3), positiveTtlMs(call, 2, unit, Date.now())),
   }
 }
 
@@ -172,7 +171,7 @@ function set(key: KeyState, call: Arguments): Reply {
   const words = wordsOf(request, 'set')
   const { condition, returnsOld, ttl } = words
   const ttlMs = ttl === 'keepttl' ? 'kept' : ttlMsOf(call, words, key.wallMs)
-  key.checkGrowth(request.lengthOf(2))
+  checkSize(key.settings, request.lengthOf(2))
   const isSkipped = condition !== undefined && (condition === 'absent') !== (key.entry === undefined)
   const reply = returnsOld ? get(key) : isSkipped ? null : ok
   if (!isSkipped) key.replace(request.view(2), ttlMs)
@@ -185,17 +184,11 @@ function set(key: KeyState, call: Arguments): Reply {
  */
 function plainSet(call: Call, key: Key): Step | undefined {
   const { request } = call
-  if (isOversized(call, 2)) return undefined
   if (request.count === 3) return store(key, request.borrow(2), undefined)
   const words = wordsOf(request, 'set')
   if (words.condition !== undefined || words.returnsOld || words.ttl === 'keepttl') return undefined
   const ttlMs = ttlMsOf(call, words, Date.now())
   return ttlMs !== undefined && ttlMs <= 0 ? undefined : store(key, request.borrow(2), ttlMs)
-}
-
-/** Returns whether a value exceeds its cache's limit. Only the coordinator knows whether it replaces a larger one. */
-function isOversized({ request, client, cache }: Call, index: number): boolean {
-  return request.lengthOf(index) > valueBytesMaxOf(client.backend.caches, cache)
 }
 
 function store(key: Key, value: Uint8Array, ttlMs: number | undefined): Step {
