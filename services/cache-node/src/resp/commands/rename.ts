@@ -107,7 +107,8 @@ class Rename {
 
   async #move(holds: (bytes: number) => void): Promise<Reply> {
     const { backend, presence } = this.#step.host
-    // A late rename cannot just assume that the destination is absent, because a conflict would count as a newer write.
+    // The first attempt normally assumes that the destination is absent. A late rename reads it instead, because its
+    // guard would take the conflict with an existing destination for a newer write, and refuse the rename.
     let replaced = presence.guard.lateAt <= backend.now() ? await this.#read(this.#destination) : undefined
     let expected = conditionFor(replaced)
     for (let attempts = 1; ; attempts++) {

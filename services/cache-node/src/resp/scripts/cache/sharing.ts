@@ -66,7 +66,7 @@ export class ScriptSharing {
 
   /**
    * Adds a script that an access token calls to its share of the cache, unless it is there already, and sends it to the
-   * other nodes in the background. The caller then no longer depends on the share of whichever token sent it first.
+   * other nodes in the background. The script then stays cached even if another access token's share drops it.
    */
   remember(script: Script, owner: string): void {
     const known = this.cache.peek(script.sha)
