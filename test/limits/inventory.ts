@@ -333,7 +333,10 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'while replication is behind, large commands are admitted in order at half of its pace': [
       'net/buffer-pools#unreplicatedBytesMax',
     ],
-    'a large command waits for a buffer that others hold, and small commands do not': ['net/buffer-pools#bytesMax'],
+    'a large command waits for a buffer that others hold, and small commands do not': [
+      'net/buffer-pools#bytesMax',
+      'memory/sizes#accountBytesMax',
+    ],
   },
   'node/net/connection-limit': {
     'a connection beyond the limit of a port gets 503, while probes and open connections are served': [

@@ -37,6 +37,7 @@ import {
 import { type DetectorCounts, Membership, type PeerMessage } from './membership/membership.ts'
 import { RingOfView } from './membership/ring-of-view.ts'
 import type { MembershipSettings } from './membership/settings.ts'
+import { type AccountSizes, accountSizesFor } from './memory/sizes.ts'
 import { BufferPools, tickEveryMs as poolTickMs } from './net/buffer-pools.ts'
 import { connectionsMax } from './net/connection-limit.ts'
 import { OpenFiles } from './net/open-files.ts'
@@ -103,6 +104,7 @@ export class CacheNode {
   /** The watcher of the per-cache settings, if they come from a file. */
   readonly cachesFile: CachesFile | undefined
   readonly store: ByteStore
+  readonly sizes: AccountSizes
   readonly pools: BufferPools
   readonly openFiles = new OpenFiles({ members: () => this.ring.members.length })
   readonly topologyFeed = new TopologyFeed(() => topologyOf(this))
@@ -167,6 +169,7 @@ export class CacheNode {
     if (config.cachesFile !== undefined)
       this.cachesFile = new CachesFile(config.cachesFile, (caches) => this.store.setShares(sharesOf(caches)))
     this.config = { ...config, caches: this.cachesFile?.caches ?? config.caches }
+    this.sizes = accountSizesFor(config.memoryBytesMax, respShortfallBytes(config))
     this.pools = new BufferPools(config.memoryBytesMax)
     this.#maintenance = new Maintenance(this.store, this.#timer, this.clock)
     const fleet = { seed: seedOfFleet(config.fleet), copies: config.copies }

@@ -1,0 +1,61 @@
+/**
+ * Derives the sizes of a node's four memory accounts from RINGHOLD_MEMORY. Everything that a node holds for requests,
+ * replies and replication counts against one of them, so their sum bounds the process.
+ */
+
+const mebibyte = 2 ** 20
+
+export interface AccountSizes {
+  /** Requests that are not answered yet, on every interface. */
+  readonly inputBytes: number
+  /** Replies that clients have not read yet. */
+  readonly outputBytes: number
+  /** Writes that replicas have not confirmed yet. */
+  readonly replicationBytes: number
+  /** Data that is kept in case it is needed: saved replies, hints and streams to joining nodes. */
+  readonly retainedBytes: number
+  /** The size beyond which only one connection at a time may grow with a batch (account.ts). */
+  readonly turnBytes: number
+}
+
+/** The most that the input account and the output account each hold. */
+export const accountBytesMax = 33_554_432
+
+/**
+ * Returns the sizes for a node with `memoryBytes` for entries. If its container lacks `shortfallBytes`, the accounts
+ * shrink by that much, as far as they can.
+ */
+export function accountSizesFor(memoryBytes: number, shortfallBytes = 0): AccountSizes {
+  const share = Math.min(accountBytesMax, memoryBytes / 32)
+  const clientBytes = Math.min(accountBytesMax, 10 * mebibyte + share)
+  const full = {
+    inputBytes: clientBytes,
+    outputBytes: clientBytes,
+    replicationBytes: Math.max(2 * mebibyte, share),
+    retainedBytes: 16 * mebibyte + share / 2,
+    // A turn of this size fits a batch of 16 MiB of large values.
+    turnBytes: 17 * mebibyte,
+  }
+  const kept = Math.max(0, 1 - shortfallBytes / (totalOf(full) - totalOf(smallest)))
+  const shrunk = (name: keyof AccountSizes): number => Math.round(smallest[name] + (full[name] - smallest[name]) * kept)
+  return {
+    inputBytes: shrunk('inputBytes'),
+    outputBytes: shrunk('outputBytes'),
+    replicationBytes: shrunk('replicationBytes'),
+    retainedBytes: shrunk('retainedBytes'),
+    turnBytes: shrunk('turnBytes'),
+  }
+}
+
+/** The sizes in a container that is too small. The retained account still fits a taken value of the largest size. */
+const smallest: AccountSizes = {
+  inputBytes: 4 * mebibyte,
+  outputBytes: 4 * mebibyte,
+  replicationBytes: 2 * mebibyte,
+  retainedBytes: 9 * mebibyte,
+  turnBytes: mebibyte,
+}
+
+export function totalOf(sizes: AccountSizes): number {
+  return sizes.inputBytes + sizes.outputBytes + sizes.replicationBytes + sizes.retainedBytes + sizes.turnBytes
+}
