@@ -21,10 +21,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/resp/commands/hashes': {
     'the fields of a hash and of a command are limited': ['protocol/limits#hashFieldsMax'],
-    'HSCAN refuses a long or slow pattern, and HMGET a huge reply': [
-      'resp/commands/hashes#hashPatternBytesMax',
-      'resp/commands/hashes#hashMatchStepsMax',
-    ],
+    'HSCAN refuses a long or slow pattern, and HMGET a huge reply': ['resp/commands/key-state#operationWorkMax'],
   },
   'node/store/deletion-records': {
     'tombstones beyond their budget replace the oldest ones, and neither evict entries nor block writes': [
@@ -57,12 +54,10 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a runaway script ends with an error that names the limit, and the next script works': [
       'resp/lua/limits#scriptWorkMax',
       'resp/lua/limits#scriptMemoryBytesMax',
-      'resp/lua/limits#scriptCallDepthMax',
       'resp/lua/limits#scriptStackBytesMax',
-      'resp/lua/limits#scriptReplyBytesMax',
-      'resp/lua/limits#scriptReplyDepthMax',
+      'resp/lua/limits#scriptTableDepthMax',
     ],
-    'JSON that is nested too deeply raises an error': ['resp/lua/limits#scriptJsonDepthMax'],
+    'JSON that is nested too deeply raises an error': ['resp/lua/limits#scriptTableDepthMax'],
     'long errors, statuses and log lines are truncated': ['resp/lua/limits#scriptMessageBytesMax'],
     'a script is compiled once, and again after many others have displaced it': [
       'resp/lua/limits#compiledScriptsBytesMax',
@@ -71,11 +66,6 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/resp/access': {
     'a revoked access token gets no more of a long reply, with or without TLS': ['resp/timeouts#revokedMs'],
   },
-  'node/resp/wire/flat-reply': {
-    'a nested reply over the limit is refused before all of it is encoded': [
-      'resp/wire/flat-reply#nestedReplyBytesMax',
-    ],
-  },
   'node/resp/execution/operations': {
     'a short transaction runs strictly in order, and a longer one only for each key': [
       'resp/commands/exec#orderedCommandsMax',
@@ -83,8 +73,8 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'commands on one key beyond the limits of an operation run in parts, each exactly once': [
       'resp/execution/operating#operationCommandsMax',
       'resp/execution/operating#operationBytesMax',
-      'resp/operate#operationWorkMax',
-      'resp/commands/exec#comparedKeysMax',
+      'resp/commands/key-state#operationWorkMax',
+      'resp/commands/exec#orderedCommandsMax',
     ],
     'writes with large replies wait for memory before they run, and lose no value': [
       'resp/execution/large-replies#largeReplyBytesMax',
@@ -107,22 +97,18 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/resp/scripts/eval': {
-    'invalid and oversized calls are refused': ['resp/commands/scripts#scriptArgumentsMax'],
+    'invalid and oversized calls are refused': ['resp/lua/limits#scriptWorkMax'],
     'a script with several keys runs on the one that it accesses': ['resp/scripts/script-host#keySearchWorkMax'],
     'other clients are served between slow scripts, however those arrive': ['resp/scripts/fairness#slowWorkMax'],
     'scripts cannot flood the log': ['resp/scripts/script-log#scriptLogLinesMax'],
   },
   'node/resp/scripts/script-cache': {
     'the cache evicts the least recently used script, and EVAL never evicts a loaded one': [
-      'resp/scripts/cache/script-cache#cachedScriptsMax',
       'resp/scripts/cache/script-cache#cachedScriptBytesMax',
     ],
     'when many access tokens fill the cache, the fullest shares evict and a small one keeps its scripts': [
       'resp/scripts/cache/script-cache#fullSharesMax',
     ],
-  },
-  'node/resp/scripts/sharing': {
-    'a silent node fails a flush, and delays other commands only briefly': ['resp/scripts/cache/sharing#sharingMsMax'],
   },
   'node/resp/execution/pipeline': {
     'a large MSET or MULTI sends only a few of its values at a time': ['resp/execution/pipeline#sentBytesMax'],
@@ -141,12 +127,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/input-budget#turnBytesMax',
     ],
     'a client that keeps sending after a protocol error is disconnected': ['resp/timeouts#closingMs'],
-    'PING and INFO show that a node cannot serve, unless it is fenced only briefly': [
-      'resp/commands/health#fencedWaitMsMax',
-    ],
     'a transaction, a client name or a listing beyond its limit gets an error': [
       'resp/commands/transactions#transactionBytesMax',
-      'resp/commands/listing#listingBytesMax',
+      'resp/wire/parser#requestBytesMax',
       'resp/commands/connection#clientNameBytesMax',
     ],
     'a client that does not read gets backpressure, and is disconnected in the end': [
@@ -503,7 +486,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'http/admin/clients-route#listedClientsMax',
       'http/http-clients#userAgentCharsMax',
       'resp/commands/connection#libraryCharsMax',
-      'resp/commands/client-list#clientListBytesMax',
+      'resp/wire/parser#requestBytesMax',
     ],
   },
   'node/scans/scans': {

@@ -4,8 +4,8 @@ import { listedClientsMax } from '#node/http/admin/clients-route.js'
 import { userAgentCharsMax } from '#node/http/http-clients.js'
 import type { ClientsReply } from '#node/index.js'
 import { ClientList } from '#node/observability/client-list.js'
-import { clientListBytesMax } from '#node/resp/commands/client-list.js'
 import { clientNameBytesMax, libraryCharsMax } from '#node/resp/commands/connection.js'
+import { requestBytesMax } from '#node/resp/wire/parser.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../integration/in-process-fleet.ts'
 import { deafSocket, RedisClient } from '../resp/redis-client.ts'
@@ -51,9 +51,10 @@ test('the lists of 10,000 connections, and the names in them, stay within their 
   t.equal(text.match(/ interface=sdk /g)?.length, 10_000)
   t.ok(text.includes(` name=${'a_'.repeat(userAgentCharsMax / 2)} `))
   t.ok(text.includes(` lib-name=${'x'.repeat(libraryCharsMax)} `))
+  records.push(...Array.from({ length: 3_000 }, () => node.clients.of(new FakeSocket(), 'sdk')))
   for (const record of records) record.name = 'n'.repeat(clientNameBytesMax)
   t.match(await redis.all('CLIENT LIST', 'CLIENT LIST ID 7 99999'), [
-    `limit of ${clientListBytesMax} bytes`,
+    `limit of ${requestBytesMax} bytes`,
     /^id=7 .*\n$/,
   ])
 })

@@ -6,7 +6,7 @@ import { BufferPools } from '#node/net/buffer-pools.js'
 import { ConnectionLimit } from '#node/net/connection-limit.js'
 import { sliceMs } from '#node/net/time-slice.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
-import { fencedWaitMsMax } from '#node/resp/commands/health.js'
+import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { readAheadBytesMax } from '#node/resp/connection.js'
 import { resendsMax, retryMsMax } from '#node/resp/execution/attempts.js'
 import type { Backend } from '#node/resp/execution/backend.js'
@@ -94,7 +94,7 @@ test('PING and INFO show that a node cannot serve, unless it is fenced only brie
   let skippedMs = 0
   const unreadiness = (): Unreadiness => {
     if (states.length > 1) return states.shift()
-    if (states[0] === 'fenced') skippedMs += fencedWaitMsMax
+    if (states[0] === 'fenced') skippedMs += defaultReplicationSettings.requestTimeoutMs
     return states[0]
   }
   const now = () => backend.now() + skippedMs

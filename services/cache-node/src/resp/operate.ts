@@ -4,7 +4,7 @@
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { OperationEntry, OperationResult, OperationTime } from '../replication/commands/operation.ts'
-import { KeyState } from './commands/key-state.ts'
+import { KeyState, operationWorkMax } from './commands/key-state.ts'
 import { usageOperation } from './commands/memory.ts'
 import { takeOperation } from './commands/rename.ts'
 import { checkArity, commandOf } from './commands/table.ts'
@@ -13,9 +13,6 @@ import type { ScriptHost } from './scripts/script-host.ts'
 import { CommandError, commandErrorOf } from './wire/errors.ts'
 import { type FlatReply, flatten } from './wire/flat-reply.ts'
 import { encodeResult, encodeTooLarge, Program, resultBytes, Unexecuted } from './wire/program.ts'
-
-/** The CPU budget for one batch of commands on a key, in estimated nanoseconds (about 30 ms). */
-export const operationWorkMax = 33_554_432
 
 /** The commands that run at the coordinator in another form than the one that clients send. */
 const internalOperations = [usageOperation, takeOperation]

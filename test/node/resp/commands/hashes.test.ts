@@ -8,7 +8,6 @@ import fc from 'fast-check'
 import tap, { test } from 'tap'
 import { type EntryEdit, readEntry, saveEntry } from '#cli/console/entries.js'
 import type { CacheNode } from '#node/index.js'
-import { hashMatchStepsMax, hashPatternBytesMax } from '#node/resp/commands/hashes.js'
 import { fleetOf } from '../../../cli/backup/backup-fleet.ts'
 import { holds } from '../../../property.ts'
 import { RedisClient } from '../redis-client.ts'
@@ -75,10 +74,12 @@ test('the fields of a hash and of a command are limited', async (t) => {
 })
 
 test('HSCAN refuses a long or slow pattern, and HMGET a huge reply', async (t) => {
-  await redis.one(['HSET', 'long', 'a'.repeat(hashMatchStepsMax / 256), '', 'v', 'x'.repeat(500_000)])
+  const name = 'a'.repeat(16_384)
+  await redis.one(['HSET', 'long', name, '', 'v', 'x'.repeat(500_000)])
   const scan = (pattern: string) => redis.one(['HSCAN', 'long', '0', 'MATCH', pattern])
-  t.strictSame(await scan('?'.repeat(hashPatternBytesMax)), ['0', []])
-  t.match(await scan('?'.repeat(hashPatternBytesMax + 1)), /the pattern has 1025 bytes/)
+  t.strictSame(await scan('?'.repeat(name.length)), ['0', [name, '']])
+  t.strictSame(await scan(`${name.slice(1)}b`), ['0', []])
+  t.match(await scan('?'.repeat(name.length + 1)), /takes more than 4194304 steps/)
   t.match(await scan(`*${'a'.repeat(512)}b`), /takes more than \d+ steps/)
   t.match(await redis.one(`HMGET long${' v'.repeat(1_000)}`), /^-ERR RINGHOLD_VALUE_TOO_LARGE/)
 })

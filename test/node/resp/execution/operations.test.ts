@@ -1,6 +1,6 @@
 /** Tests how Redis commands become operations: their atomicity, order, errors and memory. */
 import tap, { test } from 'tap'
-import { comparedKeysMax, orderedCommandsMax } from '#node/resp/commands/exec.js'
+import { orderedCommandsMax } from '#node/resp/commands/exec.js'
 import { largeReplyBytesMax } from '#node/resp/execution/large-replies.js'
 import { operationBytesMax, operationCommandsMax } from '#node/resp/execution/operating.js'
 import { stepsMax } from '#node/resp/fair-share.js'
@@ -61,8 +61,8 @@ test('commands on one key beyond the limits of an operation run in parts, each e
   t.strictSame(await run('EXPIRE large 99', ...times(count, () => 'GET large'), 'DEL large'), [2, 1], 'replies')
   t.strictSame(await run(...times(4_000, () => 'INCRBYFLOAT sum 1')), [2, '4000'], 'work')
   const exists = (length: number): Words => ['EXISTS', ...times(length, () => 'same')]
-  t.strictSame(await run('INCR same', exists(comparedKeysMax), 'INCR same'), [1, 2])
-  t.strictSame(await run('INCR same', exists(comparedKeysMax + 1), 'INCR same'), [2, 4])
+  t.strictSame(await run('INCR same', exists(orderedCommandsMax), 'INCR same'), [1, 2])
+  t.strictSame(await run('INCR same', exists(orderedCommandsMax + 1), 'INCR same'), [2, 4])
 })
 
 test('the array of an MGET never contains an error', async (t) => {

@@ -5,12 +5,13 @@ import {
   compiledScriptsBytesMax,
   ScriptAbort,
   scriptBytesMax,
-  scriptJsonDepthMax,
   scriptMessageBytesMax,
+  scriptTableDepthMax,
   scriptWorkMax,
 } from '#node/resp/lua/limits.js'
 import { compileScript } from '#node/resp/lua/runtime.js'
 import { scriptOf } from '#node/resp/lua/script.js'
+import { flatten } from '#node/resp/wire/flat-reply.js'
 import { status } from '#node/resp/wire/reply.js'
 import { run } from './run.ts'
 import { runaways } from './runaways.ts'
@@ -76,10 +77,19 @@ test('a script above the size limit is refused, and its compilation counts as wo
 test('JSON that is nested too deeply raises an error', async (t) => {
   const convert = (depth: number) =>
     run(`return #cjson.encode(cjson.decode(('['):rep(${depth}) .. (']'):rep(${depth})))`)
-  t.equal(convert(scriptJsonDepthMax), 2 * scriptJsonDepthMax)
-  t.throws(() => convert(scriptJsonDepthMax + 1), /too many nested/)
+  t.equal(convert(scriptTableDepthMax), 2 * scriptTableDepthMax)
+  t.throws(() => convert(scriptTableDepthMax + 1), /too many nested/)
   t.throws(() => run('local t = {} t.t = t cjson.encode(t)'), /excessive nesting/)
   t.throws(() => run('cjson.decode_max_depth(1001)'), /between 1 and 1000/)
+})
+
+test('a reply and a pattern can be nested up to their limits', async (t) => {
+  for (const wrapped of ['{t}', '{map = {k = t}}']) {
+    const nested = (depth: number) => run(`local t = 1 for i = 1, ${depth} do t = ${wrapped} end return t`)
+    t.ok(flatten(nested(scriptTableDepthMax), 2, { work: 0 }))
+    t.throws(() => nested(scriptTableDepthMax + 1), /scriptTableDepthMax/)
+  }
+  t.equal(run("return (string.find(('a'):rep(4000), ('a?'):rep(4000)))"), 1)
 })
 
 test('long errors, statuses and log lines are truncated', async (t) => {

@@ -55,6 +55,7 @@ export const runaways: Readonly<Record<string, Readonly<Record<string, string>>>
     'JSON unicode': forever(`cjson.decode('"' .. s .. '"')`, long('\\\\u00e9', 10)),
     'JSON nesting': forever('pcall(cjson.decode, s)', long('[', 10)),
     'JSON of shared tables': 'local t = {} for i = 1, 60 do t = {t, t} end cjson.encode(t)',
+    'JSON of a shared string': `${long('a', 16)} ${list('s')} cjson.encode(t)`,
     'reply of shared tables': "local t = {'a'} for i = 1, 60 do t = {t, t} end return t",
     'reply of errors': `${long('a\\n', 11)} ${list('{err = s}')} return t`,
     commands: forever("redis.call('INCRBY', 'k', 1)"),
@@ -68,18 +69,14 @@ export const runaways: Readonly<Record<string, Readonly<Record<string, string>>>
     'huge string in pcall': `pcall(function() ${long('x', 40)} end)`,
     'many strings': `${long('x', 16)} ${list("s .. ('y'):rep(i)")}`,
     'huge table': `${long('x', 19)} ${list('s .. i', 9)} for i = 10, 1e9 do t[i] = i end`,
-  },
-  scriptCallDepthMax: {
-    'deep pattern': "pcall(string.find, ('a'):rep(2001), ('a?'):rep(2001))",
+    'huge reply': `${long('x', 20)} ${list('s', 8)} return t`,
+    'huge command': `${long('x', 20)} ${list('s', 8)} redis.pcall('SET', unpack(t))`,
   },
   scriptStackBytesMax: {
+    'deep pattern': "pcall(string.find, ('a'):rep(4097), ('a?'):rep(4097))",
     'nested callbacks': "local function f() string.gsub('a', '.', f) end pcall(f)",
   },
-  scriptReplyBytesMax: {
-    'huge reply': `${long('x', 20)} return {s, s, s, s}`,
-    'huge command': `${long('x', 20)} redis.pcall('SET', s, s, s, s)`,
-  },
-  scriptReplyDepthMax: {
+  scriptTableDepthMax: {
     'cyclic reply': 'local t = {} t[1] = t return t',
     'cyclic map': 'local t = {} t.map = t return t',
   },

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import tap, { test } from 'tap'
 import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/index.js'
-import { scriptArgumentsMax } from '#node/resp/commands/scripts.js'
+import { scriptsPerShare } from '#node/resp/scripts/cache/script-cache.js'
 import { quickWork, SlowBudget } from '#node/resp/scripts/fairness.js'
 import { ScriptLog, scriptLogLinesMax } from '#node/resp/scripts/script-log.js'
 import { addNode, agree, settle } from '../../../integration/in-process-fleet.ts'
@@ -139,12 +139,13 @@ test('invalid and oversized calls are refused', async (t) => {
     [/not an integer/, /negative/, /greater/, /compiling/, /compiling/, /^-NOSCRIPT/],
   )
   const replies = await redis.all(
-    withArguments(scriptArgumentsMax),
-    withArguments(scriptArgumentsMax + 1),
+    withArguments(30_000),
+    withArguments(50_000),
+    withArguments(50_001),
     [...evalOf('return'), 'x'.repeat(2 ** 22), 'x'.repeat(2 ** 22)],
-    `SCRIPT EXISTS${' a'.repeat(501)}`,
+    `SCRIPT EXISTS${' a'.repeat(scriptsPerShare + 1)}`,
   )
-  t.match(replies, [scriptArgumentsMax, /the limits are/, /the limits are/, /at most 500/])
+  t.match(replies, [30_000, /scriptWorkMax/, /scriptWorkMax/, /the limit is 8388608/, /at most 1866/])
 })
 
 test('other clients are served between slow scripts, however those arrive', async (t) => {

@@ -1,18 +1,10 @@
 import { test } from 'tap'
 import { type Script, scriptOf } from '#node/resp/lua/script.js'
-import {
-  cachedScriptBytesMax,
-  cachedScriptsMax,
-  fullSharesMax,
-  ScriptCache,
-} from '#node/resp/scripts/cache/script-cache.js'
+import { cachedScriptBytesMax, fullSharesMax, ScriptCache } from '#node/resp/scripts/cache/script-cache.js'
 
 const returning = (number: number, bytes = 0): Script => scriptOf(Buffer.from(`return ${number}`.padEnd(bytes)))
 /** How many scripts of which size fill a share. */
-const fillings = [
-  [cachedScriptsMax, 0],
-  [32, cachedScriptBytesMax / 32],
-] as const
+const fillings = [1_400, 32].map((count) => [count, cachedScriptBytesMax / count - 768] as const)
 
 function add(cache: ScriptCache, script: Script, owner: string, isLoaded: boolean): void {
   cache.add({ script, stamp: cache.nextStamp(0), owners: new Map([[owner, isLoaded]]) })
@@ -60,9 +52,17 @@ test('when many access tokens fill the cache, the fullest shares evict and a sma
   }
 })
 
+test('a share has space for 500 scripts with 1 MiB of source, however that is distributed', async (t) => {
+  for (const bytesOf of [() => 2_097, (number: number) => (number < 16 ? 65_000 : 0)]) {
+    const cache = new ScriptCache()
+    for (let number = 0; number < 500; number++) add(cache, returning(number, bytesOf(number)), 'shop', true)
+    t.equal([...cache.shas].length, 500)
+  }
+})
+
 test('a flush empties the shares of all owners', async (t) => {
   const cache = new ScriptCache()
-  const scripts = Array.from({ length: cachedScriptsMax }, (_, number) => returning(number))
+  const scripts = Array.from({ length: 1_800 }, (_, number) => returning(number))
   for (const [owner, isLoaded] of [
     ['shop', false],
     ['shop', true],
@@ -72,5 +72,5 @@ test('a flush empties the shares of all owners', async (t) => {
   cache.merge({ clock: cache.clock, flushedAt: cache.clock })
   t.strictSame([...cache.shas], [])
   for (const script of scripts) add(cache, script, 'shop', true)
-  t.equal([...cache.shas].length, cachedScriptsMax)
+  t.equal([...cache.shas].length, scripts.length)
 })

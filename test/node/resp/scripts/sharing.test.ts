@@ -107,13 +107,13 @@ test('the scripts of one access token do not evict those of another, on any node
   await settle(nodes)
   await until(haveAll, 'the new node has the scripts')
 
-  const large = Array.from({ length: 40 }, (_, at) => returning(100 + at, 60_000))
+  const large = Array.from({ length: 60 }, (_, at) => returning(100 + at, 60_000))
   const flood = large.map((script, at) =>
     at % 2 ? ['EVAL', sourceOf(script), '0'] : ['SCRIPT', 'LOAD', sourceOf(script)],
   )
   await send('reports', ...flood)
   await nodes[1]?.scripts.sharing.handOver()
-  t.ok(nodes.every((node) => !has(node, large[0] as Script) && has(node, large[39] as Script)))
+  t.ok(nodes.every((node) => !has(node, large[0] as Script) && has(node, large[59] as Script)))
   t.ok(haveAll())
 })
 

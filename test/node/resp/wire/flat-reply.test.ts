@@ -1,7 +1,7 @@
 import { FrameWriter } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { CommandError } from '#node/resp/wire/errors.js'
-import { flatten, nestedReplyBytesMax } from '#node/resp/wire/flat-reply.js'
+import { flatten } from '#node/resp/wire/flat-reply.js'
 import { decodeResult, encodeResult, resultBytes } from '#node/resp/wire/program.js'
 import { bytesOf, encode, ok, type Protocol, Replies, type Reply } from '#node/resp/wire/reply.js'
 
@@ -18,11 +18,4 @@ test('a nested reply reaches the client in its protocol', async (t) => {
   const reply = [new Map([['\xff', [null, -7n]]]), new Set([Buffer.from('ab')]), ok, new CommandError('ERR x'), []]
   t.equal(received(reply, 2), '*5 *2 $1 \xff *2 $-1 :-7 *1 $2 ab +OK -ERR x *0 ')
   t.equal(received(reply, 3), '*5 %1 $1 \xff *2 _ :-7 ~1 $2 ab +OK -ERR x *0 ')
-})
-
-test('a nested reply over the limit is refused before all of it is encoded', async (t) => {
-  const meter = { work: 0 }
-  t.throws(() => flatten(new Array(100_000).fill(new Uint8Array(2 ** 20)), 2, meter), /exceeds the limit of 12582912/)
-  t.ok(meter.work > nestedReplyBytesMax / 2 && meter.work < 2 * nestedReplyBytesMax)
-  t.equal(received('next', 2), '$4 next ')
 })

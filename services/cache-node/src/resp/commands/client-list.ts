@@ -1,17 +1,14 @@
 /** `CLIENT LIST` and `CLIENT INFO`, which show this node's connections of all interfaces in the format of Redis. */
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import type { ClientRecord } from '../../observability/client-list.ts'
-import { Barrier, type Part, Sequence, type Work } from '../execution/steps.ts'
+import type { Work } from '../execution/steps.ts'
 import { CommandError, syntaxError } from '../wire/errors.ts'
-import { noReply, Raw, Verbatim } from '../wire/reply.ts'
+import { Raw, Verbatim } from '../wire/reply.ts'
+import { BuiltReply, chunkBytes } from './built-reply.ts'
 import type { Call, ClientState, Command } from './command.ts'
 import { databases } from './databases.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 
-/** The largest reply of `CLIENT LIST`. */
-export const clientListBytesMax = 8_388_608
-/** The reply is built and written in chunks of about this size, with one event-loop iteration for each. */
-const chunkBytes = 32_768
 /** The client types of Redis that a node never has. */
 const absentTypes = ['master', 'replica', 'slave', 'pubsub']
 
@@ -48,41 +45,18 @@ function* list({ request, client }: Call): Sliced<Work> {
       if (index % argumentsPerYield === 0) yield
     }
   } else if (request.count > 2) throw syntaxError()
-  return new Sequence(partsOf(client, ids))
-}
-
-/** The reply begins with its length, so all lines are held first. They count against the memory budget of the port. */
-function* partsOf(client: ClientState, ids: ReadonlySet<number> | undefined): Generator<Part> {
-  const { listingMemory, protocol } = client
-  const chunks: string[] = []
-  let bytes = 0
-  let isComplete = false
-  yield new Barrier(async ({ caller }) => {
-    await listingMemory.grow(2 * chunkBytes)
+  const { protocol } = client
+  const reply = new BuiltReply(client, 'use CLIENT LIST ID, or ringhold clients')
+  return reply.steps(async ({ caller }) => {
+    await reply.reserve(2 * chunkBytes)
     for (const chunk of chunksOf(client, ids)) {
-      chunks.push(chunk)
-      bytes += chunk.length
-      if (bytes > clientListBytesMax)
-        throw new CommandError(
-          `ERR the list exceeds the reply limit of ${clientListBytesMax} bytes; use CLIENT LIST ID, or ringhold clients`,
-        )
-      await listingMemory.grow(bytes + 2 * chunkBytes)
+      reply.add(chunk)
+      await reply.reserve(2 * chunkBytes)
       await nextIteration()
-      if (caller.destroyed) return noReply
+      if (caller.destroyed) break
     }
-    isComplete = true
-    return noReply
-  })
-  if (isComplete) {
-    yield new Raw(protocol === 3 ? `=${bytes + 4}\r\ntxt:` : `$${bytes}\r\n`)
-    for (let chunk = chunks.shift(); chunk !== undefined; chunk = chunks.shift()) {
-      listingMemory.shrink(bytes)
-      bytes -= chunk.length
-      yield new Raw(chunk)
-    }
-    yield new Raw('\r\n')
-  }
-  listingMemory.shrink(0)
+    return new Raw(protocol === 3 ? `=${reply.bytes + 4}\r\ntxt:` : `$${reply.bytes}\r\n`)
+  }, new Raw('\r\n'))
 }
 
 function* chunksOf(viewer: ClientState, ids: ReadonlySet<number> | undefined): Generator<string> {

@@ -20,11 +20,10 @@ import { fetchScripts, planScript } from './scripts.ts'
 
 /**
  * The most commands of a `MULTI` that take effect strictly in order. A longer one is a bulk load, which keeps only the
- * order of the commands on each key, and so does not wait for one round trip after another.
+ * order of the commands on each key, and so does not wait for one round trip after another. Likewise, a command
+ * with more keys is a bulk command, which is not checked for naming only one distinct key, as `DEL a a` does.
  */
 export const orderedCommandsMax = 32
-/** The most keys that are compared to detect that a command uses only one distinct key, as `DEL a a` does. */
-export const comparedKeysMax = 16
 
 /** Returns the steps and replies of `EXEC`. */
 export function* execParts(calls: QueuedCalls): Generator<Part> {
@@ -76,7 +75,7 @@ function onlyKeyOf(call: Call, before?: Key): Key | undefined {
     return planned instanceof CommandError ? before : (planned.key ?? before)
   }
   const { keyStep, request } = call
-  if (call.command.apply === undefined || keyStep === 0 || request.count > 1 + keyStep * comparedKeysMax)
+  if (call.command.apply === undefined || keyStep === 0 || request.count > 1 + keyStep * orderedCommandsMax)
     return undefined
   const key = call.key()
   for (let index = 1 + keyStep; index < request.count; index += keyStep)

@@ -22,10 +22,10 @@ export class Glob {
   readonly #elements: readonly Element[]
   readonly #matchesEmpty: boolean
 
-  static *parse(pattern: Uint8Array): Sliced<Glob> {
+  static *parse(pattern: Uint8Array, longestKeyBytes: number = defaultLimits.keyBytesMax): Sliced<Glob> {
     const elements: Element[] = []
-    // Stop parsing once the pattern needs more bytes than the longest stored key has, because no key can match it.
-    for (let at = 0; at < pattern.length && elements.length <= 2 * defaultLimits.keyBytesMax + 2; at++) {
+    // Stop parsing once the pattern needs more bytes than the longest key has, because no key can match it.
+    for (let at = 0; at < pattern.length && elements.length <= 2 * longestKeyBytes + 2; at++) {
       const byte = pattern[at] as number
       if (byte === open) at = yield* addClass(elements, pattern, at + 1)
       else if (byte === question) elements.push(anyByte)

@@ -9,16 +9,16 @@ import type { Arguments, Command } from './command.ts'
 import { amountOf, digitsOf, floatOf, floatSumOf, integerSumOf } from './counters.ts'
 import { cursorOf } from './databases.ts'
 import { Glob } from './glob.ts'
-import type { KeyState } from './key-state.ts'
+import { type KeyState, operationWorkMax } from './key-state.ts'
 import { zero } from './long-double.ts'
 import { StoredHash, tooManyFields } from './stored-hash.ts'
 
-/** The limits of `HSCAN … MATCH`: the pattern's length, and the byte comparisons for all field names together. */
-export const hashPatternBytesMax = 1_024
-export const hashMatchStepsMax = 4_194_304
 /** The estimated CPU cost of one glob comparison, and of parsing one byte of a pattern, in nanoseconds. */
 const stepWork = 8
 const patternWork = 200
+/** The comparisons that fit into one operation. `HSCAN` fails beyond them, because a command cannot be split. */
+const affordableSteps = operationWorkMax / stepWork
+const tooSlow = new CommandError(`ERR matching the pattern takes more than ${affordableSteps} steps; use HGETALL`)
 
 const reading = { access: 'get', keys: 'first' } as const
 const writing = { access: 'set', keys: 'first' } as const
@@ -185,14 +185,14 @@ function scan(key: KeyState, call: Arguments): Reply {
   const glob = hash.size === 0 ? undefined : globOf(key, request)
   const page = new Slices(hash.bytes, 2 * hash.size)
   hash.each((nameFrom, nameTo, valueFrom, valueTo) => {
-    if (glob !== undefined && !glob.matches(hash.bytes.subarray(nameFrom, nameTo), hashMatchStepsMax)) return
+    if (glob !== undefined && !glob.matches(hash.bytes.subarray(nameFrom, nameTo), affordableSteps)) return
     page.add(nameFrom, nameTo)
     page.add(valueFrom, valueTo)
   })
   const steps = glob?.steps ?? 0
   key.work += stepWork * steps
-  if (steps <= hashMatchStepsMax) return ['0', page]
-  throw new CommandError(`ERR matching the pattern takes more than ${hashMatchStepsMax} steps; use HGETALL`)
+  if (steps > affordableSteps) throw tooSlow
+  return ['0', page]
 }
 
 /** Validates the options of `HSCAN`, and returns its pattern if it has one. */
@@ -210,10 +210,10 @@ function globOf(key: KeyState, request: Request): Glob | undefined {
   }
   if (patternAt === 0) return undefined
   const bytes = request.lengthOf(patternAt)
-  if (bytes > hashPatternBytesMax)
-    throw new CommandError(`ERR the pattern has ${bytes} bytes, but the limit is ${hashPatternBytesMax}; use HGETALL`)
+  // Each byte may start a class, for which parsing fills a table of 256 entries.
+  if (256 * bytes > affordableSteps) throw tooSlow
   key.work += patternWork * bytes
-  const parsing = Glob.parse(request.view(patternAt))
+  const parsing = Glob.parse(request.view(patternAt), highestLimits.valueBytesMax)
   for (;;) {
     const { done, value } = parsing.next()
     if (done) return value

@@ -3,9 +3,11 @@ import { longKeyBytesMax, RingholdError } from '@ringhold/sdk/protocol'
 import type { Key } from '../execution/key.ts'
 import { type KeyCommand, Operating, operationBytesMax } from '../execution/operating.ts'
 import { Barrier, errorReplyOf, type Part, Sequence, type Work } from '../execution/steps.ts'
+import { costs } from '../lua/costs.ts'
+import { scriptWorkMax, tooMuchWork } from '../lua/limits.ts'
 import { compileScript } from '../lua/runtime.ts'
 import { type Script, scriptOf } from '../lua/script.ts'
-import { cachedScriptsMax, unnamedOwner } from '../scripts/cache/script-cache.ts'
+import { scriptsPerShare, unnamedOwner } from '../scripts/cache/script-cache.ts'
 import type { ScriptSharing } from '../scripts/cache/sharing.ts'
 import { CommandError } from '../wire/errors.ts'
 import { noReply, ok } from '../wire/reply.ts'
@@ -14,9 +16,6 @@ import { firstKeyAt, keysEndOf, shaChars } from '../wire/script-call.ts'
 import type { Call, Command } from './command.ts'
 import type { QueuedCalls } from './queued-calls.ts'
 import { withSubcommands } from './subcommands.ts'
-
-/** The most keys and arguments of one call of a script. */
-export const scriptArgumentsMax = 16_384
 
 const noScript = new CommandError('NOSCRIPT No matching script. Please use EVAL.')
 /** An invalid cache name, used to check that an access token has a permission for all caches. */
@@ -72,7 +71,7 @@ export function planScript(call: Call): PlannedScript | CommandError {
 export function* fetchScripts(calls: QueuedCalls): Generator<Part> {
   if (calls.countOf(({ script }) => script?.isSha === true) === 0) return
   const missing = new Set<string>()
-  for (let index = 0; index < calls.length && missing.size < cachedScriptsMax; index++) {
+  for (let index = 0; index < calls.length && missing.size < scriptsPerShare; index++) {
     if (!calls.commandAt(index).script?.isSha) continue
     const { request, client } = calls.callAt(index)
     const sha = shaAt(request, 1)
@@ -136,11 +135,12 @@ function plan(call: Call): PlannedScript {
 }
 
 function checkSizes(request: Request, keysEnd: number): void {
-  const count = request.count - firstKeyAt
+  // Passing an argument to Lua takes two calls. Fail a script that cannot afford them before anything is allocated for it.
+  if (2 * costs.hostCall * (request.count - firstKeyAt) > scriptWorkMax) throw tooMuchWork()
   const bytes = request.to(request.count - 1) - request.to(2)
-  if (count > scriptArgumentsMax || bytes > operationBytesMax)
+  if (bytes > operationBytesMax)
     throw new CommandError(
-      `ERR the script has ${count} keys and arguments of ${bytes} bytes, but the limits are ${scriptArgumentsMax} and ${operationBytesMax} bytes`,
+      `ERR the keys and arguments of the script have ${bytes} bytes, but the limit is ${operationBytesMax}`,
       'script:limit',
     )
   for (let index = firstKeyAt; index < keysEnd; index++) {
@@ -175,8 +175,7 @@ function load(call: Call): Work {
 function exists(call: Call): Work {
   const sharing = sharingOf(call)
   const { request } = call
-  if (request.count - 2 > cachedScriptsMax)
-    throw new CommandError(`ERR at most ${cachedScriptsMax} scripts can be named`)
+  if (request.count - 2 > scriptsPerShare) throw new CommandError(`ERR at most ${scriptsPerShare} scripts can be named`)
   const shas = Array.from({ length: request.count - 2 }, (_, at) => shaAt(request, at + 2))
   return new Barrier(async () => {
     await sharing.fetch(shas.filter((sha) => isMissing(sharing, sha)))

@@ -17,6 +17,8 @@ export const types = {
 } as const
 export const registryIndex = -10_000
 export const globalsIndex = -10_002
+/** The requests of `lua_gc`. */
+export const stopCollector = 0
 export const fullCollection = 2
 /** The size of a `lua_Debug` structure, and the offsets of its fields. */
 export const debugRecord = { bytes: 100, what: 12, source: 16, line: 20 } as const

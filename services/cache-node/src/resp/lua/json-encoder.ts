@@ -1,8 +1,7 @@
-/** Encodes a Lua value for `cjson.encode`. */
+/** Encodes a Lua value for `cjson.encode`. Reading a string costs work, which keeps the text below 4 MiB. */
 import { types } from './c-api.ts'
 import { costs } from './costs.ts'
 import type { JsonSettings } from './json-settings.ts'
-import { scriptReplyBytesMax, tooLarge } from './limits.ts'
 import { formatNumber } from './numbers.ts'
 import type { Stack } from './stack.ts'
 
@@ -36,7 +35,6 @@ export class JsonEncoder {
     else if (type === types.nil || type === types.lightUserdata) this.#text += 'null'
     else if (type === types.table) this.#table(stack.top, depth + 1)
     else this.#refuse(stack.typeName(-1), 'type not supported')
-    if (this.#text.length > scriptReplyBytesMax) throw tooLarge('JSON text')
     stack.pop()
   }
 

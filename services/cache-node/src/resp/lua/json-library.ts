@@ -5,7 +5,7 @@ import { JsonDecoder } from './json-decoder.ts'
 import { JsonEncoder } from './json-encoder.ts'
 import { JsonSettings, type Switch } from './json-settings.ts'
 import { extend, type HostFunction } from './library.ts'
-import { scriptJsonDepthMax } from './limits.ts'
+import { scriptTableDepthMax } from './limits.ts'
 import type { Stack } from './stack.ts'
 
 type SettingOf<Value> = {
@@ -28,8 +28,8 @@ export class JsonLibrary {
         new JsonDecoder(stack, this.#settings, stack.text(1)).push()
         return 1
       },
-      encode_max_depth: this.#configuring(integer('encodeDepth', 1, scriptJsonDepthMax)),
-      decode_max_depth: this.#configuring(integer('decodeDepth', 1, scriptJsonDepthMax)),
+      encode_max_depth: this.#configuring(integer('encodeDepth', 1, scriptTableDepthMax)),
+      decode_max_depth: this.#configuring(integer('decodeDepth', 1, scriptTableDepthMax)),
       encode_number_precision: this.#configuring(integer('precision', 1, 14)),
       encode_sparse_array: this.#configuring(
         toggle('encodesSparseAsObject'),

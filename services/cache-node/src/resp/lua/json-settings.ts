@@ -1,12 +1,12 @@
 /** The settings of `cjson`, which last until the end of the script. */
-import { scriptJsonDepthMax } from './limits.ts'
+import { scriptTableDepthMax } from './limits.ts'
 
 /** An on/off setting. Only `encodesInvalidNumbers` can be 'null', which encodes NaN and infinity as JSON null. */
 export type Switch = boolean | 'null'
 
 export class JsonSettings {
-  encodeDepth = scriptJsonDepthMax
-  decodeDepth = scriptJsonDepthMax
+  encodeDepth = scriptTableDepthMax
+  decodeDepth = scriptTableDepthMax
   precision = 14
   /** An array is too sparse if its highest index exceeds both `sparseLength` and `sparseRatio` × its element count. */
   sparseRatio = 2

@@ -4,16 +4,17 @@ import { CommandError } from '../wire/errors.ts'
 /** The CPU budget of one script, including its Redis commands. One unit is about half a nanosecond. */
 export const scriptWorkMax = 30_000_000
 export const scriptBytesMax = 64 * 1024
-/** The size limit of Lua's heap, including garbage that has not been collected yet. */
+/**
+ * The size limit of Lua's heap, including garbage that has not been collected yet. It also applies to the reply and to
+ * each command, which can name one string many times.
+ */
 export const scriptMemoryBytesMax = 8 * 1024 * 1024
 /** The size limit of the interpreter's C stack, on which pattern matching, callbacks and the parser recurse. */
-export const scriptStackBytesMax = 128 * 1024
-/** The most nested C calls in the interpreter. A call from one Lua function to another does not count. */
-export const scriptCallDepthMax = 2000
-/** The size limit of a script's reply, and of each command or JSON text that it builds outside Lua's heap. */
-export const scriptReplyBytesMax = 4 * 1024 * 1024
-export const scriptReplyDepthMax = 100
-export const scriptJsonDepthMax = 1000
+export const scriptStackBytesMax = 256 * 1024
+/** The size that each nested C call adds, for its frame on V8's stack. A call between Lua functions does not count. */
+export const callFrameBytes = 64
+/** The most nested tables in a reply or in JSON. It is the default of `cjson` in Redis. */
+export const scriptTableDepthMax = 1000
 /** The length at which a script's error message, status reply or log line is truncated. */
 export const scriptMessageBytesMax = 4 * 1024
 /** The memory limit of the cache of compiled scripts. */
@@ -36,24 +37,20 @@ export function tooMuchWork(): ScriptAbort {
 export function tooMuchMemory(): ScriptAbort {
   return exceeded(
     `memory limit (scriptMemoryBytesMax, ${scriptMemoryBytesMax} bytes)`,
-    'Use smaller strings and tables.',
+    'Use smaller strings, tables, commands and replies.',
   )
 }
 
 export function tooMuchRecursion(): ScriptAbort {
   return exceeded(
-    `recursion limit (scriptCallDepthMax, ${scriptCallDepthMax} calls, or scriptStackBytesMax, ${scriptStackBytesMax} bytes)`,
+    `recursion limit (scriptStackBytesMax, ${scriptStackBytesMax} bytes)`,
     'Use a shorter pattern or fewer nested calls.',
   )
 }
 
-export function tooLarge(subject: 'reply' | 'command' | 'JSON text'): ScriptAbort {
-  return exceeded(`size limit of a ${subject} (scriptReplyBytesMax, ${scriptReplyBytesMax} bytes)`, 'Make it smaller.')
-}
-
 export function replyTooDeep(): ScriptAbort {
   return exceeded(
-    `nesting limit of a reply (scriptReplyDepthMax, ${scriptReplyDepthMax} levels)`,
+    `nesting limit of a reply (scriptTableDepthMax, ${scriptTableDepthMax} levels)`,
     'Look for a table that contains itself.',
   )
 }

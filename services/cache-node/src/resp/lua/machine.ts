@@ -11,8 +11,8 @@ import { CommandError } from '../wire/errors.ts'
 import type { CApi, CFunction, Pointer } from './c-api.ts'
 import { costs } from './costs.ts'
 import {
+  callFrameBytes,
   ScriptAbort,
-  scriptCallDepthMax,
   scriptStackBytesMax,
   scriptWorkMax,
   tooMuchMemory,
@@ -131,8 +131,8 @@ export class Machine {
     if (error instanceof RangeError && error.message.includes('call stack')) return tooMuchRecursion()
     if (!(error instanceof WebAssembly.RuntimeError)) return error
     if (this.fuel < 0) return tooMuchWork()
-    if (this.api.stackLow.value < this.#heapStart - scriptStackBytesMax) return tooMuchRecursion()
-    if (this.api.depth.value > scriptCallDepthMax) return tooMuchRecursion()
+    const stackBytes = this.#heapStart - this.api.stackLow.value + callFrameBytes * this.api.depth.value
+    if (stackBytes > scriptStackBytesMax) return tooMuchRecursion()
     return crashed(error.message)
   }
 

@@ -12,7 +12,7 @@
  * The input must have Emscripten's layout: it imports only functions, its first global is the stack pointer, and its
  * heap begins where its stack begins to grow downwards.
  */
-import { scriptCallDepthMax, scriptMemoryBytesMax, scriptStackBytesMax } from './limits.ts'
+import { callFrameBytes, scriptMemoryBytesMax, scriptStackBytesMax } from './limits.ts'
 import {
   i32,
   kinds,
@@ -83,6 +83,8 @@ export function metered(original: Uint8Array): Uint8Array {
  * Builds the instructions that enforce the CPU and stack limits. All arguments but `stackEnd` are indexes of globals.
  */
 function checksOf(fuel: number, depth: number, stackLow: number, stackEnd: number): Checks {
+  const frames = [op.globalGet, depth, ...constant(callFrameBytes), op.i32Multiply]
+  const checkStack = [op.globalGet, stackLow, ...frames, op.i32Subtract, ...constant(stackEnd), ...trapIfLess]
   return {
     charge: (units) => [
       ...update(fuel, op.i32Subtract, constant(units)),
@@ -91,13 +93,13 @@ function checksOf(fuel: number, depth: number, stackLow: number, stackEnd: numbe
       ...constant(0),
       ...trapIfLess,
     ],
-    onEntry: [...constant(scriptCallDepthMax), op.globalGet, depth, ...trapIfLess],
+    onEntry: checkStack,
     beforeCall: update(depth, op.i32Add, constant(1)),
     afterCall: update(depth, op.i32Subtract, constant(1)),
     afterStackChange: [
       [op.globalGet, stackPointer, op.globalGet, stackLow, op.i32LessThan, op.if, noResult],
       [op.globalGet, stackPointer, op.globalSet, stackLow],
-      [op.globalGet, stackPointer, ...constant(stackEnd), ...trapIfLess],
+      checkStack,
       [op.end],
     ].flat(),
   }

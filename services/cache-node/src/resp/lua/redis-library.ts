@@ -6,7 +6,7 @@ import { types } from './c-api.ts'
 import { costs } from './costs.ts'
 import { type Invocation, logLevels } from './invocation.ts'
 import { extend, type Library } from './library.ts'
-import { ScriptAbort, scriptMessageBytesMax, scriptReplyBytesMax, tooLarge } from './limits.ts'
+import { ScriptAbort, scriptMemoryBytesMax, scriptMessageBytesMax, tooMuchMemory } from './limits.ts'
 import { trimmedMessage } from './messages.ts'
 import { formatNumber } from './numbers.ts'
 import { pushReply, pushTagged } from './reply-to-lua.ts'
@@ -109,7 +109,7 @@ function requestOf(stack: Stack): Request {
     parts.push(part)
     offsets.push(length, length + part.length)
     length += part.length
-    if (length > scriptReplyBytesMax) throw tooLarge('command')
+    if (length > scriptMemoryBytesMax) throw tooMuchMemory()
   }
   const bytes = Buffer.allocUnsafe(length)
   let at = 0

@@ -1,9 +1,18 @@
-/** Converts the value that a script returns to a reply, by the rules of Redis. */
+/**
+ * Converts the value that a script returns to a reply, by the rules of Redis. The strings inside a nested reply are
+ * views of the interpreter's memory, so the caller must encode the reply before the next script is compiled or run.
+ */
 import { CommandError } from '../wire/errors.ts'
 import { framingBytes, type Protocol, Raw, Replies, type Reply, status } from '../wire/reply.ts'
-import { types } from './c-api.ts'
+import { stopCollector, types } from './c-api.ts'
 import { costs } from './costs.ts'
-import { replyTooDeep, scriptMessageBytesMax, scriptReplyBytesMax, scriptReplyDepthMax, tooLarge } from './limits.ts'
+import {
+  replyTooDeep,
+  scriptMemoryBytesMax,
+  scriptMessageBytesMax,
+  scriptTableDepthMax,
+  tooMuchMemory,
+} from './limits.ts'
 import { lineOf, trimmedMessage } from './messages.ts'
 import { formatNumber, int64Of } from './numbers.ts'
 import type { Stack } from './stack.ts'
@@ -18,6 +27,8 @@ export class ReplyReader {
     this.#stack = stack
     this.#clientProtocol = clientProtocol
     this.#scriptProtocol = scriptProtocol
+    // A collection could free the strings of a weak table after they have been read.
+    stack.api.lua_gc(stack.thread, stopCollector, 0)
   }
 
   /** Pops a value, and returns it as a reply. */
@@ -42,7 +53,7 @@ export class ReplyReader {
         const bytes = stack.view(index)
         this.#count(bytes.length)
         stack.machine.spend(costs.value)
-        return Buffer.from(bytes)
+        return depth === 0 ? Buffer.from(bytes) : bytes
       }
       case types.boolean: {
         const value = stack.boolean(index)
@@ -50,7 +61,7 @@ export class ReplyReader {
         return this.#clientProtocol === 2 ? Number(value) : new Raw(value ? '#t\r\n' : '#f\r\n')
       }
       case types.table:
-        if (depth >= scriptReplyDepthMax) throw replyTooDeep()
+        if (depth >= scriptTableDepthMax) throw replyTooDeep()
         stack.reserve()
         return (
           (this.#hasNamedFields(index) ? this.#tagged(index, depth + 1) : undefined) ?? this.#array(index, depth + 1)
@@ -148,6 +159,6 @@ export class ReplyReader {
 
   #count(bytes: number): void {
     this.#bytes += bytes
-    if (this.#bytes > scriptReplyBytesMax) throw tooLarge('reply')
+    if (this.#bytes > scriptMemoryBytesMax) throw tooMuchMemory()
   }
 }

@@ -16,7 +16,7 @@ export function compileScript(script: Script, work: Work = { used: 0 }): void {
 
 /**
  * Runs a script, and returns its reply. It throws a CommandError if the script raises an error or exceeds a limit, and
- * returns one if the script returns an error table.
+ * returns one if the script returns an error table. A nested reply is valid only until the next call into the runtime.
  */
 export function runScript(script: Script, invocation: Invocation): Reply {
   sandbox ??= new Sandbox()

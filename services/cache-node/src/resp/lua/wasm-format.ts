@@ -31,6 +31,7 @@ export const op = {
   i32LessThan: 0x48,
   i32Add: 0x6a,
   i32Subtract: 0x6b,
+  i32Multiply: 0x6c,
   lastNumeric: 0xc4,
 } as const
 

@@ -111,9 +111,12 @@ export function encode(writer: FrameWriter, reply: Reply, protocol: Protocol): v
   else if (reply instanceof Verbatim) {
     if (protocol === 3) writer.latin1(`=${reply.text.length + 4}\r\ntxt:${reply.text}\r\n`)
     else encode(writer, reply.text, protocol)
+  } else if (reply instanceof Map) {
+    writer.latin1(protocol === 3 ? `%${reply.size}\r\n` : `*${2 * reply.size}\r\n`)
+    for (const pair of reply) for (const element of pair) encode(writer, element, protocol)
   } else {
-    writer.latin1(headerOf(reply, protocol))
-    for (const element of elementsOf(reply)) encode(writer, element, protocol)
+    writer.latin1(Array.isArray(reply) ? `*${reply.length}\r\n` : `${protocol === 3 ? '~' : '*'}${reply.size}\r\n`)
+    for (const element of reply) encode(writer, element, protocol)
   }
 }
 
@@ -132,27 +135,6 @@ function encodeSlices(writer: FrameWriter, { bytes, offsets, length, isMap }: Sl
     copy(writer, bytes, from, to)
     writer.u16(0x0a0d)
   }
-}
-
-type Aggregate = Reply[] | Map<string, Reply> | Set<Reply>
-
-export function isAggregate(reply: Reply): reply is Aggregate {
-  return Array.isArray(reply) || reply instanceof Map || reply instanceof Set
-}
-
-/** Returns the line that precedes the elements of an array, a map or a set. */
-export function headerOf(reply: Aggregate, protocol: Protocol): string {
-  if (Array.isArray(reply)) return `*${reply.length}\r\n`
-  if (reply instanceof Set) return `${protocol === 3 ? '~' : '*'}${reply.size}\r\n`
-  return protocol === 3 ? `%${reply.size}\r\n` : `*${2 * reply.size}\r\n`
-}
-
-/** Returns the elements of an array or a set, or the keys and values of a map in turn. */
-export function elementsOf(reply: Aggregate): Iterable<Reply> {
-  if (!(reply instanceof Map)) return reply
-  const elements: Reply[] = []
-  for (const [key, value] of reply) elements.push(key, value)
-  return elements
 }
 
 /** Appends a bulk string without its content, and returns the offset in `writer.buffer` at which the content goes. */

@@ -10,9 +10,11 @@
  */
 import type { Script } from '../../lua/script.ts'
 
-/** The limits on the number and total size of the scripts in one share. */
-export const cachedScriptsMax = 500
-export const cachedScriptBytesMax = 1_048_576
+/** The memory of the scripts in one share: their sources, and the objects that keep each one. */
+export const cachedScriptBytesMax = 1_400 * 1_024
+const overheadBytes = 768
+/** The number of empty scripts that fill a share. */
+export const scriptsPerShare = Math.floor(cachedScriptBytesMax / overheadBytes)
 /**
  * All shares of one kind together hold at most as much as this many full ones, however many access tokens there are.
  * Beyond that, the fullest share evicts.
@@ -110,7 +112,7 @@ export class ScriptCache implements Stamps {
     const share = shares.get(owner) ?? { owner, scripts: new Set(), bytes: 0 }
     shares.set(owner, share)
     share.scripts.add(stored)
-    share.bytes += stored.script.source.length
+    share.bytes += overheadBytes + stored.script.source.length
     stored.owners.set(owner, isLoaded)
     this.#scripts.set(stored.script.sha, stored)
     for (let full = shareToEvictFrom(shares); full !== undefined; full = shareToEvictFrom(shares)) {
@@ -123,21 +125,20 @@ export class ScriptCache implements Stamps {
     const shares = stored.owners.get(owner) ? this.#loaded : this.#called
     const share = shares.get(owner) as Share
     share.scripts.delete(stored)
-    share.bytes -= stored.script.source.length
+    share.bytes -= overheadBytes + stored.script.source.length
     if (share.scripts.size === 0) shares.delete(owner)
     stored.owners.delete(owner)
     if (stored.owners.size === 0) this.#scripts.delete(stored.script.sha)
   }
 }
 
-/** Returns the fullest share if it exceeds its limits, or if all shares together exceed theirs. */
+/** Returns the fullest share if it exceeds its limit, or if all shares together exceed theirs. */
 function shareToEvictFrom(shares: ReadonlyMap<string, Share>): Share | undefined {
   let fullest: Share | undefined
-  let [highest, sum] = [0, 0]
+  let sum = 0
   for (const share of shares.values()) {
-    const fullness = Math.max(share.scripts.size / cachedScriptsMax, share.bytes / cachedScriptBytesMax)
-    sum += fullness
-    if (fullness > highest) [fullest, highest] = [share, fullness]
+    sum += share.bytes
+    if (share.bytes > (fullest?.bytes ?? 0)) fullest = share
   }
-  return highest > 1 || sum > fullSharesMax ? fullest : undefined
+  return Math.max(fullest?.bytes ?? 0, sum / fullSharesMax) > cachedScriptBytesMax ? fullest : undefined
 }

@@ -31,8 +31,8 @@ export interface ScriptMessage extends Stamps {
 
 const messageType = 129
 const ownersFlag = 1
-/** The most bytes of scripts in one message. It fits the two full shares of an access token, with their headers. */
-export const messageScriptBytesMax = 2.5 * cachedScriptBytesMax
+/** The most bytes of scripts in one message: both shares of an access token. A node of version 0.3.0 accepts 3 MiB. */
+export const messageScriptBytesMax = 2 * cachedScriptBytesMax
 
 /** Returns the size of a script in a message that has owners. */
 export function encodedBytesOf({ script, owners }: CachedScript): number {

@@ -14,13 +14,14 @@ import type { PeerBufferPool } from '../../../net/peer-buffer-pool.ts'
 import type { Keyring } from '../../../peers/keyring.ts'
 import { PeerServer } from '../../../peers/peer-server.ts'
 import { headersTo, misaddressed } from '../../../peers/replication-protocol.ts'
+import { defaultReplicationSettings } from '../../../replication/settings.ts'
 import type { Script } from '../../lua/script.ts'
 import { ScriptCache } from './script-cache.ts'
 import { absorb, type Delivery, ScriptPeer } from './script-peer.ts'
 import { encodedBytesOf, messageScriptBytesMax, type ScriptMessage, sharingProtocol } from './sharing-protocol.ts'
 
 /** How long a command waits for other nodes to reply when it sends, requests or flushes scripts. */
-export const sharingMsMax = 1_000
+const { requestTimeoutMs } = defaultReplicationSettings
 export const sharingTickMs = 1_000
 
 export interface ScriptSharingOptions {
@@ -118,7 +119,7 @@ export class ScriptSharing {
     const gone = new Map(this.#peers)
     for (const { name, instance, status, urls } of view.values()) {
       if (name === self || status === 'dead' || status === 'left' || gone.delete(instance)) continue
-      const link = { url: urls.peer, headers: headersTo({ fleet, name }), connectTimeoutMs: sharingMsMax }
+      const link = { url: urls.peer, headers: headersTo({ fleet, name }), connectTimeoutMs: requestTimeoutMs }
       const peer = new ScriptPeer(name, this.cache, { ...link, pool, keyring, onProblem: this.#onProblem })
       this.#peers.set(instance, peer)
       void peer.catchUp()
@@ -156,7 +157,7 @@ export class ScriptSharing {
       const timer = setTimeout(() => {
         for (const peer of silent) peer.isUnresponsive = true
         finish()
-      }, sharingMsMax)
+      }, requestTimeoutMs)
       const sent = [...silent].map(async (peer) => {
         const delivery = await send(peer)
         if (delivery !== 'failed') silent.delete(peer)
