@@ -110,6 +110,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/scripts/cache/script-cache#fullSharesMax',
     ],
   },
+  'node/resp/scripts/sharing': {
+    'a silent node fails a flush, and delays other commands only briefly': ['replication/settings#requestTimeoutMs'],
+  },
   'node/resp/execution/pipeline': {
     'a large MSET or MULTI sends only a few of its values at a time': ['resp/execution/pipeline#sentBytesMax'],
   },
@@ -127,6 +130,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/input-budget#turnBytesMax',
     ],
     'a client that keeps sending after a protocol error is disconnected': ['resp/timeouts#closingMs'],
+    'PING and INFO show that a node cannot serve, unless it is fenced only briefly': [
+      'replication/settings#requestTimeoutMs',
+    ],
     'a transaction, a client name or a listing beyond its limit gets an error': [
       'resp/commands/transactions#transactionBytesMax',
       'resp/wire/parser#requestBytesMax',
