@@ -16,6 +16,8 @@ export interface Check {
   readonly promise: string
   readonly isKept: boolean
   readonly seen: unknown
+  /** Whether the check bounds a rate or a duration, so that its result depends on the machine. */
+  readonly isSpeed: boolean
 }
 
 /** Client timeout in short runs. It is long so that calls do not fail merely because other tests share the CPU. */
@@ -49,8 +51,17 @@ export class Stage {
 
   /** Records and logs whether a guarantee held. */
   check(promise: string, isKept: boolean, seen: unknown): void {
-    this.checks.push({ promise, isKept, seen })
-    this.#log(`${isKept ? 'PASS' : 'FAIL'}  ${promise}: ${JSON.stringify(seen)}`)
+    this.#add({ promise, isKept, seen, isSpeed: false })
+  }
+
+  /** Records and logs whether a rate or a duration met its bound. A miss fails `npm run chaos`, but not the tests. */
+  checkSpeed(promise: string, isKept: boolean, seen: unknown): void {
+    this.#add({ promise, isKept, seen, isSpeed: true })
+  }
+
+  #add(check: Check): void {
+    this.checks.push(check)
+    this.#log(`${check.isKept ? 'PASS' : 'FAIL'}  ${check.promise}: ${JSON.stringify(check.seen)}`)
   }
 
   record(name: string, value: unknown): void {

@@ -3,7 +3,7 @@ import type { Operation } from '../operation.ts'
 import { percentile } from '../per-second.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
-import { keysOf, wait } from './steps.ts'
+import { checkFailures, keysOf, wait } from './steps.ts'
 
 const inFlight = 1_024
 const costMin = 0.45
@@ -28,7 +28,7 @@ export const cost: Scenario = {
     }
     const [one, two] = [median(rates[1]), median(rates[2])]
     const ratio = Math.round((two / one) * 100) / 100
-    stage.check('two acknowledged copies reach at least 45% of the throughput of one copy', ratio >= costMin, {
+    stage.checkSpeed('two acknowledged copies reach at least 45% of the throughput of one copy', ratio >= costMin, {
       one,
       two,
       ratio,
@@ -65,17 +65,19 @@ export const syncRate: Scenario = {
     const seconds = (performance.now() - spawnedAt) / 1_000
     const afterMs = await phase(() => wait(stage, 3, 10))
     await load.stop()
+    checkFailures(stage, client.operations)
     stage.checkHistory(client.operations)
+    await stage.checkFinalState(fleet, used, client.operations)
     const rate = Math.round(bytes / mebibyte / seconds)
     await stage.checkCopies(fleet, keys.length + used.length)
-    stage.check('entries are rebalanced at 80 MiB/s or more', rate >= syncRateMin, {
+    stage.checkSpeed('entries are rebalanced at 80 MiB/s or more', rate >= syncRateMin, {
       mebibytesPerSecond: rate,
       seconds,
     })
     // The baseline is the higher of the p99 latencies before and after the join. They differ because a write stores one
     // copy before the join and two copies afterwards.
     const restMs = Math.max(beforeMs, afterMs)
-    stage.check('p99 latency at most doubles during rebalancing', movingMs <= foregroundFactorMax * restMs, {
+    stage.checkSpeed('p99 latency at most doubles during rebalancing', movingMs <= foregroundFactorMax * restMs, {
       ...{ beforeMs, movingMs, claimingMs, afterMs },
     })
   },
@@ -98,22 +100,25 @@ async function throughput(stage: Stage, copies: 1 | 2): Promise<number> {
     { timeoutMs: 20_000 },
   )
   let done = 0
+  const errors = { failed: 0, wrong: 0 }
   let isOver = false
   const work = async (seed: number) => {
     for (let at = seed; !isOver; at += 7_919) {
       const key = keys[at % keys.length] as string
       if (at % 5 === 0) await sdk.set(key, value)
-      else await sdk.getBytes(key)
+      else if ((await sdk.getBytes(key))?.value.length !== value.length) errors.wrong++
       done++
     }
   }
-  const workers = Array.from({ length: inFlight }, (_, seed) => work(seed))
+  const workers = Array.from({ length: inFlight }, (_, seed) => work(seed).catch(() => errors.failed++))
   await wait(stage, 1, 3)
   const [begunMs, before] = [performance.now(), done]
   await wait(stage, 3, 10)
   const rate = Math.round(((done - before) * 1_000) / (performance.now() - begunMs))
   isOver = true
   await Promise.all(workers)
+  const isClean = errors.failed + errors.wrong === 0
+  stage.check(`no call fails or misses with a replication factor of ${copies}`, isClean, errors)
   await fleet.end()
   return rate
 }

@@ -24,7 +24,7 @@ export const killOne: Scenario = {
     const faultMs = performance.now()
     await fleet.kill(1)
     const repairedMs = await fleet.settle(repairWithinMs)
-    stage.check('every key has two copies again within 30 s', repairedMs <= repairWithinMs, {
+    stage.checkSpeed('every key has two copies again within 30 s', repairedMs <= repairWithinMs, {
       ms: Math.round(repairedMs),
     })
     stage.record('repairedMs', Math.round(repairedMs))

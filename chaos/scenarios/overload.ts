@@ -5,7 +5,7 @@ import { freePorts } from '#support/free-ports.js'
 import type { Fleet } from '../fleet.ts'
 import { HttpSender } from '../http-sender.ts'
 import { redisSender, sdkSender } from '../pipelined-senders.ts'
-import { RequestLoad, type RequestSender } from '../request-load.ts'
+import { RequestLoad, type RequestSender, value } from '../request-load.ts'
 import type { Scenario } from '../scenario.ts'
 import { Resources } from '../soak/resources.ts'
 import type { Stage } from '../stage.ts'
@@ -67,7 +67,9 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
   const respPorts = await freePorts(3)
   const fleet = await stage.fleet({ size: 3, envOf: (index) => ({ RINGHOLD_RESP_PORT: String(respPorts[index]) }) })
   const keys = keysOf(1_000)
-  await stage.fill(await stage.client(fleet.urls), keys)
+  // The load writes the same value, so every key must hold it at the end.
+  const filler = await stage.client(fleet.urls)
+  const filled = await Promise.all(keys.map((key) => filler.set(key, value)))
   const sender = await plan.connect(fleet, keys, respPorts)
   const load = new RequestLoad(sender)
   await warmUp(load, plan)
@@ -93,15 +95,18 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
 
   const tally = await during.tally
   const share = Math.round((100 * servedPerS) / capacity) / 100
-  stage.check(`at least ${servedMin} × the capacity is served`, share >= servedMin, { share, capacity, ...tally })
+  stage.checkSpeed(`at least ${servedMin} × the capacity is served`, share >= servedMin, { share, capacity, ...tally })
   const { medianMs } = tally
   if (medianMsMax !== undefined)
-    stage.check(`served requests take a median of at most ${medianMsMax} ms`, medianMs <= medianMsMax, { medianMs })
+    stage.checkSpeed(`served requests take a median of at most ${medianMsMax} ms`, medianMs <= medianMsMax, {
+      medianMs,
+    })
   const failed = after.refused + after.unanswered + after.unsent
   stage.check(`no request fails ${normalAfterS} s after the overload ends`, failed === 0 && after.served > 0, after)
   stage.check('every readiness probe succeeds', probes.failed === 0, probes)
   const deaths = (await fleet.reports()).reduce((sum, { gossip }) => sum + gossip.deaths, 0)
   stage.check('no member is declared dead', deaths === 0, { deaths })
+  await stage.checkFinalState(fleet, keys, filled)
 }
 
 /** Sends requests until the nodes run compiled code. The capacity of cold nodes is several times lower. */

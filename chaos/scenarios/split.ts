@@ -53,12 +53,12 @@ export const split: Scenario = {
     const since = performance.now()
     await network.heal()
     const oneRingMs = await fleet.agree(60_000)
-    stage.check('all nodes agree on one ring within 15 s after the partition heals', oneRingMs <= ringWithinMs, {
+    stage.checkSpeed('all nodes agree on one ring within 15 s after the partition heals', oneRingMs <= ringWithinMs, {
       ms: Math.round(oneRingMs),
     })
     await fleet.settle(60_000)
     const settledMs = performance.now() - since
-    stage.check('the fleet converges within 30 s after the partition heals', settledMs <= settledWithinMs, {
+    stage.checkSpeed('the fleet converges within 30 s after the partition heals', settledMs <= settledWithinMs, {
       ms: Math.round(settledMs),
     })
     await stage.checkFinalState(fleet, keys, history)

@@ -60,7 +60,10 @@ if (failed.length > 0) {
   if (result.abortedBy !== undefined) print(`\nThe run was aborted: ${result.abortedBy}`)
 }
 print(`\n${tableOf(rows)}\n`)
-if (rows.some(({ status }) => status === 'missed')) print('Requirements marked "missed" fail only with --strict.')
+const missed = rows.filter(({ status }) => status === 'missed')
+// `.ci/run` repeats these lines at its end.
+for (const { name, value, requirement } of missed) print(`missed: soak: ${name}: ${value} (required: ${requirement})`)
+if (missed.length > 0) print('Requirements marked "missed" fail only with --strict.')
 print(failed.length === 0 ? 'soak: passed' : `soak: FAILED: ${failed.map(({ name }) => name).join('; ')}`)
 // Exit explicitly once the output is written, because an aborted run may still be waiting for a node that is gone.
 process.stdout.write('', () => process.exit(failed.length === 0 ? 0 : 1))

@@ -1,42 +1,49 @@
 /** Runs the short versions of the `npm run chaos` scenarios as tests. */
-import t, { test } from 'tap'
+import t, { type Test, test } from 'tap'
 import { Network } from '#chaos/network.js'
 import { tableOf } from '#chaos/per-second.js'
-import { runScenario } from '#chaos/scenario.js'
-import { scenarioOf } from '#chaos/scenarios/index.js'
+import { type Run, runScenario } from '#chaos/scenario.js'
+import { scenarioOf, scenarios } from '#chaos/scenarios/index.js'
+import { rotated } from '../sample.ts'
 
 /** Timeout per scenario. It is many times the duration on an idle machine. */
 const timeoutMs = 600_000
 const isNetworkPossible = await Network.isPossible()
 
-/** Registers the named scenarios as tests that run one at a time. */
+/** Returns the names of the scenarios in a part of CI's rotation. The default part is that of `ROTATION`. */
+export function scenariosOfPart(rotation?: string): string[] {
+  return rotated(scenarios, rotation).map(({ name }) => name)
+}
+
+/**
+ * Registers the named scenarios as tests that run one at a time. Those that need a virtual network are skipped if this
+ * process cannot create one.
+ */
 export function testScenarios(...names: readonly string[]): void {
-  registerTests(names, 1)
-}
-
-/**
- * Registers the named scenarios as tests that run two at a time. Use it for scenarios that mostly wait and do not
- * measure latency.
- */
-export function testScenariosInPairs(...names: readonly string[]): void {
-  registerTests(names, 2)
-}
-
-/**
- * Registers the scenarios as tests. Those that need a virtual network are skipped if this process cannot create one.
- */
-function registerTests(names: readonly string[], concurrency: number): void {
   t.setTimeout(timeoutMs * names.length)
-  t.jobs = concurrency
   for (const { name, title, needsNetwork = false, play } of names.map(scenarioOf)) {
     const skip = needsNetwork && !isNetworkPossible && 'a virtual network requires root, ip and iptables'
-    test(`${name}: ${title}`, { skip, timeout: timeoutMs, buffered: concurrency > 1 }, async (t) => {
+    if (skip) t.comment(`skipped: the scenario ${name}, because ${skip}`)
+    test(`${name}: ${title}`, { skip, timeout: timeoutMs }, async (t) => {
       const run = await runScenario({ name, title, play }, { isLong: false, log: () => undefined })
-      for (const { promise, isKept, seen } of run.checks) t.ok(isKept, `${promise}: ${JSON.stringify(seen)}`)
-      t.ok(run.passed)
+      assertChecks(t, run)
       t.comment(JSON.stringify({ ms: run.ms, ...run.figures }))
       if (run.seconds.length > 0) t.comment(tableOf(run.seconds))
       for (const failure of run.failures) t.comment(JSON.stringify(failure))
     })
   }
+}
+
+/**
+ * Asserts the checks of a run, except those of speed, which depend on the machine. A missed speed figure becomes a
+ * comment, which the test runner prints and `.ci/run` repeats in its last lines.
+ */
+export function assertChecks(t: Pick<Test, 'ok' | 'comment'>, run: Pick<Run, 'scenario' | 'checks'>): void {
+  for (const { promise, isKept, seen, isSpeed } of run.checks) {
+    const text = `${promise}: ${JSON.stringify(seen)}`
+    if (!isSpeed) t.ok(isKept, text)
+    else t.comment(`${isKept ? 'met' : 'missed'}: ${run.scenario}: ${text}`)
+  }
+  const hasOtherChecks = run.checks.some(({ isSpeed }) => !isSpeed)
+  t.ok(hasOtherChecks, 'the scenario checks more than speed')
 }

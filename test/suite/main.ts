@@ -71,7 +71,10 @@ async function runLane(lane: Lane): Promise<void> {
   await Promise.all(Array.from({ length: jobs[lane] }, work))
 }
 
-/** Prints one line for a group, and its failures. The only group of a run prints all of its output. */
+/**
+ * Prints one line for a group, its failures, and its comments that begin with `missed:` or `skipped:`, which `.ci/run`
+ * collects. The only group of a run prints all of its output.
+ */
 async function runAndReport(group: Group): Promise<void> {
   const isOnly = groups.length === 1
   const sinceMs = performance.now()
@@ -90,6 +93,7 @@ async function runAndReport(group: Group): Promise<void> {
   if (fail > 0) failed.push(group.name)
   if (isOnly) console.log(output)
   else if (fail > 0) console.log(output.replace(/^ *(ok \d|1\.\.\d|# Subtest|# \{ total|$).*\n/gm, ''))
+  for (const [, remark] of output.matchAll(/^ *# ((?:missed|skipped): .*)$/gm)) console.log(remark)
   const notes = [`${pass} passed`, skip > 0 && `${skip} skipped`, fail > 0 && `${fail} failed; see ${log}`]
   console.log(
     `${fail > 0 ? 'not ok' : 'ok'} - ${group.name} (${secondsSince(sinceMs)} s, ${notes.filter(Boolean).join(', ')})`,

@@ -69,9 +69,8 @@ export const schedule: Schedule = {
     // These have time limits that only a fast, idle machine meets.
     'long/million-keys',
     'long/slow-clients',
-    // These are longer versions of chaos/under-load and end-to-end/changes.
+    // This is a longer version of a test in end-to-end/changes.
     'long/cpu-load',
-    'long/faults',
   ],
   exclusive: ['chaos/under-load', 'end-to-end/changes'],
   tolerant: ['contract', 'long/benchmarks', 'long/interfaces', 'long/secret', 'long/upgrade', 'monitoring', 'redis'],
