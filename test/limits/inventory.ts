@@ -393,7 +393,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/replication/commands/derive': {
     'a retried take whose saved value was dropped fails, and does not take the new value': [
-      'replication/settings#dedupValueBytesMax',
+      'replication/settings#retainedBytesMax',
     ],
   },
   'node/replication/rebalance/evictions': {
@@ -403,7 +403,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/replication/joining/fill': {
     'a follower that falls too far behind copies the ring tokens of further writes again': [
-      'replication/settings#followerBytesMax',
+      'replication/settings#retainedBytesMax',
     ],
     'a node enters the ring without a ring token whose stream keeps breaking, and is ready once it has it': [
       'replication/joining/fill#fillRoundsMax',
@@ -427,7 +427,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/settings#extraDeletesMax',
     ],
     'an old value does not return during a sync when the table of fetched keys is full': [
-      'replication/settings#fetchedBytesMax',
+      'replication/settings#retainedBytesMax',
     ],
     'eviction notices that exceed the queue limit for a peer are dropped': [
       'replication/rebalance/evictions#queuedNoticesMax',
@@ -459,7 +459,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/replication/commands/writes': {
     'hints are limited in size and age, and dropped hints are left to repair': [
-      'replication/settings#hintBytesMax',
+      'replication/settings#retainedBytesMax',
       'replication/settings#hintMs',
     ],
   },

@@ -58,7 +58,7 @@ import { type Counters, newCounters } from './replication/commands/local-executi
 import { ReplicationEngine } from './replication/engine.ts'
 import { Executor } from './replication/executor.ts'
 import type { Readiness } from './replication/ownership/decide.ts'
-import { dedupValueBytesFor, dedupWritesFor, defaultReplicationSettings } from './replication/settings.ts'
+import { dedupWritesFor, defaultReplicationSettings } from './replication/settings.ts'
 import type { ReplicationStatus } from './replication/status.ts'
 import { isHandedOver } from './replication/status.ts'
 import type { RespListener, RespStats } from './resp/listener.ts'
@@ -219,7 +219,7 @@ export class CacheNode {
       },
       settings: {
         dedupWritesMax: dedupWritesFor(config.memoryBytesMax),
-        dedupValueBytesMax: dedupValueBytesFor(respShortfallBytes(config)),
+        retainedBytesMax: this.sizes.retainedBytes,
         hedgeAfterMs: config.hedgeAfterMs,
         leaveTimeoutMs: config.leaveTimeoutMs,
       },

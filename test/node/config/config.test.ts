@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import { test } from 'tap'
 import { configOf, configWithin, nameOfHost, variables } from '#node/config/config.js'
 import { overheadBytes, refuseSmallContainer, respShortfallBytes, serviceVariables } from '#node/config/container.js'
-import { dedupValueBytesFor } from '#node/replication/settings.js'
 import { helpText } from '#node/start-node.js'
 
 test('the defaults form a valid configuration', async (t) => {
@@ -162,10 +161,6 @@ test('only a node with the Redis port in a small container lowers its limits', a
   const lacking = (limit: number) => respShortfallBytes({ memoryBytesMax, respPort: 0 }, limit * 2 ** 20) / 2 ** 20
   t.strictSame([0, 200, 288, 320, 352, 2 ** 43].map(lacking), [0, 64, 64, 32, 0, 0])
   t.equal(respShortfallBytes({ memoryBytesMax }, 288 * 2 ** 20), 0)
-  t.strictSame(
-    [0, 32, 64].map((shortfall) => dedupValueBytesFor(shortfall * 2 ** 20) / 2 ** 20),
-    [16, 12, 8.0625],
-  )
 })
 
 test('any host name is converted to a valid node name', async (t) => {

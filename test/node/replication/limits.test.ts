@@ -3,7 +3,9 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { EvictionNotices } from '#node/replication/rebalance/evictions.js'
 import { FetchedKeys } from '#node/replication/rebalance/pull-filter.js'
+import { RetainedAccount } from '#node/replication/retained-account.js'
 import type { ReplicationSettings } from '#node/replication/settings.js'
+import { retainedBytesFor } from './bare-parts.ts'
 import { Peers } from './peers.ts'
 import { SmallNet } from './small-net.ts'
 
@@ -63,7 +65,7 @@ test('when too many writes wait for replicas, sets are refused and deletes still
 })
 
 test('an old value does not return during a sync when the table of fetched keys is full', async (t) => {
-  const settings = { fetchedBytesMax: 0, pageBytesMax: 250 }
+  const settings = { retainedBytesMax: retainedBytesFor(0), pageBytesMax: 250 }
   const peers = new Peers({ names: ['a'], copies: 1, pageLatencyMs: 80, settings })
   const keys = Array.from({ length: 400 }, (_, at) => `key-${at}`)
   peers.claim()
@@ -98,7 +100,7 @@ test('an old value does not return during a sync when the table of fetched keys 
 })
 
 test('a full table of fetched keys recognizes every key, and rarely one that was not fetched', async (t) => {
-  const fetched = new FetchedKeys({ fetchedBytesMax: 1_000, storeBytes: 0 })
+  const fetched = new FetchedKeys({ retained: new RetainedAccount(retainedBytesFor(1_000)), storeBytes: 0 })
   const places = Array.from({ length: 10_100 }, (_, at) => ({ token: 7, cache: 'c', key: Buffer.from(`key-${at}`) }))
   const added = places.splice(0, 100)
   for (const place of added) fetched.add(place)

@@ -2,7 +2,9 @@
  * Scenarios in which a fault hits one phase of a join (joins.ts). A seed varies the timing. Each scenario lists the
  * events that its run must count, which shows that the fault hit the intended phase.
  */
+
 import { joinStallMsMax } from '#node/replication/joining/fill.js'
+import { retainedBytesFor } from '../../node/replication/bare-parts.ts'
 import type { Phase } from './joins.ts'
 import type { Fault, Plan, Trigger } from './plan.ts'
 import { integerBetween, streamOf } from './streams.ts'
@@ -154,7 +156,7 @@ export function joinScenarios(seed: number): Readonly<Record<string, JoinScenari
       reaches: ['lose while following', 'repeated fill'],
     },
     'the follower falls behind in every round': {
-      plan: join([], { settings: { ...smallPages, followerBytesMax: 0 }, chaosMs: 6_000 }),
+      plan: join([], { settings: { ...smallPages, retainedBytesMax: retainedBytesFor(0) }, chaosMs: 6_000 }),
       reaches: ['repeated fill', 'key checked at readiness'],
       avoids: harm,
     },

@@ -1,6 +1,7 @@
 /**
  * Regression plans for the simulator. Each plan once exposed a bug and is named after the scenario that triggered it.
  */
+import { retainedBytesFor } from '../../node/replication/bare-parts.ts'
 import type { Plan } from './plan.ts'
 
 /** Each store has room for about four tombstones, so both sides of the partition drop nearly all of them. */
@@ -155,7 +156,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     limits: {
       bytesMax: 524288,
       budgets: { tombstoneBytesMax: 200, tagRecordsMax: 16, expiredVersionBytesMax: 1000000 },
-      settings: { hintMs: 1000, writesMax: 8, waitingBytesMax: 200, dedupWritesMax: 16, dedupValueBytesMax: 4000 },
+      settings: { hintMs: 1000, writesMax: 8, waitingBytesMax: 200, dedupWritesMax: 16, retainedBytesMax: 4000 },
     },
     chaosMs: 10731,
     faults: [
@@ -183,7 +184,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     limits: {
       bytesMax: 524288,
       budgets: { tombstoneBytesMax: 200, tagRecordsMax: 32, expiredVersionBytesMax: 176 },
-      settings: { waitingBytesMax: 200, fetchedBytesMax: 300 },
+      settings: { waitingBytesMax: 200, retainedBytesMax: retainedBytesFor(300) },
     },
     chaosMs: 7825,
     faults: [
@@ -209,7 +210,12 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     limits: {
       bytesMax: 393216,
       budgets: { tombstoneBytesMax: 200, tagRecordsMax: 128, expiredVersionBytesMax: 176 },
-      settings: { waitingMax: 8, extraDeletesMax: 1, waitingBytesMax: 2000000, fetchedBytesMax: 300 },
+      settings: {
+        waitingMax: 8,
+        extraDeletesMax: 1,
+        waitingBytesMax: 2000000,
+        retainedBytesMax: retainedBytesFor(300),
+      },
     },
     chaosMs: 14059,
     faults: [
@@ -1734,7 +1740,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     limits: {
       bytesMax: 524288,
       budgets: { tombstoneBytesMax: 200, tagRecordsMax: 16, expiredVersionBytesMax: 1000000 },
-      settings: { hintBytesMax: 0, hintMs: 100, pullsMax: 1, dedupWritesMax: 16, dedupValueBytesMax: 400 },
+      settings: { hintMs: 100, pullsMax: 1, dedupWritesMax: 16, retainedBytesMax: 400 },
     },
     chaosMs: 16000,
     faults: [
@@ -1927,7 +1933,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       bytesMax: 262144,
       budgets: { tombstoneBytesMax: 500, tagRecordsMax: 16, expiredVersionBytesMax: 1000000 },
       settings: {
-        hintBytesMax: 0,
+        retainedBytesMax: retainedBytesFor(0),
         waitingMax: 8,
         extraDeletesMax: 1,
         waitingBytesMax: 200,
@@ -1962,7 +1968,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     limits: {
       bytesMax: 262144,
       budgets: { tombstoneBytesMax: 200, tagRecordsMax: 16, expiredVersionBytesMax: 1000000 },
-      settings: { hintMs: 1000, waitingBytesMax: 2000000, fetchedBytesMax: 0 },
+      settings: { hintMs: 1000, waitingBytesMax: 2000000, retainedBytesMax: retainedBytesFor(0) },
     },
     chaosMs: 15139,
     faults: [
@@ -2014,7 +2020,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     limits: {
       bytesMax: 262144,
       budgets: { tombstoneBytesMax: 200, tagRecordsMax: 32, expiredVersionBytesMax: 704 },
-      settings: { writesMax: 8, waitingMax: 8, extraDeletesMax: 4, dedupWritesMax: 64, dedupValueBytesMax: 400 },
+      settings: { writesMax: 8, waitingMax: 8, extraDeletesMax: 4, dedupWritesMax: 64, retainedBytesMax: 400 },
     },
     chaosMs: 14153,
     faults: [
@@ -2044,7 +2050,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     limits: {
       bytesMax: 262144,
       budgets: { tombstoneBytesMax: 500, tagRecordsMax: 32, expiredVersionBytesMax: 1000000 },
-      settings: { hintBytesMax: 200, hintMs: 100, dedupHandoverMax: 1 },
+      settings: { retainedBytesMax: retainedBytesFor(200), hintMs: 100, dedupHandoverMax: 1 },
     },
     chaosMs: 8090,
     faults: [

@@ -2,6 +2,7 @@
  * Simulator plans that still violate a guarantee, each named after the cause. docs/guarantees.md describes these
  * limits. Once a limit is fixed, its plan moves to kept-plans.ts.
  */
+import { retainedBytesFor } from '../../node/replication/bare-parts.ts'
 import type { Plan } from './plan.ts'
 
 export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; readonly plan: Plan }>> = {
@@ -24,7 +25,7 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
         limits: {
           bytesMax: 393216,
           budgets: { tombstoneBytesMax: 1500, tagRecordsMax: 16, expiredVersionBytesMax: 704 },
-          settings: { dedupWritesMax: 64, dedupValueBytesMax: 400 },
+          settings: { dedupWritesMax: 64, retainedBytesMax: 400 },
         },
         chaosMs: 16000,
         faults: [
@@ -136,10 +137,8 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
         budgets: { tombstoneBytesMax: 1500, tagRecordsMax: 128, expiredVersionBytesMax: 704 },
         settings: {
           waitingBytesMax: 2000000,
-          fetchedBytesMax: 0,
           dedupWritesMax: 64,
-          dedupValueBytesMax: 4000,
-          followerBytesMax: 0,
+          retainedBytesMax: retainedBytesFor(1000),
         },
       },
       chaosMs: 16000,
@@ -202,7 +201,7 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
       limits: {
         bytesMax: 524288,
         budgets: { tombstoneBytesMax: 200, tagRecordsMax: 32, expiredVersionBytesMax: 1000000 },
-        settings: { hintBytesMax: 1000, writesMax: 2 },
+        settings: { retainedBytesMax: retainedBytesFor(1000), writesMax: 2 },
       },
       chaosMs: 10222,
       faults: [

@@ -5,8 +5,10 @@
  * Each seed first chooses which kinds of fault it uses and how severe they are ("swarm testing", Groce et al. 2012).
  * Runs with only a few kinds of fault reach deeper states than runs with a little of everything.
  */
+
 import type { ReplicationSettings } from '#node/replication/settings.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
+import { retainedBytesFor } from '../../node/replication/bare-parts.ts'
 import type { Phase } from './joins.ts'
 import { between, integerBetween, oneOf, type Random, type Range, streamOf } from './streams.ts'
 
@@ -224,16 +226,16 @@ function tinyLimitsOf(random: Random): TinyLimits {
       expiredVersionBytesMax: oneOf(random, [176, 704, 1_000_000]),
     },
     settings: {
-      ...sometimes({ hintBytesMax: oneOf(random, [0, 200, 1_000]) }),
+      ...sometimes({ retainedBytesMax: retainedBytesFor(oneOf(random, [0, 200, 1_000])) }),
       ...sometimes({ hintMs: oneOf(random, [100, 1_000]) }),
       ...sometimes({ writesMax: oneOf(random, [2, 8]) }),
       ...sometimes({ waitingMax: oneOf(random, [2, 8]), extraDeletesMax: oneOf(random, [1, 4]) }),
       ...sometimes({ waitingBytesMax: oneOf(random, [200, 2_000_000]) }),
-      ...sometimes({ fetchedBytesMax: oneOf(random, [0, 300]) }),
+      ...sometimes({ retainedBytesMax: retainedBytesFor(oneOf(random, [0, 300])) }),
       ...sometimes({ pullsMax: 1, modifiedBytesMax: 1, largeModifiedBytes: 1 }),
-      ...sometimes({ dedupWritesMax: oneOf(random, [16, 64]), dedupValueBytesMax: oneOf(random, [400, 4_000]) }),
+      ...sometimes({ dedupWritesMax: oneOf(random, [16, 64]), retainedBytesMax: oneOf(random, [400, 4_000]) }),
       ...sometimes({ dedupHandoverMax: oneOf(random, [1, 4]) }),
-      ...sometimes({ followerBytesMax: oneOf(random, [0, 300]) }),
+      ...sometimes({ retainedBytesMax: retainedBytesFor(oneOf(random, [0, 300])) }),
     },
   }
 }

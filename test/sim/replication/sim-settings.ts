@@ -4,6 +4,7 @@
 
 import type { MembershipSettings } from '#node/membership/settings.js'
 import type { ReplicationSettings } from '#node/replication/settings.js'
+import { retainedBytesFor } from '../../node/replication/bare-parts.ts'
 import type { Plan } from './plan.ts'
 
 export function membershipSettings({ tombstoneGraceMs }: Plan): Partial<MembershipSettings> {
@@ -27,7 +28,7 @@ export function replicationSettings({
     // Only some seeds limit an ownership claim to a few ring tokens, because that causes many more messages and makes a
     // run several times slower.
     claimTokensMax: seed % (limits === undefined ? 4 : 16) === 0 ? 256 : 4_096,
-    hintBytesMax: seed % 5 === 0 ? 2_000 : 4 * 1_048_576,
+    ...(seed % 5 === 0 && { retainedBytesMax: retainedBytesFor(2_000) }),
     waitingMax: seed % 7 === 0 ? 20 : 4_096,
     ...limits?.settings,
     ...settings,

@@ -34,7 +34,7 @@ export const respOverheadBytes = 64 * mebibyte
 
 /**
  * Returns how much of `respOverheadBytes` the container lacks, or 0 if the Redis port is off. The node lowers two limits
- * to make up for a part of it (`turnBytesFor` and `dedupValueBytesFor`).
+ * to make up for a part of it (memory/sizes.ts).
  */
 export function respShortfallBytes(
   { memoryBytesMax, respPort }: { readonly memoryBytesMax: number; readonly respPort?: number | undefined },

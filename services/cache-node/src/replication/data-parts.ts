@@ -39,7 +39,7 @@ export type PartsFactory = (
 
 /** Creates the rebalancing and anti-entropy components of one node. */
 export const dataParts: PartsFactory = (shared, memory = heapMemory) => {
-  const { settings, store, now } = shared.context
+  const { store, now } = shared.context
   const followers = new Followers({ ...shared, memory })
   const applier = new RecordApplier({
     ...shared,
@@ -50,7 +50,7 @@ export const dataParts: PartsFactory = (shared, memory = heapMemory) => {
   })
   const differences = new Differences(shared)
   const evictions = new EvictionNotices({ ...shared, followers, formerOwnersOf: (token) => sync.formerOwnersOf(token) })
-  const fetched = new FetchedKeys({ ...settings, storeBytes: store.stats(now).bytesMax })
+  const fetched = new FetchedKeys({ ...shared, storeBytes: store.stats(now).bytesMax })
   const pullFilter = new PullFilter({ ...shared, differences, evictions, fetched })
   const pulls = new Pulls({
     ...shared,

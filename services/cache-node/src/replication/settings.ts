@@ -85,12 +85,11 @@ export interface ReplicationSettings {
    */
   readonly extraDeletesMax: number
   /**
-   * The memory limit for the exact set of keys that were fetched on demand during rebalancing. A key is fetched on
-   * demand when a command needs it before its ring token has been copied to this node. Default: 8 MiB.
+   * The memory limit for saved replies, hints, the streams to joining nodes and fetched keys together
+   * (retained-account.ts). Default: 20 MiB.
    */
-  readonly fetchedBytesMax: number
-  /** The maximum total size and age of the hints kept for one unreachable owner. Defaults: 4 MiB and 60,000. */
-  readonly hintBytesMax: number
+  readonly retainedBytesMax: number
+  /** The maximum age of a hint for an unreachable owner. Default: 60,000. */
   readonly hintMs: number
   /** Rebalancing limits: the size of a page, and the concurrent pages per source node. Defaults: 256 KiB and 2. */
   readonly pageBytesMax: number
@@ -100,11 +99,6 @@ export interface ReplicationSettings {
   /** How long a leaving node waits for its successors. Each node assumes that its peers use its own value. Default: 10,000. */
   readonly leaveTimeoutMs: number
   /**
-   * The maximum size of the writes that were streamed to a joining node and are not confirmed yet. The node must copy
-   * the ring tokens of further writes again. Default: 4 MiB.
-   */
-  readonly followerBytesMax: number
-  /**
    * The maximum number of recent writes that the deduplication table remembers in order to recognize retries, rounded
    * down to a power of two. Each write takes 39 bytes, or 64 once clients use increments. A retry of a write that has
    * left the table is refused. Default: 262,144; see `dedupWritesFor`.
@@ -112,11 +106,6 @@ export interface ReplicationSettings {
   readonly dedupWritesMax: number
   /** How long the deduplication table keeps a write unless it is full. Default: 10,000. */
   readonly dedupWindowMs: number
-  /**
-   * The memory limit for the replies to `take` and to Redis writes, which are saved to answer retries. A retry whose
-   * reply is no longer saved is refused. Default: 16 MiB.
-   */
-  readonly dedupValueBytesMax: number
   /**
    * The maximum number of recent write outcomes per ring token that a node hands to the token's next coordinator for
    * deduplicating retries. The new coordinator refuses retries of older writes. Default: 16,384.
@@ -146,17 +135,14 @@ export const defaultReplicationSettings: ReplicationSettings = {
   waitingMax: 4_096,
   waitingBytesMax: 32 * 1_048_576,
   extraDeletesMax: 16_384,
-  fetchedBytesMax: 8 * 1_048_576,
-  hintBytesMax: 4 * 1_048_576,
+  retainedBytesMax: 20 * 1_048_576,
   hintMs: 60_000,
   pageBytesMax: 262_144,
   pullsMax: 2,
   pacedCopyMsMax: 30_000,
   leaveTimeoutMs: 10_000,
-  followerBytesMax: 4 * 1_048_576,
   dedupWritesMax: 262_144,
   dedupWindowMs: 10_000,
-  dedupValueBytesMax: 16 * 1_048_576,
   dedupHandoverMax: 16_384,
 }
 
@@ -172,12 +158,4 @@ export const unpacedFactor = 4
  */
 export function dedupWritesFor(memoryBytesMax: number): number {
   return Math.min(1_048_576, Math.max(defaultReplicationSettings.dedupWritesMax, Math.floor(memoryBytesMax / 2_048)))
-}
-
-/**
- * Returns `dedupValueBytesMax` for a container that lacks `shortfallBytes` (config/container.ts). The smallest result
- * still fits a taken value of the largest size.
- */
-export function dedupValueBytesFor(shortfallBytes: number): number {
-  return Math.max(8 * 1_048_576 + 65_536, defaultReplicationSettings.dedupValueBytesMax - shortfallBytes / 8)
 }

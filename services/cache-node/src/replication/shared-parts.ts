@@ -8,6 +8,7 @@ import { DedupTable } from './dedup/dedup-table.ts'
 import { FloorExchange } from './floor-exchange.ts'
 import { OpenRounds } from './invalidation/open-rounds.ts'
 import { PeerStates } from './peer-states.ts'
+import { RetainedAccount } from './retained-account.ts'
 import { PeerRpc } from './rpc.ts'
 
 /** The components that the whole replication engine shares. Each consumer declares only those that it needs. */
@@ -18,6 +19,7 @@ export interface SharedParts {
   readonly background: BackgroundWork
   readonly completeness: Completeness
   readonly floorExchange: FloorExchange
+  readonly retained: RetainedAccount
   readonly dedup: DedupTable
   readonly openRounds: OpenRounds
   readonly leases: Leases
@@ -29,6 +31,7 @@ export function sharedParts(options: ReplicationContextOptions): SharedParts {
   const peers = new PeerStates(context)
   const completeness = new Completeness({ context, peers })
   const rpc = new PeerRpc({ context, peers })
+  const retained = new RetainedAccount(options.settings.retainedBytesMax)
   return {
     context,
     peers,
@@ -36,7 +39,8 @@ export function sharedParts(options: ReplicationContextOptions): SharedParts {
     background: new BackgroundWork({ context, rpc }),
     completeness,
     floorExchange: new FloorExchange({ context, peers, completeness }),
-    dedup: new DedupTable(options.settings),
+    retained,
+    dedup: new DedupTable(options.settings, retained),
     openRounds: new OpenRounds(),
     leases: new Leases(),
     watches: new Watches(options.seed),

@@ -125,7 +125,7 @@ test('a retried take whose saved value was dropped fails, and does not take the 
   const net = fleet(['a'])
   const a = net.node('a')
   const value = 'x'.repeat(65_536)
-  for (let at = 0; at <= defaultReplicationSettings.dedupValueBytesMax / value.length; at++) {
+  for (let at = 0; at <= defaultReplicationSettings.retainedBytesMax / value.length; at++) {
     a.set('key', value)
     run(net, a, 'key', { type: 'take' }, 20_000 + at)
   }

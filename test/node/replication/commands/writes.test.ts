@@ -3,6 +3,7 @@ import { test } from 'tap'
 import { largeRecordBytes } from '#node/replication/commands/replica-logs.js'
 import { dataParts } from '#node/replication/data-parts.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
+import { retainedBytesFor } from '../bare-parts.ts'
 import { SmallNet, type SmallNetOptions, type SmallNode } from '../small-net.ts'
 import { recordsIn } from '../wire/apply.ts'
 
@@ -221,7 +222,7 @@ test('hints are limited in size and age, and dropped hints are left to repair', 
   const missed: string[] = []
   const { stubParts } = await import('../stub-parts.ts')
   const net = fleet(['a', 'b'], {
-    settings: { hintBytesMax: 150, hintMs: 1_000 },
+    settings: { retainedBytesMax: retainedBytesFor(150), hintMs: 1_000 },
     parts: (dependencies) => {
       const parts = stubParts(dependencies)
       return { ...parts, repair: { ...parts.repair, ownerMissed: (_token, member) => missed.push(member) } }

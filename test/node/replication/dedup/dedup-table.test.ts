@@ -4,6 +4,7 @@ import { test } from 'tap'
 import { type DedupEntry, DedupTable, halved } from '#node/replication/dedup/dedup-table.js'
 import { overheadBytes } from '#node/replication/dedup/saved-replies.js'
 import { floorClientsMax, floorKeptMs, SequenceFloors } from '#node/replication/dedup/sequence-floors.js'
+import { RetainedAccount } from '#node/replication/retained-account.js'
 import { dedupWritesFor, defaultReplicationSettings } from '#node/replication/settings.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import { versionsPerMs } from '#node/store/hybrid-clock.js'
@@ -12,10 +13,12 @@ import { holds } from '../../../property.ts'
 const {
   dedupWritesMax: outcomesMax,
   dedupWindowMs: keptMs,
-  dedupValueBytesMax: answerBytesMax,
+  retainedBytesMax: answerBytesMax,
   dedupHandoverMax: handedOverMax,
 } = defaultReplicationSettings
 
+const newTable = (settings = defaultReplicationSettings) =>
+  new DedupTable(settings, new RetainedAccount(answerBytesMax))
 const someClients = fc.constantFrom(1, 2, Number.MAX_SAFE_INTEGER)
 const anyIdempotencyKey = fc.record({ client: someClients, sequence: fc.integer({ min: 1, max: 2_000 }) })
 
@@ -24,7 +27,7 @@ test('the deduplication table returns the outcome of every recent write', async 
     t,
     'every write is found',
     fc.property(fc.array(anyIdempotencyKey, { minLength: 300, maxLength: 1_500 }), (idempotencyKeys) => {
-      const outcomes = new DedupTable()
+      const outcomes = newTable()
       const versions = new Map<string, number>()
       for (const [version, identity] of idempotencyKeys.entries()) {
         versions.set(`${identity.client}/${identity.sequence}`, version + 1)
@@ -42,21 +45,21 @@ test('the deduplication table returns the outcome of every recent write', async 
 })
 
 test('the deduplication table drops entries when they get old or when it is full', async (t) => {
-  const slow = new DedupTable()
+  const slow = newTable()
   for (let sequence = 1; sequence <= 1_000; sequence++) {
     slow.add({ client: 1, sequence }, 0, sequence, 'created')
     slow.tick(sequence * keptMs)
   }
   t.equal(slow.find({ client: 1, sequence: 1 }), 0)
   t.not(slow.find({ client: 1, sequence: 1_000 }), 0)
-  const quick = new DedupTable()
+  const quick = newTable()
   for (let sequence = 1; sequence <= outcomesMax + 1; sequence++) quick.add({ client: 1, sequence }, 0, 1, 'created')
   t.equal(quick.find({ client: 1, sequence: 1 }), 0)
   t.not(quick.find({ client: 1, sequence: 2 }), 0)
 })
 
 test('failed and unfinished writes are not exported, and importing an entry twice stores it once', async (t) => {
-  const [first, second] = [new DedupTable(), new DedupTable()]
+  const [first, second] = [newTable(), newTable()]
   first.complete(first.add({ client: 1, sequence: 1 }, 7, 10, 'in-flight'), undefined)
   first.add({ client: 1, sequence: 2 }, 7, 20, 'in-flight')
   first.add({ client: 1, sequence: 3 }, 7, 30, 'deleted')
@@ -68,7 +71,7 @@ test('failed and unfinished writes are not exported, and importing an entry twic
 })
 
 test('deduplication entries expire by elapsed time, however far versions jump', async (t) => {
-  const outcomes = new DedupTable()
+  const outcomes = newTable()
   const hour = 3_600_000 * versionsPerMs
   for (let sequence = 1; sequence <= 1_000; sequence++)
     outcomes.add({ client: 1, sequence }, 7, sequence * hour, 'created')
@@ -87,7 +90,7 @@ test('the saved reply of an increment is returned unchanged', async (t) => {
     version: fc.maxSafeNat(),
     ttlMs: fc.option(fc.nat(), { nil: undefined }),
   })
-  const outcomes = new DedupTable()
+  const outcomes = newTable()
   const isKept = fc.property(anyIdempotencyKey, anyCount, (identity, count) => {
     const answer = { type: 'counted', copies: 1, ...count } as const
     outcomes.add({ ...identity, savedReply: answer }, 7, count.version, 'replaced')
@@ -100,7 +103,7 @@ test('the saved reply of an increment is returned unchanged', async (t) => {
 })
 
 test('a retried touch gets its original reply, even from a replica that did not have the entry before', async (t) => {
-  const outcomes = new DedupTable()
+  const outcomes = newTable()
   const answer = { type: 'replaced', version: 5, copies: 1 } as const
   t.strictSame(
     outcomes.savedReplyOf(outcomes.add({ client: 1, sequence: 1, savedReply: answer }, 7, 5, 'created')),
@@ -109,7 +112,7 @@ test('a retried touch gets its original reply, even from a replica that did not 
 })
 
 test('saved values of takes are dropped for newer ones, and are freed with their deduplication entries', async (t) => {
-  const outcomes = new DedupTable()
+  const outcomes = newTable()
   const value = new Uint8Array(answerBytesMax / 2 - overheadBytes)
   const answer = { type: 'hit', value, contentType: 'text/plain', version: 1 } as const
   const numbers = [1, 2, 3].map((sequence) =>
@@ -123,7 +126,7 @@ test('saved values of takes are dropped for newer ones, and are freed with their
 })
 
 test('a handover includes only the newest outcomes of a busy token, without crowding out other tokens', async (t) => {
-  const outcomes = new DedupTable()
+  const outcomes = newTable()
   outcomes.add({ client: 2, sequence: 1 }, 8, 1, 'created')
   for (let sequence = 1; sequence <= handedOverMax + 5; sequence++)
     outcomes.add({ client: 1, sequence }, 7, 1, 'created')
@@ -138,7 +141,7 @@ test('a recorded write is either found or covered by a floor, even after a short
   const anyWrites = fc.array(fc.tuple(someClients, fc.nat(3), fc.nat(400)), { maxLength: 700, size: 'max' })
   const neverExecutesTwice = fc.property(anyLimits, anyWrites, (limits, writes) => {
     const settings = { ...defaultReplicationSettings, ...limits }
-    const [first, next] = [new DedupTable(settings), new DedupTable(settings)]
+    const [first, next] = [newTable(settings), newTable(settings)]
     let now = 0
     // Start near the maximum, so that the sequence numbers wrap around during the test.
     const sequenceAt = (at: number) => ((0xffff_ff00 + at) % 0xffff_ffff) + 1

@@ -1,9 +1,10 @@
 import { test } from 'tap'
 import { replyType, SavedReplies } from '#node/replication/dedup/saved-replies.js'
+import { RetainedAccount } from '#node/replication/retained-account.js'
 
 test('short replies are found by their number until the deduplication table has moved past them', async (t) => {
   const size = 8_192
-  const replies = new SavedReplies(size, 0)
+  const replies = new SavedReplies(size, new RetainedAccount(0))
   const replyOf = (number: number) =>
     ({
       type: 'hit',

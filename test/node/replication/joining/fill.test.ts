@@ -2,6 +2,7 @@ import { test } from 'tap'
 import { dataParts } from '#node/replication/data-parts.js'
 import { fillRoundsMax, joinStallMsMax } from '#node/replication/joining/fill.js'
 import { followLeaseMs } from '#node/replication/joining/followers.js'
+import { RetainedAccount } from '#node/replication/retained-account.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import type { PeerRequest } from '#node/replication/wire/messages.js'
 import { type Fate, SmallNet } from '../small-net.ts'
@@ -45,7 +46,7 @@ test('a follower gets the entries and later changes, and no write waits for it',
 test('a follower that falls too far behind copies the ring tokens of further writes again', async (t) => {
   const { a, b, until, sent, copies } = filling()
   until(() => b.storedValue('k') === 'old')
-  const quarter = 'x'.repeat(defaultReplicationSettings.followerBytesMax / 4)
+  const quarter = 'x'.repeat(new RetainedAccount(defaultReplicationSettings.retainedBytesMax).shareBytes / 4)
   for (let write = 0; write < 6; write++) a.set('large', quarter)
   a.set('k', 'new')
   until(() => b.isFilled)

@@ -15,6 +15,7 @@ import type { FloorExchange } from '../floor-exchange.ts'
 import type { PeerStates } from '../peer-states.ts'
 import { recordOf } from '../record.ts'
 import type { ReplicaProgress } from '../replica-progress.ts'
+import type { RetainedAccount } from '../retained-account.ts'
 import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { ReplicatedRecord, RpcResult } from '../wire/messages.ts'
@@ -57,6 +58,7 @@ export interface HintedHandoffOptions {
   readonly peers: PeerStates
   readonly progress: ReplicaProgress
   readonly floorExchange: FloorExchange
+  readonly retained: RetainedAccount
   readonly repair: Pick<Repair, 'ownerMissed'>
   /** Called whenever an owner has missed a write. */
   readonly onMissed: (owner: string) => void
@@ -89,25 +91,15 @@ function hintedReplyOf({ savedReply }: Write): Outcome | undefined {
 }
 
 export class HintedHandoff {
+  readonly #options: HintedHandoffOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
-  readonly #peers: PeerStates
-  readonly #progress: ReplicaProgress
-  readonly #floorExchange: FloorExchange
-  readonly #repair: Pick<Repair, 'ownerMissed'>
-  readonly #onMissed: HintedHandoffOptions['onMissed']
   readonly #backlogs = new Map<string, HintBacklog>()
   #size = 0
   #retryAt = 0
 
-  constructor({ context, rpc, peers, progress, floorExchange, repair, onMissed }: HintedHandoffOptions) {
-    this.#onMissed = onMissed
-    this.#context = context
-    this.#rpc = rpc
-    this.#peers = peers
-    this.#progress = progress
-    this.#floorExchange = floorExchange
-    this.#repair = repair
+  constructor(options: HintedHandoffOptions) {
+    this.#options = options
+    this.#context = options.context
   }
 
   get size(): number {
@@ -125,16 +117,12 @@ export class HintedHandoff {
     return tokens
   }
 
-  /**
-   * Stores a hint that an owner missed a write. If the owner's backlog is full, the write is left to anti-entropy
-   * repair.
-   */
+  /** Stores a hint that an owner missed a write. If there is no space for it, the write is left to anti-entropy repair. */
   add(owner: string, write: Write): void {
     const { token, cache, key } = write.location
-    const backlog = this.#backlog(owner)
     const savedReply = hintedReplyOf(write)
     const bytes = key.length + overheadBytes + (savedReply?.type === 'hit' ? savedReply.value.length : 0)
-    if (backlog.bytes + bytes > this.#context.settings.hintBytesMax) {
+    if (!this.#makeSpace(bytes)) {
       this.leaveToRepair(owner, { token })
       return
     }
@@ -142,23 +130,25 @@ export class HintedHandoff {
     const location = { token, cache, key: new Uint8Array(key) }
     const { client, sequence } = write
     const idempotencyKey = sequence === 0 ? undefined : { client, sequence, savedReply }
+    const backlog = this.#backlog(owner)
     backlog.hints.push({ location, version: write.change.version, idempotencyKey, at: this.#context.now, bytes })
     backlog.bytes += bytes
+    this.#options.retained.add('hints', bytes)
     this.#size++
-    this.#progress.setHasHints(owner, true)
-    this.#onMissed(owner)
+    this.#options.progress.setHasHints(owner, true)
+    this.#options.onMissed(owner)
   }
 
   /** Schedules anti-entropy repair for a token in which an owner missed a write. */
   leaveToRepair(owner: string, { token }: Pick<KeyLocation, 'token'>): void {
-    this.#repair.ownerMissed(token, owner)
-    this.#onMissed(owner)
+    this.#options.repair.ownerMissed(token, owner)
+    this.#options.onMissed(owner)
   }
 
   /** Sends an owner its next batch of hints, unless a batch is already in flight. */
   replay(owner: string): void {
     const backlog = this.#backlogs.get(owner)
-    if (backlog === undefined || backlog.inFlight > 0 || this.#peers.isAway(owner)) return
+    if (backlog === undefined || backlog.inFlight > 0 || this.#options.peers.isAway(owner)) return
     const records: ReplicatedRecord[] = []
     const locations: KeyLocation[] = []
     let bytes = 0
@@ -178,14 +168,12 @@ export class HintedHandoff {
     }
     const timeoutMs = this.#context.settings.replicaTimeoutMs + Math.floor(bytes / slowestBytesPerMs)
     const onResult = (outcome: RpcResult) => this.#replayCompleted(owner, backlog, { locations, outcome })
-    this.#rpc.request(owner, { type: 'apply', records: encodeRecords(records) }, onResult, timeoutMs)
+    this.#options.rpc.request(owner, { type: 'apply', records: encodeRecords(records) }, onResult, timeoutMs)
   }
 
   /** Discards all hints. Called when the store is emptied. */
   clear(): void {
-    for (const owner of this.#backlogs.keys()) this.#progress.setHasHints(owner, false)
-    this.#backlogs.clear()
-    this.#size = 0
+    for (const [owner, backlog] of this.#backlogs) this.#take(owner, backlog, 0, backlog.hints.length)
   }
 
   /** Drops expired hints and periodically retries the owners that still have a backlog. */
@@ -201,11 +189,28 @@ export class HintedHandoff {
 
   #expire(owner: string, backlog: HintBacklog): void {
     const since = this.#context.now - this.#context.settings.hintMs
-    let old = 0
-    for (let hint = backlog.hints[0]; hint !== undefined && hint.at < since; hint = backlog.hints[++old]) {
-      this.leaveToRepair(owner, hint.location)
+    this.#giveUp(owner, backlog, backlog.hints.findLastIndex(({ at }) => at < since) + 1)
+  }
+
+  /**
+   * Drops the oldest hints of the largest backlog until a new hint fits, and returns whether it does. An owner that is
+   * down for long therefore cannot keep the others from getting hints.
+   */
+  #makeSpace(bytes: number): boolean {
+    const { retained } = this.#options
+    if (bytes > retained.shareBytes) return false
+    while (retained.bytes.hints + bytes > retained.shareBytes) {
+      const [owner, backlog] = [...this.#backlogs].reduce((most, next) => (next[1].bytes > most[1].bytes ? next : most))
+      if (backlog.inFlight === backlog.hints.length) return false
+      // Drop many at once, because each removal moves the rest of the list.
+      this.#giveUp(owner, backlog, Math.ceil(backlog.hints.length / 64))
     }
-    this.#drop(owner, backlog, old)
+    return true
+  }
+
+  /** Leaves the oldest hints that are not being replayed to anti-entropy repair. */
+  #giveUp(owner: string, backlog: HintBacklog, count: number): void {
+    for (const { location } of this.#take(owner, backlog, backlog.inFlight, count)) this.leaveToRepair(owner, location)
   }
 
   #replayCompleted(
@@ -226,16 +231,21 @@ export class HintedHandoff {
   #delivered(owner: string, backlog: HintBacklog): void {
     const delivered = backlog.inFlight
     backlog.inFlight = 0
-    this.#drop(owner, backlog, delivered)
+    this.#take(owner, backlog, 0, delivered)
     if (delivered > 0) this.replay(owner)
   }
 
-  #drop(owner: string, backlog: HintBacklog, count: number): void {
-    for (const { bytes } of backlog.hints.splice(0, count)) backlog.bytes -= bytes
-    this.#size -= count
-    if (backlog.hints.length > 0) return
+  /** Removes hints from a backlog and returns them. */
+  #take(owner: string, backlog: HintBacklog, from: number, count: number): Hint[] {
+    const taken = backlog.hints.splice(from, count)
+    const bytes = taken.reduce((sum, hint) => sum + hint.bytes, 0)
+    backlog.bytes -= bytes
+    this.#options.retained.bytes.hints -= bytes
+    this.#size -= taken.length
+    if (backlog.hints.length > 0) return taken
     this.#backlogs.delete(owner)
-    this.#progress.setHasHints(owner, false)
+    this.#options.progress.setHasHints(owner, false)
+    return taken
   }
 
   #recordFor({ location, version, idempotencyKey }: Hint): ReplicatedRecord | undefined {
@@ -243,7 +253,7 @@ export class HintedHandoff {
     const change = store.change(location, now)
     // The key was deleted, expired or evicted here after the hint was stored. Send a tombstone, because the replica may
     // still hold an older version.
-    if (change === undefined) return this.#floorExchange.tombstoneFor(location)
+    if (change === undefined) return this.#options.floorExchange.tombstoneFor(location)
     return recordOf(location, change, now, idempotencyKeyIn(change, { version, idempotencyKey }))
   }
 

@@ -13,15 +13,13 @@
  * floors are passed to the new coordinator.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
-import { defaultReplicationSettings, type ReplicationSettings } from '../settings.ts'
+import type { RetainedAccount } from '../retained-account.ts'
+import type { ReplicationSettings } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'
 import { SavedReplies } from './saved-replies.ts'
 import { SequenceFloors } from './sequence-floors.ts'
 
-export type DedupSettings = Pick<
-  ReplicationSettings,
-  'dedupWritesMax' | 'dedupWindowMs' | 'dedupValueBytesMax' | 'dedupHandoverMax'
->
+export type DedupSettings = Pick<ReplicationSettings, 'dedupWritesMax' | 'dedupWindowMs' | 'dedupHandoverMax'>
 
 const initialSize = 256
 const checkpointIntervalMs = 1_000
@@ -82,11 +80,11 @@ export class DedupTable {
    */
   #lastRetired = 0
 
-  constructor(settings: DedupSettings = defaultReplicationSettings) {
+  constructor(settings: DedupSettings, retained: RetainedAccount) {
     this.#settings = settings
     this.#sizeMax = 2 ** Math.floor(Math.log2(settings.dedupWritesMax))
     this.#size = Math.min(initialSize, this.#sizeMax)
-    this.#replies = new SavedReplies(this.#sizeMax, settings.dedupValueBytesMax)
+    this.#replies = new SavedReplies(this.#sizeMax, retained)
   }
 
   tick(now: number): void {

@@ -6,6 +6,7 @@
  * off-heap typed arrays.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
+import type { RetainedAccount } from '../retained-account.ts'
 
 /** The content type that is used when a Redis reply is carried as the value of a cache hit. */
 export const replyType = 'application/octet-stream'
@@ -22,23 +23,23 @@ const repliesPerBlock = 1_024
 
 export class SavedReplies {
   readonly #size: number
-  readonly #bytesMax: number
+  readonly #retained: RetainedAccount
   /** The short replies, oldest first. */
   readonly #blocks: ReplyBlock[] = []
   /** The block that was forgotten last, which is reused. */
   #spare: ReplyBlock | undefined
   readonly #others = new Map<number, Outcome>()
-  #bytes = 0
   /**
    * A lower bound on the entry numbers in `#others`. It is tracked separately because asking a Map for its first entry
    * walks over all deleted ones.
    */
   #oldest = 0
 
-  /** `size` is the capacity of the deduplication table, and `bytesMax` limits the memory for long replies. */
-  constructor(size: number, bytesMax: number) {
-    this.#bytesMax = bytesMax
+  /** `size` is the capacity of the deduplication table, and `retained` limits the memory for long replies. */
+  constructor(size: number, retained: RetainedAccount) {
+    this.#retained = retained
     this.#size = size
+    retained.dropOldestReply = () => this.#dropOldest()
   }
 
   /**
@@ -54,8 +55,7 @@ export class SavedReplies {
     }
     if (this.#others.size === 0) this.#oldest = number
     this.#others.set(number, reply)
-    this.#bytes += bytesOf(reply)
-    while (this.#bytes > this.#bytesMax) this.#dropOldest()
+    this.#retained.add('replies', bytesOf(reply))
   }
 
   get(number: number, version: Version): Outcome | undefined {
@@ -80,7 +80,7 @@ export class SavedReplies {
   }
 
   #dropOldest(): void {
-    this.#bytes -= bytesOf(this.#others.get(this.#oldest))
+    this.#retained.bytes.replies -= bytesOf(this.#others.get(this.#oldest))
     this.#others.delete(this.#oldest++)
   }
 }

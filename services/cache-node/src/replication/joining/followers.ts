@@ -14,6 +14,7 @@ import type { IdempotencyKey } from '../dedup/dedup-table.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { PeerStates } from '../peer-states.ts'
 import { ttlMsOf } from '../record.ts'
+import type { RetainedAccount } from '../retained-account.ts'
 import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest } from '../wire/messages.ts'
@@ -46,6 +47,7 @@ export interface FollowersOptions {
   readonly completeness: Completeness
   readonly ownership: Ownership
   readonly memory: RecordMemory
+  readonly retained: RetainedAccount
 }
 
 export class Followers {
@@ -83,16 +85,17 @@ export class Followers {
   /** Streams a write that this node has just applied. */
   written(location: KeyLocation & KeyRange, change: Change, idempotencyKey?: IdempotencyKey): void {
     if (this.#followers.length === 0) return
-    const { now, settings } = this.#context
+    // The followers have equal parts of the share, so that a slow one cannot break the streams of the others.
+    const bytesMax = this.#options.retained.shareBytes / this.#followers.length
     for (const follower of this.#followers) {
       const { tokens, log, lastVersion } = follower
       if (!tokens.has(location.token) || change.version > lastVersion) continue
-      if (follower.unconfirmedBytes > settings.followerBytesMax) {
+      if (follower.unconfirmedBytes > bytesMax) {
         tokens.delete(location.token)
         continue
       }
       log.reserve(encodedBytes(location, change, idempotencyKey))
-      writeRecord(log, location, change, ttlMsOf(change, now), idempotencyKey)
+      writeRecord(log, location, change, ttlMsOf(change, this.#context.now), idempotencyKey)
       follower.loggedTokens.push(location.token)
       if (log.length >= batchBytes || Number.isFinite(lastVersion)) this.#flush(follower)
     }
@@ -163,10 +166,13 @@ export class Followers {
     const { bytes: records, buffer } = log.handOver()
     const { length } = records
     follower.loggedTokens = []
+    const { rpc, memory, retained } = this.#options
     follower.unconfirmedBytes += length
-    this.#options.rpc.request(name, { type: 'apply', records }, (result) => {
+    retained.add('streams', length)
+    rpc.request(name, { type: 'apply', records }, (result) => {
       follower.unconfirmedBytes -= length
-      this.#options.memory.give(buffer)
+      retained.bytes.streams -= length
+      memory.give(buffer)
       const results = result.type === 'reply' && result.reply.type === 'applied' ? result.reply.results : []
       for (const [at, token] of loggedTokens.entries()) if (results[at] !== 'stored') follower.tokens.delete(token)
     })

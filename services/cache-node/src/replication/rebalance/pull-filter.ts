@@ -10,6 +10,7 @@ import type { ReplicationContext } from '../context.ts'
 import type { FloorExchange } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { keyReferenceText } from '../record.ts'
+import type { RetainedAccount } from '../retained-account.ts'
 import type { KeyVersion, ReplicatedRecord } from '../wire/messages.ts'
 import type { EvictionNotices } from './evictions.ts'
 import type { Pull, TokenPull } from './pull-queue.ts'
@@ -186,7 +187,7 @@ interface TokenKeys {
 }
 
 export interface FetchedKeysOptions {
-  readonly fetchedBytesMax: number
+  readonly retained: RetainedAccount
   /** The memory limit of the store, in bytes. */
   readonly storeBytes: number
 }
@@ -196,17 +197,16 @@ export interface FetchedKeysOptions {
  * fetched from all relevant peers, its local state is authoritative, even if the key is absent. The key may have been
  * written here and then expired or been evicted, so an older copy that arrives later must be rejected.
  *
- * Keys are stored exactly up to `fetchedBytesMax`. Further keys go into a Bloom filter for each token and are fetched
- * again for every command. A false positive of the filter causes a cache miss, but never returns an old value.
+ * Keys are stored exactly up to their share of the retained account. Further keys go into a Bloom filter for each token
+ * and are fetched again for every command. A false positive causes a cache miss, but never returns an old value.
  */
 export class FetchedKeys {
   readonly #byToken = new Map<number, TokenKeys>()
-  readonly #bytesMax: number
+  readonly #retained: RetainedAccount
   readonly #filterBytes: number
-  #bytes = 0
 
-  constructor({ fetchedBytesMax, storeBytes }: FetchedKeysOptions) {
-    this.#bytesMax = fetchedBytesMax
+  constructor({ retained, storeBytes }: FetchedKeysOptions) {
+    this.#retained = retained
     this.#filterBytes = Math.max(filterBytesMin, Math.ceil((storeBytes * filterShare) / tokenCount))
   }
 
@@ -235,10 +235,10 @@ export class FetchedKeys {
     const text = keyReferenceText(location)
     if (keys.exact.has(text)) return
     const bytes = text.length + overheadBytes
-    if (isFetched && this.#bytes + bytes <= this.#bytesMax) {
+    if (isFetched && this.#retained.bytes.fetchedKeys + bytes <= this.#retained.shareBytes) {
       keys.exact.add(text)
       keys.bytes += bytes
-      this.#bytes += bytes
+      this.#retained.add('fetchedKeys', bytes)
       return
     }
     keys.filter ??= new Uint8Array(this.#filterBytes)
@@ -251,13 +251,13 @@ export class FetchedKeys {
    * different peers.
    */
   forget(token: number): void {
-    this.#bytes -= this.#byToken.get(token)?.bytes ?? 0
+    this.#retained.bytes.fetchedKeys -= this.#byToken.get(token)?.bytes ?? 0
     this.#byToken.delete(token)
   }
 
   clear(): void {
     this.#byToken.clear()
-    this.#bytes = 0
+    this.#retained.bytes.fetchedKeys = 0
   }
 }
 
