@@ -1,4 +1,4 @@
-import { ByteStore, type ByteStoreStats } from '#node/store/byte-store.js'
+import { ByteStore, type StoreStats } from '#node/store/byte-store.js'
 import { rangeOf } from '#node/store/store.js'
 import type { Policy } from './policy.ts'
 
@@ -14,7 +14,7 @@ export class Engine implements Policy {
     this.#value = new Uint8Array(largestBytes)
   }
 
-  stats(): ByteStoreStats {
+  stats(): StoreStats {
     return this.#store.stats(0)
   }
 

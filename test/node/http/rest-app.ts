@@ -16,15 +16,15 @@ import { ReplicationEngine } from '#node/replication/engine.js'
 import { Executor } from '#node/replication/executor.js'
 import type { Readiness } from '#node/replication/ownership/decide.js'
 import { operate } from '#node/resp/operate.js'
+import type { ByteStore } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
-import type { ReplicatedStore } from '#node/store/store.js'
 import { smallStore } from '../store/small-store.ts'
 
 export interface RestApp {
   readonly execute: Executor['begin']
   /** Injects requests into the listener's HTTP server without a network connection. */
   readonly app: { inject(request: InjectOptions): Promise<Response> }
-  readonly store: ReplicatedStore
+  readonly store: ByteStore
   readonly ring: Ring
   /** The monotonic clock in milliseconds. Tests set it to advance time. */
   now: number

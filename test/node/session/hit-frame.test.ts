@@ -8,7 +8,7 @@ import fc from 'fast-check'
 import { test } from 'tap'
 import { ttlMsLeft } from '#node/replication/hit-sink.js'
 import { HitFrame } from '#node/session/hit-frame.js'
-import type { ReplicatedStore } from '#node/store/store.js'
+import type { ByteStore } from '#node/store/byte-store.js'
 import { rangeOf } from '#node/store/store.js'
 import { knownContentTypes } from '#sdk/protocol/frame-layout.js'
 import { holds } from '../../property.ts'
@@ -16,7 +16,7 @@ import { removeEntry, writeEntry } from '../store/entries.ts'
 import { smallStore } from '../store/small-store.ts'
 
 const at = { token: 1, cache: 'default', key: Buffer.from('k') }
-const hit = (store: ReplicatedStore, sink: HitFrame) => store.readInto(at.token, rangeOf(at), sink.now, sink)
+const hit = (store: ByteStore, sink: HitFrame) => store.readInto(at.token, rangeOf(at), sink.now, sink)
 
 const entry = fc.record({
   value: fc.oneof(

@@ -7,15 +7,16 @@ import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
 import { Ring, tokenCount } from '@ringhold/sdk/ring'
 import { SlowLog } from '../observability/slow-log.ts'
+import type { ByteStore } from '../store/byte-store.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
-import { type KeyLocation, type ReadTarget, type ReplicatedStore, rangeOf } from '../store/store.ts'
+import { type KeyLocation, type ReadTarget, rangeOf } from '../store/store.ts'
 import type { ReplicationSettings } from './settings.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest } from './wire/messages.ts'
 
 export interface ReplicationContextOptions {
   readonly self: string
   readonly seed: number
-  readonly store: ReplicatedStore
+  readonly store: ByteStore
   readonly clock: HybridClock
   readonly settings: ReplicationSettings
   /** Returns a random number in [0, 1). */
@@ -36,7 +37,7 @@ const versionOnly: ReadTarget = {
 
 export class ReplicationContext {
   readonly self: string
-  readonly store: ReplicatedStore
+  readonly store: ByteStore
   readonly clock: HybridClock
   readonly settings: ReplicationSettings
   readonly random: () => number

@@ -20,8 +20,8 @@ import type { Ring } from '@ringhold/sdk/ring'
 import type { Leases } from '../leases/leases.ts'
 import type { SlowLog } from '../observability/slow-log.ts'
 import { type LocalScanRequest, Scan, type ScanPage, type ScanRequest } from '../scans/scan.ts'
+import type { ByteStore } from '../store/byte-store.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
-import type { ReplicatedStore } from '../store/store.ts'
 import type { Watches } from '../watches/watches.ts'
 import type { BackgroundWork } from './background-work.ts'
 import { BatchExecution } from './commands/batch-execution.ts'
@@ -74,7 +74,7 @@ export interface Moment {
 export interface ReplicationEngineOptions {
   readonly self: string
   readonly fleet: { readonly seed: number; readonly copies: number }
-  readonly store: ReplicatedStore
+  readonly store: ByteStore
   readonly clock: HybridClock
   readonly limits: Limits
   readonly counters: Counters

@@ -11,7 +11,7 @@ import { applyCacheSettings, type Caches } from '../config/caches.ts'
 import { keyTextOf, returnedBytesOf, sentBytesOf } from '../observability/command-timer.ts'
 import type { CommandSamples } from '../observability/hot-keys.ts'
 import type { Sender, SlowLog } from '../observability/slow-log.ts'
-import type { Store } from '../store/store.ts'
+import type { ByteStore } from '../store/byte-store.ts'
 import { type CommandResult, DeferredResult } from './commands/command-result.ts'
 import type { Moment, ReplicationEngine } from './engine.ts'
 import type { HitSink } from './hit-sink.ts'
@@ -22,7 +22,7 @@ export type { CommandResult } from './commands/command-result.ts'
 /** The parts of the node that the executor depends on. */
 export interface ExecutorOptions {
   readonly engine: ReplicationEngine
-  readonly store: Store
+  readonly store: ByteStore
   /** Per-cache settings. Default: none. */
   readonly caches?: Caches
   /** Samples commands for hot-key and latency statistics. Default: no sampling. */

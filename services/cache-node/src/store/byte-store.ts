@@ -35,9 +35,7 @@ import type {
   MissedInvalidations,
   PageRequest,
   ReadTarget,
-  ReplicatedStore,
   StoreInvalidation,
-  StoreStats,
   TokenKeysRequest,
   WriteResult,
 } from './store.ts'
@@ -86,8 +84,14 @@ export interface ByteStoreOptions {
   readonly budgets?: Partial<DeletionBudgets> | undefined
 }
 
-/** The statistics that a ByteStore reports in addition to those of every store. */
-export interface ByteStoreStats extends StoreStats {
+/** The current size of a store, and its event counts since the process started. */
+export interface StoreStats {
+  readonly entries: number
+  readonly bytes: number
+  readonly bytesMax: number
+  readonly caches: ReadonlyMap<string, CacheStats>
+  readonly evictions: number
+  readonly expirations: number
   readonly tombstones: number
   readonly bytesByKind: BytesByKind
   readonly hits: number
@@ -104,7 +108,10 @@ export interface ByteStoreStats extends StoreStats {
   readonly probationShare: number
 }
 
-export class ByteStore implements ReplicatedStore {
+export class ByteStore {
+  /**
+   * The minimum versions that keep deleted entries from returning after their tombstones were dropped to save memory.
+   */
   readonly floors: VersionFloors
   readonly #engine: StoreEngine
   readonly #reader: StoreReader
@@ -126,16 +133,26 @@ export class ByteStore implements ReplicatedStore {
     entryTable.reserve(new Map([...shares].map(([cache, share]) => [cache, share * bytesMax])))
   }
 
+  /** Returns a copy of an entry, or undefined on a miss. The read counts as an access for eviction. */
   read(location: KeyLocation, now: number): Entry | undefined {
     this.#engine.observe(now)
     return this.#reader.read(location)
   }
 
+  /**
+   * Reads an entry without allocating, for callers that copy the value straight into a reply. Returns 'hit' or the
+   * reason for the miss.
+   */
   readInto(token: number, key: KeyRange, now: number, target: ReadTarget): 'hit' | AbsenceReason {
     this.#engine.observe(now)
     return this.#reader.readInto(token, key, target)
   }
 
+  /**
+   * Adds a key that is about to be read or written to the next prefetch batch, which holds up to 32 keys. The key gets
+   * a ticket that lets `readInto` and `writeIfNewer` reuse the lookup. `prefetch` then loads the memory for the whole
+   * batch into the CPU cache. Both calls affect only speed, never results.
+   */
   queuePrefetch(token: number, key: KeyRange, isWrite: boolean): void {
     this.#engine.prefetcher.add(token, key, isWrite)
   }
@@ -144,33 +161,50 @@ export class ByteStore implements ReplicatedStore {
     this.#engine.prefetcher.prefetch()
   }
 
+  /** Returns why a key is missing, or undefined if it is present, was never stored, or has been forgotten. */
   missReason(location: KeyLocation, now: number): MissReason | undefined {
     this.#engine.observe(now)
     return this.#reader.missReason(location)
   }
 
+  /** Returns the version of a key's entry or tombstone. This does not count as an access for eviction. */
   version(location: KeyLocation, now: number): Version | undefined {
     this.#engine.observe(now)
     return this.#reader.version(location)
   }
 
+  /**
+   * Returns the highest version of a key that has expired on this node, if the store still remembers it. Any lower
+   * version that arrives from another node has been overwritten and must be ignored.
+   */
   expiredVersion(location: KeyLocation): Version | undefined {
     return this.#reader.expiredVersion(location)
   }
 
+  /**
+   * Returns the lowest version of an evicted key that replication may store here again, if the store still remembers
+   * the key. That is the evicted version + 1 if this node ran short of memory, and the evicted version itself if the
+   * eviction was requested through `evict`.
+   */
   evictionFloor(location: KeyLocation): Version | undefined {
     return this.#reader.evictionFloor(location)
   }
 
+  /** Returns the highest `evictionFloor` of all keys that the store no longer remembers, or 0 if there are none. */
   highestForgottenEvictionFloor(): Version {
     return this.#engine.highestForgottenEvictionFloor
   }
 
+  /** Stores a copy of an entry if its version is higher than the stored one. Otherwise returns 'stale'. */
   writeIfNewer(token: number, key: KeyRange, entry: Entry, now: number): WriteResult | 'stale' {
     this.#engine.observe(now)
     return this.#writer.writeIfNewer(token, key, entry)
   }
 
+  /**
+   * Applies an entry or tombstone if its version is higher than the stored one (last-write-wins), so reordered and
+   * duplicate changes are harmless.
+   */
   apply(location: KeyLocation, change: Change, now: number): ApplyResult {
     this.#engine.observe(now)
     const written =
@@ -180,6 +214,10 @@ export class ByteStore implements ReplicatedStore {
     return written === 'created' || written === 'replaced' ? 'applied' : written
   }
 
+  /**
+   * Evicts an entry because its coordinator did, provided that it has exactly this version. This counts as an eviction,
+   * but `takeEvicted` does not report it. Returns false if the key is absent, is a tombstone or has another version.
+   */
   evict(location: KeyLocation, version: Version, now: number): boolean {
     this.#engine.observe(now)
     return this.#writer.evict(location, version)
@@ -189,6 +227,7 @@ export class ByteStore implements ReplicatedStore {
     return this.#engine.entryTable.digests.of(token)
   }
 
+  /** Returns the digest of a token without its tombstones. */
   entriesDigest(token: number): Digest {
     const { digests, tombstoneDigests } = this.#engine.entryTable
     const [all, deleted] = [digests.of(token), tombstoneDigests.of(token)]
@@ -197,10 +236,15 @@ export class ByteStore implements ReplicatedStore {
     return { entries: all.entries - deleted.entries, low, high }
   }
 
+  /** Returns how many of the records counted in a token's digest are tombstones. */
   tombstones(token: number): number {
     return this.#engine.entryTable.tombstones(token)
   }
 
+  /**
+   * Returns one page of the entries and tombstones of the selected ring tokens. An entry that exists from the first
+   * page to the last is returned at least once, regardless of writes, evictions and compaction in between.
+   */
   page(request: PageRequest, now: number): ChangePage {
     this.#engine.observe(now)
     const { fields } = this.#engine.entryTable
@@ -211,6 +255,7 @@ export class ByteStore implements ReplicatedStore {
     return { changes: items, cursor }
   }
 
+  /** Works like `page`, but omits the values. `bytesMax` counts only keys and headers. */
   list(request: PageRequest, now: number): KeyVersionPage {
     this.#engine.observe(now)
     const { fields } = this.#engine.entryTable
@@ -225,11 +270,17 @@ export class ByteStore implements ReplicatedStore {
     return { keyVersions: items, cursor }
   }
 
+  /**
+   * Makes all entries and tombstones of a cache, or all entries with a tag, count as deleted up to a version. This
+   * takes effect at once, and also covers copies that arrive later. `cleanUp` frees their memory and updates the
+   * cache's statistics incrementally. Returns false if the invalidation was already known.
+   */
   invalidate(invalidation: StoreInvalidation, now: number): boolean {
     this.#engine.observe(now)
     return this.#engine.invalidations.add(invalidation, this.#engine.now)
   }
 
+  /** Returns the last invalidation of a tag, if the store still has its record. */
   tagInvalidationOf(
     cache: string,
     tag: number,
@@ -237,6 +288,10 @@ export class ByteStore implements ReplicatedStore {
     return this.#engine.invalidations.recordOf(cache, tag)
   }
 
+  /**
+   * Returns whether an entry that is not stored here counts as deleted, because its cache or one of its tags was
+   * invalidated at or after the entry's version.
+   */
   isInvalidated(cache: string, { version, tags }: Pick<Entry, 'version' | 'tags'>): boolean {
     const state = this.#engine.entryTable.names.find(cache)
     if (state === undefined) return false
@@ -246,26 +301,41 @@ export class ByteStore implements ReplicatedStore {
     )
   }
 
+  /**
+   * The log position just after the newest tag invalidation that some node may not have received, or 0 if there is
+   * none.
+   */
   get missedInvalidationsEnd(): number {
     return this.#engine.invalidations.missedEnd
   }
 
+  /**
+   * Returns up to `max` tag invalidations that some fleet member may not have received, starting at position `from` in
+   * the log of tag invalidations. With `isWholeLog`, it also returns those that all members received.
+   */
   missedInvalidations(from: number, max: number, isWholeLog = false): MissedInvalidations {
     return this.#engine.invalidations.missed(from, max, isWholeLog)
   }
 
+  /** Returns the version up to which a whole cache was cleared, or -1 if it was not cleared. */
   clearedVersion(cache: string): Version {
     return this.#engine.entryTable.names.find(cache)?.clearedUpTo ?? neverInvalidated
   }
 
+  /** Returns the highest version up to which a cache or any of its tags was invalidated, or -1 if there is none. */
   lastInvalidatedVersion(cache: string): Version {
     return this.#engine.entryTable.names.find(cache)?.invalidatedUpTo ?? neverInvalidated
   }
 
+  /**
+   * Forgets a cache clear that was applied at time `since`. Returns false, and keeps the record, if the cleared entries
+   * may not have been freed yet.
+   */
   forgetClear(cache: string, since: number): boolean {
     return this.#engine.invalidations.forgetClear(cache, since)
   }
 
+  /** Returns the keys of the selected entries in byte order. Tombstones are omitted. */
   keys(request: TokenKeysRequest, now: number): Uint8Array[] {
     this.#engine.observe(now)
     return keysOfToken(this.#engine, request)
@@ -277,33 +347,60 @@ export class ByteStore implements ReplicatedStore {
     visitSizes(this.#engine, token, visit)
   }
 
+  /** Returns a key's entry or tombstone for replication. This does not count as an access for eviction. */
   change(location: KeyLocation, now: number): Change | undefined {
     this.#engine.observe(now)
     return this.#reader.change(location)
   }
 
+  /**
+   * Removes a key's entry or tombstone if it has exactly this version. The removal appears in no statistics, because
+   * other nodes still hold the key.
+   */
   discard(location: KeyLocation, version: Version, now: number): boolean {
     this.#engine.observe(now)
     return this.#writer.discard(location, version)
   }
 
+  /**
+   * Sets the ring tokens that this node coordinates. It holds all other tokens as a replica. Replica entries are
+   * evicted oldest first, and only when there is nothing else to evict. `cleanUp` moves existing entries to their new
+   * role incrementally.
+   *
+   * Before the first call, the node counts as the coordinator of every token, and `takeEvicted` reports nothing.
+   */
   setCoordinatedTokens(coordinated: (token: number) => boolean): void {
     this.#engine.roles.set(coordinated)
   }
 
+  /**
+   * Returns up to `max` (default: all) of the entries evicted since the previous call, oldest first. Call it often,
+   * because the list holds only 16,384 entries. The caller forwards a coordinator's evictions to the replicas, which
+   * evict the same entries, and reports a replica's evictions to the coordinator.
+   */
   takeEvicted(max = Number.POSITIVE_INFINITY): EvictionBatch {
     return this.#engine.evicted.take(max)
   }
 
+  /**
+   * Does up to about 2 ms of the work deferred by `drop`, `invalidate` and `setCoordinatedTokens`. Returns false when
+   * no work is left.
+   */
   cleanUp(): boolean {
     return cleanUp(this.#engine)
   }
 
+  /** Drops all entries and tombstones at once, and returns their number. */
   clear(): number {
     for (let token = 0; token < tokenCount; token++) this.floors.reset(token)
     return this.#engine.entryTable.clear()
   }
 
+  /**
+   * Drops all entries and tombstones of the given ring tokens, and returns their number. They become invisible at once,
+   * and are not counted as evicted, expired or deleted. If there are many, `cleanUp` frees their memory and updates the
+   * per-cache statistics incrementally.
+   */
   drop(tokens: Iterable<number>): number {
     let dropped = 0
     for (const token of tokens) {
@@ -316,10 +413,15 @@ export class ByteStore implements ReplicatedStore {
     return dropped
   }
 
+  /**
+   * Frees the invalidated entries of the given ring tokens without waiting for the background sweep. Until they are
+   * freed, such entries are invisible but still count in the tokens' digests.
+   */
   freeInvalidated(tokens: Iterable<number>): void {
     for (const table of new Set(Array.from(tokens, tableOf))) this.#engine.freeInvalidated(table)
   }
 
+  /** Frees up to `budget` expired entries and returns their number. A lower number means that none are left. */
   sweep(now: number, budget: number): number {
     this.#engine.observe(now)
     const slice = { frees: budget, steps: Math.max(stepsMin, budget * stepsPerFree) }
@@ -335,6 +437,7 @@ export class ByteStore implements ReplicatedStore {
     return budget - slice.frees
   }
 
+  /** Compacts memory for up to about 2 ms. Returns false if there is nothing to reclaim. */
   compact(): boolean {
     return this.#engine.entryTable.compaction.step(compactSliceBytes)
   }
@@ -368,7 +471,7 @@ export class ByteStore implements ReplicatedStore {
     return this.#engine.entryTable.counters.entries
   }
 
-  stats(now: number): ByteStoreStats {
+  stats(now: number): StoreStats {
     this.sweep(now, expiriesPerStats)
     const { counters, logs, index, segments, wheel, names, compaction } = this.#engine.entryTable
     const caches = new Map<string, CacheStats>()

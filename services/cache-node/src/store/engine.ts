@@ -16,7 +16,7 @@ import { type EntryDraft, type EntryHeader, replicas, tombstones } from './memor
 import { Prefetcher } from './prefetcher.ts'
 import { Roles } from './roles.ts'
 import { StaleSweep } from './stale-sweep.ts'
-import type { EvictedEntry, EvictionBatch, KeyLocation, KeyRange } from './store.ts'
+import { type EvictedEntry, type EvictionBatch, type KeyLocation, type KeyRange, rangeOf } from './store.ts'
 import { type DeletionBudgets, deletionBudgetsOf, VersionFloors } from './version-floors.ts'
 
 /**
@@ -117,6 +117,12 @@ export class StoreEngine {
     if (!isInvalidated && (head.deadline === undefined || head.deadline > this.now)) return address
     this.drop(address, isInvalidated ? 'deleted' : 'expired')
     return 0
+  }
+
+  /** Works like `findLive` for a key whose cache may be unknown, in which case `head` stays unchanged. */
+  findAt(location: KeyLocation, head: EntryHeader): number {
+    const cache = this.entryTable.names.find(location.cache)
+    return cache === undefined ? 0 : this.findLive(location.token, rangeOf(location), cache, head)
   }
 
   /**

@@ -57,6 +57,8 @@ export interface BucketRange {
   readonly count: number
 }
 
+const allBuckets: BucketRange = { from: 0, count: 2 ** 30 - 1 }
+
 /**
  * Returns a key's index tag: the signed 32-bit fingerprint that the index stores instead of the key. It combines the
  * low bits of the ring token with the key's hash.
@@ -211,16 +213,7 @@ export class HashIndex {
 
   /** Calls `visit` with the key fingerprint and address of every entry in a table. It must not remove entries. */
   each(table: number, visit: (tag: number, address: number) => void): void {
-    for (const page of this.#pages[table] as number[]) {
-      const words = this.#segments.wordsOf(page)
-      const from = this.#segments.wordIn(page)
-      for (let bucket = from; bucket < from + this.#pageBytes / 4; bucket += 2 * slots) {
-        for (let slot = bucket; slot < bucket + slots; slot++) {
-          const address = words[slot + slots] as number
-          if (address !== 0) visit(words[slot] as number, address)
-        }
-      }
-    }
+    this.scan(table, allBuckets, visit)
   }
 
   /** Visits the entries in a range of buckets. Returns the next bucket, or undefined at the end of the table. */
@@ -257,16 +250,12 @@ export class HashIndex {
   longestProbe(): number {
     let longest = 0
     for (let table = 0; table < tableCount; table++) {
-      const pages = this.#pages[table] as number[]
-      const buckets = pages.length << this.#pageShift
+      const buckets = (this.#pages[table] as number[]).length << this.#pageShift
       if (longest < slots && buckets > 0) longest = slots
-      for (let bucket = 0; bucket < buckets && longest < 2 * slots; bucket++) {
-        const page = pages[bucket >>> this.#pageShift] as number
-        const words = this.#segments.wordsOf(page)
-        const at = this.#bucketIn(page, bucket)
-        for (let slot = at; slot < at + slots; slot++) {
-          if (words[slot + slots] !== 0 && firstBucket(words[slot] as number, buckets) !== bucket) longest = 2 * slots
-        }
+      for (let from = 0; from < buckets && longest < 2 * slots; from++) {
+        this.scan(table, { from, count: 1 }, (tag) => {
+          if (firstBucket(tag, buckets) !== from) longest = 2 * slots
+        })
       }
     }
     return longest

@@ -21,7 +21,7 @@ export interface PageItems<Item> {
   readonly bytesAt: (address: number) => number
 }
 
-/** Returns one page of items and the next cursor. It implements `ReplicatedStore.page` and `ReplicatedStore.list`. */
+/** Returns one page of items and the next cursor. It implements `ByteStore.page` and `ByteStore.list`. */
 export function pageOf<Item>(
   engine: StoreEngine,
   { tokens, cursor = 0, changesMax, bytesMax, aliveAt = engine.now, omitsTombstones }: PageRequest,
@@ -104,7 +104,7 @@ function stepFrom(index: HashIndex, { tokens, cursor, changesMax }: PageSelectio
 const keptPages = 4
 
 /**
- * Implements `ReplicatedStore.keys`: returns a page of one ring token's keys in byte order. The cursor is a key, so it
+ * Implements `ByteStore.keys`: returns a page of one ring token's keys in byte order. The cursor is a key, so it
  * has the same meaning on every node and stays valid across writes, compaction and evictions.
  *
  * A token holds 1/16,384 of all keys, so every page scans all of the token's keys. If a client builds many keys that

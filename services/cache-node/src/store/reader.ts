@@ -58,7 +58,7 @@ export class StoreReader {
   }
 
   version(location: KeyLocation): Version | undefined {
-    const address = this.#find(location)
+    const address = this.#engine.findAt(location, this.#head)
     return address === 0 ? undefined : this.#head.version
   }
 
@@ -71,7 +71,7 @@ export class StoreReader {
   }
 
   change(location: KeyLocation): Change | undefined {
-    const address = this.#find(location)
+    const address = this.#engine.findAt(location, this.#head)
     return address === 0 ? undefined : this.changeAt(address).change
   }
 
@@ -91,15 +91,6 @@ export class StoreReader {
     if (cache === undefined) return undefined
     const key = rangeOf(location)
     return expiredVersions.versionOf(engine.fingerprintOf(cache, key, engine.entryTable.hashOf(cache, key)))
-  }
-
-  /** Returns the address of a key's entry or tombstone, or 0 if there is none. This does not count as an access. */
-  #find(location: KeyLocation): number {
-    const { entryTable } = this.#engine
-    const cache = entryTable.names.find(location.cache)
-    if (cache === undefined) return 0
-    const key = rangeOf(location)
-    return this.#engine.findLive(location.token, key, cache, this.#head)
   }
 
   /**

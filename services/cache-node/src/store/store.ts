@@ -1,9 +1,6 @@
 /**
- * The interface of the store, which holds a node's entries. Keys and values are bytes. Callers pass `now`, a reading of
- * the process's monotonic clock, so changes to the wall clock never affect expiry.
- *
- *       client reads ─────────────────────────────► Store ◄── ByteStore
- *       writes, rebalancing, repair ────► ReplicatedStore ◄──┘
+ * The types of the store (byte-store.ts), which holds a node's entries. Keys and values are bytes. Callers pass `now`, a
+ * reading of the process's monotonic clock, so changes to the wall clock never affect expiry.
  *
  * The store guarantees that an expired entry is never read, and that dropped entries are invisible as soon as `drop`
  * returns. It keeps the bytes that it accounts for within its limit by evicting the least useful entries, and counts
@@ -15,7 +12,6 @@
  */
 import type { MissReason, Version } from '@ringhold/sdk/protocol'
 import type { ByteRange } from '@ringhold/sdk/ring'
-import type { VersionFloors } from './version-floors.ts'
 
 /** Identifies an entry by its ring token, cache and key. */
 export interface KeyLocation {
@@ -212,170 +208,13 @@ export interface ReadTarget {
 /** The reason for a miss. 'never' means that the key was never stored, or that the store has forgotten it. */
 export type AbsenceReason = MissReason | 'never'
 
-/** The current size of a store, and its event counts since the process started. */
-export interface StoreStats {
-  readonly entries: number
-  readonly bytes: number
-  readonly bytesMax: number
-  readonly caches: ReadonlyMap<string, CacheStats>
-  readonly evictions: number
-  readonly expirations: number
-}
-
-export interface Store {
-  /** Returns a copy of an entry, or undefined on a miss. The read counts as an access for eviction. */
-  read(location: KeyLocation, now: number): Entry | undefined
-  /**
-   * Reads an entry without allocating, for callers that copy the value straight into a reply. Returns 'hit' or the
-   * reason for the miss.
-   */
-  readInto(token: number, key: KeyRange, now: number, target: ReadTarget): 'hit' | AbsenceReason
-  /** Returns why a key is missing, or undefined if it is present, was never stored, or has been forgotten. */
-  missReason(location: KeyLocation, now: number): MissReason | undefined
-  /**
-   * Adds a key that is about to be read or written to the next prefetch batch, which holds up to 32 keys. The key gets
-   * a ticket that lets `readInto` and `writeIfNewer` reuse the lookup. `prefetch` then loads the memory for the whole
-   * batch into the CPU cache. Both calls affect only speed, never results.
-   */
-  queuePrefetch(token: number, key: KeyRange, isWrite: boolean): void
-  prefetch(): void
-  /**
-   * Drops all entries and tombstones of the given ring tokens, and returns their number. They become invisible at once,
-   * and are not counted as evicted, expired or deleted. If there are many, `cleanUp` frees their memory and updates the
-   * per-cache statistics incrementally.
-   */
-  drop(tokens: Iterable<number>): number
-  /**
-   * Frees the invalidated entries of the given ring tokens without waiting for the background sweep. Until they are
-   * freed, such entries are invisible but still count in the tokens' digests.
-   */
-  freeInvalidated(tokens: Iterable<number>): void
-  /** Drops all entries and tombstones at once, and returns their number. */
-  clear(): number
-  /** Frees up to `budget` expired entries and returns their number. A lower number means that none are left. */
-  sweep(now: number, budget: number): number
-  stats(now: number): StoreStats
-}
-
-/** A store whose entries are replicated on other nodes. */
-export interface ReplicatedStore extends Store {
-  /**
-   * The minimum versions that keep deleted entries from returning after their tombstones were dropped to save memory.
-   */
-  readonly floors: VersionFloors
-  /** Returns the version of a key's entry or tombstone. This does not count as an access for eviction. */
-  version(location: KeyLocation, now: number): Version | undefined
-  /**
-   * Returns the highest version of a key that has expired on this node, if the store still remembers it. Any lower
-   * version that arrives from another node has been overwritten and must be ignored.
-   */
-  expiredVersion(location: KeyLocation): Version | undefined
-  /**
-   * Returns the lowest version of an evicted key that replication may store here again, if the store still remembers
-   * the key. That is the evicted version + 1 if this node ran short of memory, and the evicted version itself if the
-   * eviction was requested through `evict`.
-   */
-  evictionFloor(location: KeyLocation): Version | undefined
-  /** Returns the highest `evictionFloor` of all keys that the store no longer remembers, or 0 if there are none. */
-  highestForgottenEvictionFloor(): Version
-  /** Returns a key's entry or tombstone for replication. This does not count as an access for eviction. */
-  change(location: KeyLocation, now: number): Change | undefined
-  /** Stores a copy of an entry if its version is higher than the stored one. Otherwise returns 'stale'. */
-  writeIfNewer(token: number, key: KeyRange, entry: Entry, now: number): WriteResult | 'stale'
-  /**
-   * Applies an entry or tombstone if its version is higher than the stored one (last-write-wins), so reordered and
-   * duplicate changes are harmless.
-   */
-  apply(location: KeyLocation, change: Change, now: number): ApplyResult
-  digest(token: number): Digest
-  /** Returns the digest of a token without its tombstones. */
-  entriesDigest(token: number): Digest
-  /** Returns how many of the records counted in a token's digest are tombstones. */
-  tombstones(token: number): number
-  /**
-   * Sets the ring tokens that this node coordinates. It holds all other tokens as a replica. Replica entries are
-   * evicted oldest first, and only when there is nothing else to evict. `cleanUp` moves existing entries to their new
-   * role incrementally.
-   *
-   * Before the first call, the node counts as the coordinator of every token, and `takeEvicted` reports nothing.
-   */
-  setCoordinatedTokens(tokens: (token: number) => boolean): void
-  /**
-   * Returns up to `max` (default: all) of the entries evicted since the previous call, oldest first. Call it often,
-   * because the list holds only 16,384 entries. The caller forwards a coordinator's evictions to the replicas, which
-   * evict the same entries, and reports a replica's evictions to the coordinator.
-   */
-  takeEvicted(max?: number): EvictionBatch
-  /**
-   * Evicts an entry because its coordinator did, provided that it has exactly this version. This counts as an eviction,
-   * but `takeEvicted` does not report it. Returns false if the key is absent, is a tombstone or has another version.
-   */
-  evict(location: KeyLocation, version: Version, now: number): boolean
-  /**
-   * Does up to about 2 ms of the work deferred by `drop`, `invalidate` and `setCoordinatedTokens`. Returns false when
-   * no work is left.
-   */
-  cleanUp(): boolean
-  /**
-   * Returns one page of the entries and tombstones of the selected ring tokens. An entry that exists from the first
-   * page to the last is returned at least once, regardless of writes, evictions and compaction in between.
-   */
-  page(request: PageRequest, now: number): ChangePage
-  /** Works like `page`, but omits the values. `bytesMax` counts only keys and headers. */
-  list(request: PageRequest, now: number): KeyVersionPage
-  /**
-   * Makes all entries and tombstones of a cache, or all entries with a tag, count as deleted up to a version. This
-   * takes effect at once, and also covers copies that arrive later. `cleanUp` frees their memory and updates the
-   * cache's statistics incrementally. Returns false if the invalidation was already known.
-   */
-  invalidate(invalidation: StoreInvalidation, now: number): boolean
-  /** Returns the last invalidation of a tag, if the store still has its record. */
-  tagInvalidationOf(
-    cache: string,
-    tag: number,
-  ): Pick<Required<StoreInvalidation>, 'version' | 'isFirstPhase'> | undefined
-  /**
-   * Returns whether an entry that is not stored here counts as deleted, because its cache or one of its tags was
-   * invalidated at or after the entry's version.
-   */
-  isInvalidated(cache: string, entry: Pick<Entry, 'version' | 'tags'>): boolean
-  /**
-   * The log position just after the newest tag invalidation that some node may not have received, or 0 if there is
-   * none.
-   */
-  readonly missedInvalidationsEnd: number
-  /**
-   * Returns up to `max` tag invalidations that some fleet member may not have received, starting at position `from` in
-   * the log of tag invalidations. With `isWholeLog`, it also returns those that all members received.
-   */
-  missedInvalidations(from: number, max: number, isWholeLog?: boolean): MissedInvalidations
-  /** Returns the version up to which a whole cache was cleared, or -1 if it was not cleared. */
-  clearedVersion(cache: string): Version
-  /** Returns the highest version up to which a cache or any of its tags was invalidated, or -1 if there is none. */
-  lastInvalidatedVersion(cache: string): Version
-  /**
-   * Forgets a cache clear that was applied at time `since`. Returns false, and keeps the record, if the cleared entries
-   * may not have been freed yet.
-   */
-  forgetClear(cache: string, since: number): boolean
-  /** Returns the keys of the selected entries in byte order. Tombstones are omitted. */
-  keys(request: TokenKeysRequest, now: number): Uint8Array[]
-  /**
-   * Removes a key's entry or tombstone if it has exactly this version. The removal appears in no statistics, because
-   * other nodes still hold the key.
-   */
-  discard(location: KeyLocation, version: Version, now: number): boolean
-  /** Compacts memory for up to about 2 ms. Returns false if there is nothing to reclaim. */
-  compact(): boolean
-}
-
 /**
  * A UTF-8 key given as the range from `from` to `to` of a larger buffer, such as a received frame. This saves
  * allocating a view for each key.
  */
 export interface KeyRange extends ByteRange {
   readonly cache: string
-  /** The key's position in a prefetch batch, set by `Store.queuePrefetch`, or -1 if it was not prefetched. */
+  /** The key's position in a prefetch batch, set by `ByteStore.queuePrefetch`, or -1 if it was not prefetched. */
   ticket: number
 }
 

@@ -19,8 +19,7 @@ import {
   replicas,
   tombstones,
 } from './memory/entry.ts'
-import type { Entry, KeyLocation, Tombstone, WriteResult } from './store.ts'
-import { type KeyRange, rangeOf } from './store.ts'
+import { type Entry, type KeyLocation, type KeyRange, rangeOf, type Tombstone, type WriteResult } from './store.ts'
 
 /** The maximum key length in bytes that an entry's header can represent. */
 const keyBytesMax = 1_023
@@ -131,10 +130,7 @@ export class StoreWriter {
   /** Removes a key's entry without leaving a tombstone. */
   #remove(location: KeyLocation): void {
     const { entryTable, evictionHistory, tuner } = this.#engine
-    const cache = entryTable.names.find(location.cache)
-    if (cache === undefined) return
-    const key = rangeOf(location)
-    const address = this.#engine.findLive(location.token, key, cache, this.#head)
+    const address = this.#engine.findAt(location, this.#head)
     const { hash } = this.#head
     if (address === 0 || this.#head.log === tombstones) return
     entryTable.release(address, hash)
@@ -145,30 +141,22 @@ export class StoreWriter {
   evict(location: KeyLocation, version: Version): boolean {
     const { entryTable, evictionHistory, evictionFloors } = this.#engine
     const { counters } = entryTable
-    const cache = entryTable.names.find(location.cache)
-    if (cache === undefined) return false
-    const key = rangeOf(location)
-    const address = this.#engine.findLive(location.token, key, cache, this.#head)
+    const address = this.#engine.findAt(location, this.#head)
     const { hash } = this.#head
     if (address === 0 || this.#head.log === tombstones || this.#head.version !== version) return false
-    entryTable.release(address, hash)
-    evictionHistory.note(hash, 'evicted', counters.entries)
     // Remember the evicted version, so that replication cannot bring back an older one. The same version is still
     // accepted, because the coordinator that requested this eviction may get the entry back and replicate it again.
-    evictionFloors.note(this.#engine.fingerprintOf(cache, key, hash), version, location.token, this.#engine.now)
+    evictionFloors.note({ hash, checksum: entryTable.checksumAt(address) }, version, location.token, this.#engine.now)
+    entryTable.release(address, hash)
+    evictionHistory.note(hash, 'evicted', counters.entries)
     counters.evictions++
     return true
   }
 
   discard(location: KeyLocation, version: Version): boolean {
-    const { entryTable } = this.#engine
-    const cache = entryTable.names.find(location.cache)
-    if (cache === undefined) return false
-    const key = rangeOf(location)
-    const address = this.#engine.findLive(location.token, key, cache, this.#head)
-    const { hash } = this.#head
+    const address = this.#engine.findAt(location, this.#head)
     if (address === 0 || this.#head.version !== version) return false
-    entryTable.release(address, hash)
+    this.#engine.entryTable.release(address, this.#head.hash)
     return true
   }
 

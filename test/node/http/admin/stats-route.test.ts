@@ -1,7 +1,7 @@
 import { test } from 'tap'
 import type { CacheNode } from '#node/node.js'
 import { CacheReads } from '#node/observability/cache-reads.js'
-import type { ReplicatedStore } from '#node/store/store.js'
+import type { ByteStore } from '#node/store/byte-store.js'
 import { cachesMax } from '#sdk/protocol/index.js'
 import { startFleet } from '../../../integration/in-process-fleet.ts'
 import { writeEntry } from '../../store/entries.ts'
@@ -9,7 +9,7 @@ import { restApp } from '../rest-app.ts'
 import { send } from '../wire.ts'
 
 /** Writes one entry to each named cache. The first two values are empty, and the others have `bytes` bytes. */
-function fill(store: ReplicatedStore, names: readonly string[], { now, bytes }: { now: number; bytes: number }): void {
+function fill(store: ByteStore, names: readonly string[], { now, bytes }: { now: number; bytes: number }): void {
   const key = Buffer.from('k')
   for (const [at, cache] of names.entries()) {
     const entry = {
