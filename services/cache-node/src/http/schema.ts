@@ -1,6 +1,6 @@
 /** Schema fragments that several routes share. */
 import type { Ack } from '@ringhold/sdk/protocol'
-import type { TObject, TSchema } from 'typebox'
+import type { TObject, TProperties, TSchema } from 'typebox'
 import * as Type from 'typebox'
 import type { ResponseHeader } from './header-schemas.ts'
 
@@ -62,6 +62,19 @@ export const Count = Type.Integer({ minimum: 0 })
 
 /** Rejects every query parameter, so that a misspelled option is reported rather than ignored. */
 export const NoQuery = Type.Object({}, strict)
+
+/** The number of rows of a list whose request has no `limit`. */
+export const limitDefault = 100
+
+/** Returns the query schemas of a list: its own parameters, and a `limit` of up to `max`. */
+export function listQuery<Parameters extends TProperties>(max: 1_000, parameters: Parameters) {
+  const text = Type.String({ pattern: `^([1-9]\\d{0,2}|${max})$`, title: `an integer from 1 to ${max}` })
+  const parsed = Type.Integer({ minimum: 1, maximum: max, description: `Default: ${limitDefault}.` })
+  return {
+    querystring: Type.Object({ limit: Type.Optional(text), ...parameters }, strict),
+    parsedQuery: Type.Object({ limit: Type.Optional(parsed), ...parameters }),
+  }
+}
 
 /** The query parameters of a write request. */
 export const WriteQuery = Type.Object(

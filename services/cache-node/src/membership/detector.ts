@@ -213,18 +213,12 @@ export class Detector {
   }
 
   #probeIndirectly(round: ProbeRound, member: Member): void {
-    const { memberList, settings, random, deadlineMs } = this.#core
+    const { memberList, settings, random } = this.#core
     const { name } = member
     const accept = (relay: string): boolean =>
       relay !== name && memberList.livePeer(relay)?.status === 'alive' && !this.#probeRounds.has(relay)
     for (const relay of sample([...memberList.live], settings.indirectProbeCount, { random, accept })) {
-      const target = { name, peer: member.urls.peer }
-      const message = {
-        type: 'probe',
-        ...this.#builder.envelope(),
-        target,
-        deadlineMs: Math.round(deadlineMs),
-      } as const
+      const message = this.#builder.probe(member)
       const to = memberList.livePeer(relay)?.urls.peer
       let isCounted = false
       const sent =

@@ -4,7 +4,7 @@
  *    gossip   own record │ records for this peer │ broadcasts, least sent first │ heartbeats, newest first │
  *    page     own record │ as many records as fit, sorted by name                                          │
  */
-import { isGone } from '@ringhold/sdk/membership'
+import { isGone, type Member } from '@ringhold/sdk/membership'
 import type { MembershipCore } from './core.ts'
 import {
   type Gossip,
@@ -15,6 +15,7 @@ import {
   type MemberUpdate,
   memberBytes,
   messageBytesMax,
+  type Probe,
   updateBytes,
 } from './messages/message.ts'
 import { retransmitLimit } from './settings.ts'
@@ -38,6 +39,12 @@ export class MessageBuilder {
   envelope(): GossipEnvelope {
     const { fleet, self, heartbeat } = this.#core
     return { fleet: fleet.name, copies: fleet.copies, from: self, heartbeat }
+  }
+
+  /** Builds the request that asks another node to probe a member. */
+  probe({ name, urls }: Member): Probe {
+    const deadlineMs = Math.round(this.#core.deadlineMs)
+    return { type: 'probe', ...this.envelope(), target: { name, peer: urls.peer }, deadlineMs }
   }
 
   /**

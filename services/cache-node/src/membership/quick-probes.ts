@@ -36,7 +36,7 @@ export class QuickProbes {
    * node is itself so slow that timeouts would be unreliable.
    */
   begin(name: string): void {
-    const { memberList, settings, health, random, now, self, liveCount, deadlineMs } = this.#core
+    const { memberList, settings, health, random, now, self, liveCount } = this.#core
     const member = memberList.livePeer(name)
     if (!member || health.multiplier > 1 || this.#running.has(name) || this.#running.size >= settings.probeRoundsMax)
       return
@@ -48,16 +48,8 @@ export class QuickProbes {
     }
     const accept = (relay: string): boolean =>
       relay !== name && relay !== self.name && memberList.livePeer(relay)?.status === 'alive'
-    const target = { name, peer: member.urls.peer }
-    for (const relay of sample([...memberList.live], settings.indirectProbeCount, { random, accept })) {
-      const message = {
-        type: 'probe',
-        ...this.#builder.envelope(),
-        target,
-        deadlineMs: Math.round(deadlineMs),
-      } as const
-      this.#send(probe, memberList.livePeer(relay) as Member, message)
-    }
+    for (const relay of sample([...memberList.live], settings.indirectProbeCount, { random, accept }))
+      this.#send(probe, memberList.livePeer(relay) as Member, this.#builder.probe(member))
   }
 
   #send(probe: QuickProbe, to: Member, message: PeerMessage): boolean {

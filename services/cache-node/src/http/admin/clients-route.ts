@@ -4,11 +4,10 @@ import * as Type from 'typebox'
 import type { Authorizer } from '../../auth/authorizer.ts'
 import { checkAdmin } from '../../auth/visibility.ts'
 import { type ClientList, type ClientRecord, clientInterfaces } from '../../observability/client-list.ts'
-import { Count, strict } from '../schema.ts'
+import { Count, limitDefault, listQuery } from '../schema.ts'
 
 /** The most connections in one reply. */
 export const listedClientsMax = 1_000
-const limitDefault = 100
 
 /** The body of GET /v1/clients. */
 export type ClientsReply = Static<typeof ClientsReply>
@@ -49,24 +48,7 @@ const schema = {
   operationId: 'listClients',
   summary: 'List the client connections of this node',
   description: 'Requires the admin permission, not only for single caches.',
-  querystring: Type.Object(
-    {
-      limit: Type.Optional(
-        Type.String({
-          pattern: `^([1-9]\\d{0,2}|${listedClientsMax})$`,
-          title: `an integer from 1 to ${listedClientsMax}`,
-        }),
-      ),
-      sort,
-    },
-    strict,
-  ),
-  parsedQuery: Type.Object({
-    limit: Type.Optional(
-      Type.Integer({ minimum: 1, maximum: listedClientsMax, description: `Default: ${limitDefault}.` }),
-    ),
-    sort,
-  }),
+  ...listQuery(listedClientsMax, { sort }),
   response: { 200: ClientsReply },
 }
 

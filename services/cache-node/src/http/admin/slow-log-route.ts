@@ -6,9 +6,7 @@ import type { Authorizer } from '../../auth/authorizer.ts'
 import { isRestricted, visibleEntries } from '../../auth/visibility.ts'
 import { clientInterfaces } from '../../observability/client-list.ts'
 import { type SlowLog, slowEntriesMax, waitCauses } from '../../observability/slow-log.ts'
-import { Count, strict } from '../schema.ts'
-
-const limitDefault = 100
+import { Count, limitDefault, listQuery } from '../schema.ts'
 
 /** The body of GET /v1/slowlog. */
 export type SlowLogReply = Static<typeof SlowLogReply>
@@ -47,24 +45,7 @@ const schema = {
   operationId: 'listSlowCommands',
   summary: 'List the recent slow commands of this node, newest first',
   description: 'Includes the caches that the access token may read. Identifies clients only with the admin permission.',
-  querystring: Type.Object(
-    {
-      limit: Type.Optional(
-        Type.String({
-          pattern: `^([1-9]\\d{0,2}|${slowEntriesMax})$`,
-          title: `an integer from 1 to ${slowEntriesMax}`,
-        }),
-      ),
-      cache,
-    },
-    strict,
-  ),
-  parsedQuery: Type.Object({
-    limit: Type.Optional(
-      Type.Integer({ minimum: 1, maximum: slowEntriesMax, description: `Default: ${limitDefault}.` }),
-    ),
-    cache,
-  }),
+  ...listQuery(slowEntriesMax, { cache }),
   response: { 200: SlowLogReply },
 }
 
