@@ -49,7 +49,6 @@ export interface CApi {
   readonly luaopen_table: CFunction
   luaL_newstate(): Pointer
   luaL_argerror(thread: Pointer, index: number, message: Pointer): never
-  luaL_checkany(thread: Pointer, index: number): void
   luaL_checklstring(thread: Pointer, index: number, length: Pointer): Pointer
   luaL_checknumber(thread: Pointer, index: number): number
   luaL_checktype(thread: Pointer, index: number, type: number): void

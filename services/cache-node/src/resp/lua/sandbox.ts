@@ -1,4 +1,5 @@
 /** Compiles and runs scripts. A compiled script is a snapshot (image) of the interpreter's memory, ready to call it. */
+import { LRUCache } from 'lru-cache'
 import { CommandError } from '../wire/errors.ts'
 import type { Reply } from '../wire/reply.ts'
 import { latin1Of } from '../wire/request.ts'
@@ -8,10 +9,9 @@ import { openBitLibrary } from './bit-library.ts'
 import { fullCollection } from './c-api.ts'
 import { costs } from './costs.ts'
 import { pushErrorHandler } from './error-handler.ts'
-import { ImageCache } from './image-cache.ts'
 import type { Invocation, Work } from './invocation.ts'
 import { JsonLibrary } from './json-library.ts'
-import { scriptWorkMax, tooMuchWork } from './limits.ts'
+import { compiledScriptsBytesMax, scriptWorkMax, tooMuchWork } from './limits.ts'
 import { type Image, Machine } from './machine.ts'
 import { lineOf } from './messages.ts'
 import { RandomLibrary } from './random.ts'
@@ -33,7 +33,8 @@ const runtimeError = 2
 export class Sandbox {
   readonly machine = new Machine()
   readonly #stack = new Stack(this.machine, this.machine.api.luaL_newstate())
-  readonly #compiled = new ImageCache()
+  /** The compiled scripts by their SHA-1 digest. */
+  readonly #compiled = new LRUCache<string, Image>({ maxSize: compiledScriptsBytesMax })
   readonly #random: RandomLibrary
   readonly #json: JsonLibrary
   readonly #redis: RedisLibrary
@@ -61,7 +62,7 @@ export class Sandbox {
   }
 
   compile(script: Script, work: Work): Image {
-    return this.#compiled.get(script) ?? this.#metered(this.#blank, work, () => this.#compile(script))
+    return this.#compiled.get(script.sha) ?? this.#metered(this.#blank, work, () => this.#compile(script))
   }
 
   run(script: Script, invocation: Invocation): Reply {
@@ -83,8 +84,9 @@ export class Sandbox {
       throw new CommandError(`ERR Error compiling script (new function): ${lineOf(this.#stack.text(-1))}`)
     }
     const image = this.#save()
-    this.machine.spend(image.statics.length + image.heap.length)
-    this.#compiled.add(script, image)
+    const size = image.statics.length + image.heap.length
+    this.machine.spend(size)
+    this.#compiled.set(script.sha, image, { size })
     return image
   }
 
