@@ -26,7 +26,7 @@ x-node: &node
   restart: unless-stopped
   # A graceful shutdown takes up to RINGHOLD_LEAVE_TIMEOUT_MS (10 s) plus 8 s.
   stop_grace_period: 20s
-  # The limit covers RINGHOLD_MEMORY plus Node.js itself, in-flight requests and uncollected garbage.
+  # With RINGHOLD_MEMORY=auto, a node derives its memory for entries from this limit; see docs/configuration.md#memory.
   mem_limit: 512m
   read_only: true
   tmpfs:
@@ -56,7 +56,7 @@ x-command: &command
 x-environment: &environment
   RINGHOLD_FLEET: ringhold
   RINGHOLD_SEEDS: node-1:7101,node-2:7101,node-3:7101,node-4:7101,node-5:7101
-  RINGHOLD_MEMORY: 128MiB
+  RINGHOLD_MEMORY: auto
   RINGHOLD_RESP_PORT: '7201'
   RINGHOLD_SECRET_FILE: /run/ringhold/secret
   RINGHOLD_CONSOLE_URL: http://127.0.0.1:${CONSOLE_PORT:-7070}

@@ -34,7 +34,8 @@ services:
       # A node accepts names with a dot only if they are listed.
       RINGHOLD_ALLOWED_HOSTS: 'tasks.node,tasks.{{.Service.Name}}'
       RINGHOLD_RESP_PORT: '7201'
-      RINGHOLD_MEMORY: 256MiB
+      # The node derives its memory for entries from the limit below; see docs/configuration.md#memory.
+      RINGHOLD_MEMORY: auto
       RINGHOLD_SECRET_FILE: /run/secrets/ringhold
       NODE_OPTIONS: --max-old-space-size=320
     secrets:

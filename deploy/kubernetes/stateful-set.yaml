@@ -39,8 +39,9 @@ spec:
           env:
             - name: RINGHOLD_SEEDS
               value: ringhold-peers:7101
+            # The node derives its memory for entries from the limit below; see docs/configuration.md#memory.
             - name: RINGHOLD_MEMORY
-              value: 128MiB
+              value: auto
             - name: RINGHOLD_SECRET_FILE
               value: /run/secrets/ringhold/secret
             # Spreads copies over zones. The value is empty before Kubernetes 1.35, which adds the zone label to pods.

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, fstatSync, openSync, readFileSync, renameSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { allocatorEnv, booleanOf } from '@ringhold/cache-node/settings'
+import { allocatorEnv, booleanOf, isAuto } from '@ringhold/cache-node/settings'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { home } from '../home.ts'
 import { localHost, type NodePlan, peerUrlOf, type Scheme } from './node-plan.ts'
@@ -136,6 +136,10 @@ export function nodeEntry(): string {
  * inherited.
  */
 export function envOf(plan: NodePlan, seeds: readonly NodePlan[], settings: NodeSettings): NodeJS.ProcessEnv {
+  if (isAuto(settings.memory ?? settings.env.RINGHOLD_MEMORY))
+    throw new RingholdError('RINGHOLD_BAD_CONFIG', {
+      detail: 'RINGHOLD_MEMORY=auto would give each local node all of the memory; use a size, such as 256MiB',
+    })
   const inherited = Object.entries(settings.env).filter(
     ([name]) => !name.startsWith('RINGHOLD_') || sharedVariables.includes(name),
   )

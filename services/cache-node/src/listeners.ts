@@ -10,7 +10,7 @@ import { type Principal, readableBy, unrestricted } from './auth/principal.ts'
 import { limitsOf, valueBytesMaxOf } from './config/caches.ts'
 import type { Certificates } from './config/certificates.ts'
 import type { NodeConfig } from './config/config.ts'
-import { respShortfallBytes } from './config/container.ts'
+import { shortfallBytes } from './config/container.ts'
 import { type ListenAddress, listenFailure } from './config/start-failures.ts'
 import { clientsRoute } from './http/admin/clients-route.ts'
 import { documentRoutes, rootRoute } from './http/admin/document-routes.ts'
@@ -35,6 +35,7 @@ import { UnsentReplies } from './http/keys/unsent-replies.ts'
 import { KeyWrites } from './http/keys/write.ts'
 import type { PeerMessage } from './membership/membership.ts'
 import type { RingOfView } from './membership/ring-of-view.ts'
+import { accountSizesFor } from './memory/sizes.ts'
 import { AcceptBacklog } from './net/accept-backlog.ts'
 import { Admission } from './net/admission.ts'
 import type { BufferPools } from './net/buffer-pools.ts'
@@ -49,7 +50,6 @@ import type { SlowLog } from './observability/slow-log.ts'
 import type { PeerServer } from './peers/peer-server.ts'
 import type { Replicator } from './peers/replicator.ts'
 import type { Executor } from './replication/executor.ts'
-import { turnBytesFor } from './resp/input-budget.ts'
 import { RespListener, type RespListenerOptions } from './resp/listener.ts'
 import { operate } from './resp/operate.ts'
 import type { ScriptHost } from './resp/scripts/script-host.ts'
@@ -316,7 +316,7 @@ export function respListener(
       release ??= statsOf(node).release
       return { ...node.store.stats(now), hits, misses, release, fleet: config.fleet, uptimeMs: now - node.startedAt }
     },
-    turnBytes: turnBytesFor(respShortfallBytes(config)),
+    turnBytes: accountSizesFor(config.memoryBytesMax, shortfallBytes(config.memoryBytesMax)).turnBytes,
     connectionLimit: new ConnectionLimit({ port: 'Redis', openFiles: node.openFiles, logger }),
     ...clientConnectionOptionsOf(node),
     ...overrides,

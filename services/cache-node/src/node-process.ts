@@ -3,9 +3,9 @@ import { parentPort } from 'node:worker_threads'
 import { keepTicksFast } from '@ringhold/sdk/lane'
 import closeWithGrace from 'close-with-grace'
 import { configOf } from './config/config.ts'
-import { refuseSmallContainer, respShortfallBytes, serviceVariables, shortfallWarning } from './config/container.ts'
+import { checkContainer, containerLimit, serviceVariables } from './config/container.ts'
 import { exitCodeOf } from './config/start-failures.ts'
-import { secretWarnings } from './config/values.ts'
+import { isAuto, secretWarnings } from './config/values.ts'
 import { freeEarly } from './runtime/tuning/free.ts'
 import { isTestedNodeVersion, testedNodeVersions } from './runtime/tuning/v8-flags.ts'
 import { endLog, helpText, newLogger, newNode, oneLine } from './start-node.ts'
@@ -32,9 +32,13 @@ export async function runNode(): Promise<void> {
   } else {
     try {
       const config = configOf(process.env)
-      refuseSmallContainer(config.memoryBytesMax, process.constrainedMemory())
-      const shortfallBytes = respShortfallBytes(config)
-      if (shortfallBytes > 0) newLogger(config).warn(shortfallWarning(shortfallBytes))
+      const limitBytes = containerLimit()
+      const tooSmall = checkContainer(config.memoryBytesMax, limitBytes)
+      if (tooSmall !== undefined) newLogger(config).warn(tooSmall)
+      if (limitBytes === undefined && isAuto(process.env.RINGHOLD_MEMORY))
+        newLogger(config).warn(
+          `RINGHOLD_MEMORY=auto found no container memory limit, so the node uses the default of ${config.memoryBytesMax / 2 ** 20}MiB; set a limit or a size`,
+        )
       if (!isTestedNodeVersion)
         newLogger(config).warn(
           `Node.js ${process.version} is untested, so the node leaves V8 untuned and may exceed its memory bound; use one of the versions ${testedNodeVersions.join(', ')}`,

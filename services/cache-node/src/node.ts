@@ -20,7 +20,7 @@ import { sharesOf } from './config/caches.ts'
 import { CachesFile } from './config/caches-file.ts'
 import { Certificates } from './config/certificates.ts'
 import { type NodeConfig, slowMsDefault } from './config/config.ts'
-import { respShortfallBytes } from './config/container.ts'
+import { shortfallBytes } from './config/container.ts'
 import { watchSecretFile } from './config/secret-file.ts'
 import { refuseEqualPorts } from './config/start-failures.ts'
 import type { WatchedFiles } from './config/watched-files.ts'
@@ -169,7 +169,7 @@ export class CacheNode {
     if (config.cachesFile !== undefined)
       this.cachesFile = new CachesFile(config.cachesFile, (caches) => this.store.setShares(sharesOf(caches)))
     this.config = { ...config, caches: this.cachesFile?.caches ?? config.caches }
-    this.sizes = accountSizesFor(config.memoryBytesMax, respShortfallBytes(config))
+    this.sizes = accountSizesFor(config.memoryBytesMax, shortfallBytes(config.memoryBytesMax))
     this.pools = new BufferPools(config.memoryBytesMax)
     this.#maintenance = new Maintenance(this.store, this.#timer, this.clock)
     const fleet = { seed: seedOfFleet(config.fleet), copies: config.copies }

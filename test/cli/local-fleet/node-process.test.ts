@@ -30,3 +30,11 @@ test('every node variable is inherited, unless up sets it or it is specific to o
   const others = [...set, ...ofOne].map((name) => `RINGHOLD_${name}`)
   t.strictSame([...sharedVariables, ...others].sort(), Object.keys(variables.properties).sort())
 })
+
+test('local nodes cannot use RINGHOLD_MEMORY=auto, because they share one limit', async (t) => {
+  const plan = { name: 'node-1', port: 7001, peerPort: 7101 }
+  const env = { RINGHOLD_MEMORY: 'auto' }
+  t.throws(() => envOf(plan, [], { fleet: 'ringhold', env }), /use a size/)
+  t.throws(() => envOf(plan, [], { fleet: 'ringhold', env: {}, memory: 'auto' }), /use a size/)
+  t.equal(envOf(plan, [], { fleet: 'ringhold', env, memory: '64mb' }).RINGHOLD_MEMORY, '64mb')
+})

@@ -2,8 +2,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'tap'
-import { configOf, configWithin, nameOfHost, variables } from '#node/config/config.js'
-import { overheadBytes, refuseSmallContainer, respShortfallBytes, serviceVariables } from '#node/config/container.js'
+import { configOf, nameOfHost, variables } from '#node/config/config.js'
+import { serviceVariables } from '#node/config/container.js'
 import { helpText } from '#node/start-node.js'
 
 test('the defaults form a valid configuration', async (t) => {
@@ -137,30 +137,6 @@ test('variables injected for Kubernetes Services and Docker links are ignored', 
   for (const typo of ['RINGHOLD_SERVICE', 'RINGHOLD_HOSTS', 'RINGHOLD_PEERS_PORT', 'RINGHOLD_PORT_CLIENT']) {
     t.throws(() => configOf({ [typo]: '7001' }), { code: 'RINGHOLD_BAD_CONFIG' }, typo)
   }
-})
-
-test('a container memory limit that is too low is rejected, with values that would work', async (t) => {
-  const mebibyte = 2 ** 20
-  const machine = 8_192 * mebibyte
-  const needed = 256 * mebibyte + overheadBytes
-  const refuse = (allowed: number) => () => refuseSmallContainer(256 * mebibyte, allowed, machine)
-  for (const enough of [0, needed, machine, 2 ** 63]) t.doesNotThrow(refuse(enough), String(enough))
-  const detail = `raise the limit, or lower RINGHOLD_MEMORY to 255MiB`
-  t.throws(refuse(needed - mebibyte), { code: 'RINGHOLD_BAD_CONFIG', message: new RegExp(detail) })
-  t.throws(refuse(needed - mebibyte), { message: new RegExp(`needs ${needed / mebibyte}MiB`) })
-  t.throws(refuse(64 * mebibyte), { message: /raise the limit\. / }, 'no memory setting would fit')
-})
-
-test('a container that is smaller than the default memory is told a size that fits', async (t) => {
-  t.throws(() => configWithin({}, 224 * 2 ** 20), { message: /exceeds the 224MiB .* such as 64MiB/ })
-  t.doesNotThrow(() => [{}].map(configOf), 'the public function ignores further arguments')
-})
-
-test('only a node with the Redis port in a small container lowers its limits', async (t) => {
-  const memoryBytesMax = 128 * 2 ** 20
-  const lacking = (limit: number) => respShortfallBytes({ memoryBytesMax, respPort: 0 }, limit * 2 ** 20) / 2 ** 20
-  t.strictSame([0, 200, 288, 320, 352, 2 ** 43].map(lacking), [0, 64, 64, 32, 0, 0])
-  t.equal(respShortfallBytes({ memoryBytesMax }, 288 * 2 ** 20), 0)
 })
 
 test('any host name is converted to a valid node name', async (t) => {

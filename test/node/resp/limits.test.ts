@@ -1,6 +1,5 @@
 import { connect } from 'node:net'
 import tap, { test } from 'tap'
-import { respOverheadBytes } from '#node/config/container.js'
 import type { Unreadiness } from '#node/http/admin/health-routes.js'
 import { BufferPools } from '#node/net/buffer-pools.js'
 import { ConnectionLimit } from '#node/net/connection-limit.js'
@@ -315,7 +314,7 @@ test('only one batch at a time grows beyond the size of a turn, and the others f
 })
 
 test('in the smallest container, transactions and pipelines that are sent before reading follow each other', async (t) => {
-  const turnBytes = turnBytesFor(respOverheadBytes)
+  const turnBytes = turnBytesFor(64 * 2 ** 20)
   const budget = new InputBudget(0, new FairShare(), turnBytes)
   const [a, b] = [{ onBudget: () => {} }, { onBudget: () => {} }]
   const grow = (bytes: number) => [budget.acquire(a, bytes, 'batch'), budget.acquire(b, bytes, 'read-ahead')]

@@ -27,7 +27,7 @@ export function settings(live: Live): Component<FleetSnapshot> {
   const resizing = live.isLocal
     ? ['Run ', el('code', {}, 'ringhold restart --memory 512mb'), ', which restarts the nodes one at a time.']
     : [
-        'Change RINGHOLD_MEMORY, and restart the nodes one at a time. ',
+        'Change RINGHOLD_MEMORY (with auto, the memory limit of the container), and restart the nodes one at a time. ',
         el('code', {}, 'docs/changing-settings.md'),
         ' has the steps for Compose, Kubernetes and systemd.',
       ]

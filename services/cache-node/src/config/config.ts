@@ -12,14 +12,15 @@ import { readSecrets } from '../peers/keyring.ts'
 import { bytesMaxMin } from '../store/byte-store.ts'
 import { type Caches, readCaches } from './caches.ts'
 import type { CertificateFiles } from './certificates.ts'
-import { isServiceVariable, overheadBytes } from './container.ts'
+import { autoMemoryBytes, containerLimit, isServiceVariable } from './container.ts'
 import { readFailure } from './start-failures.ts'
 import { decodeText } from './text-file.ts'
-import { booleanOf, bytesOf, listOf, unquotedEnvironment, withoutCredentials } from './values.ts'
+import { booleanOf, bytesOf, isAuto, listOf, unquotedEnvironment, withoutCredentials } from './values.ts'
 
 /** The default of RINGHOLD_SLOW_MS, which is also that of Redis. */
 export const slowMsDefault = 10
 
+const memoryDefault = '256MiB'
 const port = { minimum: 0, maximum: 65_535 }
 const namePattern = '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$'
 
@@ -75,9 +76,9 @@ export const variables = Type.Object({
       'Replication factor: the number of nodes that store each key, from 1 to 16. Must be the same on all nodes',
   }),
   RINGHOLD_MEMORY: Type.String({
-    default: '256MiB',
+    default: memoryDefault,
     description:
-      'Memory limit for entries and their index, in bytes or with a unit, such as 512mb or 1.5GiB; at least 16MiB',
+      'Memory limit for entries and their index, in bytes or with a unit, such as 512mb or 1.5GiB; at least 16MiB. `auto` derives it from the memory limit of the container',
   }),
   RINGHOLD_CACHES: Type.String({
     default: '',
@@ -272,8 +273,8 @@ export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
   return configWithin(environment)
 }
 
-/** Parses the configuration like `configOf`, and refuses a RINGHOLD_MEMORY above `availableBytes`. */
-export function configWithin(environment: NodeJS.ProcessEnv, availableBytes = machineBytes()): NodeConfig {
+/** Parses the configuration like `configOf`, for a container with this memory limit. */
+export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = containerLimit()): NodeConfig {
   const values = validate(nodeVariables(unquotedEnvironment(environment)))
   const tls = tlsOf(values)
   if (values.RINGHOLD_TOKENS && !values.RINGHOLD_SECRET && !values.RINGHOLD_SECRET_FILE)
@@ -292,7 +293,7 @@ export function configWithin(environment: NodeJS.ProcessEnv, availableBytes = ma
     peerUrl: baseUrl('RINGHOLD_PEER_URL', values.RINGHOLD_PEER_URL),
     seeds: seedsOf(values.RINGHOLD_SEEDS, tls?.isOptional === false ? 'https' : 'http'),
     copies: values.RINGHOLD_COPIES,
-    memoryBytesMax: memoryOf(values.RINGHOLD_MEMORY, availableBytes),
+    memoryBytesMax: memoryOf(values.RINGHOLD_MEMORY, limitBytes),
     ...cachesOf(values.RINGHOLD_CACHES),
     tls,
     secrets: secretsOf(values.RINGHOLD_SECRET, values.RINGHOLD_SECRET_FILE),
@@ -433,16 +434,20 @@ function secretsOf(text: string, file: string | undefined): string[] {
   return text === '' ? [] : readSecrets('RINGHOLD_SECRET', text)
 }
 
-function memoryOf(text: string, availableBytes: number): number {
+function memoryOf(text: string, limitBytes: number | undefined): number {
+  if (isAuto(text)) return limitBytes === undefined ? memoryOf(memoryDefault, undefined) : autoMemoryBytes(limitBytes)
   const bytes = bytesOf(text)
   if (bytes === undefined)
-    throw badConfig(`RINGHOLD_MEMORY=${text} is not a size; use a number and a unit, such as 512mb, 512MiB or 1.5GiB`)
+    throw badConfig(
+      `RINGHOLD_MEMORY=${text} is not a size; use a number and a unit, such as 512mb, 512MiB or 1.5GiB, or auto`,
+    )
   const unitHint = /^\d{2,5}$/.test(text) && bytes >= 16 ? `, so add a unit, as in ${text}mb` : ''
   if (bytes < bytesMaxMin)
     throw badConfig(`RINGHOLD_MEMORY=${text} is too small (${bytes} bytes); the minimum is 16MiB${unitHint}`)
+  const availableBytes = limitBytes ?? totalmem()
   if (bytes <= availableBytes) return bytes
   const mebibytes = Math.floor(availableBytes / 2 ** 20)
-  const example = Math.max(16, Math.min(256, mebibytes - overheadBytes / 2 ** 20))
+  const example = Math.min(256, autoMemoryBytes(availableBytes) / 2 ** 20)
   throw badConfig(
     `RINGHOLD_MEMORY=${text} exceeds the ${mebibytes}MiB of memory available to this process; use a lower value, such as ${example}MiB`,
   )
@@ -474,12 +479,6 @@ function tlsOf(values: Static<typeof variables>): TlsConfig | undefined {
   if (cert !== undefined && key !== undefined) return { cert, key, ca, isMutual, isOptional }
   if (cert === undefined && key === undefined && ca === undefined && !isOptional) return undefined
   throw badConfig('TLS requires both RINGHOLD_TLS_CERT and RINGHOLD_TLS_KEY')
-}
-
-/** Returns the machine's total memory in bytes, or the container's memory limit if that is lower. */
-function machineBytes(): number {
-  const allowed = process.constrainedMemory()
-  return allowed > 0 ? Math.min(totalmem(), allowed) : totalmem()
 }
 
 function badConfig(detail: string): RingholdError {

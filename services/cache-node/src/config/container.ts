@@ -4,50 +4,49 @@
  */
 import { totalmem } from 'node:os'
 import { RingholdError } from '@ringhold/sdk/protocol'
+import { accountSizesFor, containerBytesFor, memoryBytesFor, totalOf } from '../memory/sizes.ts'
 import { bytesMaxMin } from '../store/byte-store.ts'
 
 const mebibyte = 2 ** 20
 
 /**
- * The memory that a node needs in addition to RINGHOLD_MEMORY, for code, buffers and in-flight requests. Measured with
- * `npm run bench:memory`.
+ * The least memory in addition to RINGHOLD_MEMORY with which a node starts. It does not follow the formula, because a
+ * container that started with a released version must still start.
  */
-export const overheadBytes = 160 * mebibyte
+const spareBytesMin = 160 * mebibyte
 
 /**
- * Throws RINGHOLD_BAD_CONFIG if the container's memory limit is too low for the node, because the kernel would later
- * kill the process without warning. `allowedBytes` is the cgroup limit (v1 or v2). Without a limit, it is 0 or exceeds
- * the machine's memory.
+ * Returns the container's memory limit, or undefined if it has none. Node.js reads it from the cgroup (v1 or v2), and
+ * reports a missing limit as 0 or as more than the machine has.
  */
-export function refuseSmallContainer(memoryBytesMax: number, allowedBytes: number, machineBytes = totalmem()): void {
-  const neededBytes = memoryBytesMax + overheadBytes
-  if (allowedBytes <= 0 || allowedBytes >= machineBytes || allowedBytes >= neededBytes) return
-  const fitting = Math.floor((allowedBytes - overheadBytes) / mebibyte)
-  const smaller = fitting * mebibyte < bytesMaxMin ? '' : `, or lower RINGHOLD_MEMORY to ${fitting}MiB`
-  throw new RingholdError('RINGHOLD_BAD_CONFIG', {
-    detail: `the container's memory limit is ${mebibytes(allowedBytes)}, but the node needs ${mebibytes(neededBytes)}: raise the limit${smaller}`,
-  })
+export function containerLimit(reported = process.constrainedMemory(), machineBytes = totalmem()): number | undefined {
+  return reported > 0 && reported < machineBytes ? reported : undefined
 }
 
-/** The further memory that the Redis port needs to use its full limits. */
-export const respOverheadBytes = 64 * mebibyte
+/** Returns the value of RINGHOLD_MEMORY=auto in a container with this limit. */
+export function autoMemoryBytes(limitBytes: number): number {
+  return Math.max(bytesMaxMin, memoryBytesFor(limitBytes))
+}
+
+/** Returns by how much the container is smaller than the formula without connections, or 0. */
+export function shortfallBytes(memoryBytes: number, limitBytes = containerLimit()): number {
+  return limitBytes === undefined ? 0 : Math.max(0, containerBytesFor(memoryBytes) - limitBytes)
+}
 
 /**
- * Returns how much of `respOverheadBytes` the container lacks, or 0 if the Redis port is off. The node lowers two limits
- * to make up for a part of it (memory/sizes.ts).
+ * Checks the container's limit, because the kernel kills a process that exceeds it without warning. Throws
+ * RINGHOLD_BAD_CONFIG if the limit is far too low, and returns a warning if smaller accounts cannot make up for it.
  */
-export function respShortfallBytes(
-  { memoryBytesMax, respPort }: { readonly memoryBytesMax: number; readonly respPort?: number | undefined },
-  allowedBytes = process.constrainedMemory(),
-): number {
-  if (respPort === undefined || !allowedBytes) return 0
-  const spareBytes = Math.max(0, allowedBytes - memoryBytesMax - overheadBytes)
-  return Math.max(0, respOverheadBytes - spareBytes)
-}
-
-/** Returns the warning for a container that lacks memory for the Redis port. */
-export function shortfallWarning(bytes: number): string {
-  return `the container has little spare memory, so large Redis batches wait for each other and can still exhaust it: raise its limit by ${mebibytes(bytes)}`
+export function checkContainer(memoryBytes: number, limitBytes: number | undefined): string | undefined {
+  if (limitBytes === undefined) return undefined
+  const shortfall = shortfallBytes(memoryBytes, limitBytes)
+  const fitting = autoMemoryBytes(limitBytes)
+  const lower =
+    shortfallBytes(fitting, limitBytes) > 0 ? '' : `, or set RINGHOLD_MEMORY to auto or ${mebibytes(fitting)}`
+  const detail = `the container's memory limit is ${mebibytes(limitBytes)}, but the node needs ${mebibytes(containerBytesFor(memoryBytes))}: raise the limit${lower}`
+  if (limitBytes < memoryBytes + spareBytesMin) throw new RingholdError('RINGHOLD_BAD_CONFIG', { detail })
+  const savedBytes = totalOf(accountSizesFor(memoryBytes)) - totalOf(accountSizesFor(memoryBytes, Infinity))
+  return shortfall > savedBytes ? `the kernel may kill this node when it is full, because ${detail}` : undefined
 }
 
 function mebibytes(bytes: number): string {

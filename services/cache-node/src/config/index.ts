@@ -6,6 +6,7 @@ export { appendedLine, decodeText, encodingOf } from './text-file.ts'
 export {
   booleanOf,
   bytesOf,
+  isAuto,
   listOf,
   secretWarnings,
   unquoted,

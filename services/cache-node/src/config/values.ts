@@ -58,6 +58,11 @@ export function booleanOf(text = ''): boolean | undefined {
   return /^(0|false|no|off)$/i.test(text) ? false : undefined
 }
 
+/** Returns whether a value of RINGHOLD_MEMORY asks for the size that fits the container. */
+export function isAuto(text = ''): boolean {
+  return unquoted(text).toLowerCase() === 'auto'
+}
+
 /**
  * Parses a size such as `512mb` or `1.5 GiB` into bytes, in any letter case. Returns undefined for any other text. As in
  * redis.conf, the single letters k, m, g and t are powers of 1,000, and the longer units are powers of 1,024.

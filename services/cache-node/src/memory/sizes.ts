@@ -1,6 +1,7 @@
 /**
  * Derives the sizes of a node's four memory accounts from RINGHOLD_MEMORY. Everything that a node holds for requests,
- * replies and replication counts against one of them, so their sum bounds the process.
+ * replies and replication counts against one of them, so their sum bounds the process. The formula for the size of a
+ * container is here too.
  */
 
 const mebibyte = 2 ** 20
@@ -58,4 +59,28 @@ const smallest: AccountSizes = {
 
 export function totalOf(sizes: AccountSizes): number {
   return sizes.inputBytes + sizes.outputBytes + sizes.replicationBytes + sizes.retainedBytes + sizes.turnBytes
+}
+
+/** The constants of the formula in docs/configuration.md#memory. `npm run bench:memory` checks it against real nodes. */
+export const formula = {
+  /** Covers the entries, and the tables that grow with them. */
+  factor: 1.15,
+  /** Covers Node.js, the heap, the accounts, the Lua runtime and the script cache. */
+  fixedBytes: 160 * mebibyte,
+  connectionBytes: 64 * 1_024,
+  tlsConnectionBytes: 128 * 1_024,
+  /** What RINGHOLD_MEMORY=auto leaves for connections. */
+  autoConnectionsBytes: 32 * mebibyte,
+} as const
+
+/** Returns the memory limit that a node with `memoryBytes` for entries needs while it serves `connections` clients. */
+export function containerBytesFor(memoryBytes: number, connections = 0, hasTls = false): number {
+  const connectionBytes = hasTls ? formula.tlsConnectionBytes : formula.connectionBytes
+  return Math.ceil(memoryBytes * formula.factor) + formula.fixedBytes + connections * connectionBytes
+}
+
+/** Solves the formula for RINGHOLD_MEMORY, in whole MiB. The result is negative for a very small container. */
+export function memoryBytesFor(containerBytes: number): number {
+  const bytes = (containerBytes - formula.fixedBytes - formula.autoConnectionsBytes) / formula.factor
+  return Math.floor(bytes / mebibyte) * mebibyte
 }
