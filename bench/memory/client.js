@@ -1,63 +1,46 @@
-/**
- * The load process of the memory benchmark. Its workers write, read and delete values of all sizes, and verify every
- * read.
- */
+/** A load process for the SDK and HTTP. Its workers write, read and delete values of all sizes, and verify every read. */
 import { randomFillSync } from 'node:crypto'
 import { Ringhold } from '@ringhold/sdk'
+import { runLoad } from './load-process.js'
 import { restCache } from './rest-cache.js'
 
-const valueBytesMax = 1_048_576
-/**
- * Every value is a slice of this random buffer at an offset derived from its key, so reads can be verified without
- * tracking writes.
- */
-const pattern = randomFillSync(Buffer.allocUnsafe(2 * valueBytesMax))
-
-process.on('disconnect', () => process.exit())
-process.once('message', async ({ urls, clients: count, inFlight, transport, seconds, keysMax }) => {
+await runLoad(async ({ name, urls, tls, clients: count, inFlight, transport, cache, memoryMiB }, counts) => {
+  const valueMiB = cache === 'large' ? 8 : 1
+  const valueBytesMax = valueMiB * 2 ** 20
+  // Every value is a slice of this buffer at an offset derived from its key, so reads can be verified without tracking
+  // writes.
+  const pattern = randomFillSync(Buffer.allocUnsafe(2 * valueBytesMax))
+  const options = { nodes: urls, transport, cache, valueBytesMax, tls, timeoutMs: 60_000 }
   const clients = await Promise.all(
-    Array.from({ length: count }, () =>
-      transport === 'rest' ? restCache(urls) : Ringhold.connect({ nodes: urls, transport, timeoutMs: 10_000 }),
-    ),
+    Array.from({ length: count }, () => (transport === 'rest' ? restCache(urls, tls) : Ringhold.connect(options))),
   )
-  const counts = { operations: 0, hits: 0, wrong: 0, failed: 0 }
-  const endMs = performance.now() + seconds * 1_000
-  const workers = clients.flatMap((cache) =>
-    Array.from({ length: inFlight }, () => work(cache, { endMs, counts, keysMax })),
-  )
-  await Promise.all(workers)
-  process.send(counts)
+
+  async function operate(client) {
+    const number = Math.floor((Math.random() * 4 * memoryMiB) / valueMiB)
+    const key = `${name}:${number}`
+    const at = (number * 7_919) % valueBytesMax
+    const draw = Math.random()
+    if (draw < 0.5) {
+      const options = Math.random() < 0.2 ? { ttlMs: 1 + Math.floor(Math.random() * 3_000) } : {}
+      await client.set(key, pattern.subarray(at, at + sizeOf(valueBytesMax)), options)
+    } else if (draw < 0.92) {
+      const value = await client.get(key)
+      if (value === undefined) return
+      counts.hits++
+      if (!pattern.subarray(at, at + value.length).equals(value)) counts.problem('wrong', key)
+    } else await client.delete(key)
+  }
+
+  const work = (client) =>
+    operate(client).then(
+      () => counts.operations++,
+      (error) => counts.problem(['ECONNRESET', 'EPIPE'].includes(error.code) ? 'disconnects' : 'failed', error),
+    )
+  return clients.flatMap((client) => Array.from({ length: inFlight }, () => () => work(client)))
 })
 
-async function work(cache, { endMs, counts, keysMax }) {
-  while (performance.now() < endMs) {
-    const number = Math.floor(Math.random() * keysMax)
-    try {
-      await operate(cache, number, counts)
-      counts.operations++
-    } catch (error) {
-      if (counts.failed++ === 0) console.error(error)
-    }
-  }
-}
-
-async function operate(cache, number, counts) {
-  const key = `key:${number}`
-  const at = (number * 7_919) % valueBytesMax
-  const draw = Math.random()
-  if (draw < 0.5) {
-    const options = Math.random() < 0.2 ? { ttlMs: 1 + Math.floor(Math.random() * 3_000) } : {}
-    await cache.set(key, pattern.subarray(at, at + sizeOf()), options)
-  } else if (draw < 0.92) {
-    const value = await cache.get(key)
-    if (value === undefined) return
-    counts.hits++
-    if (!pattern.subarray(at, at + value.length).equals(value)) counts.wrong++
-  } else await cache.delete(key)
-}
-
 /** Returns a random value size. One in 16 is the maximum. Half of the rest are log-uniform and half are uniform. */
-function sizeOf() {
+function sizeOf(valueBytesMax) {
   if (Math.random() < 1 / 16) return valueBytesMax
   const share = Math.random()
   return Math.random() < 0.5 ? Math.floor(valueBytesMax ** share) : 1 + Math.floor(share * valueBytesMax)

@@ -1,9 +1,11 @@
 /** A minimal cache client that uses plain HTTP requests instead of the SDK. */
-import { Agent, request } from 'node:http'
+import http from 'node:http'
+import https from 'node:https'
 
 /** Creates a client that sends all requests to the first URL. */
-export function restCache([url]) {
-  const agent = new Agent({ keepAlive: true })
+export function restCache([url], tls) {
+  const { Agent, request } = tls === undefined ? http : https
+  const agent = new Agent({ keepAlive: true, ...tls })
   const ask = (method, key, { headers, body } = {}) =>
     new Promise((resolve, reject) => {
       const target = `${url}/v1/caches/default/keys/${encodeURIComponent(key)}`

@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
+import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 
 /** A command's name and arguments. Each character stands for one byte (Latin-1). */
 export type Command = readonly string[]
@@ -46,6 +47,12 @@ export class Connection {
     const socket = connect({ port, host: '127.0.0.1', noDelay: true })
     await once(socket, 'connect')
     return new Connection(socket)
+  }
+
+  static async openTls(port: number, options: ConnectionOptions): Promise<Connection> {
+    const socket = connectTls({ port, host: '127.0.0.1', ...options })
+    await once(socket, 'secureConnect')
+    return new Connection(socket.setNoDelay())
   }
 
   /** Sends one command, and resolves with its reply. */
