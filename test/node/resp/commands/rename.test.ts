@@ -35,6 +35,12 @@ function intercept(t: Test, before: (command: CommandView) => unknown, { executo
   })
 }
 
+/** Calls `before` once for each command of a type. A slow rename resends a command, which is not a new attempt. */
+function interceptAttempts(t: Test, type: CommandView['type'], before: () => unknown): void {
+  const seen = new Set<CommandView>()
+  intercept(t, (command) => command.type === type && !seen.has(command) && seen.add(command) && before())
+}
+
 /** Runs `meanwhile` after the first node's next rename has made its copy, and before it removes the source. */
 function afterCopy(t: Test, meanwhile: () => Promise<unknown>): void {
   let deletes = 0
@@ -44,8 +50,8 @@ function afterCopy(t: Test, meanwhile: () => Promise<unknown>): void {
 /** Changes the source after each copy of the first node's next rename, and runs `last` after its last copy. */
 function keepChanging(t: Test, source: string, last: () => Promise<unknown>): void {
   let deletes = 0
-  intercept(t, ({ type }) => {
-    if (type !== 'delete' || ++deletes > renameAttemptsMax) return undefined
+  interceptAttempts(t, 'delete', () => {
+    if (++deletes > renameAttemptsMax) return undefined
     return deletes === renameAttemptsMax ? last() : other.one(`INCRBY ${source} 0`)
   })
 }
@@ -200,7 +206,7 @@ test('RENAME is completed although its client disconnects after the copy', async
 test('RENAME overwrites a destination that other clients keep changing', async (t) => {
   await other.all('SET from 1', 'SET to 0')
   let writes = 0
-  intercept(t, ({ type }) => type === 'set' && other.one(`SET to changed${++writes}`))
+  interceptAttempts(t, 'set', () => other.one(`SET to changed${++writes}`))
   t.strictSame(await redis.all('RENAME from to', 'MGET from to'), ['+OK', [null, '1']])
   t.equal(writes, renameAttemptsMax)
 })
