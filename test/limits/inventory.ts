@@ -21,7 +21,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/resp/commands/hashes': {
     'the fields of a hash and of a command are limited': ['protocol/limits#hashFieldsMax'],
-    'HSCAN refuses a long or slow pattern, and HMGET a huge reply': ['resp/commands/key-state#operationWorkMax'],
+    'HSCAN refuses a long or slow pattern, and HMGET a huge reply': ['resp/lua/limits#scriptWorkMax'],
   },
   'node/store/deletion-records': {
     'tombstones beyond their budget replace the oldest ones, and neither evict entries nor block writes': [
@@ -71,9 +71,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/commands/exec#orderedCommandsMax',
     ],
     'commands on one key beyond the limits of an operation run in parts, each exactly once': [
-      'resp/execution/operating#operationCommandsMax',
-      'resp/execution/operating#operationBytesMax',
-      'resp/commands/key-state#operationWorkMax',
+      'resp/lua/limits#scriptWorkMax',
       'resp/commands/exec#orderedCommandsMax',
     ],
     'writes with large replies wait for memory before they run, and lose no value': [
@@ -147,10 +145,6 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/input-budget#turnsMax',
       'resp/timeouts#stalledMs',
       'resp/timeouts#requestMs',
-    ],
-    'fleet errors are retried until the deadline, and a write in doubt is never applied twice': [
-      'resp/execution/attempts#retryMsMax',
-      'resp/execution/attempts#resendsMax',
     ],
   },
   'node/resp/commands/commands': {

@@ -100,6 +100,8 @@ export class CommandView {
    * response. The node does not start the command if the connection has been destroyed.
    */
   caller: { readonly destroyed: boolean } | undefined = undefined
+  /** For how many milliseconds the node retries after a retryable error, because the client does not. 0: not at all. */
+  retryMs = 0
   /**
    * Encoded instructions, such as a Redis APPEND, that the coordinator runs atomically on the key's entry instead of
    * this get or set. Only nodes create and send them.
@@ -185,6 +187,7 @@ export class CommandView {
     // A get needs the client id too, because it is ordered after that client's earlier writes.
     kept.client = this.client
     kept.caller = this.caller
+    kept.retryMs = this.retryMs
     kept.operation = this.operation?.slice()
     kept.guard = this.guard
     if (this.type === 'get') {

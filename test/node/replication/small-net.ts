@@ -3,7 +3,7 @@
  * unless the test overrides that. There is no gossip: the test sets each node's membership view.
  */
 import type { Member, Status, View } from '@ringhold/sdk/membership'
-import { type ByteCommand, highestLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, CommandView, highestLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { RingOfView } from '#node/membership/ring-of-view.js'
 import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/command-result.js'
 import { newCounters } from '#node/replication/commands/local-execution.js'
@@ -241,8 +241,9 @@ export class SmallNode {
     }
   }
 
-  #ask({ id, to, envelope, request }: ReplicationEffect & { type: 'request' }): void {
+  #ask({ id, to, envelope, request: given }: ReplicationEffect & { type: 'request' }): void {
     const net = this.#net
+    const request = withoutRetries(given)
     const settle = (outcome: RpcResult & { envelope?: PeerEnvelope }) => {
       if (!this.isDown) this.perform(this.engine.requestCompleted(id, outcome, this.moment))
     }
@@ -282,4 +283,11 @@ export class SmallNode {
     const incarnation = this.#net.nodes.get(name)?.incarnation ?? 1
     return { name, urls, incarnation, status, zone: '', weight: 1, instance: name }
   }
+}
+
+/** Copies a forwarded Redis command as the wire would: its sender changes it for retries, and its receiver never retries. */
+function withoutRetries(request: PeerRequest): PeerRequest {
+  if (request.type !== 'command' || !(request.command instanceof CommandView) || request.command.retryMs === 0)
+    return request
+  return { ...request, command: Object.assign(new CommandView(), request.command, { retryMs: 0, caller: undefined }) }
 }

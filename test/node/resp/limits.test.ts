@@ -7,7 +7,7 @@ import { sliceMs } from '#node/net/time-slice.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { readAheadBytesMax } from '#node/resp/connection.js'
-import { resendsMax, retryMsMax } from '#node/resp/execution/attempts.js'
+import { retryWindowMs } from '#node/resp/execution/attempts.js'
 import type { Backend } from '#node/resp/execution/backend.js'
 import { FairShare } from '#node/resp/fair-share.js'
 import { InputBudget, turnBytesFor, turnBytesMax, turnsMax } from '#node/resp/input-budget.js'
@@ -365,44 +365,25 @@ test('a reply is sent although a later command of its batch is still in flight',
   t.strictSame(await new RedisClient(t, port).raw('PING\r\nGET unanswered\r\n'), ['+PONG'])
 })
 
-test('fleet errors are retried until the deadline, and a write in doubt is never applied twice', async (t) => {
+test('a command is retried until its deadline, and its error says whether it may have taken effect', async (t) => {
+  const retryMs: number[] = []
+  let fault = new RingholdError('RINGHOLD_NOT_READY')
   let skippedMs = 0
-  let writes: CommandView[] = []
-  let fault: (command: CommandView) => RingholdError | undefined = () => undefined
-  const begin: Backend['begin'] = (command, sink) => {
-    const error = command.isWrite && writes.push(command) ? fault(command) : undefined
-    if (error === undefined) return backend.begin(command, sink)
+  const begin: Backend['begin'] = (command) => {
+    retryMs.push(command.retryMs)
     const deferred = new DeferredResult()
-    setImmediate(() => deferred.fail(error))
+    setImmediate(() => {
+      skippedMs += retryWindowMs
+      deferred.fail(fault)
+    })
     return deferred
   }
   const { port } = await listenerOn(t, node, { backend: { ...backend, begin, now: () => backend.now() + skippedMs } })
   const client = new RedisClient(t, port)
-  const replyWith = (command: string, given: typeof fault) => {
-    writes = []
-    fault = given
-    return client.one(command)
-  }
-  const [notReady, lost] = [new RingholdError('RINGHOLD_NOT_READY'), new RingholdError('RINGHOLD_OWNER_TIMEOUT')]
-  t.equal(await replyWith('APPEND r a', () => (writes.length < 3 ? notReady : undefined)), 1)
-  const late = (): RingholdError => {
-    skippedMs += retryMsMax
-    return notReady
-  }
-  t.match(await replyWith('SET r b', late), /^-ERR RINGHOLD_NOT_READY/)
-  t.match(await replyWith('INCR i', () => lost), /may have taken effect/)
-  t.equal(writes.length, 1, 'a write without an idempotency key is not repeated')
-  const forwarded = (command: CommandView): RingholdError => {
-    command.reserved = 1
-    return lost
-  }
-  t.match(await replyWith('INCR i', forwarded), /may have taken effect/)
-  t.strictSame([writes.length, new Set(writes).size], [1 + resendsMax, 1])
-  const appliedThenLost = (command: CommandView): RingholdError | undefined => {
-    if (writes.length > 1) return undefined
-    backend.begin(command)
-    return forwarded(command)
-  }
-  t.match(await replyWith('APPEND r b', appliedThenLost), /may have taken effect/)
-  t.equal(await redis.one('GET r'), 'ab')
+  const notReady = /^-ERR RINGHOLD_NOT_READY.* Try again later/
+  t.match(await client.all('SET r a', 'SET r b'), [notReady, notReady])
+  t.ok((retryMs[0] as number) > retryWindowMs / 2)
+  t.strictSame(retryMs.slice(1), [1], 'the time behind an earlier command counts')
+  fault = new RingholdError('RINGHOLD_OWNER_TIMEOUT')
+  t.match(await client.all('INCR i', 'GET i'), [/may have taken effect/, /Try again later/])
 })

@@ -20,7 +20,6 @@
 import { ackOf, type ByteCommand, conditionOf, type Outcome } from '@ringhold/sdk/protocol'
 import { operationOf } from '#node/replication/wire/forwarded.js'
 import { decodeResult, Program } from '#node/resp/wire/program.js'
-import type { Reply } from '#node/resp/wire/reply.js'
 import type { Change } from '#node/store/store.js'
 import { History, type IssuedVersion } from './history.ts'
 import { readValue, type SimKey } from './keys.ts'
@@ -449,7 +448,7 @@ export class Oracle {
 
   /** Checks that the result of an operation that has written nothing does not show a value that is only in flight. */
   #checkIsStored(node: SimNode, { key }: History, result: Uint8Array): void {
-    const [value] = decodeResult(result) as Reply[]
+    const [value] = decodeResult(result)
     if (value instanceof Uint8Array && this.versionOf(key.bytes, value) === 0)
       this.breach(`${node.name} answered an operation with a value of ${key.name} that no node has stored`)
   }

@@ -332,8 +332,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a write of a batch loses its idempotency key and its reserved version when it is retried',
     seed: lostReplies,
     file: '/replication/commands/forward-batches.js',
-    find: 'if (batch.isWrite) {',
-    replace: 'if (false) {',
+    find: 'routing.sentInBatch(pending, batch.sequences[id], batch.reserved[id]);',
+    replace: ';',
   },
   {
     name: 'an operation that writes nothing answers from a value that is still in flight',

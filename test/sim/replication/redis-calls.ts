@@ -1,6 +1,6 @@
 /**
  * Lets a simulated client act as a Redis client. Its commands become operations, which the real `operate` runs, and
- * their replies become the outcomes that the workloads check. The node retries as in resp/execution/attempts.ts.
+ * their replies become the outcomes that the workloads check. The node's own routing retries them.
  *
  *      increment by n    n times INCR            get       GET and PTTL
  *      set               SET [NX | XX] GET       delete    GET and DEL
@@ -8,14 +8,13 @@
  */
 import { type ByteCommand, CommandView, type Hit, type Outcome, type RingholdError } from '@ringhold/sdk/protocol'
 import { lateAfterMs } from '#node/replication/commands/late-writes.js'
-import { isConflict, resendsMax } from '#node/resp/execution/attempts.js'
-import { decodeResult } from '#node/resp/wire/program.js'
+import { retryWindowMs } from '#node/resp/execution/attempts.js'
+import { unexecutedOf } from '#node/resp/execution/unexecuted.js'
+import { decodeResult, unexecutedIn } from '#node/resp/wire/program.js'
 import { operationOf, type RedisCommand } from '../../node/replication/operations.ts'
 import { contentType } from './keys.ts'
 import type { Answer, SimNode } from './sim-node.ts'
 import type { World } from './world.ts'
-
-const backoffMs = 40
 
 export interface RedisCallOptions {
   readonly world: World
@@ -27,18 +26,17 @@ export interface RedisCallOptions {
   readonly reply: (answer: Answer) => void
 }
 
-/** The attempts of one command, on the node that has the client's connection. */
+/** One command, on the node that has the client's connection. */
 export class RedisCall {
   readonly #options: RedisCallOptions
   readonly #view: CommandView
-  /** The number of attempts that may have taken effect. */
-  #uncertainAttempts = 0
 
   constructor(options: RedisCallOptions) {
     const { command, node, isMulti, caller } = options
     const program = programOf(command, isMulti)
     const view = program ? operationOf(command, program, command.type !== 'get') : CommandView.of(command)
     view.caller = caller
+    view.retryMs = retryWindowMs
     if ((command.type === 'set' || command.type === 'delete') && view.condition === undefined)
       view.guard = { version: node.engine.versionAt(node.wallMs), lateAt: node.localNow + lateAfterMs }
     this.#options = options
@@ -46,18 +44,16 @@ export class RedisCall {
   }
 
   start(): void {
-    const view = this.#view
-    if (this.#uncertainAttempts === 0 && view.reserved === 0) view.client = view.sequence = 0
-    this.#options.node.pipelined(view, (answer) =>
+    this.#options.node.pipelined(this.#view, (answer) =>
       answer.type === 'outcome' ? this.#succeeded(answer) : this.#failed(answer.error, answer),
     )
   }
 
   #succeeded(answer: Answer & { type: 'outcome' }): void {
-    const { world, command, reply } = this.#options
+    const { world, node, command, reply } = this.#options
     const view = this.#view
     const { outcome } = answer
-    if (view.guard !== undefined && outcome.type === 'condition-failed') {
+    if (unexecutedOf(view, outcome, { now: () => node.localNow })?.type === 'late') {
       // The write is late, and runs without its guard unless the client has gone.
       world.count('late write')
       view.guard = undefined
@@ -65,18 +61,14 @@ export class RedisCall {
     } else if (view.operation !== undefined) {
       world.count('operation')
       reply({ ...answer, outcome: outcomeOf(world, command, outcome as Hit) })
-    } else if (this.#uncertainAttempts === 0 || view.condition === undefined || !isConflict(outcome)) reply(answer)
+    } else reply(answer)
   }
 
   #failed(error: RingholdError, answer: Answer): void {
-    const { world, command, caller, reply } = this.#options
-    const view = this.#view
-    if (view.isWrite && error.executed === 'unknown') this.#uncertainAttempts++
+    const { world, command, reply } = this.#options
     if (command.type === 'increment' && world.plan.limits === undefined && /no longer available/.test(error.message))
       world.oracle.breach(`the retry of an INCR was recognized, but its reply was not saved`)
-    const isSafe = this.#uncertainAttempts === 0 || (view.reserved !== 0 && this.#uncertainAttempts <= resendsMax)
-    if (isSafe && error.retryable && !caller.destroyed) world.schedule.after(backoffMs, () => this.start())
-    else reply(answer)
+    reply(answer)
   }
 }
 
@@ -98,7 +90,7 @@ function programOf(command: ByteCommand, isMulti: boolean): RedisCommand[] | und
 /** Translates an operation's reply, whose version is 0 if a write has written nothing. */
 function outcomeOf({ oracle }: World, { type, key }: ByteCommand, { value: result, version }: Hit): Outcome {
   const replies = decodeResult(result)
-  if (typeof replies === 'number' || replies.some((reply) => reply instanceof Error))
+  if (unexecutedIn(result) !== undefined || replies.some((reply) => reply instanceof Error))
     throw new Error(`an operation has failed: ${replies}`)
   const [first] = replies
   if (type === 'increment')

@@ -274,9 +274,16 @@ export class ReplicationEngine {
     this.#prepare(command)
     const { token } = command
     const isNext = this.#waiting.order.blockingQueue(command, origin) === undefined
-    if (isNext && this.#isReady(token)) {
-      const executed = this.#execution.tryExecute(command, done, sink)
-      if (executed !== 'must-wait') return executed
+    let refusal: unknown
+    // A write in doubt always goes through routing, which may have to retry it again.
+    if (isNext && command.reserved === 0 && this.#isReady(token)) {
+      try {
+        const executed = this.#execution.tryExecute(command, done, sink)
+        if (executed !== 'must-wait') return executed
+      } catch (error) {
+        if (command.retryMs === 0) throw error
+        refusal = error
+      }
     }
     if (origin === 'hedge' && !this.#ownership.holds(token)) return this.#readAsReplica(command, done)
     if (origin === 'plain' && this.#batches.add(command, done)) return undefined
@@ -286,6 +293,7 @@ export class ReplicationEngine {
     const { dueAt } = command
     return this.#routing.start(
       newPendingCommand({ command: kept, token, origin, done, dueAt }, this.#context, this.#rpc.roundTrips),
+      refusal,
     )
   }
 
@@ -398,7 +406,7 @@ export class ReplicationEngine {
   get isIdle(): boolean {
     const { evictions, fill } = this.#data
     if (fill.isRunning || !this.#background.isQuiet) return false
-    const hasNoRequests = this.#rpc.size === 0 && this.#waiting.size === 0 && this.#hints.size === 0
+    const hasNoRequests = this.#rpc.size === 0 && this.#waiting.isEmpty && this.#hints.size === 0
     const hasNoLeases = this.#leases.size === 0
     const isStable = !this.#areRolesStale && !this.#ownership.isClaiming && this.#completeness.syncingTokens === 0
     return hasNoRequests && hasNoLeases && isStable && evictions.isQuiet && this.#invalidator.isQuiet

@@ -4,22 +4,23 @@
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { OperationEntry, OperationResult, OperationTime } from '../replication/commands/operation.ts'
-import { KeyState, operationWorkMax } from './commands/key-state.ts'
+import { KeyState } from './commands/key-state.ts'
 import { usageOperation } from './commands/memory.ts'
 import { takeOperation } from './commands/rename.ts'
 import { checkArity, commandOf } from './commands/table.ts'
-import { operationBytesMax } from './execution/operating.ts'
+import { operationBytes } from './execution/operating.ts'
+import { scriptWorkMax } from './lua/limits.ts'
 import type { ScriptHost } from './scripts/script-host.ts'
 import { CommandError, commandErrorOf } from './wire/errors.ts'
 import { type FlatReply, flatten } from './wire/flat-reply.ts'
-import { encodeResult, encodeTooLarge, Program, resultBytes, Unexecuted } from './wire/program.ts'
+import { encodeResult, Program, resultBytes, Unexecuted } from './wire/program.ts'
 
 /** The commands that run at the coordinator in another form than the one that clients send. */
 const internalOperations = [usageOperation, takeOperation]
 
 /**
  * Runs an encoded batch of commands on a key's entry, and returns the new entry and the replies. It stops early when
- * the replies exceed `operationBytesMax` or the CPU cost reaches `operationWorkMax`, but always runs at least one
+ * the replies exceed `operationBytes` or the CPU cost reaches `scriptWorkMax`, but always runs at least one
  * command. Without `scripts`, the commands cannot call scripts.
  */
 export function operate(
@@ -34,17 +35,17 @@ export function operate(
   let { entry, isWritten, hits, misses } = state
   let replyBytes = 0
   const admitsSlow = scripts?.admitsSlow(program) === true
-  while (state.work < operationWorkMax) {
+  while (state.work < scriptWorkMax) {
     const reply = applyNext(program, state, scripts, admitsSlow)
     if (reply === undefined) break
-    if (reply instanceof Unexecuted) return unchanged(stored, reply.result)
+    if (reply instanceof Unexecuted) return unchanged(stored, reply)
     const total = replyBytes + resultBytes(reply)
-    if (total > operationBytesMax && replies.length > 0) break
+    if (total > operationBytes && replies.length > 0) break
     replies.push(reply)
     replyBytes = total
     ;({ entry, isWritten, hits, misses } = state)
   }
-  if (replyBytes > program.replyBytesMax) return unchanged(stored, encodeTooLarge(replyBytes))
+  if (replyBytes > program.replyBytesMax) return unchanged(stored, new Unexecuted('tooLarge', replyBytes))
   return {
     isWritten,
     entry,
@@ -56,8 +57,8 @@ export function operate(
   }
 }
 
-function unchanged(entry: OperationEntry | undefined, reply: Uint8Array): OperationResult {
-  return { isWritten: false, entry, reply, hits: 0, misses: 0 }
+function unchanged(entry: OperationEntry | undefined, reason: Unexecuted): OperationResult {
+  return { isWritten: false, entry, reply: reason.encode(), hits: 0, misses: 0 }
 }
 
 /**

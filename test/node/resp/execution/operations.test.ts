@@ -2,7 +2,7 @@
 import tap, { test } from 'tap'
 import { orderedCommandsMax } from '#node/resp/commands/exec.js'
 import { largeReplyBytesMax } from '#node/resp/execution/large-replies.js'
-import { operationBytesMax, operationCommandsMax } from '#node/resp/execution/operating.js'
+import { leastCommandBytes, operationBytes } from '#node/resp/execution/operating.js'
 import { stepsMax } from '#node/resp/fair-share.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
@@ -53,10 +53,12 @@ test('commands on one key beyond the limits of an operation run in parts, each e
     const writes = results.filter(({ outcome }, at) => isWrite[at] && outcome.type === 'hit' && outcome.version)
     return [writes.length, replies.at(-1)]
   }
-  const increments = times(operationCommandsMax, () => 'INCR many')
-  t.strictSame(await run(...increments), [1, operationCommandsMax])
-  t.strictSame(await run(...increments, 'INCR many'), [2, 2 * operationCommandsMax + 1])
-  const count = operationBytesMax / megabyte.length
+  const commands = operationBytes / leastCommandBytes
+  t.equal(commands, 16_384)
+  const increments = times(commands, () => 'INCR many')
+  t.strictSame(await run(...increments), [1, commands])
+  t.strictSame(await run(...increments, 'INCR many'), [2, 2 * commands + 1])
+  const count = operationBytes / megabyte.length
   t.strictSame(await run(...times(count, () => ['SET', 'large', megabyte])), [2, '+OK'], 'arguments')
   t.strictSame(await run('EXPIRE large 99', ...times(count, () => 'GET large'), 'DEL large'), [2, 1], 'replies')
   t.strictSame(await run(...times(4_000, () => 'INCRBYFLOAT sum 1')), [2, '4000'], 'work')

@@ -140,8 +140,8 @@ test('invalid and oversized calls are refused', async (t) => {
   )
   const replies = await redis.all(
     withArguments(30_000),
-    withArguments(50_000),
-    withArguments(50_001),
+    withArguments(55_924),
+    withArguments(55_925),
     [...evalOf('return'), 'x'.repeat(2 ** 22), 'x'.repeat(2 ** 22)],
     `SCRIPT EXISTS${' a'.repeat(scriptsPerShare + 1)}`,
   )

@@ -227,11 +227,7 @@ export class ForwardBatches {
       routing.resume(pending)
       return
     }
-    if (batch.isWrite) {
-      pending.command.client = this.#context.forwardingClient
-      pending.command.sequence = batch.sequences[id] as number
-      pending.reserved = batch.reserved[id] as Version
-    }
+    if (batch.isWrite) routing.sentInBatch(pending, batch.sequences[id] as number, batch.reserved[id] as Version)
     routing.forwardCompleted(pending, batch, result)
   }
 

@@ -2,7 +2,7 @@
  * The coordinator's half of the rule for late writes (see resp/execution/presence.ts). It tells whether a write is late,
  * and whether the value of its key has changed since the write's client was last seen connected.
  */
-import type { CommandView, Version } from '@ringhold/sdk/protocol'
+import type { CommandView, Outcome, Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 
 export type Guard = NonNullable<CommandView['guard']>
@@ -15,6 +15,14 @@ export const lateAfterMs = 50
 
 /** The guard of a late write whose key is known to have changed. It fails only if the write would overwrite the key. */
 export const unlessOverwriting: Guard = { version: 0, lateAt: Number.NEGATIVE_INFINITY }
+
+/**
+ * Returns the outcome of a late write whose key has changed to `version`. It shares its frame with a failed condition,
+ * and resp/execution/unexecuted.ts tells the two apart.
+ */
+export function late(version: Version): Outcome {
+  return { type: 'condition-failed', version }
+}
 
 export class LateWrites {
   readonly #context: ReplicationContext

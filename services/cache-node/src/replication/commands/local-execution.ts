@@ -111,11 +111,11 @@ export class LocalExecution {
   }
 
   /**
-   * Executes a pending command, or queues it behind in-flight writes to its key. Returns undefined if the command's
-   * callback will receive the result later.
+   * Executes a pending command, or queues it behind in-flight writes to its key. Returns undefined if the result
+   * comes later: to `done` if the command has started, and otherwise when it is resumed.
    */
-  run(pending: PendingCommand): CommandResult | undefined {
-    const result = this.tryExecute(pending.command, pending.done)
+  run(pending: PendingCommand, done: CommandCallback): CommandResult | undefined {
+    const result = this.tryExecute(pending.command, done)
     if (result === 'must-wait') {
       this.#waiting.admit(pending)
       this.#writes.queue(pending)

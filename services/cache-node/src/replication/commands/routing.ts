@@ -10,8 +10,20 @@
  * A node fails over only if it cannot reach any earlier owner and was a replica when the coordinator disappeared (see
  * `Failover`). A token can therefore have two coordinators only if a link is broken, or so slow that a node
  * replies to no probe.
+ *
+ * This is the only loop that retries a command, and the only code that changes a write's idempotency key. It retries
+ * every command while its token changes owners. A command with `retryMs`, whose Redis client does not retry, is also
+ * retried after any other retryable error. A write that may have been executed (is in doubt) keeps the key and the
+ * reserved version of that attempt, so it takes effect at most once.
  */
-import { type CommandView, type ErrorCode, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
+import {
+  type CommandView,
+  type ErrorCode,
+  type Outcome,
+  RingholdError,
+  type Version,
+  withUnknownOutcome,
+} from '@ringhold/sdk/protocol'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
@@ -25,7 +37,7 @@ import type { PeerStates } from '../peer-states.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
 import type { PeerRpc, RoundTrips } from '../rpc.ts'
 import type { RpcResult } from '../wire/messages.ts'
-import type { CommandResult } from './command-result.ts'
+import type { CommandCallback, CommandResult } from './command-result.ts'
 import { isDerived } from './derive.ts'
 import type { Counters, LocalExecution } from './local-execution.ts'
 import { attemptTimeoutMs, type PendingCommand, type WaitingCommands } from './waiting.ts'
@@ -76,9 +88,9 @@ export class Routing {
 
   /**
    * Starts routing a command. Returns its result if that is known immediately, or undefined if its callback will
-   * receive it later. Throws if the command is refused.
+   * receive it later. Throws if the command is refused. `refusal` is the error of an attempt that has just failed here.
    */
-  start(pending: PendingCommand): CommandResult | undefined {
+  start(pending: PendingCommand, refusal?: unknown): CommandResult | undefined {
     const { waiting } = this.#options
     if (waiting.order.blockingQueue(pending.command, pending.origin) !== undefined) {
       pending.done.waitsFor?.('earlier-command', pending.command)
@@ -87,12 +99,14 @@ export class Routing {
       return undefined
     }
     try {
+      if (refusal !== undefined) throw refusal
       const result = this.#route(pending)
       if (result !== undefined) waiting.dismiss(pending)
       return result
     } catch (error) {
+      if (error instanceof RingholdError && this.#retryAfter(pending, error)) return undefined
       waiting.dismiss(pending)
-      throw error
+      throw error instanceof RingholdError ? reportedError(pending, error) : error
     }
   }
 
@@ -111,7 +125,8 @@ export class Routing {
       this.#options.waiting.park(pending)
       return undefined
     }
-    if (decision.type === 'execute') return this.#fetch(pending) ? execution.run(pending) : undefined
+    if (decision.type === 'execute')
+      return this.#fetch(pending) ? execution.run(pending, this.#callbackOf(pending)) : undefined
     pending.isFetched = false
     if (decision.type === 'forward') return this.#forward(pending, owners)
     this.#awaitClaim(pending)
@@ -145,20 +160,58 @@ export class Routing {
     if (isAnsweredByHedge(pending)) return
     try {
       if (pending.dueAt <= this.#context.now || pending.command.caller?.destroyed) throw waiting.timeoutError(pending)
+      releaseKey(pending)
       const result = this.#route(pending)
-      if (result === undefined) return
-      waiting.dismiss(pending)
-      pending.done.succeed(result)
+      if (result !== undefined) this.#succeed(pending, result)
     } catch (error) {
       if (!(error instanceof RingholdError)) throw error
       this.#fail(pending, error)
     }
   }
 
-  #fail(pending: PendingCommand, error: RingholdError): void {
+  /** Returns the callback for a local execution. A write in doubt can be retried even if it fails after replication. */
+  #callbackOf(pending: PendingCommand): CommandCallback {
+    if (pending.command.retryMs === 0 || pending.command.reserved === 0) return pending.done
+    return { succeed: (result) => this.#succeed(pending, result), fail: (error) => this.#fail(pending, error) }
+  }
+
+  #succeed(pending: PendingCommand, result: CommandResult): void {
+    const { command, done } = pending
+    this.#options.waiting.dismiss(pending)
+    // The Redis port submits the same command again if it was late.
+    releaseKey(pending)
+    if (pending.mayBeExecuted && command.condition !== undefined && isConflict(result.outcome)) {
+      // The conflict may have been caused by this command's own earlier attempt, so its outcome is unknown.
+      const detail = 'the reply to a conditional write was lost, and the key has changed since'
+      done.fail(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail }))
+    } else done.succeed(result)
+  }
+
+  /** Handles the error of an attempt, which the node `by` has reported. */
+  #fail(pending: PendingCommand, error: RingholdError, by?: string): void {
+    if (this.#retryAfter(pending, error, by)) return
     if (error.retryable) this.#options.waiting.failQueuedBehind(pending)
     this.#options.waiting.dismiss(pending)
-    pending.done.fail(pending.mayBeExecuted && pending.command.isWrite ? withUnknownOutcome(error) : error)
+    pending.done.fail(reportedError(pending, error))
+  }
+
+  /** Schedules another attempt after an error, if that is safe and `retryMs` has not passed. Returns whether it did. */
+  #retryAfter(pending: PendingCommand, error: RingholdError, by = this.#context.self): boolean {
+    const { command } = pending
+    if (!error.retryable || pending.retryUntil <= this.#context.now || command.caller?.destroyed) return false
+    if (command.isWrite && error.executed === 'unknown' && command.reserved === 0) return false
+    // A coordinator that cannot tell the outcome gets one more attempt, because it may only have been paused.
+    if (error.code === 'RINGHOLD_OWNER_TIMEOUT' && error.facts.node === by) {
+      if (pending.wasOutcomeUnknown) return false
+      pending.wasOutcomeUnknown = true
+    }
+    if (transientCodes.has(error.code)) pending.done.waitsFor?.('ring-change', command)
+    pending.timeoutCode = error.code
+    pending.waitReason = error.facts.detail ?? `${by} replied with ${error.code}`
+    pending.isFetched = false
+    pending.rank = 0
+    this.#options.waiting.delay(pending)
+    return true
   }
 
   /**
@@ -289,6 +342,13 @@ export class Routing {
     command.sequence = this.#context.nextForwardedSequence()
   }
 
+  /** Records the sequence number and the reserved version with which a write was forwarded in a batch. */
+  sentInBatch(pending: PendingCommand, sequence: number, reserved: Version): void {
+    pending.command.client = this.#context.forwardingClient
+    pending.command.sequence = sequence
+    pending.reserved = reserved
+  }
+
   /** Handles the reply to a command that was forwarded to `owner` at the time `sentAt`, or the failure of the request. */
   forwardCompleted(
     pending: PendingCommand,
@@ -297,10 +357,8 @@ export class Routing {
   ): void {
     if (isAnsweredByHedge(pending)) return
     if (outcome.type !== 'reply') this.#unanswered(pending, { owner, sentAt }, outcome.type)
-    else if (outcome.reply.type === 'outcome') {
-      this.#options.waiting.dismiss(pending)
-      pending.done.succeed({ outcome: outcome.reply.outcome, by: owner })
-    } else {
+    else if (outcome.reply.type === 'outcome') this.#succeed(pending, { outcome: outcome.reply.outcome, by: owner })
+    else {
       const { reply } = outcome
       const error = reply.type === 'refused' ? reply.error : new RingholdError('RINGHOLD_INTERNAL', { node: owner })
       this.#refused(pending, owner, error)
@@ -314,7 +372,7 @@ export class Routing {
     // The next attempt gets a new one.
     const wasTooLate = error.code === 'RINGHOLD_TIMEOUT' && pending.origin === 'plain' && !mayBeExecuted
     if (!(wasTooLate || transientCodes.has(error.code)) || (mayBeExecuted && isUnsafeToRepeat(pending)))
-      this.#fail(pending, error)
+      this.#fail(pending, error, owner)
     else {
       if (mayBeExecuted) markInDoubt(pending)
       if (!wasTooLate) pending.done.waitsFor?.('ring-change', pending.command)
@@ -384,11 +442,29 @@ function markInDoubt(pending: PendingCommand): void {
 }
 
 /**
- * Returns whether executing a command twice could give a different result. A conditional write could, if the node that
- * receives the retry has no record of the first attempt.
+ * Removes the idempotency key of a Redis client's write that no attempt has executed. The next attempt gets a new one,
+ * because nodes might refuse the old one as too old.
+ */
+function releaseKey({ command, mayBeExecuted }: PendingCommand): void {
+  if (command.retryMs > 0 && !mayBeExecuted) command.client = command.sequence = 0
+}
+
+/** Returns the error for the client, which must learn if any attempt of its write may have been executed. */
+function reportedError({ command, mayBeExecuted }: PendingCommand, error: RingholdError): RingholdError {
+  return mayBeExecuted && command.isWrite ? withUnknownOutcome(error) : error
+}
+
+/**
+ * Returns whether a write in doubt is left to its client to retry. A conditional write is, if the client can retry: a
+ * node that has no record of the first attempt could report a conflict with that attempt.
  */
 function isUnsafeToRepeat({ command }: PendingCommand): boolean {
-  return command.condition !== undefined
+  return command.condition !== undefined && command.retryMs === 0
+}
+
+/** Returns whether a conditional write found the key in another state than it expected, and changed nothing. */
+export function isConflict({ type }: Outcome): boolean {
+  return type === 'condition-failed' || type === 'miss' || type === 'absent'
 }
 
 /** Returns whether a command is a write that does not depend on the key's current entry. */

@@ -52,6 +52,10 @@ export class WaitingCommands {
     return this.#admitted
   }
 
+  get isEmpty(): boolean {
+    return this.#admitted === 0 && this.#parked.length === 0
+  }
+
   /** Counts a command against the limit on waiting commands. Throws RINGHOLD_OVERLOADED if the limit is reached. */
   admit(pending: PendingCommand): void {
     if (pending.isAdmitted) return
@@ -140,6 +144,11 @@ export class WaitingCommands {
   /** Holds a command for an exponentially growing backoff. */
   backOff(pending: PendingCommand): void {
     this.admit(pending)
+    this.delay(pending)
+  }
+
+  /** Backs off without admitting the command. It is for Redis commands, whose number the Redis port bounds itself. */
+  delay(pending: PendingCommand): void {
     const { now } = this.#context
     this.#parked.push({ pending, until: Math.min(now + pending.backoffMs, pending.dueAt) })
     pending.backoffMs = Math.min(pending.backoffMs * 2, backoffMsMax)
@@ -216,15 +225,15 @@ export function newPendingCommand(
   roundTrips: RoundTrips,
 ): PendingCommand {
   const { now, settings } = context
+  const timeoutMs =
+    origin === 'plain' ? plainTimeoutMs(context, roundTrips) : attemptTimeoutMs(command, context, roundTrips)
   return {
     command,
     token,
     origin,
     done,
-    dueAt: Math.min(
-      dueAt,
-      now + (origin === 'plain' ? plainTimeoutMs(context, roundTrips) : attemptTimeoutMs(command, context, roundTrips)),
-    ),
+    dueAt: Math.min(dueAt, now + Math.max(timeoutMs, command.retryMs)),
+    retryUntil: Math.min(dueAt, now + command.retryMs),
     isAdmitted: false,
     queue: undefined,
     rank: 0,
@@ -234,7 +243,8 @@ export function newPendingCommand(
     backoffMs: settings.claimRetryMs,
     isFetched: false,
     isHedged: false,
-    mayBeExecuted: false,
+    mayBeExecuted: origin === 'plain' && command.reserved !== 0,
+    wasOutcomeUnknown: false,
     reserved: 0,
     timeoutCode: 'RINGHOLD_RING_UNSETTLED',
     waitReason: 'an earlier write of this key is still being replicated',
@@ -271,6 +281,8 @@ export interface PendingCommand {
   readonly done: CommandCallback
   /** The monotonic time at which the command times out. */
   dueAt: number
+  /** The monotonic time until which the command is retried after any retryable error. It never exceeds `dueAt`. */
+  readonly retryUntil: number
   /** The queue that orders this command among its client's other commands on the same key. */
   queue: ClientQueue | undefined
   /** Whether the command counts against the limit on waiting commands. */
@@ -296,6 +308,8 @@ export interface PendingCommand {
   isHedged: boolean
   /** Whether the command was forwarded to a node that may have executed it without reporting the result. */
   mayBeExecuted: boolean
+  /** Whether a coordinator has replied that it cannot tell whether the write was executed. */
+  wasOutcomeUnknown: boolean
   /**
    * The version that this node reserved when it forwarded the write. Retries reuse it, so that they cannot overwrite
    * later writes.
@@ -367,10 +381,10 @@ export class ClientOrder {
 }
 
 /**
- * Returns whether a command must stay in order with the other commands of its client. A forwarded command is exempt,
- * because the sending node has already ordered it. A request for a lease (the exclusive right to load a missing key) is
- * also exempt, because it may be waiting for a later write from the same client.
+ * Returns whether a command must stay in order with the other commands of its client. Forwarded commands and Redis
+ * commands are exempt, because the sending node or the connection orders them. A request for a lease (the exclusive
+ * right to load a missing key) is also exempt, because it may be waiting for a later write from the same client.
  */
-function isOrdered({ client, type }: CommandView, origin: Origin): boolean {
-  return client !== 0 && type !== 'lease' && (origin === 'direct' || origin === 'plain')
+function isOrdered({ client, type, retryMs }: CommandView, origin: Origin): boolean {
+  return client !== 0 && retryMs === 0 && type !== 'lease' && (origin === 'direct' || origin === 'plain')
 }

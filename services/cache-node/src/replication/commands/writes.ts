@@ -13,7 +13,14 @@
  *
  * Keys are grouped into slots by a 16-bit hash. Keys that collide wait for each other, which is harmless.
  */
-import { type CommandView, cachesMax, type Outcome, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
+import {
+  type CommandView,
+  cachesMax,
+  type Outcome,
+  RingholdError,
+  type Version,
+  withUnknownOutcome,
+} from '@ringhold/sdk/protocol'
 import { type ByteRange, hash32Range } from '@ringhold/sdk/ring'
 import type { Leases } from '../../leases/leases.ts'
 import { absenceOf } from '../../store/content-types.ts'
@@ -30,7 +37,7 @@ import type { CommandCallback, CommandResult } from './command-result.ts'
 import { type DerivedWrite, derive, isDeduplicated, isDerived, savedReplyOf } from './derive.ts'
 import { GroupCommit } from './group-commit.ts'
 import { type Applied, conditionHolds, Write } from './in-flight-write.ts'
-import { LateWrites, unlessOverwriting } from './late-writes.ts'
+import { LateWrites, late, unlessOverwriting } from './late-writes.ts'
 import type { Counters } from './local-execution.ts'
 import { mapWithout } from './map-without.ts'
 import { ModifyBudget } from './modify-budget.ts'
@@ -193,20 +200,21 @@ export class Writes {
       if (failed !== undefined) return this.#resultOf(failed)
     }
     const pendingEntry = this.#pendingEntry(command)
-    if (command.reserved > 0) this.#checkInDoubt(command, pendingEntry)
+    const reserved = command.reserved > 0 ? this.#checkInDoubt(command, pendingEntry) : 0
     const newer = this.#late.isLate(command) ? this.#late.newerVersion(command, slotOf(command)) : undefined
-    if (newer !== undefined && command.guard?.version !== unlessOverwriting.version)
-      return this.#resultOf({ type: 'condition-failed', version: newer })
+    if (newer !== undefined && command.guard?.version !== unlessOverwriting.version) return this.#resultOf(late(newer))
     const derived = isDerived(command) ? this.#derive(command, pendingEntry) : undefined
     if (derived === 'must-wait') return derived
     if (derived !== undefined && 'type' in derived) return this.#resultOf(derived)
     if (newer !== undefined && (derived === undefined ? command.type === 'set' : derived.effect === 'overwrite'))
-      return this.#resultOf({ type: 'condition-failed', version: newer })
-    if (replicas.length === 0 && this.#size === 0) return this.#resultOf(this.#writeUnreplicated(command, derived))
+      return this.#resultOf(late(newer))
     if (replicas.length > 0) this.#admit(command)
+    const change = this.#change(command, derived, reserved)
+    if (replicas.length === 0 && this.#size === 0)
+      return this.#resultOf(this.#writeUnreplicated(command, change, derived))
     // This write may have no replicas while other writes are in flight. It still needs a Write object, so that it is
     // ordered relative to those writes.
-    const write = this.#newWrite(command, derived)
+    const write = this.#newWrite(command, change, derived)
     write.isGrouped = isGrouped(command)
     if (replicas.length > 0 && !write.isGrouped) this.#options.replicas.send(write, replicas)
     const { ack } = command
@@ -249,9 +257,10 @@ export class Writes {
   /**
    * Checks a retried write that another node may already have executed. If the key has not changed since the first
    * attempt, the retry runs with the version reserved for that attempt. If the key has changed, the first attempt may
-   * be the cause, so this method throws an error with an unknown outcome.
+   * be the cause, so this method throws an error with an unknown outcome. Returns the version to use, or 0 for a
+   * new one.
    */
-  #checkInDoubt(command: CommandView, pendingEntry: Entry | undefined): void {
+  #checkInDoubt(command: CommandView, pendingEntry: Entry | undefined): Version {
     const { ownership } = this.#options
     const { clock, now, wallMs } = this.#context
     const { token, type, reserved } = command
@@ -260,18 +269,16 @@ export class Writes {
     // If this node has coordinated the token since before the write was forwarded, it would have seen any earlier
     // execution.
     const isNew = heldMs > clock.agoMs(reserved, wallMs)
-    if (last < reserved && !isNew) return
-    command.reserved = 0
+    if (last < reserved && !isNew) return reserved
     // Touching an entry twice is harmless.
-    if (isNew || type === 'touch' || type === 'get-and-touch') return
+    if (isNew || type === 'touch' || type === 'get-and-touch') return 0
     const detail =
       'an earlier attempt may have executed this write, and the key has changed since; read the key to check'
     throw new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: this.#context.self })
   }
 
   /** The fast path for a write that has no replicas while no other write is in flight. It needs no Write object. */
-  #writeUnreplicated(command: CommandView, derived: DerivedWrite | undefined): Outcome {
-    const change = this.#change(command, derived)
+  #writeUnreplicated(command: CommandView, change: Change, derived: DerivedWrite | undefined): Outcome {
     const { version } = change
     const type =
       change.type === 'entry' ? this.#put(command.token, command, change) : this.#writeTombstone(command, change)
@@ -304,8 +311,7 @@ export class Writes {
     return { type: 'condition-failed', version: present }
   }
 
-  #newWrite(command: CommandView, derived: DerivedWrite | undefined): Write {
-    const change = this.#change(command, derived)
+  #newWrite(command: CommandView, change: Change, derived: DerivedWrite | undefined): Write {
     const write = new Write(command, change, this.#onReplicaResult)
     write.epoch = this.#options.ownership.epoch
     write.slot = slotOf(command)
@@ -319,9 +325,9 @@ export class Writes {
   }
 
   /** Builds the entry or tombstone that a command writes, and assigns its version. */
-  #change(command: CommandView, derived: DerivedWrite | undefined): Change {
+  #change(command: CommandView, derived: DerivedWrite | undefined, reserved: Version): Change {
     const { store, now, settings } = this.#context
-    const version = command.reserved || this.#context.clock.next(this.#context.wallMs)
+    const version = reserved || this.#context.clock.next(this.#context.wallMs)
     if (derived?.effect === 'touch') {
       const before = this.#pendingEntry(command)?.version ?? store.version(command, now)
       this.#late.touched(slotOf(command), version, before ?? version)

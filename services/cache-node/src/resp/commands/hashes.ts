@@ -1,5 +1,6 @@
 /** The commands on hashes. A hash is one entry, so every change writes and replicates all of its fields. */
 import { hashFieldsMax, highestLimits } from '@ringhold/sdk/protocol'
+import { scriptWorkMax } from '../lua/limits.ts'
 import { CommandError, notAnInteger, syntaxError, wrongArity } from '../wire/errors.ts'
 import { parseInteger } from '../wire/integer.ts'
 import { ok, type Reply } from '../wire/reply.ts'
@@ -9,7 +10,7 @@ import type { Arguments, Command } from './command.ts'
 import { amountOf, digitsOf, floatOf, floatSumOf, integerSumOf } from './counters.ts'
 import { cursorOf } from './databases.ts'
 import { Glob } from './glob.ts'
-import { type KeyState, operationWorkMax } from './key-state.ts'
+import type { KeyState } from './key-state.ts'
 import { zero } from './long-double.ts'
 import { StoredHash, tooManyFields } from './stored-hash.ts'
 
@@ -17,7 +18,7 @@ import { StoredHash, tooManyFields } from './stored-hash.ts'
 const stepWork = 8
 const patternWork = 200
 /** The comparisons that fit into one operation. `HSCAN` fails beyond them, because a command cannot be split. */
-const affordableSteps = operationWorkMax / stepWork
+const affordableSteps = scriptWorkMax / stepWork
 const tooSlow = new CommandError(`ERR matching the pattern takes more than ${affordableSteps} steps; use HGETALL`)
 
 const reading = { access: 'get', keys: 'first' } as const

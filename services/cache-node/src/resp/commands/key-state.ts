@@ -6,9 +6,6 @@ import { CommandError } from '../wire/errors.ts'
 import type { ProgramSettings } from '../wire/program.ts'
 import { checkSize, contentTypeOf } from './values.ts'
 
-/** The CPU budget for one batch of commands on a key, in the units of `KeyState.work` (about 30 ms). */
-export const operationWorkMax = 33_554_432
-
 /** When an entry expires. */
 interface Expiry {
   readonly expiresAt: number | undefined

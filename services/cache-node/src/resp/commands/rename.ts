@@ -26,8 +26,9 @@ import {
   writeOutcome,
 } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
+import { isConflict } from '../../replication/commands/routing.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
-import { isConflict, retryMsMax } from '../execution/attempts.ts'
+import { retryWindowMs } from '../execution/attempts.ts'
 import { outcomeOf } from '../execution/awaited.ts'
 import type { Key } from '../execution/key.ts'
 import type { LargeReplies } from '../execution/large-replies.ts'
@@ -174,7 +175,7 @@ class Rename {
     command.operation = encodeProgram({ ...settings, protocol: 2 }, [{ request: takeRequest, from: 1, to: 1 }])
     command.contentType = 'application/octet-stream'
     command.valueBytesMax = messageBytesMax
-    const [reply] = decodeResult(((await this.#execute(command)) as Hit).value) as Reply[]
+    const [reply] = decodeResult(((await this.#execute(command)) as Hit).value)
     if (reply === null) return undefined
     if (reply instanceof Uint8Array) {
       const reader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_INTERNAL' })
@@ -269,7 +270,7 @@ class RenameQueue {
   #reserve({ host: { backend, largeReplies, output }, caller, acceptedAt }: Barrier, bytes: number): Promise<void> {
     const poll = async (): Promise<void> => {
       while (!largeReplies.reserve(bytes, output)) {
-        if (caller.destroyed || backend.now() - acceptedAt > retryMsMax)
+        if (caller.destroyed || backend.now() - acceptedAt > retryWindowMs)
           throw new RingholdError('RINGHOLD_OVERLOADED', { detail: 'the node has no free memory to copy the value' })
         await pause(1)
       }

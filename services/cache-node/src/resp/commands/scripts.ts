@@ -1,7 +1,7 @@
 /** `EVAL` and `SCRIPT` on the client's node, which finds the script and its key. The key's coordinator runs it. */
 import { longKeyBytesMax, RingholdError } from '@ringhold/sdk/protocol'
 import type { Key } from '../execution/key.ts'
-import { type KeyCommand, Operating, operationBytesMax } from '../execution/operating.ts'
+import { type KeyCommand, Operating, operationBytes } from '../execution/operating.ts'
 import { Barrier, errorReplyOf, type Part, Sequence, type Work } from '../execution/steps.ts'
 import { costs } from '../lua/costs.ts'
 import { scriptWorkMax, tooMuchWork } from '../lua/limits.ts'
@@ -138,9 +138,9 @@ function checkSizes(request: Request, keysEnd: number): void {
   // Passing an argument to Lua takes two calls. Fail a script that cannot afford them before anything is allocated for it.
   if (2 * costs.hostCall * (request.count - firstKeyAt) > scriptWorkMax) throw tooMuchWork()
   const bytes = request.to(request.count - 1) - request.to(2)
-  if (bytes > operationBytesMax)
+  if (bytes > operationBytes)
     throw new CommandError(
-      `ERR the keys and arguments of the script have ${bytes} bytes, but the limit is ${operationBytesMax}`,
+      `ERR the keys and arguments of the script have ${bytes} bytes, but the limit is ${operationBytes}`,
       'script:limit',
     )
   for (let index = firstKeyAt; index < keysEnd; index++) {

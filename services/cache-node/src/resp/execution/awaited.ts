@@ -1,6 +1,5 @@
 /** A promise API for Ringhold's own commands, for Redis commands such as `RENAME` that are made of several. */
 import type { CommandView, Outcome } from '@ringhold/sdk/protocol'
-import { submit } from './attempts.ts'
 import type { Caller } from './backend.ts'
 import { GuardedStep } from './key-steps.ts'
 import type { Barrier } from './steps.ts'
@@ -50,7 +49,7 @@ class AwaitedCommand extends GuardedStep {
 
   start(): void {
     const command = this.command as CommandView
-    if (this.#role === 'corrects') submit(this.host.backend, command, this)
+    if (this.#role === 'corrects') this.submit(command)
     else this.send(command)
   }
 }

@@ -7,14 +7,19 @@ import {
   hashType,
   type Miss,
   type Outcome,
+  RingholdError,
   type Version,
 } from '@ringhold/sdk/protocol'
+import { type CommandCallback, type CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
 import { unlessOverwriting } from '../../replication/commands/late-writes.ts'
+import type { HitSink } from '../../replication/hit-sink.ts'
 import { CommandError, wrongType } from '../wire/errors.ts'
+import type { Unexecuted } from '../wire/program.ts'
 import { noReply, ok } from '../wire/reply.ts'
-import { type Receiver, submit } from './attempts.ts'
+import { retryWindowMs } from './attempts.ts'
 import type { Key } from './key.ts'
 import { Step } from './steps.ts'
+import { unexecutedOf } from './unexecuted.ts'
 
 /** The reply to a late write that would have overwritten a newer value (see presence.ts). */
 export const overtaken = new CommandError(
@@ -23,11 +28,46 @@ export const overtaken = new CommandError(
 
 const present: Condition = { type: 'present' }
 
+/** A step that executes Ringhold's own commands. The replication engine retries them until the step's deadline. */
+export abstract class KeyStep extends Step implements CommandCallback {
+  /**
+   * Receives a command's outcome. Exactly one of `resolve` and `reject` is called, possibly before `submit` returns. If
+   * the call comes later, it comes from inside the replication engine, and must not submit a command synchronously.
+   */
+  abstract resolve(outcome: Outcome): void
+
+  succeed({ outcome }: CommandResult): void {
+    this.resolve(outcome)
+  }
+
+  fail(error: unknown): void {
+    const isHarmless = !this.isWrite && error instanceof RingholdError
+    this.reject(isHarmless ? new RingholdError(error.code, { ...error.facts, executed: 'no' }) : error)
+  }
+
+  /** Starts a command. A hit in the local store is written to `sink`, and only then does the method return true. */
+  protected submit(command: CommandView, sink?: HitSink, receivedAt?: number): boolean {
+    const { backend, now } = this.host
+    command.caller = this.caller
+    command.retryMs = Math.max(1, retryWindowMs - Math.max(0, now - this.acceptedAt)) | 0
+    let result: CommandResult | DeferredResult | undefined
+    try {
+      result = backend.begin(command, sink, receivedAt, this)
+    } catch (error) {
+      this.fail(error)
+      return false
+    }
+    if (result instanceof DeferredResult) result.deliverTo(this)
+    else if (result !== undefined) this.resolve(result.outcome)
+    return result === undefined
+  }
+}
+
 /**
  * A step that replies with a key's value. If earlier replies are pending and there is no memory to keep the value, it
  * reads the key again after they have been written.
  */
-export class Read extends Step implements Receiver {
+export class Read extends KeyStep {
   readonly #key: Key
 
   constructor(key: Key) {
@@ -36,9 +76,9 @@ export class Read extends Step implements Receiver {
   }
 
   start(): void {
-    const { backend, output, now } = this.host
+    const { output, now } = this.host
     const sink = this.host.isNext(this) ? output : undefined
-    if (!submit(backend, this.#key.command('get'), this, sink, now)) return
+    if (!this.submit(this.#key.command('get'), sink, now)) return
     this.readVersion = output.version
     if (output.isDeferred) this.state = 'deferred'
     else if (output.contentType === hashType) this.#refuseHash()
@@ -63,7 +103,7 @@ export class Read extends Step implements Receiver {
  * The base class of every write of a Redis client. It applies the rule for late writes, and records which versions are
  * the client's own (see presence.ts).
  */
-export abstract class GuardedStep extends Step implements Receiver {
+export abstract class GuardedStep extends KeyStep {
   /** The command that was submitted last. */
   protected command: CommandView | undefined = undefined
   /** Whether the step's commands can overwrite the key. If so, the coordinator decides whether they really would. */
@@ -74,13 +114,13 @@ export abstract class GuardedStep extends Step implements Receiver {
 
   resolve(outcome: Outcome): void {
     const command = this.command as CommandView
-    if (outcome.type !== 'condition-failed') {
-      const isOwn = command.isWrite && !this.#isOvertaken
+    const unexecuted = unexecutedOf(command, outcome, this.host.backend)
+    if (unexecuted?.type !== 'late') {
+      const isOwn = command.isWrite && !this.#isOvertaken && outcome.type !== 'condition-failed'
       if (isOwn && 'version' in outcome && outcome.version) this.host.presence.wrote(outcome.version)
-      this.completed(outcome)
-    } else if (!this.#hasGuardFailed(command, outcome.version)) this.completed(outcome)
-    else if (this.#isOvertaken) this.refuse()
-    else this.#resend(command, outcome.version as Version)
+      this.completed(outcome, unexecuted)
+    } else if (this.#isOvertaken) this.refuse()
+    else this.#resend(command, unexecuted.version)
   }
 
   /** Submits a command, with a guard if it writes. */
@@ -88,10 +128,11 @@ export abstract class GuardedStep extends Step implements Receiver {
     if (command.isWrite) command.guard = this.host.presence.guard
     this.command = command
     this.#isOvertaken = false
-    submit(this.host.backend, command, this)
+    this.submit(command)
   }
 
-  protected abstract completed(outcome: Outcome): void
+  /** Receives the outcome of a command that was not late. `unexecuted` is set if an operation must be sent again. */
+  protected abstract completed(outcome: Outcome, unexecuted?: Unexecuted): void
 
   /** Called instead of `completed` for an overtaken write that would have overwritten the key. */
   protected refuse(): void {
@@ -105,12 +146,6 @@ export abstract class GuardedStep extends Step implements Receiver {
     presence.refusedTokens.add(this.token)
   }
 
-  /** Returns whether a command may have failed because of its guard, and not because of its own condition. */
-  #hasGuardFailed({ condition, operation, guard }: CommandView, version: Version = 0): boolean {
-    if (condition === undefined || operation !== undefined) return true
-    return guard !== undefined && version > guard.version && guard.lateAt <= this.host.backend.now()
-  }
-
   #resend(command: CommandView, version: Version): void {
     const { presence } = this.host
     presence.decide(version, (decision) => {
@@ -120,9 +155,7 @@ export abstract class GuardedStep extends Step implements Receiver {
       else command.guard = decision === 'overtaken' ? unlessOverwriting : decision
       // After a refused `SET key 0 EX 60 NX`, an `INCR` must not create the counter, because it would never expire.
       if (this.#isOvertaken && this.mayAdd && presence.refusedTokens?.has(this.token)) command.condition = present
-      // Reset the idempotency key before resubmitting, unless an earlier attempt may have taken effect.
-      if (command.reserved === 0) command.client = command.sequence = 0
-      submit(this.host.backend, command, this)
+      this.submit(command)
     })
   }
 }

@@ -5,7 +5,7 @@
  * and the batch is sent again once earlier replies are written and memory is free. The reply of an executed write
  * therefore never has to be dropped.
  */
-import type { Hit, Outcome } from '@ringhold/sdk/protocol'
+import { type Hit, highestLimits, type Outcome } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import type { CommandError } from '../wire/errors.ts'
 import {
@@ -15,7 +15,7 @@ import {
   type KeyArguments,
   scriptFlags,
   transactionFlag,
-  Unexecuted,
+  type Unexecuted,
   unexecutedIn,
 } from '../wire/program.ts'
 import { noReply, type Protocol, Replies, type Reply } from '../wire/reply.ts'
@@ -25,11 +25,12 @@ import { GuardedStep, overtaken } from './key-steps.ts'
 import { errorReplyOf, Total } from './steps.ts'
 
 /**
- * The limits for one atomic batch of commands on a key. The byte limit applies to arguments and replies separately. A
- * larger batch is split, but a single command may exceed the byte limit.
+ * An atomic batch of commands on a key carries as many bytes as the largest value, so that it fits into a peer message.
+ * This applies to arguments and replies separately. A larger batch is split, but a single command is not.
  */
-export const operationCommandsMax = 16_384
-export const operationBytesMax = 8_388_608
+export const operationBytes = highestLimits.valueBytesMax
+/** The least size with which the commands of a batch count on average, because each takes time however short it is. */
+export const leastCommandBytes = 512
 /** Consecutive pipelined commands on one key are sent as one batch, up to this number and size. */
 const mergedCommandsMax = 256
 const mergedBytesMax = 65_536
@@ -86,7 +87,7 @@ export class Operating extends GuardedStep {
 
   hasCapacityFor({ memoryBytes }: Request): boolean {
     const { length } = this.#commands
-    return length === 0 || (length < operationCommandsMax && this.sentBytes + memoryBytes <= operationBytesMax)
+    return length === 0 || Math.max(this.sentBytes + memoryBytes, (length + 1) * leastCommandBytes) <= operationBytes
   }
 
   add(command: KeyCommand): void {
@@ -174,7 +175,8 @@ export class Operating extends GuardedStep {
   #runHere(program: Uint8Array): void {
     const startedAt = this.host.backend.now()
     try {
-      this.#receive(this.host.backend.operate(program, undefined, { now: 0, wallMs: Date.now() }).reply)
+      const { reply } = this.host.backend.operate(program, undefined, { now: 0, wallMs: Date.now() })
+      this.#receive(reply, unexecutedIn(reply))
     } catch (error) {
       this.reject(error)
     }
@@ -185,22 +187,22 @@ export class Operating extends GuardedStep {
     this.#fail(errorReplyOf(error, this.host.backend))
   }
 
-  protected completed(outcome: Outcome): void {
+  protected completed(outcome: Outcome, unexecuted?: Unexecuted): void {
     if (!this.isWrite && this.host.holdsBack(this, outcome as Hit)) this.#release()
-    else this.#receive((outcome as Hit).value)
+    else this.#receive((outcome as Hit).value, unexecuted)
   }
 
-  #receive(bytes: Uint8Array): void {
-    const result = unexecutedIn(bytes) ?? decodeResult(bytes)
-    if (Array.isArray(result)) {
-      this.#deliver(result)
-      return
-    }
+  #receive(result: Uint8Array, unexecuted: Unexecuted | undefined): void {
+    if (unexecuted === undefined) this.#deliver(decodeResult(result))
+    else this.#sendAgain(unexecuted)
+  }
+
+  #sendAgain({ type, neededBytes }: Unexecuted): void {
     this.#release()
-    if (typeof result === 'number') {
-      this.#neededBytes = result
-      this.host.expect(Math.min(result, largeReplyBytes))
-    } else this.#scriptFlags |= result === Unexecuted.postponed ? scriptFlags.wasPostponed : scriptFlags.hasSources
+    if (type === 'tooLarge') {
+      this.#neededBytes = neededBytes
+      this.host.expect(Math.min(neededBytes, largeReplyBytes))
+    } else this.#scriptFlags |= type === 'postponed' ? scriptFlags.wasPostponed : scriptFlags.hasSources
     // Request the retry asynchronously, because the pipeline would miss it while it is still inside `start()`.
     if (this.#neededBytes <= costlyReplyBytes) queueMicrotask(() => this.defer())
     else this.#deferLater()

@@ -14,9 +14,8 @@ import { answerBytesMax } from '../../replication/commands/batch-execution.ts'
 import { free } from '../../runtime/tuning/free.ts'
 import type { FairShare } from '../fair-share.ts'
 import { bytesOf, noReply, type Reply } from '../wire/reply.ts'
-import type { Receiver } from './attempts.ts'
 import { Operating } from './operating.ts'
-import { Barrier, DeferredReply, ListHeader, type Part, Step, type StepHost } from './steps.ts'
+import { Barrier, DeferredReply, ListHeader, type Part, type ReadingStep, Step, type StepHost } from './steps.ts'
 
 /**
  * A connection starts no further step while its unfinished steps send this many bytes. Forwarding and replication copy
@@ -135,7 +134,7 @@ export class Pipeline implements StepHost {
     return this.#steps[0] === step && !step.list?.hasFailed
   }
 
-  holdsBack(step: Step & Pick<Receiver, 'resolve'>, outcome: Hit | Miss): boolean {
+  holdsBack(step: ReadingStep, outcome: Hit | Miss): boolean {
     step.readVersion = outcome.type === 'hit' ? outcome.version : 0
     const earlier = this.#unfinished[step.token % buckets] === 1 ? undefined : this.#earlierRead(step)
     if (earlier === undefined) return false
@@ -314,7 +313,7 @@ export class Pipeline implements StepHost {
     return earlier
   }
 
-  #keep(step: Step & Pick<Receiver, 'resolve'>, outcome: Hit | Miss, earlier: Step): void {
+  #keep(step: ReadingStep, outcome: Hit | Miss, earlier: Step): void {
     const bytes = outcome.type === 'hit' ? outcome.value.length : 0
     this.#hold(bytes)
     step.resume = () => {

@@ -7,7 +7,6 @@ import { type Hit, type Miss, RingholdError, type Version } from '@ringhold/sdk/
 import type { ClientRecord } from '../../observability/client-list.ts'
 import { CommandError, commandErrorOf } from '../wire/errors.ts'
 import { arrayOf, noReply, type Reply } from '../wire/reply.ts'
-import type { Receiver } from './attempts.ts'
 import type { Backend, Caller } from './backend.ts'
 import type { LargeReplies } from './large-replies.ts'
 import type { Output } from './output.ts'
@@ -29,7 +28,7 @@ export interface StepHost {
    * Returns true if a read has got its outcome before an earlier read of its key, which may yet see a newer value. When
    * that read has ended, the pipeline resolves this one again if both saw the same version, and otherwise restarts it.
    */
-  holdsBack(step: Step & Pick<Receiver, 'resolve'>, outcome: Hit | Miss): boolean
+  holdsBack(step: ReadingStep, outcome: Hit | Miss): boolean
   /**
    * Finishes a read with its value, or defers the read if there is no memory for the value yet. The caller must not use
    * the value afterwards.
@@ -116,6 +115,9 @@ export abstract class Step {
     host.backend.slowLog.addIfSlow({ durationMs, command, cache, bytes: 0, waitedFor: 'execution', client })
   }
 }
+
+/** A step that reads a key, and whose outcome the pipeline may deliver again. */
+export type ReadingStep = Step & { resolve(outcome: Hit | Miss): void }
 
 /** One part of executing a Redis command: a step to run, or a reply that is already known. */
 export type Part = Step | Reply

@@ -1,8 +1,11 @@
 /** The limits of a script, and the errors that report them. */
 import { CommandError } from '../wire/errors.ts'
 
-/** The CPU budget of one script, including its Redis commands. One unit is about half a nanosecond. */
-export const scriptWorkMax = 30_000_000
+/**
+ * The CPU budget of one script, including its Redis commands, and of one atomic batch of commands. A unit takes about
+ * half a nanosecond in Lua, and about one in a command.
+ */
+export const scriptWorkMax = 33_554_432
 export const scriptBytesMax = 64 * 1024
 /**
  * The size limit of Lua's heap, including garbage that has not been collected yet. It also applies to the reply and to

@@ -71,14 +71,23 @@ const tags = {
 const smallProgramBytes = 2_048
 const shared = new FrameWriter()
 
-/** The reason why a coordinator did not execute a batch of commands with scripts. The batch must be sent again. */
+/** The reason why a coordinator did not execute a batch of commands. The batch must be sent again. */
 export class Unexecuted {
-  static readonly unknownScript = new Unexecuted(tags.unknownScript)
-  static readonly postponed = new Unexecuted(tags.postponed)
-  readonly result: Uint8Array
+  static readonly unknownScript = new Unexecuted('unknownScript')
+  static readonly postponed = new Unexecuted('postponed')
+  readonly type: 'tooLarge' | 'unknownScript' | 'postponed'
+  /** The size of the replies, if they are too large. */
+  readonly neededBytes: number
 
-  constructor(tag: number) {
-    this.result = Uint8Array.of(tag)
+  constructor(type: Unexecuted['type'], neededBytes = 0) {
+    this.type = type
+    this.neededBytes = neededBytes
+  }
+
+  encode(): Uint8Array {
+    const { type, neededBytes: bytes } = this
+    if (type !== 'tooLarge') return Uint8Array.of(tags[type])
+    return Uint8Array.of(tags.tooLarge, bytes, bytes >>> 8, bytes >>> 16, bytes >>> 24)
   }
 }
 
@@ -216,20 +225,15 @@ export function encodeResult(replies: readonly FlatReply[], bytes: number, hasRe
   return writer.length === bytes ? writer.buffer : writer.bytes
 }
 
-/** Encodes the result "nothing was executed, because the replies are too large", with the size that they need. */
-export function encodeTooLarge(bytes: number): Uint8Array {
-  return Uint8Array.of(tags.tooLarge, bytes, bytes >>> 8, bytes >>> 16, bytes >>> 24)
-}
-
-/** Returns whether the coordinator lacked a script or postponed it, or undefined for any other result. */
+/** Returns why a batch of commands was not executed, or undefined if the result holds its replies. */
 export function unexecutedIn(bytes: Uint8Array): Unexecuted | undefined {
+  if (bytes[0] === tags.tooLarge) return new Unexecuted('tooLarge', u32At(bytes, 1))
   if (bytes[0] === tags.unknownScript) return Unexecuted.unknownScript
   return bytes[0] === tags.postponed ? Unexecuted.postponed : undefined
 }
 
-/** Returns the replies in a result, or the number of bytes that they need if they were too large. */
-export function decodeResult(bytes: Uint8Array): Reply[] | number {
-  if (bytes[0] === tags.tooLarge) return u32At(bytes, 1)
+/** Returns the replies in the result of an executed batch of commands. */
+export function decodeResult(bytes: Uint8Array): Reply[] {
   const replies: Reply[] = []
   let refusal: string | undefined
   for (let at = 0; at < bytes.length; ) {
