@@ -4,7 +4,5 @@
  */
 import './runtime/tuning/small-heap.ts'
 import { runNode } from './node-process.ts'
-import { lowerHelperThreadPriority } from './runtime/tuning/thread-priority.ts'
 
-lowerHelperThreadPriority()
 await runNode()
