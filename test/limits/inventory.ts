@@ -373,7 +373,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/replication/commands/operations': {
     'updates of large values beyond their memory limit wait in order, and those of small values do not': [
-      'replication/settings#modifiedBytesMax',
+      'replication/settings#replicationBytesMax',
     ],
     'operations on a value that is too large for group commit take one round trip each': [
       'replication/commands/group-commit#groupedValueBytesMax',

@@ -219,6 +219,7 @@ export class CacheNode {
       },
       settings: {
         dedupWritesMax: dedupWritesFor(config.memoryBytesMax),
+        replicationBytesMax: this.sizes.replicationBytes,
         retainedBytesMax: this.sizes.retainedBytes,
         hedgeAfterMs: config.hedgeAfterMs,
         leaveTimeoutMs: config.leaveTimeoutMs,
@@ -237,6 +238,8 @@ export class CacheNode {
       timer: this.#timer,
       clock: this.clock,
       settings: defaultReplicationSettings,
+      // A queue must fit the forwarded commands, and the writes to replicate, which come from the input.
+      queueBytesMax: defaultReplicationSettings.waitingBytesMax + this.sizes.inputBytes,
       view: () => this.view,
       onRingSuspect: (peerUrl) => this.#gossiper?.suspectRing(peerUrl),
       onSilent: (member) => this.#gossiper?.probeSilent(member),

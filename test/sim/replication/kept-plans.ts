@@ -1906,7 +1906,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     limits: {
       bytesMax: 262144,
       budgets: { tombstoneBytesMax: 500, tagRecordsMax: 16, expiredVersionBytesMax: 176 },
-      settings: { pullsMax: 1, modifiedBytesMax: 1, largeModifiedBytes: 1 },
+      settings: { pullsMax: 1, replicationBytesMax: 1, largeModifiedBytes: 1 },
     },
     chaosMs: 9661,
     faults: [
@@ -1938,7 +1938,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
         extraDeletesMax: 1,
         waitingBytesMax: 200,
         pullsMax: 1,
-        modifiedBytesMax: 1,
+        replicationBytesMax: 1,
         largeModifiedBytes: 1,
       },
     },

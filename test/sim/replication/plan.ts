@@ -232,7 +232,7 @@ function tinyLimitsOf(random: Random): TinyLimits {
       ...sometimes({ waitingMax: oneOf(random, [2, 8]), extraDeletesMax: oneOf(random, [1, 4]) }),
       ...sometimes({ waitingBytesMax: oneOf(random, [200, 2_000_000]) }),
       ...sometimes({ retainedBytesMax: retainedBytesFor(oneOf(random, [0, 300])) }),
-      ...sometimes({ pullsMax: 1, modifiedBytesMax: 1, largeModifiedBytes: 1 }),
+      ...sometimes({ pullsMax: 1, replicationBytesMax: 1, largeModifiedBytes: 1 }),
       ...sometimes({ dedupWritesMax: oneOf(random, [16, 64]), retainedBytesMax: oneOf(random, [400, 4_000]) }),
       ...sometimes({ dedupHandoverMax: oneOf(random, [1, 4]) }),
       ...sometimes({ retainedBytesMax: retainedBytesFor(oneOf(random, [0, 300])) }),

@@ -40,7 +40,7 @@ export interface PeerLinkOptions<Request, Reply> {
   /** The timeout for establishing the connection, in milliseconds. */
   readonly connectTimeoutMs: number
   /** The maximum number of bytes waiting to be sent. Further requests fail. Default: 64 MiB. */
-  readonly queueBytesMax?: number
+  readonly queueBytesMax?: number | undefined
 }
 
 interface PendingRequest {

@@ -45,6 +45,8 @@ export interface ReplicatorOptions {
   readonly timer: Pick<SharedTimer, 'every'>
   readonly clock: Pick<NodeClock, 'now'>
   readonly settings: Pick<ReplicationSettings, 'tickIntervalMs' | 'idleTickIntervalMs'>
+  /** The most bytes of unsent requests to one peer. Default: that of PeerLink. */
+  readonly queueBytesMax?: number
   readonly view: () => View
   /** Called with the peer URL of a node whose ring differs from this node's. */
   readonly onRingSuspect: (peerUrl: string) => void
@@ -299,6 +301,7 @@ export class Replicator {
       pool,
       keyring,
       connectTimeoutMs,
+      queueBytesMax: this.#options.queueBytesMax,
       onCompleted: (id, outcome) => this.#onCompleted(id, outcome),
       onProblem: (problem) => logger.debug({ peer: name, err: problem }, 'a connection to a peer failed'),
     })

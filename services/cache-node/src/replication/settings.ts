@@ -60,11 +60,11 @@ export interface ReplicationSettings {
   /** The maximum number of writes that may be waiting for replicas. Default: 65,536. */
   readonly writesMax: number
   /**
-   * The most bytes of large values that read-modify-writes may hold while they wait for replicas. Further ones wait,
-   * because a command of a few bytes, such as a touch, copies the whole value several times. Default: 2 MiB.
+   * The size of the writes that may wait for replicas before large read-modify-writes wait (modify-budget.ts).
+   * Default: 8 MiB.
    */
-  readonly modifiedBytesMax: number
-  /** The size from which a value counts against `modifiedBytesMax`. Default: 16 KiB. */
+  readonly replicationBytesMax: number
+  /** The size from which a read-modify-write is large. Default: 16 KiB. */
   readonly largeModifiedBytes: number
   /**
    * How often a coordinator compares digests with its replicas for anti-entropy repair, with 10% jitter either way.
@@ -128,7 +128,7 @@ export const defaultReplicationSettings: ReplicationSettings = {
   claimRetryMs: 20,
   failbackIntervalMs: 500,
   writesMax: 65_536,
-  modifiedBytesMax: 2 * 1_048_576,
+  replicationBytesMax: 8 * 1_048_576,
   largeModifiedBytes: 16_384,
   compareIntervalMs: 10_000,
   tombstoneGraceMs: 600_000,

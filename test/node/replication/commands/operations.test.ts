@@ -63,7 +63,7 @@ test('updates of large values beyond their memory limit wait in order, and those
   const [counter, ...large] = keys as [string, ...string[]]
   const on = (key: string, ...command: RedisCommand) =>
     a.execute(operationOf({ cache: 'default', key: Buffer.from(key) }, [command]))
-  const bytes = Math.ceil(settings.modifiedBytesMax / 3)
+  const bytes = Math.ceil(settings.replicationBytesMax / 3)
   for (const key of keys) on(key, 'SET', key === counter ? '1' : 'x'.repeat(bytes))
   net.run(10)
   groups()
@@ -80,10 +80,29 @@ test('updates of large values beyond their memory limit wait in order, and those
   for (const key of large) t.equal(b.storedValue(key)?.slice(-3), 'x12')
   net.fate = () => 10 * settings.replicaTimeoutMs
   const unreplicated = large.map((key) => on(key, 'APPEND', '3'))
-  t.ok(a.engine.unreplicatedBytes > settings.modifiedBytesMax)
+  t.ok(a.engine.unreplicatedBytes > settings.replicationBytesMax)
   net.run(1.5 * settings.replicaTimeoutMs)
   t.strictSame(unreplicated.map(replyOf), new Array(5).fill(bytes + 3), 'a silent replica costs one timeout')
   t.equal(a.engine.unreplicatedBytes, 0)
+})
+
+test('one update of a large value runs while plain writes keep the replication account full', async (t) => {
+  const { net, groups, a } = fleet()
+  const [plain = '', ...large] = Array.from({ length: 4 }, (_, nth) => net.keyOf('a', ['a', 'b'], nth))
+  const bytes = 2 * settings.largeModifiedBytes
+  for (const key of large) a.set(key, 'x'.repeat(bytes))
+  net.run(10)
+  net.fate = () => 100
+  for (const _ of [1, 2]) a.set(plain, 'x'.repeat(settings.replicationBytesMax / 2))
+  groups()
+  net.fate = () => 10
+  const boxes = large.map((key) =>
+    a.execute(operationOf({ cache: 'default', key: Buffer.from(key) }, [['APPEND', '1']])),
+  )
+  t.equal(groups().length, 1)
+  net.run(70)
+  t.ok(a.engine.unreplicatedBytes >= settings.replicationBytesMax)
+  t.strictSame(boxes.map(replyOf), new Array(3).fill(bytes + 1))
 })
 
 test('an operation that writes nothing does not answer from a value that is still in flight', async (t) => {

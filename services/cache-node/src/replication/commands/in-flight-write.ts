@@ -37,8 +37,6 @@ export class Write implements IdempotencyKey {
    * The new entry and the reply that a read-modify-write, such as an increment, computed. Undefined for plain writes.
    */
   derived: DerivedWrite | undefined = undefined
-  /** The bytes that the write counts against `modifiedBytesMax` (modify-budget.ts). */
-  modifiedBytes = 0
   /** Whether the write may be replicated in one group with other updates of its key (group-commit.ts). */
   isGrouped = false
   /** The 16-bit hash of the key, by which writes.ts orders writes to the same key. */

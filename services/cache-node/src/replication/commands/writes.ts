@@ -106,7 +106,7 @@ export class Writes {
     this.#leases = options.leases
     this.#watches = options.watches
     this.#groups = new GroupCommit(options.replicas)
-    this.#budget = new ModifyBudget(options.context)
+    this.#budget = new ModifyBudget(options.context, options.replicas)
     this.#late = new LateWrites(options.context, slots)
   }
 
@@ -186,7 +186,7 @@ export class Writes {
     if (isWrite || this.#unapplied[clientSlot] === 0) enqueue(this.#queues, slot, pending)
     else enqueue(this.#reads, clientSlot, pending)
     // Without a write in flight, only the budget can resume this queue.
-    if (this.#inFlight[slot] === 0) this.#budget.wait(slot)
+    if (this.#inFlight[slot] === 0) this.#budget.waiting.add(slot)
   }
 
   /**
@@ -351,7 +351,7 @@ export class Writes {
     const { slot, client } = write
     this.#size++
     write.isTracked = true
-    if (write.derived !== undefined) this.#budget.add(write)
+    this.#budget.count(write, 1)
     this.#inFlight[slot] = (this.#inFlight[slot] as number) + 1
     if (client !== 0) {
       const clientSlot = clientSlotOf(slot, client)
@@ -382,9 +382,18 @@ export class Writes {
     if (write.isGrouped) this.#groups.ended(write)
     this.#options.ownership.writeEnded(location.token)
     if (this.#inFlight[slot] === 0 && this.#applied.size > 0) this.#applied = mapWithout(this.#applied, slot)
+    this.#budget.count(write, -1)
     // Resume the other keys first, so that a hot key cannot keep the budget to itself.
-    if (write.modifiedBytes > 0) for (const waiting of this.#budget.release(write)) this.#resumeQueue(waiting)
+    if (this.#budget.waiting.size > 0) this.#resumeWhileBudgetLasts()
     this.#resumeQueue(slot)
+  }
+
+  #resumeWhileBudgetLasts(): void {
+    for (const slot of this.#budget.waiting) {
+      if (this.#budget.isFull) return
+      this.#budget.waiting.delete(slot)
+      this.#resumeQueue(slot)
+    }
   }
 
   #resumeQueue(slot: number): void {
