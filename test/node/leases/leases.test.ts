@@ -29,14 +29,14 @@ test('the first requester gets the lease, and the others wait until the key is w
   t.strictSame(ask(1), ['given'], 'the holder keeps the lease when it requests it again')
   const waiting = [ask(2), ask(3)]
   t.strictSame(waiting, [[], []])
-  t.strictSame(ask(4, { waitMs: 0 }), ['held'])
+  t.strictSame(ask(4, { waitMs: 0 }), ['taken'])
   t.strictSame(ask(5, { key: place('b') }), ['given'])
   t.strictSame(ask(6, { key: place('a', 'other') }), ['given'])
-  t.ok(leases.isHeld(a, 1, 999))
-  t.notOk(leases.isHeld(a, 2, 0))
+  t.ok(leases.isValid(a, 1, 999))
+  t.notOk(leases.isValid(a, 2, 0))
   leases.changed(a)
   t.strictSame(waiting, [['changed'], ['changed']])
-  t.notOk(leases.isHeld(a, 1, 0))
+  t.notOk(leases.isValid(a, 1, 0))
   t.strictSame(ask(2), ['given'])
 })
 
@@ -47,12 +47,12 @@ test('an expired lease passes to the first waiter, and releasing a lease wakes a
   ask(1, { now: 500 })
   const [second, third, late] = [ask(2, { now: 1300 }), ask(3, { now: 1300 }), ask(4, { now: 1100 })]
   leases.tick(1400)
-  t.strictSame([second, third, late], [[], [], ['held']], 'a waiter that times out is told that the lease is held')
+  t.strictSame([second, third, late], [[], [], ['taken']], 'a waiter that times out is told that the lease is held')
   leases.tick(1500)
   t.strictSame([second, third], [['given'], []])
-  t.notOk(leases.isHeld(a, 1, 1500))
+  t.notOk(leases.isValid(a, 1, 1500))
   leases.release(a, 1, 1500)
-  t.ok(leases.isHeld(a, 2, 1500), 'only the holder can release the lease')
+  t.ok(leases.isValid(a, 2, 1500), 'only the holder can release the lease')
   leases.release(a, 2, 1500)
   t.strictSame(third, ['free'])
   t.equal(leases.size, 0)
@@ -62,7 +62,7 @@ test('an expired lease is treated as absent', async (t) => {
   const leases = new Leases()
   const ask = leaseRequester(leases)
   ask(1)
-  t.notOk(leases.isHeld(a, 1, 1000))
+  t.notOk(leases.isValid(a, 1, 1000))
   t.strictSame(ask(2, { now: 1000 }), ['given'])
 })
 
@@ -76,9 +76,9 @@ test('leases end when their token moves to another node or their cache is cleare
   })
   leases.retainTokens((token) => token !== 7)
   leases.invalidated('sessions')
-  t.strictSame(waiting, [['held'], ['changed'], []])
+  t.strictSame(waiting, [['taken'], ['changed'], []])
   t.strictSame(
-    [moved, cleared, kept].map((key) => leases.isHeld(key, 1, 0)),
+    [moved, cleared, kept].map((key) => leases.isValid(key, 1, 0)),
     [false, false, true],
   )
 })
@@ -89,12 +89,12 @@ test('at the limits, the oldest lease is dropped and an additional waiter must r
   const [first, second, third] = ['a', 'b', 'c'].map((key) => place(key)) as [typeof a, typeof a, typeof a]
   ask(1, { key: first })
   const waiting = ask(2, { key: first })
-  t.strictSame(ask(3, { key: first }), ['held'])
+  t.strictSame(ask(3, { key: first }), ['taken'])
   ask(1, { key: second })
   ask(1, { key: third })
-  t.strictSame(waiting, ['held'])
+  t.strictSame(waiting, ['taken'])
   t.equal(leases.size, 2)
-  t.ok(leases.isHeld(third, 1, 0))
+  t.ok(leases.isValid(third, 1, 0))
   t.strictSame(ask(2, { key: third }), [], 'the wait queue has capacity again')
 })
 
@@ -104,13 +104,13 @@ test('a loaded value is rejected if one of its tags was invalidated during the l
   const [shop, list] = [packTags(['shop']), packTags(['shop', 'list'])]
   leases.invalidated('default', tagHash(encodeTag('list')))
   ask(1)
-  t.ok(leases.isHeld(a, 1, 0, list), 'an invalidation before the load has no effect')
+  t.ok(leases.isValid(a, 1, 0, list), 'an invalidation before the load has no effect')
   leases.invalidated('default', tagHash(encodeTag('list')))
   leases.invalidated('other', tagHash(encodeTag('shop')))
   ask(1, { now: 500 })
   const waiting = ask(2, { now: 500 })
-  t.ok(leases.isHeld(a, 1, 500, shop))
-  t.notOk(leases.isHeld(a, 1, 500, list))
+  t.ok(leases.isValid(a, 1, 500, shop))
+  t.notOk(leases.isValid(a, 1, 500, list))
   t.strictSame(waiting, ['changed'])
 })
 
@@ -125,9 +125,9 @@ test('a client that fills the lease table loses its own leases, not those of oth
   for (const key of flood) t.equal(grant(key, 2), 'given')
   t.equal(grant(place('late'), 3), 'given')
   t.equal(leases.size, 10)
-  t.ok([a, elsewhere, place('late')].every((key) => leases.isHeld(key, 1, 0)))
+  t.ok([a, elsewhere, place('late')].every((key) => leases.isValid(key, 1, 0)))
   t.strictSame(
-    flood.filter((key) => leases.isHeld(key, 1, 0)),
+    flood.filter((key) => leases.isValid(key, 1, 0)),
     flood.slice(-7),
   )
 })
@@ -139,15 +139,15 @@ test('the lease duration and the wait time are capped at their limits', async (t
   leases.tick(499)
   t.strictSame(results, [])
   leases.tick(500)
-  t.strictSame(results, ['held'])
-  t.strictSame([leases.isHeld(a, 1, 59_999), leases.isHeld(a, 1, 60_000)], [true, false])
+  t.strictSame(results, ['taken'])
+  t.strictSame([leases.isValid(a, 1, 59_999), leases.isValid(a, 1, 60_000)], [true, false])
 })
 
 test('a lease survives thousands of invalidations of other tags', async (t) => {
   const leases = new Leases()
   leaseRequester(leases)(1)
   for (let tag = 0; tag < 30_000; tag++) leases.invalidated('default', tag)
-  t.ok(leases.isHeld(a, 1, 0, packTags(['shop'])))
+  t.ok(leases.isValid(a, 1, 0, packTags(['shop'])))
 })
 
 test('dropping old invalidations rejects only older loads of tagged values in the same cache', async (t) => {
@@ -161,10 +161,10 @@ test('dropping old invalidations rejects only older loads of tagged values in th
   for (let tag = 0; tag < 100; tag++) leases.invalidated('default', tag)
   ask(1, { key: recent })
   leases.invalidated('default', 100)
-  t.notOk(leases.isHeld(a, 1, 0, tags), 'the dropped invalidation still applies')
-  t.ok(leases.isHeld(untagged, 1, 0))
-  t.ok(leases.isHeld(elsewhere, 1, 0, tags))
-  t.ok(leases.isHeld(recent, 1, 0, tags))
+  t.notOk(leases.isValid(a, 1, 0, tags), 'the dropped invalidation still applies')
+  t.ok(leases.isValid(untagged, 1, 0))
+  t.ok(leases.isValid(elsewhere, 1, 0, tags))
+  t.ok(leases.isValid(recent, 1, 0, tags))
 })
 
 test('a load outlasts its lease until `loadMs` has passed, or until the key changes', async (t) => {
@@ -174,14 +174,14 @@ test('a load outlasts its lease until `loadMs` has passed, or until the key chan
   const second = ask(2, { now: 900, loadMs: 5000 })
   leases.tick(1000)
   t.strictSame(second, ['given'])
-  t.strictSame(ask(1, { now: 1100, waitMs: 0 }), ['held'], 'the first load has lost the lease')
+  t.strictSame(ask(1, { now: 1100, waitMs: 0 }), ['taken'], 'the first load has lost the lease')
   leases.tick(4999)
   t.equal(leases.size, 0)
-  t.strictSame([leases.isHeld(a, 1, 4999), leases.isHeld(a, 1, 5000)], [true, false])
+  t.strictSame([leases.isValid(a, 1, 4999), leases.isValid(a, 1, 5000)], [true, false])
   leases.tick(5000)
-  t.ok(leases.isHeld(a, 2, 5000))
+  t.ok(leases.isValid(a, 2, 5000))
   leases.changed(a)
-  t.notOk(leases.isHeld(a, 2, 5000))
+  t.notOk(leases.isValid(a, 2, 5000))
 })
 
 test('every kind of invalidation ends a load that has no lease', async (t) => {
@@ -199,7 +199,7 @@ test('every kind of invalidation ends a load that has no lease', async (t) => {
     const waiting = [ask(2, { loadMs: 5000 }), ask(3)]
     leases.release(a, 1, 0)
     leases.register(a, { lease: 4, loadMs: 5000, now: 0 })
-    const valid = () => [1, 2, 3, 4].filter((id) => leases.isHeld(a, id, 0, tags))
+    const valid = () => [1, 2, 3, 4].filter((id) => leases.isValid(a, id, 0, tags))
     t.strictSame(
       [waiting.flat(), valid()],
       [
@@ -233,7 +233,7 @@ test('load records are dropped, oldest first, when there are too many or their k
     const leases = new Leases(limits)
     for (const key of keys) leases.register(key, { lease: 1, loadMs: 1000, now: 0 })
     t.strictSame(
-      keys.map((key) => leases.isHeld(key, 1, 0)),
+      keys.map((key) => leases.isValid(key, 1, 0)),
       [false, false, true, true],
     )
   }

@@ -73,7 +73,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a new coordinator does not pull the entries that it lacks',
     seed: slowSync,
     file: '/replication/rebalance/sync.js',
-    find: 'const reported = [...(held.get(token) ?? []), ...older];',
+    find: 'const reported = [...(sourcesByToken.get(token) ?? []), ...older];',
     replace: 'const reported = [];',
   },
   {
@@ -318,7 +318,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'group commit sends a write before the replicas have replied to the one that it builds on',
     seed: lostIncrements,
     file: '/replication/commands/group-commit.js',
-    find: 'run.held.length > 0 || run.requests !== requests',
+    find: 'run.deferred.length > 0 || run.requests !== requests',
     replace: 'false',
   },
   {

@@ -26,11 +26,11 @@ export interface LeasedKey {
 }
 
 /**
- * The result of a lease request. 'given': the lease was granted. 'held': another client still holds it. 'changed': the
+ * The result of a lease request. 'given': the lease was granted. 'taken': another client still holds it. 'changed': the
  * key was written or invalidated. 'free': the holder released it without a value, so all waiters should load
  * concurrently rather than in turn.
  */
-export type LeaseResult = 'given' | 'held' | 'changed' | 'free'
+export type LeaseResult = 'given' | 'taken' | 'changed' | 'free'
 
 export interface LoadRequest {
   /** The id of the load and of its lease, chosen by the client. Requesting the same id again renews the lease. */
@@ -106,7 +106,7 @@ export interface LeasesLimits {
   readonly loadKeyBytesMax: number
   /**
    * The maximum number of requests that may wait for leases. Further requests are told immediately that another client
-   * holds the lease ('held'), and must retry.
+   * holds the lease ('taken'), and must retry.
    */
   readonly waitersMax: number
   /**
@@ -151,7 +151,7 @@ export class Leases {
     this.#invalidated = new InvalidatedTags(this.#limits.invalidatedTagsMax)
   }
 
-  /** The number of leases that are held. */
+  /** The number of leases that clients have. */
   get size(): number {
     return this.#leases
   }
@@ -172,7 +172,7 @@ export class Leases {
       this.#evict()
       return 'given'
     }
-    if (request.waitMs <= 0 || this.#waiting >= this.#limits.waitersMax) return 'held'
+    if (request.waitMs <= 0 || this.#waiting >= this.#limits.waitersMax) return 'taken'
     const dueAt = request.now + Math.min(request.waitMs, waitMsMax)
     const kept = keptKeyOf(location)
     const isSameKey = kept.key === present.holder.location.key && kept.cache === present.holder.location.cache
@@ -194,7 +194,7 @@ export class Leases {
    * Returns whether a client may still store the value that it loaded for a missing key. It may if the load has not
    * expired, and neither the key nor any of `tags` has been changed or invalidated since the load began.
    */
-  isHeld(location: LeasedKey, lease: number, now: number, tags?: Uint8Array): boolean {
+  isValid(location: LeasedKey, lease: number, now: number, tags?: Uint8Array): boolean {
     const record = this.#keys.get(hashOf(location))?.records.get(lease)
     if (record === undefined || record.until <= now) return false
     const isInvalidated = tags !== undefined && this.#invalidated.hasAny(location.cache, tagHashes(tags), record.since)
@@ -252,7 +252,7 @@ export class Leases {
 
   /** Cancels the leases and loads in progress for keys that this node no longer coordinates. */
   retainTokens(isOurs: (token: number) => boolean): void {
-    for (const record of this.#records) if (!isOurs(record.location.token)) this.#drop(record, 'held')
+    for (const record of this.#records) if (!isOurs(record.location.token)) this.#drop(record, 'taken')
   }
 
   /** Expires leases and load records, and times out waiters. */
@@ -265,7 +265,7 @@ export class Leases {
         if (lease.until <= now) this.#grantToNext(lease, now)
         else this.#timeOutWaiters(lease, now)
       }
-      if (record.until <= now) this.#drop(record, 'held')
+      if (record.until <= now) this.#drop(record, 'taken')
       else this.#dueAt = Math.min(this.#dueAt, record.until)
     }
     this.#evict()
@@ -332,7 +332,7 @@ export class Leases {
   #evict(): void {
     while (this.#records.size > this.#limits.leasesMax || this.#keyBytes > this.#limits.loadKeyBytesMax) {
       const [oldest] = this.#largest?.records.size ? this.#largest.records : this.#records
-      this.#drop(oldest as LoadRecord, 'held')
+      this.#drop(oldest as LoadRecord, 'taken')
     }
   }
 
@@ -364,7 +364,7 @@ export class Leases {
       if (dueAt <= now) {
         waiters.splice(at, 1)
         this.#waiting--
-        onResult('held')
+        onResult('taken')
       } else this.#dueAt = Math.min(this.#dueAt, dueAt)
     }
     this.#dueAt = Math.min(this.#dueAt, until)

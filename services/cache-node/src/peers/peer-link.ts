@@ -152,7 +152,7 @@ export class PeerLink<Request, Reply> {
     const { extensions } = this.#options.protocol
     const bits = extensions?.bitsOf(request) ?? 0
     if (extensions === undefined || bits === 0) this.#enqueue(id, request)
-    else if (this.#connection === undefined) this.#hold(id, request)
+    else if (this.#connection === undefined) this.#queueForHandshake(id, request)
     else if ((this.#capabilities & bits) === bits) this.#enqueue(id, request)
     else setImmediate(() => this.#options.onCompleted(id, { type: 'reply', message: extensions.unsupported }))
   }
@@ -222,7 +222,7 @@ export class PeerLink<Request, Reply> {
     this.#failBeforeHandshake('failed')
   }
 
-  #hold(id: number, request: Request): void {
+  #queueForHandshake(id: number, request: Request): void {
     if (this.#isClosed || this.#beforeHandshake.length >= inFlightMax) {
       setImmediate(() => this.#options.onCompleted(id, { type: 'failed' }))
       return

@@ -1,9 +1,9 @@
 /**
  * Group commit for counters and other keys with many read-modify-writes. A command builds on the value of the write in
- * flight before it, but its record is held back until the replicas have replied to that write. All held records then
+ * flight before it, but its record is deferred until the replicas have replied to that write. All deferred records then
  * leave in one request, so a hot key costs one round trip per group.
  *
- *      sent: 1 2 │ held: 3 4 5      ─ the reply to 1 and 2, or its timeout ─►      sent: 3 4 5 │ held: 6
+ *      sent: 1 2 │ deferred: 3 4 5    ─ the reply to 1 and 2, or its timeout ─►    sent: 3 4 5 │ deferred: 6
  *
  * A later value includes the earlier commands. If it could reach a replica without their records, that replica could
  * not recognize their retries after a failover, and would apply them twice.
@@ -31,7 +31,7 @@ interface Run {
    * `ReplicaLogs.requests` still has this value, the group is unsent and more writes can join it.
    */
   requests: number
-  readonly held: Write[]
+  readonly deferred: Write[]
 }
 
 export class GroupCommit {
@@ -49,8 +49,8 @@ export class GroupCommit {
   }
 
   /** Returns whether writes with the key hash `slot` are waiting to be sent to the replicas. */
-  holds(slot: number): boolean {
-    return (this.#runs.get(slot)?.held.length ?? 0) > 0
+  hasDeferred(slot: number): boolean {
+    return (this.#runs.get(slot)?.deferred.length ?? 0) > 0
   }
 
   /**
@@ -59,24 +59,24 @@ export class GroupCommit {
    */
   pendingEntry(command: CommandView, slot: number, inFlight: number): Entry | undefined {
     const run = this.#runs.get(slot)
-    if (run === undefined || run.sent + run.held.length !== inFlight) return undefined
+    if (run === undefined || run.sent + run.deferred.length !== inFlight) return undefined
     const { location, change } = run.last
     const isSmall = change.type === 'entry' && change.value.length <= groupedValueBytesMax
     return isSmall && isSameKey(location, command) ? change : undefined
   }
 
   /**
-   * Sends a read-modify-write to the replicas, or holds it until they reply to the key's earlier writes. Returns false
+   * Sends a read-modify-write to the replicas, or defers it until they reply to the key's earlier writes. Returns false
    * if the write is already complete, because it has no replica to wait for.
    */
   add(write: Write): boolean {
     const { requests } = this.#replicas
     const run = this.#runs.get(write.slot)
-    if (run !== undefined && (run.held.length > 0 || run.requests !== requests)) {
+    if (run !== undefined && (run.deferred.length > 0 || run.requests !== requests)) {
       write.location.detach()
-      run.held.push(write)
+      run.deferred.push(write)
     } else if (!this.#send(write)) return false
-    else if (run === undefined) this.#runs.set(write.slot, { last: write, sent: 1, requests, held: [] })
+    else if (run === undefined) this.#runs.set(write.slot, { last: write, sent: 1, requests, deferred: [] })
     else run.sent++
     if (run !== undefined) run.last = write
     return true
@@ -86,20 +86,20 @@ export class GroupCommit {
   ended({ slot }: Write): void {
     const run = this.#runs.get(slot) as Run
     if (--run.sent > 0) return
-    const { held } = run
-    if (held.length === 0) {
+    const { deferred } = run
+    if (deferred.length === 0) {
       this.#runs = mapWithout(this.#runs, slot)
       return
     }
-    // Send the held writes as the next group. A group must fit into one request, so stop if a replica's buffer fills up
+    // Send the deferred writes as the next group. A group must fit into one request, so stop if a replica's buffer fills up
     // and is flushed.
     run.requests = this.#replicas.requests
     const unsent: Write[] = []
-    for (; run.sent < held.length && run.requests === this.#replicas.requests; run.sent++) {
-      const write = held[run.sent] as Write
+    for (; run.sent < deferred.length && run.requests === this.#replicas.requests; run.sent++) {
+      const write = deferred[run.sent] as Write
       if (!this.#send(write)) unsent.push(write)
     }
-    held.splice(0, run.sent)
+    deferred.splice(0, run.sent)
     for (const write of unsent) write.onReplicaResult(write, false)
   }
 

@@ -47,7 +47,7 @@ const misses: Record<AbsenceReason, Outcome> = {
 }
 const leaseOutcomes: Record<LeaseResult, Outcome> = {
   given: { type: 'accepted' },
-  held: { type: 'held' },
+  taken: { type: 'held' },
   changed: { type: 'condition-failed' },
   free: { type: 'miss' },
 }

@@ -130,7 +130,7 @@ export class Writes {
 
   /** Returns whether a write would reach the replicas before older writes of its key, which group commit holds back. */
   #wouldOvertake(command: CommandView): boolean {
-    return this.#groups.isActive && this.#groups.holds(slotOf(command))
+    return this.#groups.isActive && this.#groups.hasDeferred(slotOf(command))
   }
 
   /**
@@ -306,8 +306,8 @@ export class Writes {
     const { now } = this.#context
     // Command objects are reused, so a command that takes no tags may still hold the tags of an earlier command.
     const tags = type === 'set' || type === 'lease' ? command.tags : undefined
-    const isHeld = condition?.type === 'lease' && this.#leases.isHeld(command, condition.versions[0], now, tags)
-    if (condition === undefined || isHeld || conditionHolds(condition, present)) return undefined
+    const hasLease = condition?.type === 'lease' && this.#leases.isValid(command, condition.versions[0], now, tags)
+    if (condition === undefined || hasLease || conditionHolds(condition, present)) return undefined
     return { type: 'condition-failed', version: present }
   }
 

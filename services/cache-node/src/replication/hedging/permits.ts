@@ -36,7 +36,7 @@ class Grant {
    * The ring tokens for which the replica may believe that it can answer hedged reads. A withdrawn token stays in this
    * set until the replica confirms the withdrawal.
    */
-  readonly held = new TokenSet()
+  readonly permitted = new TokenSet()
   /**
    * The ring tokens in the last permit for hedged reads that was sent to the replica, or undefined if that request
    * failed.
@@ -144,8 +144,8 @@ export class Permits {
       // Forget the permit of a replica that is leaving or was declared dead, instead of waiting for it to confirm a
       // withdrawal.
       if (this.#peers.isAway(replica) || view.get(replica)?.status === 'leaving') this.#grants.delete(replica)
-      else if (grant.held.size > 0) {
-        const lost = grant.held.without(tokensOf(ring, replica).owned)
+      else if (grant.permitted.size > 0) {
+        const lost = grant.permitted.without(tokensOf(ring, replica).owned)
         this.#withdraw(replica, grant, lost.size > 0 ? { tokens: lost, isFence: false } : undefined)
       } else grant.changes = -1
     }
@@ -157,7 +157,7 @@ export class Permits {
    */
   stalled(): void {
     for (const [replica, grant] of this.#grants) {
-      if (grant.held.size > 0) this.#withdraw(replica, grant, { tokens: grant.held.copy(), isFence: true })
+      if (grant.permitted.size > 0) this.#withdraw(replica, grant, { tokens: grant.permitted.copy(), isFence: true })
     }
   }
 
@@ -175,7 +175,7 @@ export class Permits {
       if (!isDue || grant.isInFlight || now < grant.nextAt) continue
       const permitted = this.#progress.permittedTokens(name)
       const tokens = permitted ?? new TokenSet()
-      const isUnchanged = tokens.size === 0 ? grant.held.size === 0 : now < grant.renewAt && isEqual(tokens, grant.sent)
+      const isUnchanged = tokens.size === 0 ? grant.permitted.size === 0 : now < grant.renewAt && isEqual(tokens, grant.sent)
       grant.changes = permitted === undefined ? -1 : this.#progress.permitChanges
       grant.nextAt = now + grantGapMs
       if (tokens.size === 0 || !isUnchanged) grant.renewAt = now + settings.permitMs / 2
@@ -199,7 +199,7 @@ export class Permits {
   #send(replica: string, grant: Grant, tokens: TokenSet, barrier?: Barrier): void {
     const { ring, settings } = this.#context
     const number = ++this.#lastNumber
-    grant.held.addAll(tokens)
+    grant.permitted.addAll(tokens)
     grant.sent = tokens
     grant.number = number
     grant.isInFlight = true
@@ -217,9 +217,9 @@ export class Permits {
     const reply = result.type === 'reply' ? result.reply : undefined
     grant.isInFlight = false
     // Only a reply shows which permit for hedged reads the replica holds. After a timeout, it may hold this permit or
-    // an earlier one, so `held` keeps the tokens of both.
-    if (reply !== undefined) grant.held.clear()
-    if (reply?.type === 'permitted' && reply.isAccepted) grant.held.addAll(tokens)
+    // an earlier one, so `permitted` keeps the tokens of both.
+    if (reply !== undefined) grant.permitted.clear()
+    if (reply?.type === 'permitted' && reply.isAccepted) grant.permitted.addAll(tokens)
     else {
       grant.changes = -1
       grant.sent = reply === undefined && tokens.size > 0 ? tokens : undefined

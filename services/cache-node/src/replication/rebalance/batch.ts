@@ -106,8 +106,8 @@ export class PullBatch implements Pull {
     this.startedAt = host.context.now
     this.#startClock = host.context.clock.last
     this.#incarnation = this.#host.peers.incarnationOf(this.source)
-    const held = tokenPulls.reduce((sum, { digest }) => sum + host.context.store.digest(digest.token).entries, 0)
-    this.isBulk = by === 'pages' || 2 * held < this.entriesLeft
+    const stored = tokenPulls.reduce((sum, { digest }) => sum + host.context.store.digest(digest.token).entries, 0)
+    this.isBulk = by === 'pages' || 2 * stored < this.entriesLeft
   }
 
   get tokens(): TokenSet {

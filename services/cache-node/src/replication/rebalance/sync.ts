@@ -143,13 +143,13 @@ export class TokenSync implements PullListener {
     if (claimed.some((token) => this.#syncing.has(token))) {
       this.#pulls.cancelExcept((token) => !tokens.has(token) || !this.#syncing.has(token))
     }
-    const held = sourcesOf(digests)
+    const sourcesByToken = sourcesOf(digests)
     for (const token of claimed) {
       const mine = this.#context.store.digest(token)
       const before = this.#syncing.get(token)?.sources ?? []
       this.#abandon(token)
       const older = before.filter(({ peers }) => !peers.some((peer) => digests.has(peer)))
-      const reported = [...(held.get(token) ?? []), ...older]
+      const reported = [...(sourcesByToken.get(token) ?? []), ...older]
       const sources = holder === undefined ? this.#withoutOutdated(token, reported) : reported
       if (sources.length === 0) this.#completeness.startedWithoutPeers(token)
       this.#floorExchange.claimed(
@@ -159,7 +159,7 @@ export class TokenSync implements PullListener {
       if (holder === undefined && mine.entries === 0) this.#putOwnersLast(token, sources)
       // Pull from the ring token's previous coordinator even though that node has no entries for the token. That node
       // may know that the local entries are obsolete.
-      else if (holder !== undefined && mine.entries > 0 && !held.has(token)) {
+      else if (holder !== undefined && mine.entries > 0 && !sourcesByToken.has(token)) {
         sources.unshift({ digest: { token, entries: 0, low: 0, high: 0 }, peers: [holder] })
       }
       this.#syncing.set(token, {
@@ -524,8 +524,8 @@ export interface SyncSource {
  */
 export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>): Map<number, SyncSource[]> {
   const byToken = new Map<number, SyncSource[]>()
-  for (const [peer, held] of digests) {
-    for (const digest of held) {
+  for (const [peer, ofPeer] of digests) {
+    for (const digest of ofPeer) {
       const sources = byToken.get(digest.token)
       const equivalent = sources?.find((source) => isEqual(source.digest, digest))
       if (equivalent !== undefined) equivalent.peers.push(peer)
