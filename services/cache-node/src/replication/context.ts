@@ -9,7 +9,7 @@ import { Ring, tokenCount } from '@ringhold/sdk/ring'
 import { SlowLog } from '../observability/slow-log.ts'
 import type { ByteStore } from '../store/byte-store.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
-import { type KeyLocation, type ReadTarget, rangeOf } from '../store/store.ts'
+import { type KeyLocation, ReadTarget, rangeOf } from '../store/store.ts'
 import type { ReplicationSettings } from './settings.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest } from './wire/messages.ts'
 
@@ -25,15 +25,7 @@ export interface ReplicationContextOptions {
 }
 
 /** A read target without a buffer, used to look up an entry's version without copying its value. */
-const versionOnly: ReadTarget = {
-  target: new Uint8Array(0),
-  at: 0,
-  length: 0,
-  contentType: '',
-  version: 0,
-  expiresAt: undefined,
-  isWhole: false,
-}
+const versionOnly = new ReadTarget()
 
 export class ReplicationContext {
   readonly self: string

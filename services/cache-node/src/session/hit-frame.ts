@@ -8,23 +8,14 @@ import {
   writeHitHead,
 } from '@ringhold/sdk/protocol'
 import { tooLarge } from '../replication/commands/derive.ts'
-import { type HitSink, ttlMsLeft } from '../replication/hit-sink.ts'
+import { HitSink, ttlMsLeft } from '../replication/hit-sink.ts'
+import { nowhere } from '../store/store.ts'
 import type { Watch } from '../watches/watches.ts'
 
-const nowhere = new Uint8Array(0)
 /** A reply with a value larger than this many bytes needs a buffer from the shared pool, and waits if none is free. */
 const smallBytesMax = 16_384
 
-export class HitFrame implements HitSink {
-  target: Uint8Array = nowhere
-  at = 0
-  length = 0
-  contentType = ''
-  version = 0
-  expiresAt: number | undefined = undefined
-  now = 0
-  isWhole = false
-  tags: Uint8Array | undefined = undefined
+export class HitFrame extends HitSink {
   ttlMs: number | undefined = undefined
   /** The command that is being executed. `onFound` uses its ID and options to write the reply. */
   command = new CommandView()
@@ -33,15 +24,14 @@ export class HitFrame implements HitSink {
   flags = 0
   /** The largest value that the client accepts, in bytes. */
   valueBytesMax = 0
-  /** Whether no buffer was available for the value. Nothing was written, and the command must be retried later. */
-  isDeferred = false
   readonly #writer: FrameWriter
 
   constructor(writer: FrameWriter) {
+    super()
     this.#writer = writer
   }
 
-  onFound(): void {
+  override onFound(): void {
     const { id, cache, token, version, isWatching } = this.command
     this.isDeferred = false
     this.ttlMs = ttlMsLeft(this.expiresAt, this.now)

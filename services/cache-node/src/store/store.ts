@@ -180,21 +180,24 @@ export interface CacheStats {
   readonly bytes: number
 }
 
+/** The buffer of a read target that wants no value. */
+export const nowhere: Uint8Array = new Uint8Array(0)
+
 /** The object that `readInto` fills with its result. The caller reuses it for every read to avoid allocations. */
-export interface ReadTarget {
+export class ReadTarget {
   /** The buffer that receives the value, starting at offset `at`. */
-  target: Uint8Array
-  at: number
+  target: Uint8Array = nowhere
+  at = 0
   /** The length of the value in bytes. The value is copied only if it fits into the target buffer. */
-  length: number
-  contentType: string
-  version: Version
-  expiresAt: number | undefined
+  length = 0
+  contentType = ''
+  version: Version = 0
+  expiresAt: number | undefined = undefined
   /**
    * Whether the caller also wants stale values, which are kept past their TTL, and the entry's tags. The tags are
    * available only during the call of `onFound`.
    */
-  isWhole?: boolean
+  isWhole?: boolean = false
   /** Whether the lookup counts neither as an access for eviction nor in the store's statistics. It needs `isWhole`. */
   isPeek?: boolean
   tags?: Uint8Array | undefined

@@ -9,7 +9,8 @@ import type { ServerResponse } from 'node:http'
 import { freshOf, type Miss, type Version } from '@ringhold/sdk/protocol'
 import type { BufferPool, PoolUser } from '../../net/buffer-pool.ts'
 import { abortResponse, isAborted, whenClosed } from '../../net/connection-end.ts'
-import { type HitSink, ttlMsLeft } from '../../replication/hit-sink.ts'
+import { HitSink, ttlMsLeft } from '../../replication/hit-sink.ts'
+import { nowhere } from '../../store/store.ts'
 import type { PreconditionResult } from './preconditions.ts'
 
 const unpooledBytesMax = 16_384
@@ -18,7 +19,6 @@ const unpooledBytesMax = 16_384
  * the pool waits longer before it takes the buffer back.
  */
 const stepBytes = 131_072
-const nothing = new Uint8Array(0)
 
 export interface ValueSinkOptions {
   readonly pool: BufferPool
@@ -31,18 +31,7 @@ export interface ValueSinkOptions {
   readonly preconditionCheckOf?: ((version: Version) => PreconditionResult) | undefined
 }
 
-export class ValueSink implements HitSink, PoolUser {
-  target: Uint8Array = nothing
-  readonly at = 0
-  length = 0
-  contentType = ''
-  version = 0
-  expiresAt: number | undefined = undefined
-  now = 0
-  isWhole = false
-  isDeferred = false
-  /** The entry's tags. The store sets them only for the duration of `onFound`, and only if the read requested them. */
-  tags: Uint8Array | undefined = undefined
+export class ValueSink extends HitSink implements PoolUser {
   foundTags: Uint8Array | undefined = undefined
   ttlMs: number | undefined = undefined
   /** The miss to report if the entry is stale or is a cached "not found". Only `getOrSet` may serve such entries. */
@@ -53,21 +42,22 @@ export class ValueSink implements HitSink, PoolUser {
   #tryAgain = () => {}
 
   constructor(options: ValueSinkOptions) {
+    super()
     this.#options = options
   }
 
-  onFound(): void {
+  override onFound(): void {
     const { pool, response, isWanted, preconditionCheckOf } = this.#options
     this.isDeferred = false
     this.ttlMs = ttlMsLeft(this.expiresAt, this.now)
     if (this.isWhole) this.#readTagsAndFreshness()
     const isSent = isWanted && this.miss === undefined && (preconditionCheckOf?.(this.version) ?? 'send') === 'send'
-    if (!isSent) this.target = nothing
+    if (!isSent) this.target = nowhere
     else if (this.length <= unpooledBytesMax) this.target = Buffer.allocUnsafe(this.length)
     else {
       const borrowed = pool.take(this.length, this)
       this.isDeferred = borrowed === undefined
-      this.target = borrowed ?? nothing
+      this.target = borrowed ?? nowhere
       this.#isWaiting = borrowed === undefined
       if (borrowed === undefined) return
       this.#isPooled = true
@@ -81,7 +71,7 @@ export class ValueSink implements HitSink, PoolUser {
    */
   #readTagsAndFreshness(): void {
     const { contentType, version, ttlMs, tags } = this
-    const fresh = freshOf({ type: 'hit', value: nothing, contentType, version, ttlMs })
+    const fresh = freshOf({ type: 'hit', value: nowhere, contentType, version, ttlMs })
     this.foundTags = tags
     this.miss = fresh.type === 'miss' ? fresh : undefined
     if (fresh.type === 'miss') return

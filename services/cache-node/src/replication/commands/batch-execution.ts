@@ -16,8 +16,9 @@ import {
 } from '@ringhold/sdk/protocol'
 import { CommandTimer, logIfExecutedLong } from '../../observability/command-timer.ts'
 import type { Sender } from '../../observability/slow-log.ts'
+import { nowhere } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
-import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
+import { HitSink, ttlMsLeft } from '../hit-sink.ts'
 import { ForwardedReader } from '../wire/forwarded.ts'
 import type { PeerReply, PeerRequest } from '../wire/messages.ts'
 import { type CommandCallback, type CommandResult, declined, HIT_IN_SINK } from './command-result.ts'
@@ -26,8 +27,6 @@ import type { LocalExecution } from './local-execution.ts'
 
 /** The most bytes of values in the reply to one batch. Commands that do not fit must be forwarded again separately. */
 export const answerBytesMax = 262_144
-
-const nowhere = new Uint8Array(0)
 
 export interface BatchExecutionOptions {
   readonly context: ReplicationContext
@@ -167,27 +166,18 @@ class Answer extends CommandTimer implements CommandCallback {
 }
 
 /** Lets the store copy the value of a hit straight into the reply. */
-class AnswerSink implements HitSink {
+class AnswerSink extends HitSink {
   /** The id of the command that is being executed. */
   id = 0
-  target: Uint8Array = nowhere
-  at = 0
-  length = 0
-  contentType = ''
-  version = 0
-  expiresAt: number | undefined = undefined
   ttlMs: number | undefined = undefined
-  now = 0
-  isWhole = false
-  tags: Uint8Array | undefined = undefined
-  isDeferred = false
   readonly #writer: FrameWriter
 
   constructor(writer: FrameWriter) {
+    super()
     this.#writer = writer
   }
 
-  onFound(): void {
+  override onFound(): void {
     const writer = this.#writer
     this.isDeferred = writer.length + this.length > answerBytesMax
     this.ttlMs = ttlMsLeft(this.expiresAt, this.now)

@@ -20,7 +20,7 @@ import { CacheReads } from '../../observability/cache-reads.ts'
 import type { AbsenceReason } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
-import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
+import { HitSink, ttlMsLeft } from '../hit-sink.ts'
 import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './command-result.ts'
 import { isDeduplicated } from './derive.ts'
 import type { Operations } from './operation.ts'
@@ -171,22 +171,12 @@ export class LocalExecution {
  * The default destination for the value of a cache hit, used when the caller provides no output buffer. It copies each
  * value into memory that is never reused.
  */
-class CopyingSink implements HitSink {
-  readonly isDeferred = false
-  readonly at = 0
-  target: Uint8Array = noBytes
-  length = 0
-  contentType = ''
-  version = 0
-  expiresAt: number | undefined = undefined
-  now = 0
-  isWhole = false
-  tags: Uint8Array | undefined = undefined
+class CopyingSink extends HitSink {
   #foundTags: Uint8Array | undefined = undefined
   #block = new ArrayBuffer(0)
   #used = 0
 
-  onFound(): void {
+  override onFound(): void {
     const { length } = this
     if (length > slicedBytesMax) this.target = new Uint8Array(length)
     else {

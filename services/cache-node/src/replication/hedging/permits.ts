@@ -175,7 +175,8 @@ export class Permits {
       if (!isDue || grant.isInFlight || now < grant.nextAt) continue
       const permitted = this.#progress.permittedTokens(name)
       const tokens = permitted ?? new TokenSet()
-      const isUnchanged = tokens.size === 0 ? grant.permitted.size === 0 : now < grant.renewAt && isEqual(tokens, grant.sent)
+      const isUnchanged =
+        tokens.size === 0 ? grant.permitted.size === 0 : now < grant.renewAt && isEqual(tokens, grant.sent)
       grant.changes = permitted === undefined ? -1 : this.#progress.permitChanges
       grant.nextAt = now + grantGapMs
       if (tokens.size === 0 || !isUnchanged) grant.renewAt = now + settings.permitMs / 2

@@ -6,7 +6,7 @@
  * handles the requests that it has already received before it answers, and answers nothing for a while after a stall.
  */
 import type { CommandView } from '@ringhold/sdk/protocol'
-import type { ReadTarget } from '../../store/store.ts'
+import { ReadTarget } from '../../store/store.ts'
 import type { CommandResult } from '../commands/command-result.ts'
 import type { Counters, LocalExecution } from '../commands/local-execution.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -63,15 +63,7 @@ export class ReplicaReads {
   readonly #peers: PeerStates
   readonly #permits = new Map<string, Permit>()
   /** A read target without a buffer, which finds a value's length without copying the value. */
-  readonly #lengthOnly: ReadTarget = {
-    target: new Uint8Array(0),
-    at: 0,
-    length: 0,
-    contentType: '',
-    version: 0,
-    expiresAt: undefined,
-    isWhole: false,
-  }
+  readonly #lengthOnly = new ReadTarget()
   /**
    * The hedged reads that wait until the peer requests already received have been handled (the 'drain' effect). `#next`
    * holds the reads that arrived later and need another such pass.

@@ -1,14 +1,14 @@
 /** A connection's replies on their way to the socket. The store copies the value of a hit straight into this buffer. */
 import { FrameWriter, hashType } from '@ringhold/sdk/protocol'
 import { type BufferPools, ReplyBuffers, type ReplyUser } from '../../net/buffer-pools.ts'
-import type { HitSink } from '../../replication/hit-sink.ts'
+import { HitSink } from '../../replication/hit-sink.ts'
 import { highWaterMarkOf, type SessionTransport } from '../../session/session.ts'
+import { nowhere } from '../../store/store.ts'
 import { CommandError } from '../wire/errors.ts'
 import { bytesOf, encode, framingBytes, type Protocol, Replies, type Reply, writeBulkFrame } from '../wire/reply.ts'
 
 /** A value larger than this needs a buffer from the shared pool, and waits if none is free. */
 const smallValueBytes = 16_384
-const nowhere = new Uint8Array(0)
 
 export interface OutputOptions {
   readonly transport: SessionTransport
@@ -18,18 +18,8 @@ export interface OutputOptions {
   readonly onError: (error: CommandError) => void
 }
 
-export class Output implements HitSink {
+export class Output extends HitSink {
   protocol: Protocol = 2
-  target: Uint8Array = nowhere
-  at = 0
-  length = 0
-  contentType = ''
-  version = 0
-  expiresAt: number | undefined = undefined
-  now = 0
-  isWhole = false
-  tags: Uint8Array | undefined = undefined
-  isDeferred = false
   readonly #options: OutputOptions
   readonly #buffers: ReplyBuffers
   readonly #writer: FrameWriter
@@ -37,6 +27,7 @@ export class Output implements HitSink {
   #isKeepingUp = false
 
   constructor(options: OutputOptions) {
+    super()
     this.#options = options
     this.#buffers = new ReplyBuffers(options.pools, options.user)
     this.#writer = new FrameWriter(undefined, this.#buffers)
@@ -81,7 +72,7 @@ export class Output implements HitSink {
     return writer.reserveOrWait(bytes)
   }
 
-  onFound(): void {
+  override onFound(): void {
     const writer = this.#writer
     const bytes = this.length + framingBytes
     // Do not copy a hash to the output. The caller replies with WRONGTYPE, or with null for `MGET`.
