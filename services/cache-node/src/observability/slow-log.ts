@@ -3,6 +3,8 @@
  * never another argument.
  */
 
+import { Stalls } from './stalls.ts'
+
 export const waitCauses = ['replica', 'node', 'ring-change', 'event-loop', 'earlier-command', 'execution'] as const
 export type WaitCause = (typeof waitCauses)[number]
 
@@ -159,36 +161,5 @@ export class SlowLog {
   replicaBehind(waitedMs: number): string | undefined {
     const wasQueued = this.#lastReply.tookMs < waitedMs / 2 && this.now - this.#lastSlowReply.at < waitedMs / 2
     return (wasQueued ? this.#lastSlowReply : this.#lastReply).replica || undefined
-  }
-}
-
-/**
- * Estimates from a periodic timer when the event loop was blocked. A node cannot know when a command reached its socket,
- * but while the timer is overdue, the command may have been there since the timer was due.
- */
-export class Stalls {
-  /** The earliest time since which input may have been unread. It lies in the future while the timer is on time. */
-  unreadSince = Number.POSITIVE_INFINITY
-  #dueAt = Number.POSITIVE_INFINITY
-  #lastFrom = 0
-  #lastTo = 0
-
-  /** Notes that the timer has fired, and when it is due again. */
-  ticked(now: number, dueAt: number, thresholdMs: number): void {
-    if (now - this.#dueAt >= thresholdMs) {
-      this.#lastFrom = this.#dueAt
-      this.#lastTo = now
-    }
-    this.#dueAt = dueAt
-  }
-
-  /** Notes that the sockets have been read since the last tick. */
-  polled(): void {
-    this.unreadSince = this.#dueAt
-  }
-
-  /** Returns for how long the event loop is known to have been blocked between `from` and `now`. */
-  blockedMs(from: number, now: number): number {
-    return Math.max(0, this.#lastTo - Math.max(from, this.#lastFrom)) + Math.max(0, now - Math.max(from, this.#dueAt))
   }
 }

@@ -89,7 +89,7 @@ export class RespListener {
       loop,
       timeouts,
       largeReplies: new LargeReplies(pools),
-      arrivals: new Arrivals(backend),
+      arrivals: new Arrivals(backend, backend.slowLog.stalls),
       share,
       budget: new InputBudget(pools.commands.bytes / 2, share, options.turnBytes),
       counters: this.#counters,

@@ -2,6 +2,7 @@
 import tap, { type Test, test } from 'tap'
 import { lateAfterMs } from '#node/replication/commands/late-writes.js'
 import { overtaken } from '#node/resp/execution/key-steps.js'
+import { Stalls } from '#node/observability/stalls.js'
 import { Arrivals, GoneWrites, goneWritesMax, Presence } from '#node/resp/execution/presence.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../../integration/in-process-fleet.ts'
@@ -107,16 +108,27 @@ test("the writes of RENAME count as its client's own", async (t) => {
 
 test('input that is read just after a stall counts as received before it', async (t) => {
   let version = 0
-  const arrivals = new Arrivals({ version: () => ++version })
-  const versions = [0, 100, 2_000, 2_050, 2_150].map((now) => arrivals.observe(now).version)
-  t.strictSame(versions, [1, 2, 2, 2, 5])
+  const stalls = new Stalls()
+  const arrivals = new Arrivals({ version: () => ++version }, stalls)
+  const read = (now: number): number => arrivals.observe(now).version
+  const tickAndRead = (now: number): number => {
+    stalls.ticked(now, now + 100, Number.POSITIVE_INFINITY)
+    return read(now)
+  }
+  t.strictSame([tickAndRead(0), tickAndRead(100)], [1, 2])
+  t.strictSame([read(2_000), tickAndRead(2_001), read(2_050)], [2, 2, 2], 'before and after the overdue tick')
+  t.strictSame([tickAndRead(2_101), read(2_150)], [6, 7])
+  t.strictSame([tickAndRead(3_000), tickAndRead(4_000)], [7, 8], 'the time advances while stalls follow each other')
+  t.strictSame([read(4_140), read(4_280), tickAndRead(4_400)], [10, 11, 12], 'a busy node has not stalled')
 })
 
 test("a write that completes during a stall still counts as its client's own", async (t) => {
   let version = 0
-  const arrivals = new Arrivals({ version: () => ++version })
+  const stalls = new Stalls()
+  const arrivals = new Arrivals({ version: () => ++version }, stalls)
   const connection = { hasGone: false, readToEnd: (done: () => void) => done() }
   const presence = new Presence(arrivals, connection, () => 0)
+  stalls.ticked(100, 200, 10)
   arrivals.tick(100)
   presence.wrote(50)
   presence.observe(2_000, true)

@@ -12,13 +12,10 @@
  * An overtaken write that has run does not count as its client's own, so the client's next write is overtaken too.
  */
 import type { Version } from '@ringhold/sdk/protocol'
+import type { Stalls } from '../../observability/stalls.ts'
 import { type Guard, lateAfterMs } from '../../replication/commands/late-writes.ts'
 import type { Backend } from './backend.ts'
 
-/** If the port has done nothing for this long, not even its periodic tick, the process has stalled. */
-const stallMs = 150
-/** For this long after a stall, input counts as received before it, because it may have waited in the kernel. */
-const afterStallMs = 100
 /**
  * The most write versions of disconnected clients to remember. All are dropped after `goneWritesMs` without a new one.
  */
@@ -32,15 +29,17 @@ const goneWritesMs = 15_000
 export class Arrivals {
   readonly goneWrites = new GoneWrites()
   readonly #backend: Pick<Backend, 'version'>
+  readonly #stalls: Stalls
   #current: Guard | undefined
   #beforeStall: Guard | undefined
-  #stallEndsAt = Number.NEGATIVE_INFINITY
+  #stallEndedAt: number | undefined
 
-  constructor(backend: Pick<Backend, 'version'>) {
+  constructor(backend: Pick<Backend, 'version'>, stalls: Stalls) {
+    this.#stalls = stalls
     this.#backend = backend
   }
 
-  /** Must be called every 100 ms, so that a longer gap reveals that the process has stalled. */
+  /** Must be called every 100 ms, so that an idle port has a recent version from before a stall. */
   tick(now: number): void {
     this.observe(now)
     this.goneWrites.tick(now)
@@ -52,13 +51,11 @@ export class Arrivals {
    * socket, so it gets the time from before the stall. Call this method whenever a connection is active.
    */
   observe(now: number): Guard {
-    const last = this.#current
-    if (last !== undefined && now - (last.lateAt - lateAfterMs) > stallMs) {
-      this.#beforeStall = last
-      this.#stallEndsAt = now + afterStallMs
-    }
+    const stallEndedAt = this.#stalls.observe(now)
+    if (stallEndedAt !== this.#stallEndedAt) this.#beforeStall = stallEndedAt === undefined ? undefined : this.#current
+    this.#stallEndedAt = stallEndedAt
     this.#current = { version: this.#backend.version(), lateAt: now + lateAfterMs }
-    return now < this.#stallEndsAt ? (this.#beforeStall as Guard) : this.#current
+    return this.#beforeStall ?? this.#current
   }
 }
 
