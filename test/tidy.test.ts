@@ -95,7 +95,7 @@ function specifierOf(statement: ts.Statement): string | undefined {
  */
 const assemblers = new Set([
   ...['index', 'client', 'cache', 'engine'].map((name) => `sdk/src/${name}.ts`),
-  ...['executor', 'engine', 'request-dispatcher', 'data-parts', 'shared-parts'].map(
+  ...['executor', 'engine', 'engine-parts', 'request-dispatcher', 'data-parts', 'shared-parts'].map(
     (name) => `services/cache-node/src/replication/${name}.ts`,
   ),
 ])

@@ -311,7 +311,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a coordinator serves again after a stall without asking its replicas',
     seed: shortPauses,
     file: '/replication/engine.js',
-    find: 'this.#permits.stalled();',
+    find: 'permits.stalled();',
     replace: '',
   },
   {

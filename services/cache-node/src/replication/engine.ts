@@ -1,5 +1,7 @@
 /**
- * The replication engine executes commands and keeps this node's entries consistent with those of its peers.
+ * The replication engine executes commands and keeps this node's entries consistent with those of its peers. This class
+ * is its entry point: it sets the time of each event, passes the event to the parts (engine-parts.ts), and collects
+ * their effects.
  *
  *      execute ─┬─► store                                   reads of tokens that this node coordinates
  *               ├─► Writes ─► ReplicaLogs ─► peers          writes: replicate, apply, acknowledge
@@ -7,59 +9,30 @@
  *               └─► Routing ─► peers, WaitingCommands       commands that must wait, or be forwarded on their own
  *      receive ─► RequestDispatcher                         requests from peers
  *      requestCompleted ─► PeerRpc                          replies from peers
- *      viewChanged ─► Claims ─► TokenSync ─► Repair, Strays token ownership and rebalancing
+ *      viewChanged ─► Roles ─► Claims ─► TokenSync, Repair  token ownership and rebalancing
  *      fill ─► Fill ─► Followers on the peers                copying to a node before it enters the ring
  *
  * The engine is a state machine without timers or sockets. Each input carries the current time and returns effects for
  * the I/O layer to perform.
  */
 
-import type { View } from '@ringhold/sdk/membership'
-import { type ByteCommand, CommandView, type Limits, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { type ByteCommand, CommandView, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
-import type { Leases } from '../leases/leases.ts'
 import type { SlowLog } from '../observability/slow-log.ts'
-import { type LocalScanRequest, Scan, type ScanPage, type ScanRequest } from '../scans/scan.ts'
-import type { ByteStore } from '../store/byte-store.ts'
-import type { HybridClock } from '../store/hybrid-clock.ts'
+import type { LocalScanRequest, ScanPage, ScanRequest } from '../scans/scan.ts'
 import type { Watches } from '../watches/watches.ts'
-import type { BackgroundWork } from './background-work.ts'
-import { BatchExecution } from './commands/batch-execution.ts'
 import { type CommandCallback, type CommandResult, declined, type HIT_IN_SINK } from './commands/command-result.ts'
-import { ForwardBatches } from './commands/forward-batches.ts'
-import { HintedHandoff } from './commands/hinted-handoff.ts'
-import type { Counters } from './commands/local-execution.ts'
-import { CommandCheck, LocalExecution } from './commands/local-execution.ts'
-import { type Operate, Operations } from './commands/operation.ts'
-import { heapMemory, type RecordMemory, ReplicaLogs } from './commands/replica-logs.ts'
-import { ReplicaWrites } from './commands/replica-writes.ts'
-import { Retries } from './commands/retries.ts'
-import { Routing } from './commands/routing.ts'
-import type { PendingCommand } from './commands/waiting.ts'
-import { newPendingCommand, WaitingCommands } from './commands/waiting.ts'
-import { Writes } from './commands/writes.ts'
-import type { Completeness } from './completeness.ts'
+import { CommandCheck } from './commands/local-execution.ts'
+import { newPendingCommand } from './commands/waiting.ts'
 import type { ReplicationContext, ReplicationEffect } from './context.ts'
-import { type DataParts, dataParts, type PartsFactory } from './data-parts.ts'
-import type { DedupTable } from './dedup/dedup-table.ts'
-import { HedgedForwards } from './hedging/hedged-forwards.ts'
-import { Permits } from './hedging/permits.ts'
-import { ReplicaReads } from './hedging/replica-reads.ts'
+import { dataParts, type PartsFactory } from './data-parts.ts'
+import { type EngineParts, engineParts, type ReplicationEngineOptions } from './engine-parts.ts'
 import type { HitSink } from './hit-sink.ts'
-import { type InvalidationRequest, Invalidator } from './invalidation/invalidations.ts'
-import { Claims } from './ownership/claims.ts'
-import type { Origin, Readiness } from './ownership/decide.ts'
-import { Failover } from './ownership/failover.ts'
-import { Ownership, type TokenState } from './ownership/ownership.ts'
-import type { PeerStates } from './peer-states.ts'
-import { ReplicaProgress } from './replica-progress.ts'
-import { RequestDispatcher } from './request-dispatcher.ts'
-import type { PeerRpc } from './rpc.ts'
-import { defaultReplicationSettings, type ReplicationSettings } from './settings.ts'
-import { sharedParts } from './shared-parts.ts'
+import type { InvalidationRequest } from './invalidation/invalidations.ts'
+import type { Origin } from './ownership/decide.ts'
+import type { TokenState } from './ownership/ownership.ts'
+import { Roles, type ViewChange } from './roles.ts'
 import { type ReplicationStatus, replicationStatus } from './status.ts'
-import type { TokenSet } from './token-set.ts'
-import { Urgency } from './urgency.ts'
 import type { PeerEnvelope, PeerRequest, RpcResult } from './wire/messages.ts'
 
 /**
@@ -71,182 +44,60 @@ export interface Moment {
   readonly wallMs: number
 }
 
-export interface ReplicationEngineOptions {
-  readonly self: string
-  readonly fleet: { readonly seed: number; readonly copies: number }
-  readonly store: ByteStore
-  readonly clock: HybridClock
-  readonly limits: Limits
-  readonly counters: Counters
-  readonly settings?: Partial<ReplicationSettings>
-  /** Returns a random number in [0, 1). */
-  readonly random: () => number
-  readonly readiness: (now: number) => Readiness
-  /** Allocates buffers for large writes that are waiting for replicas. Default: garbage-collected memory. */
-  readonly memory?: RecordMemory
-  /** Runs encoded Redis commands on one key's entry (see commands/operation.ts). */
-  readonly operate: Operate
-  /** Receives the commands that were slow. Default: none are recorded. */
-  readonly slowLog?: SlowLog
-}
-
-/** A new membership view and the ring computed from it. */
-export interface ViewChange {
-  readonly view: View
-  readonly ring: Ring
-  /** This node's incarnation number. */
-  readonly incarnation: number
-}
-
 /** Once this many records are buffered for replicas, they are sent without waiting for more. */
 const bufferedRecordsMax = 64
 
 export class ReplicationEngine {
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
-  readonly #background: BackgroundWork
-  readonly #urgency: Urgency
-  readonly #peers: PeerStates
-  readonly #completeness: Completeness
-  readonly #progress: ReplicaProgress
-  readonly #dedup: DedupTable
-  readonly #leases: Leases
-  readonly #watches: Watches
-  readonly #readiness: (now: number) => Readiness
+  readonly #parts: EngineParts
+  readonly #roles: Roles
   readonly #check: CommandCheck
-  readonly #ownership: Ownership
-  readonly #copies: number
-  readonly #data: DataParts
-  readonly #claims: Claims
-  readonly #invalidator: Invalidator
-  readonly #hints: HintedHandoff
-  readonly #replicas: ReplicaLogs
-  readonly #waiting: WaitingCommands
-  readonly #execution: LocalExecution
-  readonly #failovers: Failover
-  readonly #routing: Routing
-  readonly #batches: ForwardBatches
-  readonly #requests: RequestDispatcher
-  readonly #scan: Scan
-  readonly #writes: Writes
-  readonly #permits: Permits
-  readonly #replicaReads: ReplicaReads
+  readonly #options: ReplicationEngineOptions
   /** The time of the last tick. A long gap since then means that the process has stalled. */
   #tickedAt = Number.POSITIVE_INFINITY
-  #areRolesStale = false
-  /** This node's coordinated ring tokens, as last reported to the store. */
-  #roles: TokenSet | undefined
-  /** Whether to retry all waiting commands after the current event, for example because the membership has changed. */
-  #resumesAll = false
   /** The number of records that were buffered for replicas before the current command, message or tick. */
   #bufferedBefore = 0
 
   /** `parts` creates the rebalancing and anti-entropy components. Only tests override it. */
   constructor(options: ReplicationEngineOptions, parts: PartsFactory = dataParts) {
-    const { self, fleet, store, clock, counters, random, readiness, limits, memory = heapMemory } = options
-    const settings = { ...defaultReplicationSettings, ...options.settings }
-    const base = sharedParts({ self, seed: fleet.seed, store, clock, settings, random, slowLog: options.slowLog })
-    const { context } = base
-    const ownership = new Ownership(base)
-    const shared = { ...base, ownership, progress: new ReplicaProgress({ context, ownership }), counters, readiness }
-    const data = parts(shared, memory)
-    const { sync, repair, evictions, followers } = data
-    const waiting = new WaitingCommands(shared)
-    const invalidator = new Invalidator(shared)
-    const claims = new Claims({ ...shared, sync, invalidator })
-    const hints = new HintedHandoff({ ...shared, repair, onMissed: (replica) => this.#permits.missed(replica) })
-    const permits = new Permits({ ...shared, onFenceLifted: (takenOver) => this.#fenceLifted(takenOver) })
-    const replicas = new ReplicaLogs({ ...shared, hints, memory })
-    const resume = (pending: PendingCommand) => this.#routing.resume(pending)
-    const operations = new Operations({ ...shared, operate: options.operate })
-    const writes = new Writes({ ...shared, replicas, operations, evictions, sync, followers, permits, resume })
-    const retries = new Retries({ ...shared, replicas, permits })
-    const execution = new LocalExecution({ ...shared, writes, operations, retries, waiting })
-    const replicaReads = new ReplicaReads({ ...shared, execution, evictions })
-    const hedges = new HedgedForwards({ ...shared, waiting, replicaReads })
-    this.#context = context
-    this.#rpc = shared.rpc
-    this.#background = shared.background
-    this.#urgency = new Urgency(context, sync)
-    this.#peers = shared.peers
-    this.#completeness = shared.completeness
-    this.#progress = shared.progress
-    this.#dedup = shared.dedup
-    this.#leases = shared.leases
-    this.#watches = shared.watches
-    this.#writes = writes
-    this.#permits = permits
-    this.#replicaReads = replicaReads
-    this.#readiness = readiness
-    this.#check = new CommandCheck(limits)
-    this.#ownership = ownership
-    this.#copies = fleet.copies
-    this.#data = data
-    this.#claims = claims
-    this.#invalidator = invalidator
-    this.#hints = hints
-    this.#replicas = replicas
-    this.#waiting = waiting
-    this.#execution = execution
-    this.#failovers = new Failover(context)
-    this.#scan = new Scan({ ...shared, isReady: (token) => this.#isReady(token) })
-    this.#routing = new Routing({
-      ...shared,
-      claims,
-      sync,
-      waiting,
-      execution,
-      failovers: this.#failovers,
-      permits,
-      replicaReads,
-      hedges,
-    })
-    this.#batches = new ForwardBatches({ ...shared, replicas, waiting, hedges, routing: this.#routing })
-    const batchExecution = new BatchExecution({
-      context,
+    this.#options = options
+    this.#check = new CommandCheck(options.limits)
+    this.#parts = engineParts(options, parts, {
+      isReady: (token) => this.#isReady(token),
+      execute: (command, origin, done) => this.execute(command, origin, this.#context, done),
       tryExecute: (command, done, sink) => {
         this.#prepare(command)
-        return this.#isReady(command.token) ? execution.tryExecute(command, done, sink) : 'must-wait'
+        return this.#isReady(command.token) ? this.#parts.execution.tryExecute(command, done, sink) : 'must-wait'
       },
+      onFenceLifted: (takenOver) => this.#roles.fenceLifted(takenOver),
     })
-    this.#requests = new RequestDispatcher({
-      context,
-      data,
-      claims,
-      permits,
-      invalidator,
-      replicaReads,
-      batchExecution,
-      scan: this.#scan,
-      failovers: this.#failovers,
-      replicaWrites: new ReplicaWrites({ ...shared, claims, fill: data.fill, limits }),
-      execute: (command, origin, done) => this.execute(command, origin, context, done),
-    })
+    this.#context = this.#parts.context
+    this.#roles = new Roles(this.#parts)
   }
 
   /** The size of the writes that wait for replicas, counted once per replica. */
   get unreplicatedBytes(): number {
-    return this.#replicas.unreplicatedBytes
+    return this.#parts.replicas.unreplicatedBytes
   }
 
   /** The subscriptions to changes of the keys that this node coordinates. */
   get watches(): Watches {
-    return this.#watches
+    return this.#parts.watches
   }
 
   /** The number of tokens that the ring assigns to this node as their coordinator. */
   get assignedTokens(): number {
-    return this.#ownership.coordinated.size
+    return this.#parts.ownership.coordinated.size
   }
 
   /** Whether coordinators have begun to fill this node ahead of its entry into the ring. */
   get hasFollowed(): boolean {
-    return this.#data.fill.hasFollowed
+    return this.#parts.data.fill.hasFollowed
   }
 
   /** Whether the ring tokens that this node was assigned when it entered the ring have had all their copies. */
   get hasFirstCopies(): boolean {
-    return this.#data.firstCopies.areComplete
+    return this.#parts.data.firstCopies.areComplete
   }
 
   /** The ring by which commands are currently routed. */
@@ -270,29 +121,30 @@ export class ReplicationEngine {
     sink?: HitSink,
   ): CommandResult | typeof HIT_IN_SINK | undefined {
     this.#begin(moment)
+    const { waiting, execution, ownership, batches, routing, rpc } = this.#parts
     const command = CommandView.of(input)
     this.#prepare(command)
     const { token } = command
-    const isNext = this.#waiting.order.blockingQueue(command, origin) === undefined
+    const isNext = waiting.order.blockingQueue(command, origin) === undefined
     let refusal: unknown
     // A write in doubt always goes through routing, which may have to retry it again.
     if (isNext && command.reserved === 0 && this.#isReady(token)) {
       try {
-        const executed = this.#execution.tryExecute(command, done, sink)
+        const executed = execution.tryExecute(command, done, sink)
         if (executed !== 'must-wait') return executed
       } catch (error) {
         if (command.retryMs === 0) throw error
         refusal = error
       }
     }
-    if (origin === 'hedge' && !this.#ownership.holds(token)) return this.#readAsReplica(command, done)
-    if (origin === 'plain' && this.#batches.add(command, done)) return undefined
+    if (origin === 'hedge' && !ownership.holds(token)) return this.#readAsReplica(command, done)
+    if (origin === 'plain' && batches.add(command, done)) return undefined
     // Send the commands that are batched for forwarding first, so that this later command cannot get ahead of them.
-    this.#batches.flush()
+    batches.flush()
     const kept = command.isBorrowed ? command.kept() : command
     const { dueAt } = command
-    return this.#routing.start(
-      newPendingCommand({ command: kept, token, origin, done, dueAt }, this.#context, this.#rpc.roundTrips),
+    return routing.start(
+      newPendingCommand({ command: kept, token, origin, done, dueAt }, this.#context, rpc.roundTrips),
       refusal,
     )
   }
@@ -303,7 +155,7 @@ export class ReplicationEngine {
    */
   scan(request: ScanRequest, moment: Moment, done: (page: ScanPage | RingholdError) => void): void {
     this.#begin(moment)
-    this.#scan.page(request, done)
+    this.#parts.scan.page(request, done)
   }
 
   /** Returns whether this node coordinates a ring token and has all of its entries. */
@@ -315,7 +167,7 @@ export class ReplicationEngine {
   /** Returns the next page of the keys that this node coordinates. */
   scanLocally(request: LocalScanRequest, moment: Moment): ScanPage {
     this.#begin(moment)
-    return this.#scan.localPage(request)
+    return this.#parts.scan.localPage(request)
   }
 
   /**
@@ -324,7 +176,7 @@ export class ReplicationEngine {
    */
   invalidate(request: InvalidationRequest, moment: Moment, done: (error?: RingholdError) => void): void {
     this.#begin(moment)
-    if (this.#readiness(moment.now) === 'yes') this.#invalidator.invalidate(request, done)
+    if (this.#options.readiness(moment.now) === 'yes') this.#parts.invalidator.invalidate(request, done)
     else done(new RingholdError('RINGHOLD_NOT_READY', { node: this.#context.self, retryAfterMs: 1_000 }))
   }
 
@@ -335,8 +187,8 @@ export class ReplicationEngine {
   receive(requestId: number, envelope: PeerEnvelope, request: PeerRequest, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     this.#context.observeVersion(envelope.clock)
-    this.#peers.received(envelope.from, 'request')
-    this.#requests.serve(requestId, envelope, request)
+    this.#parts.peers.received(envelope.from, 'request')
+    this.#parts.requests.serve(requestId, envelope, request)
     return this.#end()
   }
 
@@ -346,7 +198,7 @@ export class ReplicationEngine {
    */
   drained(isComplete: boolean, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#replicaReads.drained(isComplete)
+    this.#parts.replicaReads.drained(isComplete)
     return this.#end()
   }
 
@@ -356,21 +208,21 @@ export class ReplicationEngine {
    */
   fill(futureRing: () => Ring, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#data.fill.start(futureRing, this.#copies)
+    this.#parts.data.fill.start(futureRing, this.#options.fleet.copies)
     return this.#end()
   }
 
   /** Continues the background work after a 'rest' effect. */
   rested(step: number, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#background.rested(step)
+    this.#parts.background.rested(step)
     return this.#end()
   }
 
   /** Handles a client's report that a member does not respond. */
   reportSilent(member: string, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#peers.probe(member)
+    this.#parts.peers.probe(member)
     return this.#end()
   }
 
@@ -380,10 +232,7 @@ export class ReplicationEngine {
    */
   unresponsive(member: string, since: number, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    if (this.#peers.probesFailed(member, since)) {
-      this.#rpc.abandonCommands(member)
-      this.#resumesAll = true
-    }
+    this.#roles.unresponsive(member, since)
     return this.#end()
   }
 
@@ -392,24 +241,26 @@ export class ReplicationEngine {
    */
   requestCompleted(id: number, outcome: RpcResult & { envelope?: PeerEnvelope }, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
+    const { peers, background, hints, rpc } = this.#parts
     if (outcome.envelope !== undefined) {
       this.#context.observeVersion(outcome.envelope.clock)
-      this.#peers.received(outcome.envelope.from, 'reply')
-      if (outcome.envelope.isBusy) this.#background.notePeerBusy()
-      this.#hints.replay(outcome.envelope.from)
+      peers.received(outcome.envelope.from, 'reply')
+      if (outcome.envelope.isBusy) background.notePeerBusy()
+      hints.replay(outcome.envelope.from)
     }
-    this.#rpc.complete(id, outcome, outcome.envelope?.incarnation)
+    rpc.complete(id, outcome, outcome.envelope?.incarnation)
     return this.#end()
   }
 
   /** Whether the engine has no work in progress. While it is idle, one tick per `idleTickIntervalMs` is enough. */
   get isIdle(): boolean {
-    const { evictions, fill } = this.#data
-    if (fill.isRunning || !this.#background.isQuiet) return false
-    const hasNoRequests = this.#rpc.size === 0 && this.#waiting.isEmpty && this.#hints.size === 0
-    const hasNoLeases = this.#leases.size === 0
-    const isStable = !this.#areRolesStale && !this.#ownership.isClaiming && this.#completeness.syncingTokens === 0
-    return hasNoRequests && hasNoLeases && isStable && evictions.isQuiet && this.#invalidator.isQuiet
+    const { data, background, rpc, waiting, hints, leases, ownership, completeness, invalidator } = this.#parts
+    const { evictions, fill } = data
+    if (fill.isRunning || !background.isQuiet) return false
+    const hasNoRequests = rpc.size === 0 && waiting.isEmpty && hints.size === 0
+    const hasNoLeases = leases.size === 0
+    const isStable = !this.#roles.areStale && !ownership.isClaiming && completeness.syncingTokens === 0
+    return hasNoRequests && hasNoLeases && isStable && evictions.isQuiet && invalidator.isQuiet
   }
 
   /**
@@ -418,52 +269,25 @@ export class ReplicationEngine {
    */
   tick(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
+    const { data, background, urgency, ownership, rpc, claims } = this.#parts
+    const { hints, invalidator, replicas, leases, dedup, permits } = this.#parts
     this.#tickedAt = moment.now
     this.#context.clock.advance(moment.now, moment.wallMs)
-    const { sync, repair, strays, evictions, followers, fill, firstCopies } = this.#data
-    this.#background.isUrgent = this.#urgency.update(this.#ownership.isClaiming)
-    for (const part of [this.#rpc, this.#background, this.#claims, this.#hints, this.#invalidator]) part.tick()
-    this.#replicas.flush()
-    this.#leases.tick(moment.now)
-    this.#dedup.tick(moment.now)
-    if (this.#areRolesStale) this.#updateStoreRoles()
-    for (const part of [followers, fill, sync, repair, strays, evictions, this.#permits, firstCopies]) part.tick()
+    const { sync, repair, strays, evictions, followers, fill, firstCopies } = data
+    background.isUrgent = urgency.update(ownership.isClaiming)
+    for (const part of [rpc, background, claims, hints, invalidator]) part.tick()
+    replicas.flush()
+    leases.tick(moment.now)
+    dedup.tick(moment.now)
+    this.#roles.tick()
+    for (const part of [followers, fill, sync, repair, strays, evictions, permits, firstCopies]) part.tick()
     return this.#end()
   }
 
   /** Applies a membership change. The caller computes the ring from the new view. */
-  viewChanged({ view, ring, incarnation }: ViewChange, moment: Moment): ReplicationEffect[] {
+  viewChanged(change: ViewChange, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    const context = this.#context
-    const before = context.ring
-    const hasRingChanged = ring.checksum !== before.checksum
-    const isRefuted = context.incarnation > 0 && incarnation > context.incarnation
-    const viewBefore = context.view
-    context.view = view
-    context.ring = ring
-    context.incarnation = incarnation
-    this.#resumesAll = true
-    // Update the peers' states first, because the components below need to know which peers have crashed or returned.
-    const hasMemberReturned = this.#peers.viewChanged(viewBefore)
-    this.#completeness.viewChanged(before, hasMemberReturned)
-    this.#invalidator.viewChanged()
-    this.#urgency.viewChanged()
-    this.#data.followers.viewChanged()
-    this.#data.fill.viewChanged()
-    this.#replicas.ringChanged()
-    this.#failovers.ringChanged()
-    this.#replicaReads.viewChanged()
-    // The order matters: first stop replicas from answering hedged reads, then give up ring tokens, and only then take
-    // over new ones.
-    if (hasRingChanged) this.#permits.ringChanged()
-    // A higher incarnation means that peers may have declared this node dead and taken over its tokens.
-    if (isRefuted) this.#releaseAll()
-    if (hasRingChanged) this.#releaseProvisional(before)
-    if (hasRingChanged || isRefuted) this.#claims.restart()
-    else this.#claims.peersChanged()
-    // Rebalancing and repair come last, because they work on the tokens that this node holds now.
-    this.#data.sync.ringChanged()
-    if (hasRingChanged) this.#data.repair.ringChanged()
+    this.#roles.viewChanged(change)
     return this.#end()
   }
 
@@ -473,23 +297,14 @@ export class ReplicationEngine {
    */
   woke(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#ownership.epoch++
-    this.#claims.restart()
-    this.#claims.claimAgain(this.#held(), 'owners')
+    this.#roles.woke()
     return this.#end()
   }
 
   /** Empties the store. Called when the node was away for so long that it may have missed deletes. */
   dropEverything(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#ownership.epoch++
-    this.#hints.clear()
-    this.#replicaReads.suspend()
-    this.#data.sync.dropped()
-    this.#data.repair.dropped()
-    this.#releaseAll()
-    this.#context.store.clear()
-    this.#claims.restart()
+    this.#roles.dropEverything()
     return this.#end()
   }
 
@@ -499,7 +314,7 @@ export class ReplicationEngine {
 
   /** Whether `takeEffects()` has anything to return. */
   get hasEffects(): boolean {
-    return this.#context.effects.length > 0 || this.#replicas.buffered > 0 || this.#batches.hasUnsent
+    return this.#context.effects.length > 0 || this.#parts.replicas.buffered > 0 || this.#parts.batches.hasUnsent
   }
 
   /**
@@ -508,7 +323,9 @@ export class ReplicationEngine {
    */
   get canDeferFlush(): boolean {
     return (
-      this.#context.effects.length === 0 && !this.#batches.hasUnsent && this.#replicas.buffered < bufferedRecordsMax
+      this.#context.effects.length === 0 &&
+      !this.#parts.batches.hasUnsent &&
+      this.#parts.replicas.buffered < bufferedRecordsMax
     )
   }
 
@@ -517,9 +334,10 @@ export class ReplicationEngine {
    * Calling this method once per event-loop iteration batches that iteration's writes.
    */
   takeEffects(): ReplicationEffect[] {
-    this.#replicas.flush()
-    this.#batches.flush()
-    return this.#rpc.takeEffects()
+    const { replicas, batches, rpc } = this.#parts
+    replicas.flush()
+    batches.flush()
+    return rpc.takeEffects()
   }
 
   /** Returns the reading of this node's hybrid logical clock at a Unix time, without issuing a version. */
@@ -529,7 +347,7 @@ export class ReplicationEngine {
 
   /** Returns this node's ownership state for a ring token. */
   ownershipOf(token: number): TokenState {
-    return this.#ownership.state(token)
+    return this.#parts.ownership.state(token)
   }
 
   /**
@@ -537,22 +355,13 @@ export class ReplicationEngine {
    * result immediately.
    */
   get status(): ReplicationStatus {
-    return replicationStatus({
-      context: this.#context,
-      ownership: this.#ownership,
-      completeness: this.#completeness,
-      progress: this.#progress,
-      data: this.#data,
-      hints: this.#hints,
-      waiting: this.#waiting,
-      replicas: this.#replicas,
-    })
+    return replicationStatus(this.#parts)
   }
 
   /** Validates a command and computes its ring token. Throws if it is invalid, or if its client no longer waits. */
   #prepare(command: CommandView): void {
     const { now, self, ring } = this.#context
-    this.#background.noteCommand()
+    this.#parts.background.noteCommand()
     this.#check.check(command)
     if (command.dueAt <= now || command.caller?.destroyed) throw expiredError(self)
     if (command.token < 0) command.token = ring.tokenOfRange(command)
@@ -563,41 +372,32 @@ export class ReplicationEngine {
    * all of its entries.
    */
   #isReady(token: number): boolean {
-    const isCoordinator = this.#ownership.holds(token) && !this.#permits.isFenced(token)
-    return isCoordinator && !this.#completeness.isSyncing(token) && this.#readiness(this.#context.now) === 'yes'
+    const { ownership, permits, completeness } = this.#parts
+    const isCoordinator = ownership.holds(token) && !permits.isFenced(token)
+    return isCoordinator && !completeness.isSyncing(token) && this.#options.readiness(this.#context.now) === 'yes'
   }
 
   #begin({ now, wallMs }: Moment): void {
+    const { replicas, writes, permits, replicaReads } = this.#parts
     const context = this.#context
     const { stallMs, tickIntervalMs } = context.settings
     const gapMs = now - context.now
     context.now = now
     context.wallMs = wallMs
     context.slowLog.now = now
-    this.#bufferedBefore = this.#replicas.buffered
-    if (gapMs > 2 * tickIntervalMs) this.#writes.stalled()
+    this.#bufferedBefore = replicas.buffered
+    if (gapMs > 2 * tickIntervalMs) writes.stalled()
     if (now - this.#tickedAt <= stallMs) return
     this.#tickedAt = now
-    this.#permits.stalled()
-    this.#replicaReads.suspend()
-  }
-
-  /**
-   * Resumes commands once a replica has reported which ring tokens it took over while this node was stalled, and takes
-   * those tokens back.
-   */
-  #fenceLifted(takenOver: TokenSet | undefined): void {
-    this.#resumesAll = true
-    if (takenOver === undefined || takenOver.size === 0) return
-    this.#ownership.epoch++
-    this.#claims.claimAgain(takenOver, 'owners')
+    permits.stalled()
+    replicaReads.suspend()
   }
 
   /** Answers a hedged read from this replica's copy, or declines it. */
   #readAsReplica(command: CommandView, done: CommandCallback): CommandResult | undefined {
     const unanswered = { outcome: declined, by: this.#context.self }
-    if (command.type !== 'get' || !this.#replicaReads.mayAnswer(command.token)) return unanswered
-    this.#replicaReads.read(command.isBorrowed ? command.kept() : command, (result) =>
+    if (command.type !== 'get' || !this.#parts.replicaReads.mayAnswer(command.token)) return unanswered
+    this.#parts.replicaReads.read(command.isBorrowed ? command.kept() : command, (result) =>
       done.succeed(result ?? unanswered),
     )
     return undefined
@@ -608,57 +408,8 @@ export class ReplicationEngine {
    * I/O layer.
    */
   #end(): ReplicationEffect[] {
-    const ownership = this.#ownership
-    for (;;) {
-      const hasChanged = this.#resumesAll || ownership.changed.size > 0
-      if (hasChanged) {
-        this.#areRolesStale = true
-        this.#data.followers.ownershipChanged(ownership.changed)
-        this.#leases.retainTokens((token) => ownership.holds(token))
-        if (ownership.changed.without(ownership.holding).size > 0) this.#watches.lost()
-      }
-      const resumable = this.#waiting.take(this.#resumesAll ? 'everything' : ownership.changed)
-      this.#resumesAll = false
-      if (hasChanged) ownership.changed.clear()
-      if (resumable.length === 0) break
-      for (const pending of resumable) this.#routing.resume(pending)
-    }
-    return this.#replicas.buffered > this.#bufferedBefore ? this.takeEffects() : this.#rpc.takeEffects()
-  }
-
-  #held(): TokenSet {
-    return this.#ownership.tokensInState('held', 'provisional')
-  }
-
-  /**
-   * After a ring change, stops coordinating the tokens that this node took over in a failover and no longer owns.
-   * Otherwise a remaining replica could fail over too, and the token would have two coordinators. A token whose
-   * replicas are all new is kept, because they cannot fail over.
-   */
-  #releaseProvisional(before: Ring): void {
-    const { ring, self } = this.#context
-    for (const token of this.#ownership.tokensInState('provisional')) {
-      const [, ...others] = ring.owners(token)
-      const ownersBefore = before.owners(token)
-      if (!ring.owners(token).includes(self) && others.some((other) => ownersBefore.includes(other))) {
-        this.#ownership.set(token, 'none')
-      }
-    }
-  }
-
-  #releaseAll(): void {
-    for (const token of this.#held()) this.#ownership.set(token, 'none')
-  }
-
-  /** Tells the store which tokens this node coordinates, because the coordinator decides what to evict. */
-  #updateStoreRoles(): void {
-    this.#areRolesStale = false
-    if (this.#context.isJoining) return
-    const tokens = this.#held()
-    tokens.addAll(this.#ownership.coordinated)
-    if (this.#roles?.size === tokens.size && tokens.without(this.#roles).size === 0) return
-    this.#roles = tokens
-    this.#context.store.setCoordinatedTokens((token) => tokens.has(token))
+    this.#roles.resumeCommands()
+    return this.#parts.replicas.buffered > this.#bufferedBefore ? this.takeEffects() : this.#parts.rpc.takeEffects()
   }
 }
 

@@ -1,0 +1,97 @@
+/** Creates and connects the parts of the replication engine. */
+import type { Limits } from '@ringhold/sdk/protocol'
+import type { SlowLog } from '../observability/slow-log.ts'
+import { Scan } from '../scans/scan.ts'
+import type { ByteStore } from '../store/byte-store.ts'
+import type { HybridClock } from '../store/hybrid-clock.ts'
+import { BatchExecution } from './commands/batch-execution.ts'
+import { ForwardBatches } from './commands/forward-batches.ts'
+import { HintedHandoff } from './commands/hinted-handoff.ts'
+import type { Counters } from './commands/local-execution.ts'
+import { LocalExecution } from './commands/local-execution.ts'
+import { type Operate, Operations } from './commands/operation.ts'
+import { heapMemory, type RecordMemory, ReplicaLogs } from './commands/replica-logs.ts'
+import { ReplicaWrites } from './commands/replica-writes.ts'
+import { Retries } from './commands/retries.ts'
+import { Routing } from './commands/routing.ts'
+import type { PendingCommand } from './commands/waiting.ts'
+import { WaitingCommands } from './commands/waiting.ts'
+import { Writes } from './commands/writes.ts'
+import type { PartsFactory } from './data-parts.ts'
+import { HedgedForwards } from './hedging/hedged-forwards.ts'
+import { Permits } from './hedging/permits.ts'
+import { ReplicaReads } from './hedging/replica-reads.ts'
+import { Invalidator } from './invalidation/invalidations.ts'
+import { Claims } from './ownership/claims.ts'
+import type { Readiness } from './ownership/decide.ts'
+import { Failover } from './ownership/failover.ts'
+import { Ownership } from './ownership/ownership.ts'
+import { ReplicaProgress } from './replica-progress.ts'
+import { RequestDispatcher } from './request-dispatcher.ts'
+import { defaultReplicationSettings, type ReplicationSettings } from './settings.ts'
+import { sharedParts } from './shared-parts.ts'
+import type { TokenSet } from './token-set.ts'
+import { Urgency } from './urgency.ts'
+
+export interface ReplicationEngineOptions {
+  readonly self: string
+  readonly fleet: { readonly seed: number; readonly copies: number }
+  readonly store: ByteStore
+  readonly clock: HybridClock
+  readonly limits: Limits
+  readonly counters: Counters
+  readonly settings?: Partial<ReplicationSettings>
+  /** Returns a random number in [0, 1). */
+  readonly random: () => number
+  readonly readiness: (now: number) => Readiness
+  /** Allocates buffers for large writes that are waiting for replicas. Default: garbage-collected memory. */
+  readonly memory?: RecordMemory
+  /** Runs encoded Redis commands on one key's entry (see commands/operation.ts). */
+  readonly operate: Operate
+  /** Receives the commands that were slow. Default: none are recorded. */
+  readonly slowLog?: SlowLog
+}
+
+/** The functions through which the parts call back into the engine. */
+interface EngineCallbacks {
+  readonly isReady: (token: number) => boolean
+  readonly execute: ConstructorParameters<typeof RequestDispatcher>[0]['execute']
+  readonly tryExecute: LocalExecution['tryExecute']
+  readonly onFenceLifted: (takenOver: TokenSet | undefined) => void
+}
+
+export type EngineParts = Readonly<ReturnType<typeof engineParts>>
+
+export function engineParts(options: ReplicationEngineOptions, parts: PartsFactory, callbacks: EngineCallbacks) {
+  const { isReady, execute, tryExecute, onFenceLifted } = callbacks
+  const { self, fleet, store, clock, counters, random, readiness, limits, memory = heapMemory } = options
+  const settings = { ...defaultReplicationSettings, ...options.settings }
+  const base = sharedParts({ self, seed: fleet.seed, store, clock, settings, random, slowLog: options.slowLog })
+  const { context } = base
+  const ownership = new Ownership(base)
+  const shared = { ...base, ownership, progress: new ReplicaProgress({ context, ownership }), counters, readiness }
+  const data = parts(shared, memory)
+  const { sync, repair, evictions, followers } = data
+  const waiting = new WaitingCommands(shared)
+  const invalidator = new Invalidator(shared)
+  const claims = new Claims({ ...shared, sync, invalidator })
+  const hints = new HintedHandoff({ ...shared, repair, onMissed: (replica) => permits.missed(replica) })
+  const permits: Permits = new Permits({ ...shared, onFenceLifted })
+  const replicas = new ReplicaLogs({ ...shared, hints, memory })
+  const resume = (pending: PendingCommand): void => routing.resume(pending)
+  const operations = new Operations({ ...shared, operate: options.operate })
+  const writes = new Writes({ ...shared, replicas, operations, evictions, sync, followers, permits, resume })
+  const retries = new Retries({ ...shared, replicas, permits })
+  const execution = new LocalExecution({ ...shared, writes, operations, retries, waiting })
+  const replicaReads = new ReplicaReads({ ...shared, execution, evictions })
+  const hedges = new HedgedForwards({ ...shared, waiting, replicaReads })
+  const failovers = new Failover(context)
+  const scan = new Scan({ ...shared, isReady })
+  const common = { ...shared, data, claims, invalidator, waiting, execution, failovers, permits, replicaReads, scan }
+  const routing = new Routing({ ...common, sync, hedges })
+  const batches = new ForwardBatches({ ...shared, replicas, waiting, hedges, routing })
+  const batchExecution = new BatchExecution({ context, tryExecute })
+  const replicaWrites = new ReplicaWrites({ ...shared, claims, fill: data.fill, limits })
+  const requests = new RequestDispatcher({ ...common, batchExecution, replicaWrites, execute })
+  return { ...common, hints, replicas, writes, routing, batches, requests, urgency: new Urgency(context, sync) }
+}
