@@ -7,7 +7,8 @@
  */
 import { defaultLimits, FrameWriter, writeCommand, writeHello } from '@ringhold/sdk/protocol'
 import { Ring, seedOfFleet } from '@ringhold/sdk/ring'
-import { BufferPools } from '#node/net/buffer-pools.js'
+import { Accounts } from '#node/memory/accounts.js'
+import { accountSizesFor } from '#node/memory/sizes.js'
 import { LoopCounter } from '#node/net/time-slice.js'
 import { newCounters } from '#node/replication/commands/local-execution.js'
 import { ReplicationEngine } from '#node/replication/engine.js'
@@ -80,7 +81,7 @@ function nodeSide(valueBytes) {
   const handler = {
     self: 'a',
     limits: defaultLimits,
-    pools: new BufferPools(memoryBytes),
+    accounts: new Accounts(accountSizesFor(memoryBytes)),
     execute: (command, origin, sink, heardAt) => executor.begin(command, origin, sink, heardAt),
     ahead: executor,
     ringChecksum: () => ring.checksum,

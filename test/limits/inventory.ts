@@ -74,14 +74,6 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/lua/limits#scriptWorkMax',
       'resp/commands/exec#orderedCommandsMax',
     ],
-    'writes with large replies wait for memory before they run, and lose no value': [
-      'resp/execution/large-replies#largeReplyBytesMax',
-    ],
-  },
-  'node/resp/execution/large-values': {
-    'forwarded values for clients that do not read wait for the pool, and other clients still get theirs': [
-      'resp/execution/large-replies#waitingReplyBytesMax',
-    ],
   },
   'node/resp/commands/rename': {
     'RENAME overwrites a destination that other clients keep changing': ['resp/commands/rename#renameAttemptsMax'],
@@ -112,21 +104,12 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a silent node fails a flush, and delays other commands only briefly': ['replication/settings#requestTimeoutMs'],
   },
   'node/resp/execution/pipeline': {
-    'a large MSET or MULTI sends only a few of its values at a time': ['resp/execution/pipeline#sentBytesMax'],
+    'a large MSET or MULTI sends only a few of its values at a time': ['resp/execution/pipeline#pipelineBytesMax'],
   },
   'node/resp/fair-share': {
     'many pipelines share the commands in flight, and each one makes progress': ['resp/fair-share#nodeStepsMax'],
-    'the node reads only a little from each of many clients that start large writes at once': [
-      'resp/fair-share#fullAllowancesMax',
-    ],
   },
   'node/resp/limits': {
-    'a slow reader keeps its reply buffer for a while, unless a client with a deadline waits for it': [
-      'resp/timeouts#unreadMs',
-    ],
-    'only one batch at a time grows beyond the size of a turn, and the others follow': [
-      'resp/input-budget#turnBytesMax',
-    ],
     'a client that keeps sending after a protocol error is disconnected': ['resp/timeouts#closingMs'],
     'PING and INFO show that a node cannot serve, unless it is fenced only briefly': [
       'replication/settings#requestTimeoutMs',
@@ -136,14 +119,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/wire/parser#requestBytesMax',
       'resp/commands/connection#clientNameBytesMax',
     ],
-    'a client that does not read gets backpressure, and is disconnected in the end': [
-      'resp/connection#readAheadBytesMax',
-      'resp/timeouts#stuckMs',
-    ],
-    'large requests beyond the memory budget wait, and a stalled request is dropped for them': [
-      'resp/fair-share#allowanceBytes',
-      'resp/input-budget#turnsMax',
-      'resp/timeouts#stalledMs',
+    'large requests beyond the input account wait, and a stalled request is dropped for them': [
+      'memory/account#turnsMax',
+      'memory/account#stalledMs',
       'resp/timeouts#requestMs',
     ],
   },
@@ -153,8 +131,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
     'large values of other nodes arrive in order, beyond the limits on steps and memory in flight': [
       'resp/fair-share#stepsMax',
-      'resp/execution/pipeline#heldReplyBytesMax',
-      'resp/connection#inFlightBytesMax',
+      'resp/execution/pipeline#pipelineBytesMax',
     ],
   },
   'node/auth/audit': {
@@ -255,11 +232,6 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'long polls beyond the limit, or after close, return immediately': ['http/admin/topology-route#waitersMax'],
     'a long poll for the topology is shortened to the limit': ['http/admin/topology-route#waitSecondsMax'],
   },
-  'node/http/keys/unsent-replies': {
-    'unsent replies stay within the limit, and clients that do not read make way for others': [
-      'http/keys/unsent-replies#unsentBytesMax',
-    ],
-  },
   'node/http/wire': {
     'a reply to a parser error has a reason phrase, a date and the status that Node.js would send': [
       'net/listener#paramCharsMax',
@@ -309,17 +281,16 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'membership/messages/message#accusersMax',
     ],
   },
-  'node/net/buffer-pool': {
-    'a stalled borrower is evicted only when other users wait': ['net/buffer-pools#idleTicksMax'],
-  },
-  'node/net/buffer-pools': {
-    'while replication is behind, large commands are admitted in order at half of its pace': [
-      'net/buffer-pools#unreplicatedBytesMax',
-    ],
-    'a large command waits for a buffer that others hold, and small commands do not': [
-      'net/buffer-pools#bytesMax',
+  'node/memory/account': {
+    'a connection always has its allowance, and waits for more while the account is full': [
       'memory/sizes#accountBytesMax',
     ],
+  },
+  'node/memory/sessions': {
+    'while replication is behind, large commands are admitted in order at half of its pace': [
+      'memory/replication-account#stalledExtraBytes',
+    ],
+    'a large command waits for a buffer that others hold, and small commands do not': ['memory/account#allowanceBytes'],
   },
   'node/net/connection-limit': {
     'a connection beyond the limit of a port gets 503, while probes and open connections are served': [
@@ -336,9 +307,6 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'net/listener#requestMs',
     ],
     'replies announce the idle timeout, after which the connection is closed': ['net/listener#silenceMs'],
-  },
-  'node/net/peer-buffer-pool': {
-    'a full pool allocates buffers separately instead of making callers wait': ['net/peer-buffer-pool#bytesMax'],
   },
   'node/peers/gossip-server': {
     'the server stops handling requests while a peer does not read its replies, and resumes when it does': [
@@ -503,7 +471,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/session/session': {
     'the number of commands in flight is limited': ['session/session#waitingMax'],
     'a session pauses under backpressure, and resumes when the client has read its output': [
-      'session/session#outputBytes',
+      'memory/accounts#outputBytes',
     ],
   },
   'node/session/streams': {
@@ -512,7 +480,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'session/streams#silenceMs',
     ],
     'a client that does not read is paused and then disconnected, and its replies do not pile up': [
-      'session/streams#stuckMs',
+      'session/streams#silenceMs',
     ],
   },
   'node/store/byte-store': {
@@ -536,7 +504,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'watches/watches#tagsPerMessageMax',
     ],
     'messages for a slow stream are dropped, and the gap in sequence numbers reveals the loss': [
-      'session/session#outputBytes',
+      'memory/accounts#outputBytes',
     ],
   },
   'sim/partition': {
@@ -550,7 +518,6 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
 export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'auth/authorizer': ['knownHostsMax'],
   'http/keys/batch': ['concurrencyMax'],
-  'http/keys/value-sink': ['unpooledBytesMax'],
   'membership/name-conflict': ['attemptsMax'],
   'membership/messages/parse-message': ['ageMsMax', 'deadlineMsMax', 'detailCharsMax', 'incarnationMax'],
   'membership/probe': ['deadlineMsMax'],
@@ -584,7 +551,6 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'resp/execution/operating': ['mergedBytesMax', 'mergedCommandsMax'],
   'observability/hot-keys': ['countersMax', 'samplesPerTickMax'],
   'session/command-stream': ['copiedBytesMax'],
-  'session/hit-frame': ['smallBytesMax'],
   'store/content-types': ['inlineTypeCharsMax'],
   'store/eviction/eviction': ['passedBytesMax', 'replicasMax', 'reservedMax'],
   'store/eviction/settings': ['passesMax'],

@@ -34,7 +34,7 @@ export const schedule: Schedule = {
     'k6',
     'node/auth/clients',
     'node/http/wire',
-    'node/net/buffer-pools',
+    'node/memory/sessions',
     'node/net/listener',
     'node/process/freeze',
     'node/process/open-files',
@@ -90,6 +90,7 @@ export const schedule: Schedule = {
     // These measure time or change process-wide state.
     'end-to-end/get-or-set',
     'end-to-end/near-cache',
+    'node/memory',
     'node/peers/channel-binding',
     'node/runtime/tuning/shared-read-buffer',
     'sdk/call/failure',

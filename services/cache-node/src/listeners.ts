@@ -10,7 +10,6 @@ import { type Principal, readableBy, unrestricted } from './auth/principal.ts'
 import { limitsOf, valueBytesMaxOf } from './config/caches.ts'
 import type { Certificates } from './config/certificates.ts'
 import type { NodeConfig } from './config/config.ts'
-import { shortfallBytes } from './config/container.ts'
 import { type ListenAddress, listenFailure } from './config/start-failures.ts'
 import { clientsRoute } from './http/admin/clients-route.ts'
 import { documentRoutes, rootRoute } from './http/admin/document-routes.ts'
@@ -31,14 +30,13 @@ import { fieldsRoute } from './http/keys/fields.ts'
 import { keysRoutes } from './http/keys/list.ts'
 import { KeyReads } from './http/keys/read.ts'
 import { keyRoutes } from './http/keys/routes.ts'
-import { UnsentReplies } from './http/keys/unsent-replies.ts'
+import { countLargeReplies } from './http/keys/unsent-replies.ts'
 import { KeyWrites } from './http/keys/write.ts'
 import type { PeerMessage } from './membership/membership.ts'
 import type { RingOfView } from './membership/ring-of-view.ts'
-import { accountSizesFor } from './memory/sizes.ts'
+import type { Accounts } from './memory/accounts.ts'
 import { AcceptBacklog } from './net/accept-backlog.ts'
 import { Admission } from './net/admission.ts'
-import type { BufferPools } from './net/buffer-pools.ts'
 import { detectHangUp } from './net/connection-end.ts'
 import { ConnectionLimit } from './net/connection-limit.ts'
 import { type ListenerOptions, newListener } from './net/listener.ts'
@@ -103,7 +101,7 @@ interface CommandParts extends PortParts, StatsSource {
   readonly slowLog: SlowLog
   readonly scans: Scans
   readonly scripts: ScriptHost
-  readonly pools: BufferPools
+  readonly accounts: Accounts
 }
 
 /** The parts of a node that the client port uses. */
@@ -130,7 +128,7 @@ const largeReplyRoute = /^GET .*\/(keys|slowlog|clients|key-sizes|fields)$|^POST
 /** Creates the listener for clients, with the HTTP API and the upgrade to the binary protocol. */
 export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger): ClientListener {
   const self = node.config.name
-  const { executor, pools, authorizer } = node
+  const { executor, accounts, authorizer } = node
   const streams = new Streams()
   const httpClients = new HttpClients(node)
   const handlerFor = sessionHandlerFactory(node, logger, streams)
@@ -164,7 +162,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   const fastPath = new KeyReads({
     ...keys,
     backlog,
-    pool: pools.replies,
+    accounts,
     ownCopy: (request, cache, key) => {
       authorizer.authorize(request, { type: 'get', cache })
       return ownCopyOf(node, cache, key)
@@ -200,16 +198,16 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     done()
   })
   upgradeTo(app.server, offers, self)
-  new UnsentReplies().guard(app, (route) => largeReplyRoute.test(route))
+  countLargeReplies(app, accounts.output, (route) => largeReplyRoute.test(route))
   app.register(rootRoute, { self, consoleUrl: node.config.consoleUrl })
   app.register(streamRoute)
   app.register(commandsRoute, { handlerOf })
   app.register(keyRoutes, {
     writes,
-    pool: pools.commands,
+    accounts,
     valueBytesMaxOf: (cache) => valueBytesMaxOf(config.caches, cache),
   })
-  app.register(keyChanges, { writes, pool: pools.commands })
+  app.register(keyChanges, { writes, accounts })
   app.register(keysRoutes, {
     enter: (request, action) => {
       authorizer.authorize(request, action)
@@ -224,7 +222,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     authorizer.authorize(request, command)
     return executor.execute(withRetryLimit(command, request), origin, undefined, httpClients.countCommand(request))
   }
-  app.register(batchRoute, { self, execute: executeAuthorized, pool: pools.commands, onOversizedWrite })
+  app.register(batchRoute, { self, execute: executeAuthorized, accounts, onOversizedWrite })
   app.register(fieldsRoute, { execute: executeAuthorized, order: keys.order })
   app.register(topologyRoute, { feed: node.topologyFeed, ringChecksum: () => node.ring.checksum, whenRevoked })
   app.register(statsRoute, {
@@ -303,7 +301,7 @@ export function respListener(
       onFault: (error) => logger.error({ err: error }, 'a Redis command failed'),
     },
     authorizer: node.authorizer,
-    pools: node.pools,
+    accounts: node.accounts,
     timer,
     logger,
     oversizedWrites: node.oversizedWrites,
@@ -316,7 +314,6 @@ export function respListener(
       release ??= statsOf(node).release
       return { ...node.store.stats(now), hits, misses, release, fleet: config.fleet, uptimeMs: now - node.startedAt }
     },
-    turnBytes: accountSizesFor(config.memoryBytesMax, shortfallBytes(config.memoryBytesMax)).turnBytes,
     connectionLimit: new ConnectionLimit({ port: 'Redis', openFiles: node.openFiles, logger }),
     ...clientConnectionOptionsOf(node),
     ...overrides,
@@ -403,7 +400,7 @@ function sessionHandler(node: ClientPortParts, logger: FastifyBaseLogger): Sessi
     // A client keeps the limits of the handshake, so announce the highest ones if a reload can raise them. The executor
     // enforces each cache's current limit.
     limits: config.cachesFile === undefined ? limitsOf(config.caches) : highestLimits,
-    pools: node.pools,
+    accounts: node.accounts,
     execute: (command, origin, sink, receivedAt, sender) =>
       executor.begin(command, origin, sink, clock.at(receivedAt), sender),
     recordOf: (socket) => node.clients.of(socket, 'sdk'),

@@ -37,11 +37,11 @@ import {
 import { type DetectorCounts, Membership, type PeerMessage } from './membership/membership.ts'
 import { RingOfView } from './membership/ring-of-view.ts'
 import type { MembershipSettings } from './membership/settings.ts'
+import { tickMs as accountsTickMs } from './memory/account.ts'
+import { Accounts } from './memory/accounts.ts'
 import { type AccountSizes, accountSizesFor } from './memory/sizes.ts'
-import { BufferPools, tickEveryMs as poolTickMs } from './net/buffer-pools.ts'
 import { connectionsMax } from './net/connection-limit.ts'
 import { OpenFiles } from './net/open-files.ts'
-import { PeerBufferPool } from './net/peer-buffer-pool.ts'
 import { ClientList, clientTickMs } from './observability/client-list.ts'
 import { EventLog } from './observability/event-log.ts'
 import { CommandSamples } from './observability/hot-keys.ts'
@@ -105,7 +105,7 @@ export class CacheNode {
   readonly cachesFile: CachesFile | undefined
   readonly store: ByteStore
   readonly sizes: AccountSizes
-  readonly pools: BufferPools
+  readonly accounts: Accounts
   readonly openFiles = new OpenFiles({ members: () => this.ring.members.length })
   readonly topologyFeed = new TopologyFeed(() => topologyOf(this))
   readonly executor: Executor
@@ -129,7 +129,6 @@ export class CacheNode {
   readonly #peers: Listener
   /** The listener for Redis clients, if RINGHOLD_RESP_PORT is set. */
   readonly #resp: RespListener | undefined
-  readonly #pool: PeerBufferPool
   readonly #keyring: Keyring
   readonly #secretFile: WatchedFiles | undefined
   readonly #gossip: GossipCounters = { exchangesSent: 0, exchangesFailed: 0, bytesSent: 0, bytesReceived: 0 }
@@ -139,7 +138,7 @@ export class CacheNode {
   readonly #timer = new SharedTimer()
   readonly #maintenance: Maintenance
   #names: AdvertisedNames | undefined
-  #stopPoolTicks = () => {}
+  #stopAccountTicks = () => {}
   #stopNameChecks = () => {}
   #stopObserving = () => {}
   #stopWatching: (() => void)[] = []
@@ -170,11 +169,10 @@ export class CacheNode {
       this.cachesFile = new CachesFile(config.cachesFile, (caches) => this.store.setShares(sharesOf(caches)))
     this.config = { ...config, caches: this.cachesFile?.caches ?? config.caches }
     this.sizes = accountSizesFor(config.memoryBytesMax, shortfallBytes(config.memoryBytesMax))
-    this.pools = new BufferPools(config.memoryBytesMax)
+    this.accounts = new Accounts(this.sizes)
     this.#maintenance = new Maintenance(this.store, this.#timer, this.clock)
     const fleet = { seed: seedOfFleet(config.fleet), copies: config.copies }
     this.rings = new RingOfView(fleet)
-    this.#pool = new PeerBufferPool(config.memoryBytesMax)
     this.#keyring = new Keyring({
       ...config,
       certificates: this.certificates,
@@ -190,7 +188,7 @@ export class CacheNode {
       sharing: new ScriptSharing({
         self: config.name,
         fleet: config.fleet,
-        pool: this.#pool,
+        pool: this.accounts.pool,
         keyring: this.#keyring,
         logger,
       }),
@@ -208,7 +206,7 @@ export class CacheNode {
       counters: this.counters,
       random: Math.random,
       readiness: (now) => this.readiness(now),
-      memory: this.#pool,
+      memory: this.accounts.pool,
       operate: (program, entry, { now, wallMs }) => {
         const startedAt = performance.now()
         const result = operate(program, entry, { now, wallMs, peers: this.replicator }, this.scripts)
@@ -227,12 +225,12 @@ export class CacheNode {
     })
     this.#secretFile = watchSecretFile(config.secretFile, this.#keyring)
     this.replicator = new Replicator({
-      pools: this.pools,
+      account: this.accounts.replication,
       self: config.name,
       fleet: config.fleet,
       limits: highestLimits,
       engine: this.#engine,
-      pool: this.#pool,
+      pool: this.accounts.pool,
       keyring: this.#keyring,
       logger,
       timer: this.#timer,
@@ -264,7 +262,7 @@ export class CacheNode {
     })
     this.gossipServer = new PeerServer({
       protocol: this.#gossipProtocol,
-      pool: this.#pool,
+      pool: this.accounts.pool,
       keyring: this.#keyring,
       refusal: () =>
         this.#gossiper === undefined ? new RingholdError('RINGHOLD_NOT_READY', { retryAfterMs: 1_000 }) : undefined,
@@ -435,7 +433,7 @@ export class CacheNode {
       membership: this.#membership,
       counters: this.#gossip,
       protocol: this.#gossipProtocol,
-      pool: this.#pool,
+      pool: this.accounts.pool,
       keyring: this.#keyring,
       answer: (requestId, message) => this.gossipServer.answer(requestId, message),
       logger,
@@ -451,7 +449,7 @@ export class CacheNode {
       },
     })
     this.#maintenance.start()
-    this.#stopPoolTicks = this.#timer.every(poolTickMs, () => this.pools.tick())
+    this.#stopAccountTicks = this.#timer.every(accountsTickMs, () => this.accounts.tick())
     this.#stopNameChecks = this.#names.watch(this.#timer)
     this.#stopObserving = this.#timer.every(observeEveryMs, () => this.#observe())
     this.#stopWatching.push(this.#timer.every(clientTickMs, () => this.clients.tick()))
@@ -513,7 +511,7 @@ export class CacheNode {
 
   async #close(listeners: readonly Listener[], drainMs: number): Promise<void> {
     this.#maintenance.stop()
-    this.#stopPoolTicks()
+    this.#stopAccountTicks()
     this.#stopNameChecks()
     this.#stopObserving()
     for (const stop of this.#stopWatching) stop()

@@ -4,6 +4,7 @@ import { test } from 'tap'
 import type { CacheNode } from '#node/node.js'
 import { until } from '#support/until.js'
 import { sharedFleet, startFleet } from '../../integration/in-process-fleet.ts'
+import { areUnused } from '../memory/small-accounts.ts'
 import { bytesOf, commands, helloBytes } from '../session/frames.ts'
 import { send } from './wire.ts'
 
@@ -35,7 +36,7 @@ for (const [name, requests] of rows) {
 
   test(`the buffers of current and queued replies are returned when the connection breaks: ${name}`, async (t) => {
     const [node] = (await startFleet(t, 1)) as [CacheNode]
-    const { replies: answers } = node.pools
+    const { accounts } = node
     await send(node.clientUrl, { method: 'PUT', path, body: value })
     const socket = connect(Number(new URL(node.clientUrl).port), '127.0.0.1')
     socket.on('error', () => {})
@@ -46,9 +47,9 @@ for (const [name, requests] of rows) {
       socket.pause()
     })
     socket.write(Buffer.from(requests, 'latin1'))
-    await until(() => heard > 0 && answers.borrowedBytes > 0, 'replies to be waiting')
+    await until(() => heard > 0 && accounts.pool.borrowedBytes > 0, 'replies to be waiting')
     socket.destroy()
-    await until(() => answers.borrowedBytes === 0 && answers.waiting === 0, 'all buffers to be returned')
+    await until(() => areUnused(accounts), 'all buffers to be returned')
     const { status, body } = await send(node.clientUrl, { path })
     t.equal(status, 200)
     t.equal(body.length, valueBytes)

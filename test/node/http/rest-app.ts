@@ -9,7 +9,7 @@ import { KeyOrder, type RestExecute } from '#node/http/keys/exchange.js'
 import { KeyReads } from '#node/http/keys/read.js'
 import { keyRoutes } from '#node/http/keys/routes.js'
 import { KeyWrites } from '#node/http/keys/write.js'
-import { BufferPools } from '#node/net/buffer-pools.js'
+import type { Accounts } from '#node/memory/accounts.js'
 import { newListener } from '#node/net/listener.js'
 import { newCounters } from '#node/replication/commands/local-execution.js'
 import { ReplicationEngine } from '#node/replication/engine.js'
@@ -18,6 +18,7 @@ import type { Readiness } from '#node/replication/ownership/decide.js'
 import { operate } from '#node/resp/operate.js'
 import type { ByteStore } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
+import { smallAccounts } from '../memory/small-accounts.ts'
 import { smallStore } from '../store/small-store.ts'
 
 export interface RestApp {
@@ -29,7 +30,7 @@ export interface RestApp {
   /** The monotonic clock in milliseconds. Tests set it to advance time. */
   now: number
   answers: Readiness
-  readonly pools: BufferPools
+  readonly accounts: Accounts
   /** The messages that were logged as warnings or errors. */
   readonly logged: string[]
 }
@@ -40,7 +41,7 @@ export interface RestApp {
 export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
   const store = smallStore()
   const ring = new Ring({ members: members.map((name) => ({ name })), seed: 1, copies: 1 })
-  const pools = new BufferPools(0)
+  const accounts = smallAccounts()
   const rest: RestApp = {
     app: {
       inject: async (request) => {
@@ -52,7 +53,7 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
     ring,
     now: 0,
     answers: 'yes',
-    pools,
+    accounts,
     logged: [],
     execute: (...command) => executor.begin(...command),
   }
@@ -84,19 +85,19 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
   }
   const fastPath = new KeyReads({
     ...keys,
-    pool: pools.replies,
+    accounts,
     ownCopy: () => ({ role: 'coordinator', hit: undefined }),
     onFault: (error) => t.fail(String(error)),
   })
   const logger = pino({ level: 'warn' }, { write: (line) => void rest.logged.push(JSON.parse(line).msg) })
   const app = newListener({ self: 'n1', logger, fastPath })
   const writes = new KeyWrites(keys)
-  app.register(keyRoutes, { writes, pool: pools.commands, valueBytesMaxOf: () => defaultLimits.valueBytesMax })
-  app.register(keyChanges, { writes, pool: pools.commands })
+  app.register(keyRoutes, { writes, accounts, valueBytesMaxOf: () => defaultLimits.valueBytesMax })
+  app.register(keyChanges, { writes, accounts })
   app.register(batchRoute, {
     self: 'n1',
     execute: (_request, command, origin) => executor.execute(command, origin),
-    pool: pools.commands,
+    accounts,
   })
   t.teardown(() => app.close())
   return rest

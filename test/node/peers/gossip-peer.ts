@@ -7,7 +7,7 @@ import { type AddressInfo, connect, type Socket } from 'node:net'
 import type { Test } from 'tap'
 import type { ExchangeResult } from '#node/membership/effect.js'
 import type { PeerMessage } from '#node/membership/membership.js'
-import { PeerBufferPool } from '#node/net/peer-buffer-pool.js'
+import { BufferPool } from '#node/memory/buffer-pool.js'
 import { GossipLinks, type GossipLinksOptions } from '#node/peers/gossip-links.js'
 import { gossipProtocol } from '#node/peers/gossip-protocol.js'
 import { PeerServer } from '#node/peers/peer-server.js'
@@ -19,7 +19,7 @@ import { keyringOf } from './peer-listener.ts'
 
 export const say = (detail: string): PeerMessage => ({ type: 'refusal', code: 'RINGHOLD_INTERNAL', detail })
 
-const pool = new PeerBufferPool(0)
+const pool = new BufferPool(2 ** 20)
 const newProtocol = () => gossipProtocol({ bytesSent: 0, bytesReceived: 0 })
 
 /** Returns the text that a test message carries, or the code of an error. */

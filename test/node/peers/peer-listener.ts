@@ -2,7 +2,7 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Test } from 'tap'
-import { PeerBufferPool } from '#node/net/peer-buffer-pool.js'
+import { BufferPool } from '#node/memory/buffer-pool.js'
 import { Keyring, type KeyringOptions } from '#node/peers/keyring.js'
 import { type LinkResult, PeerLink, type PeerLinkOptions } from '#node/peers/peer-link.js'
 import { PeerServer } from '#node/peers/peer-server.js'
@@ -33,7 +33,7 @@ export const keyringOf = (secrets: readonly string[], options: Partial<KeyringOp
   new Keyring({ secrets, isInsecure: false, onUnauthenticated: () => {}, ...options })
 
 /** The buffer pool that the test's client and server share. */
-export const pool = new PeerBufferPool(0)
+export const pool = new BufferPool(2 ** 20)
 export const protocolOf = (onPeerTooOld: (error: RingholdError) => void = () => {}) =>
   replicationProtocol({ self: 'b', limits: defaultLimits, pool, onPeerTooOld })
 const protocol = protocolOf()

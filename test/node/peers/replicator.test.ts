@@ -1,6 +1,6 @@
 import { pino } from 'pino'
 import { type Test, test } from 'tap'
-import { PeerBufferPool } from '#node/net/peer-buffer-pool.js'
+import { BufferPool } from '#node/memory/buffer-pool.js'
 import { Replicator } from '#node/peers/replicator.js'
 import type { ReplicationEngine } from '#node/replication/engine.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
@@ -26,7 +26,7 @@ function replicatorOf(t: Test) {
     fleet: 'f',
     limits: defaultLimits,
     engine: copies as unknown as ReplicationEngine,
-    pool: new PeerBufferPool(0),
+    pool: new BufferPool(2 ** 20),
     keyring: keyringOf([]),
     logger: pino({ level: 'silent' }),
     timer: {

@@ -1,11 +1,12 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import tap, { type Test, test } from 'tap'
-import { BufferPools } from '#node/net/buffer-pools.js'
-import { allowanceBytes, fullAllowancesMax, nodeStepsMax, stepsMax } from '#node/resp/fair-share.js'
+import { allowanceBytes, turnsMax } from '#node/memory/account.js'
+import { nodeStepsMax, stepsMax } from '#node/resp/fair-share.js'
 import { defaultRespTimeouts } from '#node/resp/timeouts.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../integration/in-process-fleet.ts'
+import { fill, smallAccounts, tick } from '../memory/small-accounts.ts'
 import { Interceptor } from './execution/interceptor.ts'
 import { encoded, listenerOn, RedisClient } from './redis-client.ts'
 
@@ -63,7 +64,10 @@ test('the node reads only a little from each of many clients that start large wr
   await until(() => sockets.every(hasStopped), 'the node has stopped reading')
   const bytes = sockets.reduce((sum, { bytesRead }) => sum + bytesRead, 0)
   t.equal(sockets.length, 500)
-  t.ok(bytes < 3 * fullAllowancesMax * allowanceBytes, `${bytes} bytes were read`)
+  t.ok(
+    bytes < node.accounts.input.bytesMax + turnsMax * value.length + 500 * allowanceBytes,
+    `${bytes} bytes were read`,
+  )
   t.equal(await new RedisClient(t, listener.port).one('PING'), '+PONG')
   port.rule = undefined
   port.release()
@@ -76,9 +80,9 @@ test('a pipeline that takes more than one read is executed although its client c
   await t.resolves(until(async () => (await reader.one('STRLEN log')) === 28_000, 'all commands have run'))
 })
 
-test('clients that wait for the node are not disconnected, and idle clients do not reduce the allowance', async (t) => {
-  const timeouts = { ...defaultRespTimeouts, stalledMs: Number.POSITIVE_INFINITY, checkMs: 1 }
-  const listener = await listenerOn(t, node, { pools: new BufferPools(0), timeouts })
+test('clients that wait for the node are not disconnected, unlike one that stalls in a transaction', async (t) => {
+  const accounts = smallAccounts()
+  const listener = await listenerOn(t, node, { accounts })
   const [medium, stalled, ...others] = (await connect(t, listener.port, 400)) as [
     RedisClient,
     RedisClient,
@@ -94,10 +98,9 @@ test('clients that wait for the node are not disconnected, and idle clients do n
     if (replies.length === 1) await stalled.all('MULTI', ['ECHO', 'x'.repeat(100_000)])
   }
   await port.held(5)
-  t.equal(await medium.one(['SET', 'medium', 'x'.repeat(50_000)]), '+OK')
-  timeouts.stalledMs = 300
+  t.equal(await medium.one(['SET', 'medium', 'x'.repeat(allowanceBytes / 4)]), '+OK')
+  tick(accounts)
   await stalled.closed
-  timeouts.stalledMs = Number.POSITIVE_INFINITY
   port.rule = undefined
   port.release()
   t.strictSame(new Set(await Promise.all(replies)), new Set(['+OK']))
@@ -105,8 +108,8 @@ test('clients that wait for the node are not disconnected, and idle clients do n
 
 test('a crowded node executes the pipelines of clients that close at once', async (t) => {
   const timeouts = { ...defaultRespTimeouts, heldRepliesMs: Number.POSITIVE_INFINITY }
-  const listener = await listenerOn(t, node, { pools: new BufferPools(0), timeouts })
-  const clients = await connect(t, listener.port, 3 * fullAllowancesMax)
+  const listener = await listenerOn(t, node, { accounts: smallAccounts(), timeouts })
+  const clients = await connect(t, listener.port, 384)
   const port = new Interceptor(t, node, () => 'hold')
   const pipeline = Array.from({ length: 40 }, (_, at) => encoded(['SET', `k${at}`, 'x'.repeat(1_200)])).join('')
   for (const { socket } of clients) socket.write(pipeline, () => socket.destroy())
@@ -121,13 +124,13 @@ test('a crowded node executes the pipelines of clients that close at once', asyn
 
 test('a crowded node holds back the first replies of a blocked pipeline only for a limited time', async (t) => {
   const timeouts = { ...defaultRespTimeouts, heldRepliesMs: Number.POSITIVE_INFINITY, checkMs: 1 }
-  const listener = await listenerOn(t, node, { timeouts })
+  const accounts = smallAccounts()
+  const listener = await listenerOn(t, node, { accounts, timeouts })
   const port = new Interceptor(t, node, () => 'hold')
-  for (const client of await connect(t, listener.port, fullAllowancesMax + 1)) void client.one('GET k')
-  await port.held(fullAllowancesMax + 1)
+  fill(accounts.input)
   const client = new RedisClient(t, listener.port)
-  const first = client.raw(['PING', ...gets(0), 'PING'].map(encoded).join(''), 1)
-  await port.held(fullAllowancesMax + stepsMax)
+  const first = client.raw(['PING', ...gets(0), ...gets(1), ...gets(2), 'PING'].map(encoded).join(''), 1)
+  await port.held()
   await connect(t, listener.port, 1)
   t.equal(client.socket.bytesRead, 0)
   timeouts.heldRepliesMs = 1

@@ -1,22 +1,22 @@
 import { connect } from 'node:net'
 import tap, { test } from 'tap'
 import type { Unreadiness } from '#node/http/admin/health-routes.js'
-import { BufferPools } from '#node/net/buffer-pools.js'
+import { Balance, stalledMs, turnsMax } from '#node/memory/account.js'
+import { accountSizesFor } from '#node/memory/sizes.js'
 import { ConnectionLimit } from '#node/net/connection-limit.js'
 import { sliceMs } from '#node/net/time-slice.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
-import { readAheadBytesMax } from '#node/resp/connection.js'
 import { retryWindowMs } from '#node/resp/execution/attempts.js'
 import type { Backend } from '#node/resp/execution/backend.js'
-import { FairShare } from '#node/resp/fair-share.js'
-import { InputBudget, turnBytesFor, turnBytesMax, turnsMax } from '#node/resp/input-budget.js'
 import { operate } from '#node/resp/operate.js'
 import { defaultRespTimeouts } from '#node/resp/timeouts.js'
 import { commandErrorOf } from '#node/resp/wire/errors.js'
+import { requestBytesMax } from '#node/resp/wire/parser.js'
 import { type CommandView, type ErrorCode, errorTable, RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../integration/in-process-fleet.ts'
+import { areUnused, fill, smallAccounts, tick } from '../memory/small-accounts.ts'
 import { deafSocket, encoded, listenerOn, RedisClient } from './redis-client.ts'
 
 const node = await addNode(tap, [], 'n1', { respPort: 0 })
@@ -130,12 +130,12 @@ test('connections beyond the limits are refused, and INFO counts them', async (t
 
 test('a client that does not read gets backpressure, and is disconnected in the end', async (t) => {
   await redis.one(['SET', 'large', megabyte])
-  const timeouts = { ...defaultRespTimeouts, stuckMs: Number.POSITIVE_INFINITY, checkMs: 1 }
+  const timeouts = { ...defaultRespTimeouts, requestMs: Number.POSITIVE_INFINITY, checkMs: 1 }
   const listener = await listenerOn(t, node, { timeouts })
   const socket = await deafSocket(t, listener.port)
   socket.write(encoded('GET large').repeat(500))
   const echo = encoded(['ECHO', megabyte])
-  for (let sent = 1; sent < readAheadBytesMax / echo.length - 1; sent++)
+  for (let sent = 1; sent < requestBytesMax / echo.length - 1; sent++)
     await new Promise((written) => socket.write(echo, written))
   t.ok(
     listener.unsentBytes > 0 && listener.unsentBytes < 3 * megabyte.length,
@@ -144,47 +144,48 @@ test('a client that does not read gets backpressure, and is disconnected in the 
   const rest = new Promise((ended) => socket.write(echo.repeat(40), ended))
   const closed = new Promise((ended) => socket.once('close', ended))
   t.equal(await new RedisClient(t, listener.port).one('PING'), '+PONG')
-  timeouts.stuckMs = 200
+  timeouts.requestMs = 200
   await Promise.all([rest, closed])
   t.ok(listener.stats.commands < 100)
 })
 
 test('a slow reader keeps its reply buffer for a while, unless a client with a deadline waits for it', async (t) => {
   await redis.one(['SET', 'large', megabyte])
-  const never = Number.POSITIVE_INFINITY
   for (const hasDeadline of [false, true]) {
-    const timeouts = { ...defaultRespTimeouts, stuckMs: never, unreadMs: never }
-    const pools = new BufferPools(0)
-    const listener = await listenerOn(t, node, { pools, timeouts })
+    const accounts = smallAccounts()
+    const listener = await listenerOn(t, node, { accounts })
     const sockets = await Promise.all(Array.from({ length: 12 }, () => deafSocket(t, listener.port)))
     for (const socket of sockets) socket.write(encoded('GET large').repeat(50))
-    await until(() => pools.replies.waiting > 0, 'Redis clients wait for the pool')
-    for (let ticks = 0; ticks < 20; ticks++) pools.tick()
+    await until(() => accounts.output.waiting.size > 0, 'Redis clients wait for memory')
+    tick(accounts, stalledMs / 2)
     t.equal(await new RedisClient(t, listener.port).one('PING'), '+PONG')
     t.equal(listener.stats.connections, sockets.length + 1)
-    if (hasDeadline) pools.replies.take(pools.replies.bytes, { onAvailable: () => {}, evicted: () => {} })
-    else timeouts.unreadMs = 1
+    const caller = { hasDeadline, onAvailable: () => {}, progress: () => undefined, close: () => {} }
+    new Balance(accounts.output, caller).reserve(accounts.output.bytesMax)
     await until(() => {
-      pools.tick()
+      tick(accounts, hasDeadline ? 1 : stalledMs)
       return listener.stats.connections <= sockets.length
     }, 'a slow reader is disconnected')
   }
 })
 
-test('large requests beyond the memory budget wait, and a stalled request is dropped for them', async (t) => {
+test('large requests beyond the input account wait, and a stalled request is dropped for them', async (t) => {
   const timeouts = {
     ...defaultRespTimeouts,
-    stalledMs: Number.POSITIVE_INFINITY,
     requestMs: Number.POSITIVE_INFINITY,
     checkMs: 1,
   }
-  const listener = await listenerOn(t, node, { pools: new BufferPools(0), timeouts })
+  const accounts = smallAccounts()
+  const listener = await listenerOn(t, node, { accounts, timeouts })
   const request = encoded(['MSET', ...Array.from({ length: 15 }, () => ['large', megabyte]).flat()])
   const stalled = Array.from({ length: turnsMax }, () => new RedisClient(t, listener.port))
   for (const { socket } of stalled) await new Promise((written) => socket.write(request.slice(0, -9), written))
   const reply = new RedisClient(t, listener.port).raw(request)
   t.equal(await new RedisClient(t, listener.port).one('PING'), '+PONG')
-  timeouts.stalledMs = 500
+  await until(() => {
+    if (accounts.input.waiting.size > 0) tick(accounts)
+    return stalled.some(({ socket }) => socket.destroyed)
+  }, 'a stalled client is disconnected')
   t.strictSame(await reply, ['+OK'])
   timeouts.requestMs = 1
   await Promise.all(stalled.map(({ closed }) => closed))
@@ -192,9 +193,7 @@ test('large requests beyond the memory budget wait, and a stalled request is dro
 
 test('clients that do not read their replies do not hold up large writes and listings', async (t) => {
   await redis.one(['SET', 'medium', 'x'.repeat(10_000)])
-  const never = Number.POSITIVE_INFINITY
-  const timeouts = { ...defaultRespTimeouts, stuckMs: never, stalledMs: never }
-  const { port } = await listenerOn(t, node, { pools: new BufferPools(0), timeouts })
+  const { port } = await listenerOn(t, node, { accounts: smallAccounts() })
   const pipeline = Buffer.from(encoded('GET medium').repeat(600_000))
   const slow = await Promise.all([0, 1, 2].map(() => deafSocket(t, port)))
   await Promise.race(slow.map((socket) => new Promise((written) => socket.write(pipeline, written))))
@@ -204,7 +203,7 @@ test('clients that do not read their replies do not hold up large writes and lis
 })
 
 test('clients that each send 16 MiB before they read take turns', async (t) => {
-  const { port } = await listenerOn(t, node, { pools: new BufferPools(0) })
+  const { port } = await listenerOn(t, node, { accounts: smallAccounts() })
   const value = megabyte.slice(100)
   const pipeline = Buffer.from(`${(encoded(['SET', 'turn', value]) + encoded('GET turn')).repeat(16)}QUIT\r\n`)
   const receivedBytes = async (): Promise<number> => {
@@ -249,7 +248,7 @@ test('large listings take turns, and give their memory back when their clients d
     return { keys: page, cursor: cursor === '24' ? undefined : String(Number(cursor) + 1) }
   }
   const scans = { keys, count: async () => 0, clear: async () => {} }
-  const listener = await listenerOn(t, node, { pools: new BufferPools(0), backend: { ...backend, scans } })
+  const listener = await listenerOn(t, node, { accounts: smallAccounts(), backend: { ...backend, scans } })
   const sockets = await Promise.all([0, 1, 2, 3].map(() => deafSocket(t, listener.port)))
   for (const socket of sockets) socket.write('KEYS *\r\n')
   await until(() => callers.size >= turnsMax && listener.unsentBytes > 0, 'the first listings are complete')
@@ -295,33 +294,15 @@ test('a command whose work grows with its arguments lets other connections run i
   }
 })
 
-test('only one batch at a time grows beyond the size of a turn, and the others follow', async (t) => {
-  const budget = new InputBudget(0, new FairShare())
-  const woken = new Set<string>()
-  const [a, b] = [{ onBudget: () => woken.add('a') }, { onBudget: () => woken.add('b') }]
-  const grow = (holder: typeof a, bytes: number) => {
-    budget.set(holder, bytes)
-    return budget.acquire(holder, bytes, 'batch')
-  }
-  t.ok(grow(a, turnBytesMax) && grow(b, turnBytesMax) && grow(a, turnBytesMax + 1))
-  t.notOk(grow(b, turnBytesMax + 1))
-  t.ok(budget.holdsUpOthers(a) && !budget.holdsUpOthers(b), 'only the first is disconnected if both fall silent')
-  budget.set(a, 0)
-  t.ok(woken.has('b') && grow(b, turnBytesMax + 1))
+test('transactions that are larger than a turn follow each other', async (t) => {
   const sets = Array.from({ length: 20 }, () => ['SET', 'oversized', megabyte])
   const run = async () => (await new RedisClient(t, node.respPort).all('MULTI', ...sets, 'EXEC')).at(-1)
   t.strictSame((await Promise.all([run(), run(), run()])).flat(), new Array(60).fill('+OK'))
 })
 
 test('in the smallest container, transactions and pipelines that are sent before reading follow each other', async (t) => {
-  const turnBytes = turnBytesFor(64 * 2 ** 20)
-  const budget = new InputBudget(0, new FairShare(), turnBytes)
-  const [a, b] = [{ onBudget: () => {} }, { onBudget: () => {} }]
-  const grow = (bytes: number) => [budget.acquire(a, bytes, 'batch'), budget.acquire(b, bytes, 'read-ahead')]
-  t.strictSame(grow(megabyte.length), [true, true])
-  t.strictSame(grow(megabyte.length + 1), [true, false])
-  t.ok(budget.acquire(b, 8 * megabyte.length, 'request'), 'a single large value does not wait')
-  const { port } = await listenerOn(t, node, { pools: new BufferPools(0), turnBytes })
+  const accounts = smallAccounts(accountSizesFor(0, Number.POSITIVE_INFINITY))
+  const { port } = await listenerOn(t, node, { accounts })
   await redis.one(['SET', 'tight', megabyte])
   const swaps = encoded(['GETSET', 'tight', megabyte]).repeat(15)
   const receivedValues = async (at: number): Promise<number> => {
@@ -331,14 +312,15 @@ test('in the smallest container, transactions and pipelines that are sent before
     return Math.floor(socket.bytesRead / megabyte.length)
   }
   t.strictSame(await Promise.all([0, 1, 2, 3].map(receivedValues)), [15, 15, 15, 15])
+  await until(() => areUnused(accounts), 'all memory is returned')
 })
 
 test('a transaction that holds up the input of other clients does not wait for them to read', async (t) => {
-  const pools = new BufferPools(0)
-  const { port } = await listenerOn(t, node, { pools })
+  const accounts = smallAccounts()
+  const { port } = await listenerOn(t, node, { accounts })
   await redis.one(['SET', 'swapped', megabyte])
   // These replies belong to clients that will read only after they have sent their pipelines.
-  pools.unpooledBytes += pools.unpooledBytesMax + 1
+  fill(accounts.output)
   const swaps = new Array(8).fill(['GETSET', 'swapped', megabyte])
   const replies = await new RedisClient(t, port).all('MULTI', ...swaps, 'EXEC')
   t.ok((replies.at(-1) as string[]).every((value) => value === megabyte))

@@ -1,9 +1,9 @@
 import { Duplex } from 'node:stream'
 import { test } from 'tap'
-import { BufferPools } from '#node/net/buffer-pools.js'
 import { LoopCounter } from '#node/net/time-slice.js'
 import { CommandStream, outputBytesMax } from '#node/session/command-stream.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
+import { smallAccounts } from '../memory/small-accounts.ts'
 import { handlerDefaults } from './handler-defaults.ts'
 
 const answer = new Uint8Array(1_000_000)
@@ -11,15 +11,20 @@ const answer = new Uint8Array(1_000_000)
 /** Returns a stream on a virtual clock, whose fake client reads one write each time the test calls `read`. */
 function slowStream() {
   const written: (() => void)[] = []
+  let readBytes = 0
   const socket = new Duplex({
     read() {},
-    write(_chunk, _encoding, done) {
-      written.push(done)
+    write(chunk, _encoding, done) {
+      written.push(() => {
+        readBytes += chunk.length
+        done()
+      })
     },
   })
+  Object.defineProperty(socket, 'bytesWritten', { get: () => readBytes + socket.writableLength })
   const clock = { now: 0 }
   const handler = {
-    ...{ self: 'n1', limits: defaultLimits, pools: new BufferPools(0), ...handlerDefaults },
+    ...{ self: 'n1', limits: defaultLimits, accounts: smallAccounts(), ...handlerDefaults },
     execute: () => ({ outcome: { type: 'miss' as const }, by: 'n1' }),
     ringChecksum: () => 'r1',
     onFault: (error: unknown) => {
@@ -33,12 +38,12 @@ function slowStream() {
   return { stream, socket, clock, read: () => written.shift()?.() }
 }
 
-test('a client that reads is not stuck, even if its unsent bytes stay constant', async (t) => {
+test('a client that reads is not silent, even if its unsent bytes stay constant', async (t) => {
   const { stream, clock, read } = slowStream()
   read()
   for (let count = 0; count < 3; count++) stream.send(answer)
   for (clock.now = 0; clock.now < 60_000; clock.now += 1_000) {
-    t.equal(stream.stuckMs(clock.now), 0)
+    t.equal(stream.silentMs(clock.now), 0)
     t.equal(stream.unsentBytes, 3 * answer.length)
     read()
     stream.send(answer)
@@ -46,22 +51,22 @@ test('a client that reads is not stuck, even if its unsent bytes stay constant',
   stream.destroy()
 })
 
-test('a client counts as stuck from when it stops reading, even if more is sent to it', async (t) => {
+test('a client counts as silent from when it stops reading, even if more is sent to it', async (t) => {
   const { stream, clock, read } = slowStream()
   read()
-  t.equal(stream.stuckMs(1_000), 0, 'there was nothing to read')
   for (clock.now = 2_000; clock.now <= 12_000; clock.now += 1_000) {
     stream.send(answer)
-    t.equal(stream.stuckMs(clock.now), clock.now - 2_000)
+    t.equal(stream.silentMs(clock.now), clock.now - 2_000)
   }
   read()
-  t.equal(stream.stuckMs(13_000), 0)
-  t.equal(stream.stuckMs(15_000), 2_000)
+  t.equal(stream.silentMs(13_000), 0)
+  t.equal(stream.silentMs(15_000), 2_000)
   stream.destroy()
 })
 
 test('a client does not count as silent while the node has paused reading', async (t) => {
-  const { stream, clock } = slowStream()
+  const { stream, clock, read } = slowStream()
+  read()
   t.equal(stream.silentMs(1_000), 1_000)
   stream.pause()
   t.equal(stream.silentMs(100_000), 0)

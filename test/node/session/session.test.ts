@@ -1,5 +1,4 @@
 import { test } from 'tap'
-import { BufferPools } from '#node/net/buffer-pools.js'
 import { LoopCounter, sliceMs } from '#node/net/time-slice.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
 import type { CommandResult } from '#node/replication/executor.js'
@@ -15,6 +14,7 @@ import {
   writeRing,
   writeSignal,
 } from '#sdk/protocol/index.js'
+import { smallAccounts } from '../memory/small-accounts.ts'
 import { bytesOf, commands, FrameRecorder, helloBytes } from './frames.ts'
 import { handlerDefaults } from './handler-defaults.ts'
 
@@ -49,23 +49,24 @@ function newSession(execute: Execute, options: Partial<SessionOptions> = {}) {
       return true
     },
     isFull: (_bytes: number) => transport.isFullNow,
+    sendProgress: () => undefined,
     pause: () => log.push('pause'),
     resume: () => log.push('resume'),
     end: () => log.push('end'),
     destroy: () => log.push('destroy'),
   }
-  const pools = new BufferPools(0)
+  const accounts = smallAccounts()
   const handler: SessionHandler = {
     self: 'n1',
     limits: defaultLimits,
-    pools,
+    accounts,
     execute,
     ringChecksum: () => 'r1',
     ...handlerDefaults,
     onFault: (error) => faults.push(error),
   }
   const session = new Session({ handler, transport, loop: new LoopCounter(), now: () => 0, ...options })
-  return { session, listener, log, transport, faults, pools }
+  return { session, listener, log, transport, faults, accounts }
 }
 
 test('all commands of one read are answered in one write', async (t) => {

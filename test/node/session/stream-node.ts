@@ -7,7 +7,7 @@ import { connect, type Socket } from 'node:net'
 import { pino } from 'pino'
 import type { Test } from 'tap'
 import { healthRoutes } from '#node/http/admin/health-routes.js'
-import { BufferPools } from '#node/net/buffer-pools.js'
+import type { Accounts } from '#node/memory/accounts.js'
 import { newListener } from '#node/net/listener.js'
 import { commandsRoute } from '#node/session/commands-route.js'
 import type { SessionHandler } from '#node/session/handler.js'
@@ -16,6 +16,7 @@ import { commandsOffer, upgradeTo } from '#node/session/upgrade.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { restApp } from '../http/rest-app.ts'
+import { smallAccounts } from '../memory/small-accounts.ts'
 import { FrameRecorder, helloBytes } from './frames.ts'
 import { handlerDefaults } from './handler-defaults.ts'
 
@@ -24,11 +25,11 @@ export async function streamNode(
   { timeouts, members }: { timeouts?: StreamTimeouts; members?: string[] } = {},
 ) {
   const rest = restApp(t, members)
-  const pools = new BufferPools(0)
+  const accounts: Accounts = smallAccounts()
   const handler: SessionHandler = {
     self: 'n1',
     limits: defaultLimits,
-    pools,
+    accounts,
     execute: (command, origin, sink, heardAt) => rest.execute(command, origin, sink, heardAt),
     ringChecksum: () => rest.ring.checksum,
     ...handlerDefaults,
@@ -48,7 +49,7 @@ export async function streamNode(
     await app.close()
   })
   const { port } = app.server.address() as AddressInfo
-  return { streams, pools, app, port, url: `http://127.0.0.1:${port}`, rest }
+  return { streams, accounts, app, port, url: `http://127.0.0.1:${port}`, rest }
 }
 
 export const upgradeRequest =

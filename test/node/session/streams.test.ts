@@ -1,10 +1,11 @@
 import { connect } from 'node:net'
 import { test } from 'tap'
-import { outputBytes } from '#node/session/session.js'
+import { outputBytes } from '#node/memory/accounts.js'
 import { defaultStreamTimeouts } from '#node/session/streams.js'
 import { frameOverheadBytesMax } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { send, sendBytes } from '../http/wire.ts'
+import { areUnused } from '../memory/small-accounts.ts'
 import { bytesOf, commands, helloBytes } from './frames.ts'
 import { openStream, streamNode, upgradeRequest } from './stream-node.ts'
 
@@ -84,8 +85,8 @@ test('a stream is closed after the handshake timeout or the idle timeout', async
 })
 
 test('a client that does not read is paused and then disconnected, and its replies do not pile up', async (t) => {
-  const timeouts = { ...defaultStreamTimeouts, stuckMs: 300, checkMs: 10 }
-  const { port, streams, pools } = await streamNode(t, { timeouts })
+  const timeouts = { ...defaultStreamTimeouts, checkMs: 10 }
+  const { port, streams, accounts } = await streamNode(t, { timeouts })
   const other = await openStream(t, port)
   const slow = await openStream(t, port)
   slow.socket.write(bytesOf([commands.set('large', new Uint8Array(1_000_000))]))
@@ -95,14 +96,16 @@ test('a client that does not read is paused and then disconnected, and its repli
   other.socket.write(bytesOf([commands.get('large')]))
   await until(() => other.listener.answers.length === 1, 'the other client is served meanwhile')
   let most = 0
+  timeouts.silenceMs = 1_000
   await until(() => {
     most = Math.max(most, streams.unsentBytes)
+    other.socket.write(bytesOf([commands.get('small')]))
     return streams.size === 1
   }, 'the slow stream to close')
   // At most one reply beyond the high-water mark is unsent. Without backpressure it would be 2,000 MB.
   t.ok(most > 0 && most <= outputBytes + 1_000_000 + frameOverheadBytesMax, `${most} bytes`)
   t.equal(streams.unsentBytes, 0)
-  t.equal(pools.replies.borrowedBytes, 0, 'the buffers of unread replies were returned')
+  t.ok(areUnused(accounts), 'the buffers of unread replies were returned')
   slow.socket.resume()
   await until(slow.isClosed, 'the client sees it')
   t.ok(slow.listener.answers.length < 2_000)

@@ -13,8 +13,8 @@
  */
 import type { Duplex } from 'node:stream'
 import { RingholdError } from '@ringhold/sdk/protocol'
+import type { BufferPool } from '../memory/buffer-pool.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
-import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import { sliceMs } from '../net/time-slice.ts'
 import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
 import { freeRead } from '../runtime/tuning/free.ts'
@@ -30,7 +30,7 @@ export interface ConnectionOptions {
   >
   /** The write buffer. It outlives the connection, so that its owner can send any unsent data on the next one. */
   readonly writer: Pick<MessageWriter<never, never>, 'length' | 'bytes' | 'isLent' | 'handOver' | 'take' | 'clear'>
-  readonly pool: Pick<PeerBufferPool, 'give'>
+  readonly pool: Pick<BufferPool, 'give'>
   /** The MACs with which both sides authenticate their writes. Default: none. */
   readonly macs?: Macs | undefined
   /**

@@ -5,14 +5,14 @@
  */
 import type { ExchangeResult } from '../membership/effect.ts'
 import type { PeerMessage } from '../membership/membership.ts'
-import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
+import type { BufferPool } from '../memory/buffer-pool.ts'
 import type { GossipProtocol } from './gossip-protocol.ts'
 import type { Keyring } from './keyring.ts'
 import { PeerLink } from './peer-link.ts'
 
 export interface GossipLinksOptions {
   readonly protocol: GossipProtocol
-  readonly pool: PeerBufferPool
+  readonly pool: BufferPool
   readonly keyring: Keyring
   /** The timeout for establishing a connection, in milliseconds. */
   readonly connectTimeoutMs: number

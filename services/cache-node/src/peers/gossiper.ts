@@ -11,7 +11,7 @@ import type { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { ExchangeResult, MembershipEffect } from '../membership/effect.ts'
 import type { Membership, PeerMessage } from '../membership/membership.ts'
-import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
+import type { BufferPool } from '../memory/buffer-pool.ts'
 import { addressesOf } from '../net/reachability.ts'
 import type { NodeClock } from '../runtime/node-clock.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
@@ -45,7 +45,7 @@ export interface GossiperOptions {
   readonly membership: Membership
   readonly counters: GossipCounters
   readonly protocol: GossipProtocol
-  readonly pool: PeerBufferPool
+  readonly pool: BufferPool
   readonly keyring: Keyring
   /** Sends the response to a request that was passed to `receive()`. */
   readonly answer: (requestId: number, message: PeerMessage) => void

@@ -11,7 +11,7 @@
  * arrive too late.
  */
 import { type Upgraded, upgrade } from '@ringhold/sdk/lane'
-import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
+import type { BufferPool } from '../memory/buffer-pool.ts'
 import { isRefused } from '../net/reachability.ts'
 import { OpenRequests } from '../replication/open-requests.ts'
 import { Connection } from './connection.ts'
@@ -31,7 +31,7 @@ export interface PeerLinkOptions<Request, Reply> {
   readonly protocol: Protocol<Request, Reply>
   /** Additional headers for the HTTP upgrade request. */
   readonly headers?: Readonly<Record<string, string>>
-  readonly pool: PeerBufferPool
+  readonly pool: BufferPool
   readonly keyring: Keyring
   readonly onCompleted: (id: number, outcome: LinkResult<Reply>) => void
   /** Called when an established connection breaks, unless this node closed it. */

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
+import type { BufferPool } from '../memory/buffer-pool.ts'
 import { OpenRequests } from '../replication/open-requests.ts'
 import type { AcceptedUpgrade, UpgradeOffer } from '../session/upgrade.ts'
 import { Connection } from './connection.ts'
@@ -12,7 +12,7 @@ import type { MessageWriter, Protocol } from './protocol.ts'
 
 export interface PeerServerOptions<Request, Reply> {
   readonly protocol: Protocol<Request, Reply>
-  readonly pool: PeerBufferPool
+  readonly pool: BufferPool
   readonly keyring: Keyring
   /** Returns the error with which to reject an upgrade request, or undefined to accept it. */
   readonly refusal: (request: IncomingMessage) => RingholdError | undefined

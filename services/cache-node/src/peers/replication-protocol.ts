@@ -14,7 +14,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { allCapabilities, capabilities, type Limits, RingholdError } from '@ringhold/sdk/protocol'
-import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
+import type { BufferPool } from '../memory/buffer-pool.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest } from '../replication/wire/messages.ts'
 import { PeerReader } from '../replication/wire/peer-reader.ts'
 import { PeerWriter } from '../replication/wire/peer-writer.ts'
@@ -35,7 +35,7 @@ export type ReplicationProtocol = Protocol<ReplicationRequest, ReplicationReply>
 export interface ReplicationProtocolOptions {
   readonly self: string
   readonly limits: Limits
-  readonly pool: PeerBufferPool
+  readonly pool: BufferPool
   /** Called when a peer older than version 0.3.0 is refused, at most once a minute. */
   readonly onPeerTooOld: (error: RingholdError, address: string | undefined) => void
 }

@@ -12,8 +12,8 @@ import { isGone, type View } from '@ringhold/sdk/membership'
 import type { Limits } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
-import type { BufferPools } from '../net/buffer-pools.ts'
-import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
+import type { BufferPool } from '../memory/buffer-pool.ts'
+import type { ReplicationAccount } from '../memory/replication-account.ts'
 import type { ReplicationEffect } from '../replication/context.ts'
 import type { Moment, ReplicationEngine } from '../replication/engine.ts'
 import type { ViewChange } from '../replication/roles.ts'
@@ -34,13 +34,13 @@ import {
 } from './replication-protocol.ts'
 
 export interface ReplicatorOptions {
-  /** The buffer pools for clients, which apply backpressure while replication is behind. Default: none. */
-  readonly pools?: Pick<BufferPools, 'setUnreplicatedBytes'>
+  /** The account that slows down clients while replication is behind. Default: none. */
+  readonly account?: ReplicationAccount
   readonly self: string
   readonly fleet: string
   readonly limits: Limits
   readonly engine: ReplicationEngine
-  readonly pool: PeerBufferPool
+  readonly pool: BufferPool
   readonly keyring: Keyring
   readonly logger: FastifyBaseLogger
   readonly timer: Pick<SharedTimer, 'every'>
@@ -233,7 +233,7 @@ export class Replicator {
   }
 
   #reportBacklog(): void {
-    this.#options.pools?.setUnreplicatedBytes(this.#options.engine.unreplicatedBytes)
+    this.#options.account?.setUnreplicatedBytes(this.#options.engine.unreplicatedBytes)
   }
 
   #performOne(effect: ReplicationEffect): void {

@@ -19,7 +19,7 @@ import type { Protocol } from './wire/reply.ts'
 import type { Request } from './wire/request.ts'
 
 export interface ClientOptions
-  extends Pick<ClientState, 'record' | 'backend' | 'facts' | 'unreadiness' | 'listingMemory'> {
+  extends Pick<ClientState, 'record' | 'backend' | 'facts' | 'unreadiness' | 'workingMemory'> {
   readonly access: Access
 }
 
@@ -29,7 +29,7 @@ export class Client implements ClientState {
   readonly access: Access
   readonly facts: ClientState['facts']
   readonly unreadiness: ClientState['unreadiness']
-  readonly listingMemory: ClientState['listingMemory']
+  readonly workingMemory: ClientState['workingMemory']
   readonly buffers = new RequestBuffers()
   cache = databases[0] as string
   libraryName = ''
@@ -39,14 +39,14 @@ export class Client implements ClientState {
   isQuitting = false
   hasUsedCache = false
 
-  constructor({ record, backend, access, facts, unreadiness, listingMemory }: ClientOptions) {
+  constructor({ record, backend, access, facts, unreadiness, workingMemory }: ClientOptions) {
     this.record = record
     record.redis = this
     this.backend = backend
     this.access = access
     this.facts = facts
     this.unreadiness = unreadiness
-    this.listingMemory = listingMemory
+    this.workingMemory = workingMemory
   }
 
   get queuedCommands(): number {

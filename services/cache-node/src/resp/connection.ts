@@ -1,7 +1,7 @@
 /**
- * One connection of a Redis client:
+ * The life of one Redis connection, from its first request until its socket is closed:
  *
- *      socket ─► parser ─► client ─► pipeline ─► output ─► one write per batch of replies
+ *      socket ─► input ─► requests ─► pipeline ─► output ─► one write per batch of replies
  *
  * A connection uses at most one time slice of an event-loop iteration. It stops executing commands while its client
  * does not read the replies or exceeds its rate limit, and stops reading when it holds too much input.
@@ -9,42 +9,24 @@
 import type { Socket } from 'node:net'
 import type { Authorizer } from '../auth/authorizer.ts'
 import type { Unreadiness } from '../http/admin/health-routes.ts'
+import { type Accounts, OutputBuffers } from '../memory/accounts.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
-import type { BufferPools } from '../net/buffer-pools.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
-import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
 import { outputBytesMax, SocketTransport } from '../session/command-stream.ts'
 import { Access } from './access.ts'
 import { Client } from './client.ts'
 import type { ServerInfo } from './commands/command.ts'
-import { ConnectionMemory } from './connection-memory.ts'
 import type { Backend, Caller } from './execution/backend.ts'
-import type { LargeReplies } from './execution/large-replies.ts'
 import { Output } from './execution/output.ts'
 import { Pipeline } from './execution/pipeline.ts'
 import { type Arrivals, Presence, type Watched } from './execution/presence.ts'
-import { type Part, Sequence } from './execution/steps.ts'
 import type { FairShare } from './fair-share.ts'
-import type { InputBudget } from './input-budget.ts'
-import { ReadSizes } from './read-sizes.ts'
+import { Input } from './input.ts'
 import type { Refusals } from './refusals.ts'
+import { Requests } from './requests.ts'
 import type { RespTimeouts } from './timeouts.ts'
 import { abortSocket } from './tls.ts'
-import { type CommandError, HttpRequestError, ProtocolError } from './wire/errors.ts'
-import { RequestParser } from './wire/parser.ts'
-import { largeRequestBytes, type Request } from './wire/request.ts'
-
-/**
- * How much input a connection buffers while its client does not read replies. Many clients send a whole pipeline before
- * they read, and would otherwise wait for the node while the node waits for them.
- */
-export const readAheadBytesMax = 16_777_216
-/** A connection starts no further request while its unanswered requests have this many bytes. */
-export const inFlightBytesMax = 4_194_304
-/** How much input a connection buffers while it waits for other nodes or for its next time slice. */
-const bufferedBytes = 65_536
-/** How many commands, or keys of a multi-key command, a connection starts between checks of its time slice. */
-const partsBetweenChecks = 32
+import { type CommandError, HttpRequestError } from './wire/errors.ts'
 
 /** The most reads with which `readToEnd` looks for a disconnect. A client that keeps sending counts as connected. */
 const readsToEndMax = 16
@@ -53,11 +35,9 @@ const readsToEndMax = 16
 export interface Shared {
   readonly backend: Backend
   readonly authorizer: Authorizer
-  readonly pools: BufferPools
-  readonly largeReplies: LargeReplies
+  readonly accounts: Accounts
   readonly arrivals: Arrivals
   readonly share: FairShare
-  readonly budget: InputBudget
   readonly loop: LoopCounter
   readonly timeouts: RespTimeouts
   readonly counters: { commands: number; errors: number }
@@ -70,47 +50,26 @@ export class Connection implements Caller, Watched {
   readonly #shared: Shared
   readonly #socket: Socket
   readonly #transport: SocketTransport
-  readonly #parser = new RequestParser()
-  readonly #reads = new ReadSizes((bytes) => this.#memory.fitsRead(bytes))
-  readonly #memory: ConnectionMemory
+  readonly #input: Input
   readonly #client: Client
-  readonly #output: Output
+  readonly #requests: Requests
   readonly #pipeline: Pipeline
+  readonly #output: Output
   readonly #presence: Presence
-  readonly #slice: TimeSlice
-  /** The steps and replies of the current request that have not been added to the pipeline yet. */
-  #parts: Iterator<Part> | undefined
-  /** The request that waits for the rate limit. */
-  #throttled: Request | undefined
-  /**
-   * A running total of the memory of all parsed requests, in bytes. A transaction's commands are added again when it
-   * ends. The total only grows, so it serves as a position in the input.
-   */
-  #parsedBytes = 0
-  /** The input position (see `#parsedBytes`) of the oldest request that is not yet completely in the pipeline. */
-  #position = 0
-  /** The position after the last `EXEC` that has begun, or 0 if the node has given up on the connection. */
-  #execEnd = 0
   #finishTimer: NodeJS.Timeout | undefined
   /**
    * When the client was last seen to be authenticated, or when it connected. The timeout for authenticating counts from
    * this time.
    */
   #authenticatedAt: number
-  /** Whether execution last stopped because the next request had not arrived completely. */
-  #needsInput = true
-  /** Whether the parser's last call returned no command to execute, although it may have more input to parse. */
-  #isMidRequest = false
   #hasInputEnded = false
   /** The callbacks to call once the socket's pending input has been read (see `readToEnd`). */
   #onReadToEnd: (() => void)[] | undefined
-  #receivedChunks = 0
   /** When replies were first held back since the last flush. */
   #heldSince: number | undefined
-  /** When the client was last seen waiting for the node, which explains its silence. */
-  #waitedAt = Number.NEGATIVE_INFINITY
+  /** Whether the node has given up on the connection, and does not even finish a transaction. */
+  #isAbandoned = false
   #isLeaving = false
-  #isPaused = false
   #isScheduled = false
   #isSliceExhausted = false
   #isWorking = false
@@ -118,11 +77,10 @@ export class Connection implements Caller, Watched {
   #isClosed = false
 
   constructor(socket: Socket, shared: Shared) {
-    const { backend, authorizer, pools, largeReplies, arrivals, budget, loop, facts, unreadiness } = shared
+    const { backend, authorizer, accounts, arrivals, share, loop, counters, facts, unreadiness } = shared
     const { now } = backend
     const transport = new SocketTransport(socket, now)
     const workSoon = (): void => this.#workSoon()
-    const memory = new ConnectionMemory(shared, () => this.#inputBytes(), workSoon)
     const record = backend.clients.of(socket, 'redis')
     const onAccessToken = (name: string | undefined): void => {
       record.accessToken = name
@@ -132,23 +90,31 @@ export class Connection implements Caller, Watched {
       onAdmitted: workSoon,
       onAccessToken,
     })
-    const user = {
-      onAvailable: workSoon,
-      evicted: (isUrgent: boolean) => this.#evict(isUrgent),
-      hasNoDeadline: true,
-      mustNotWait: () => budget.hasTurn(memory),
-    }
-    this.#memory = memory
+    const holder = { hasDeadline: false, onAvailable: workSoon, close: () => this.destroy() }
+    const input = new Input({
+      transport,
+      account: accounts.input,
+      holder: { ...holder, progress: () => this.#inputProgress() },
+      parsedBytes: () => this.#requests.memoryBytes,
+    })
+    // Other clients may read their replies only after this one's turn has ended, so it must not wait for them.
+    const mayWait = () => !input.balance.hasTurn
+    const buffers = new OutputBuffers(accounts, { ...holder, progress: () => this.#outputProgress() }, mayWait)
+    const client = new Client({ record, backend, access, facts, unreadiness, workingMemory: input })
+    const output = new Output({ transport, buffers, onError: (error) => this.#countError(error) })
+    const presence = new Presence(arrivals, this, now)
+    const pipeline = new Pipeline({ output, presence, record, share, backend, caller: this, onChange: workSoon })
+    const slice = new TimeSlice({ loop, now })
     this.#shared = shared
     this.#socket = socket
     this.#transport = transport
     this.#authenticatedAt = now()
-    this.#client = new Client({ record, backend, access, facts, unreadiness, listingMemory: memory })
-    this.#output = new Output({ transport, pools, user, onError: (error) => this.#countError(error) })
-    this.#presence = new Presence(arrivals, this, now)
-    const parts = { output: this.#output, presence: this.#presence, record, share: shared.share }
-    this.#pipeline = new Pipeline({ ...parts, backend, largeReplies, caller: this, onChange: workSoon })
-    this.#slice = new TimeSlice({ loop, now })
+    this.#input = input
+    this.#client = client
+    this.#requests = new Requests({ parser: input.parser, client, pipeline, loop, slice, counters })
+    this.#pipeline = pipeline
+    this.#output = output
+    this.#presence = presence
     const receive = (chunk: Uint8Array): void => this.#receive(chunk)
     const reader = {
       receive,
@@ -165,13 +131,12 @@ export class Connection implements Caller, Watched {
         else this.#finishTransaction()
       },
     }
-    transport.listen(reader, () => this.#reads.isNextShort)
+    transport.listen(reader, () => input.isNextReadShort)
   }
 
   /** Whether the socket is closed, and no transaction is left half done. */
   get destroyed(): boolean {
-    if (!this.#socket.destroyed) return false
-    return this.#isClosed || (this.#pipeline.first?.position ?? this.#position) >= this.#execEnd
+    return this.#socket.destroyed && (this.#isClosed || this.#isAbandoned || !this.#requests.isInExec)
   }
 
   get hasGone(): boolean {
@@ -195,10 +160,10 @@ export class Connection implements Caller, Watched {
     const waiting = [done]
     this.#onReadToEnd = waiting
     this.#workSoon()
-    const check = (chunks: number, attempts: number): void => {
-      if (chunks !== this.#receivedChunks && !this.hasGone && attempts > 0) {
-        const current = this.#receivedChunks
-        setImmediate(() => setImmediate(check, current, attempts - 1))
+    const check = (bytes: number, attempts: number): void => {
+      const { receivedBytes } = this.#input
+      if (bytes !== receivedBytes && !this.hasGone && attempts > 0) {
+        setImmediate(() => setImmediate(check, receivedBytes, attempts - 1))
         return
       }
       this.#onReadToEnd = undefined
@@ -221,46 +186,39 @@ export class Connection implements Caller, Watched {
   }
 
   destroy(): void {
-    this.#execEnd = 0
+    this.#isAbandoned = true
     if (this.#socket.destroyed) this.#workSoon()
     else this.#transport.destroy()
   }
 
-  /** Closes the connection if its client has stalled, and sends replies that were held back. Call it periodically. */
+  /** Closes the connection if its client has fallen silent, and sends replies that were held back. Call it periodically. */
   checkTimeouts(now: number): void {
-    const { timeouts, budget } = this.#shared
+    const { parser, balance } = this.#input
     const silentMs = this.#transport.silentMs(now)
-    // A client that the node has paused for lack of input memory is blocked sending, so it is not expected to read.
-    const isStuck = this.#transport.stuckMs(now) > timeouts.stuckMs && !budget.isWaiting(this.#memory)
     if (this.#client.access.isAuthenticated) this.#authenticatedAt = now
-    const isHalfSent = this.#needsInput && this.#parser.unreadBytes > 0
-    const isOverdue = Math.max(now - this.#authenticatedAt, isHalfSent ? silentMs : 0) > timeouts.requestMs
-    if (this.#pipeline.first !== undefined && this.unsentBytes === 0) this.#waitedAt = now
     if (this.#heldSince !== undefined) this.#workSoon()
-    const stalledMs = isHalfSent ? silentMs : Math.min(silentMs, now - this.#waitedAt)
-    const isStalled = this.#needsInput && stalledMs > timeouts.stalledMs && budget.holdsUpOthers(this.#memory)
-    if ((isStuck && !this.#hasSentWithin(now, timeouts.stuckMs)) || isOverdue || isStalled) this.destroy()
+    // A client that waits for input memory is blocked sending, so it is not expected to read.
+    const isAwaited =
+      !balance.isWaiting && (this.unsentBytes > 0 || (this.#requests.needsInput && parser.unreadBytes > 0))
+    if (Math.max(now - this.#authenticatedAt, isAwaited ? silentMs : 0) > this.#shared.timeouts.requestMs)
+      this.destroy()
   }
 
-  #hasSentWithin(now: number, ms: number): boolean {
-    return !this.#isPaused && !this.#isClosed && this.#transport.silentMs(now) <= ms
+  /** The input memory is freed when the client reads its replies or, if there are none, when it sends the rest. */
+  #inputProgress(): number | undefined {
+    const { balance, receivedBytes, isPaused } = this.#input
+    if (balance.isWaiting) return undefined
+    const sent = this.#transport.sendProgress()
+    if (sent !== undefined) return sent + receivedBytes
+    return this.#requests.isIdle && this.#requests.needsInput && !isPaused ? receivedBytes : undefined
   }
 
-  /**
-   * Gives up a reply buffer that other clients need, by closing the connection. A client that is still sending its
-   * pipeline gets more time, because it will read when it has finished. So does a slow reader unless the buffer is
-   * needed urgently, because the kernel reports a reader's progress only in steps of about a megabyte.
-   */
-  #evict(isUrgent: boolean): void {
-    const { backend, budget, timeouts } = this.#shared
-    const now = backend.now()
-    // The client is not at fault if the buffer is waiting for a value from another node.
-    if (this.unsentBytes === 0 && this.#pipeline.first?.awaitedBytes) return
-    const isSending =
-      budget.isWaiting(this.#memory) || (budget.hasTurn(this.#memory) && this.#hasSentWithin(now, timeouts.lingerMs))
-    const isGivenTime = isSending || (!isUrgent && this.unsentBytes > 0)
-    const allowedMs = isSending ? timeouts.stalledMs : timeouts.unreadMs
-    if (!isGivenTime || this.#transport.stuckMs(now) > allowedMs) this.destroy()
+  /** A client that is still sending its pipeline will read when it has finished, so sending counts as progress. */
+  #outputProgress(): number | undefined {
+    const { balance, receivedBytes } = this.#input
+    const sent = this.#transport.sendProgress()
+    if (sent === undefined || (balance.isWaiting && this.#shared.accounts.output.waiting.size === 0)) return undefined
+    return balance.hasTurn ? sent + receivedBytes : sent
   }
 
   #countError(error: CommandError): void {
@@ -273,27 +231,23 @@ export class Connection implements Caller, Watched {
   /** Lets the commands in flight finish briefly, and then discards everything that the client has not received. */
   #revoke(): void {
     this.quit()
-    this.#execEnd = 0
+    this.#isAbandoned = true
     setTimeout(() => abortSocket(this.#socket), this.#shared.timeouts.revokedMs).unref()
   }
 
   /** Runs the rest of an `EXEC` whose socket has closed, for as long as any client may leave its replies unread. */
   #finishTransaction(): void {
     this.#presence.gone()
-    this.#parser.clear()
+    this.#input.parser.clear()
     this.quit()
-    const { stuckMs } = this.#shared.timeouts
-    this.#finishTimer = setTimeout(() => this.destroy(), stuckMs).unref()
+    this.#finishTimer = setTimeout(() => this.destroy(), this.#shared.timeouts.requestMs).unref()
   }
 
   #receive(chunk: Uint8Array): void {
     if (this.#isClosed || this.#client.isQuitting) return
-    countCopiedBytes(chunk.length)
-    this.#parser.feed(chunk)
-    this.#receivedChunks++
-    this.#needsInput = false
+    this.#requests.needsInput = false
     // If a full read follows, wait for it, so that a short pipeline is received whole before any reply is sent.
-    if (this.#reads.received(chunk.length)) this.#workSoon()
+    if (this.#input.receive(chunk)) this.#workSoon()
     else this.#work()
   }
 
@@ -304,7 +258,7 @@ export class Connection implements Caller, Watched {
       return
     }
     if (acceptBurst.isActive) {
-      this.#setPaused(true)
+      this.#input.setPaused(true)
       this.#workSoon()
       return
     }
@@ -333,130 +287,43 @@ export class Connection implements Caller, Watched {
     this.#output.flush()
   }
 
-  /** Returns whether a crowded node is delaying input, behind which the client may have closed its socket. */
+  /** Returns whether input waits for memory, behind which the client may have closed its socket. */
   #mayHaveClosedUnseen(): boolean {
-    if (!this.#shared.share.isCrowded && this.#heldSince === undefined) return false
+    const { isHeldUp, isPaused, parser } = this.#input
     const { first, now } = this.#pipeline
-    const hasUnread = this.#parser.unreadBytes > 0
-    const isBehind = !this.#reads.isDrained || this.#isPaused || (hasUnread && !this.#needsInput)
-    if (!isBehind || (first === undefined && !hasUnread)) return false
+    const hasUnread = parser.unreadBytes > 0
+    const isStillBehind = this.#heldSince !== undefined && (isPaused || hasUnread)
+    if (!(isHeldUp || isStillBehind) || (first === undefined && !hasUnread)) return false
     this.#heldSince ??= now
     return now - this.#heldSince < this.#shared.timeouts.heldRepliesMs
   }
 
-  /** Executes requests until the input, the pipeline's capacity or the time slice runs out. */
   #run(): void {
-    const pipeline = this.#pipeline
-    const { backend, loop } = this.#shared
-    const { now } = backend
-    pipeline.now = now()
-    this.#presence.observe(pipeline.now, !this.#isPaused && !this.hasGone)
-    pipeline.advance()
-    for (let parts = 1; (pipeline.hasCapacity() && this.#addPart()) || pipeline.advance(); parts++) {
-      // The time slice is checked after every key of a large request, because a long key takes milliseconds.
-      const isLarge = this.#isMidRequest || this.#parsedBytes - this.#position >= largeRequestBytes
-      // A shortened time slice is checked after every command or key, because a few slow ones can use it up.
-      if (parts % partsBetweenChecks !== 0 && !isLarge && !loop.isCrowded && !pipeline.hasOperated) continue
-      pipeline.hasOperated = false
-      this.#isSliceExhausted = this.#slice.isExhausted(pipeline.now)
-      if (this.#isSliceExhausted) break
-      pipeline.now = now()
-    }
-    if (this.#needsInput && this.#parser.unreadBytes >= largeRequestBytes)
-      this.#isSliceExhausted ||= this.#slice.isExhausted(pipeline.now)
-    if (!this.#isSliceExhausted) return
-    pipeline.advance()
-    this.#workSoon()
-  }
-
-  /**
-   * Adds the next step or reply to the pipeline, parsing a new request if necessary. Returns false if there is none, or
-   * if too much input is in flight, or if the request must wait for the rate limit.
-   */
-  #addPart(): boolean {
-    const client = this.#client
-    const pipeline = this.#pipeline
-    if (this.#parts !== undefined) {
-      const { done, value } = this.#parts.next()
-      if (done) this.#parts = undefined
-      else pipeline.add(value, this.#position)
-      return true
-    }
-    this.#updatePosition()
-    const { first } = pipeline
-    if (client.isQuitting || (first !== undefined && this.#position - first.position >= inFlightBytesMax)) return false
-    if (client.access.isThrottled) return false
-    try {
-      const request = this.#throttled ?? this.#parser.next(client.access.isAuthenticated)
-      this.#needsInput = request === undefined
-      this.#isMidRequest = request?.count === 0
-      if (request === undefined) return false
-      if (this.#isMidRequest) return true
-      if (this.#throttled === undefined) {
-        this.#shared.counters.commands++
-        client.record.commands++
-        if (request.isTransient) client.buffers.add(request.bytes)
-      }
-      const { transaction } = client
-      const work = client.dispatch(request)
-      this.#throttled = work === undefined ? request : undefined
-      if (work === undefined) return false
-      this.#parsedBytes += request.memoryBytes
-      // When a transaction ends, start counting the memory of its queued commands as in flight.
-      if (transaction !== undefined && transaction !== client.transaction) {
-        this.#parsedBytes += transaction.memoryBytes
-        this.#execEnd = this.#parsedBytes
-      }
-      if (client.transaction?.calls === undefined) client.buffers.neededUntil(this.#parsedBytes)
-      if (work instanceof Sequence) this.#parts = work.parts
-      else pipeline.add(work, this.#position)
-    } catch (error) {
-      if (!(error instanceof ProtocolError)) throw error
-      client.isQuitting = true
-      this.#parser.clear()
-      pipeline.add(error, this.#position)
-    }
-    return true
-  }
-
-  #updatePosition(): void {
-    if (this.#parts === undefined) this.#position = this.#parsedBytes
-  }
-
-  /** Returns the memory that the connection's requests occupy, from their arrival until they are answered. */
-  #inputBytes(): number {
-    const { transaction } = this.#client
-    const queuedBytes = transaction === undefined || transaction.isAborted ? 0 : transaction.memoryBytes
-    const inFlightBytes = this.#parsedBytes - (this.#pipeline.first?.position ?? this.#position)
-    return this.#parser.memoryBytes + (this.#throttled?.memoryBytes ?? 0) + queuedBytes + inFlightBytes
+    const now = this.#shared.backend.now()
+    this.#pipeline.now = now
+    this.#presence.observe(now, !this.#input.isPaused && !this.hasGone)
+    this.#isSliceExhausted = this.#requests.run()
+    if (this.#isSliceExhausted) this.#workSoon()
   }
 
   /** Ends the connection if it is finished, and otherwise decides whether it reads more input. */
   #afterRun(): void {
     const { first, heldBytes } = this.#pipeline
-    const isIdle = first === undefined && this.#parts === undefined
+    const { isIdle, isThrottled, needsInput } = this.#requests
     const isOutputFull = !this.#output.hasCapacity()
-    if (first?.state !== 'deferred' || isOutputFull) this.#output.stopWaiting()
+    if (first?.state !== 'deferred' || isOutputFull) this.#output.balance.cancel()
     if (heldBytes > outputBytesMax) this.destroy()
-    else if (isIdle && (this.#client.isQuitting || (this.#hasInputEnded && this.#needsInput))) this.#end()
+    else if (isIdle && (this.#client.isQuitting || (this.#hasInputEnded && needsInput))) this.#end()
     else {
-      this.#updatePosition()
-      this.#client.buffers.freeUpTo(first?.position ?? this.#position)
-      this.#memory.grantListing()
-      this.#setPaused(!this.#mayRead(isIdle && this.#throttled === undefined, isOutputFull))
-      if (this.#isLeaving && isIdle && this.#needsInput) this.#quitIfSilent()
+      const isBatch = this.#client.transaction !== undefined || this.#input.parser.isInBatch
+      this.#input.regulate({
+        isBlocked: isOutputFull || (isIdle && !isThrottled),
+        needsInput,
+        readsAhead: isOutputFull || this.#onReadToEnd !== undefined,
+        need: isOutputFull ? 'read-ahead' : isBatch ? 'batch' : 'request',
+      })
+      if (this.#isLeaving && isIdle && needsInput) this.#quitIfSilent()
     }
-  }
-
-  /** Records the connection's memory in the budget, and returns whether it may read more input. */
-  #mayRead(isIdle: boolean, isOutputFull: boolean): boolean {
-    const readsAhead = isOutputFull || this.#onReadToEnd !== undefined
-    const wantsInput = this.#needsInput || this.#parser.unreadBytes < (readsAhead ? readAheadBytesMax : bufferedBytes)
-    const isBatch = this.#client.transaction !== undefined || this.#parser.isInBatch
-    const need = isOutputFull ? 'read-ahead' : isBatch ? 'batch' : 'request'
-    if (wantsInput) return this.#memory.mayRead(need, isIdle || isOutputFull)
-    this.#memory.stopReading()
-    return false
   }
 
   /**
@@ -464,19 +331,13 @@ export class Connection implements Caller, Watched {
    * input that has already reached this machine.
    */
   #quitIfSilent(): void {
-    const parsedBytes = this.#parsedBytes
+    const requests = this.#requests
+    const { parsedBytes } = requests
     const check = (): void => {
-      const isBetweenRequests = this.#parser.unreadBytes === 0 && this.#client.transaction === undefined
-      if (isBetweenRequests && this.#throttled === undefined && parsedBytes === this.#parsedBytes) this.quit()
+      const isBetweenRequests = this.#input.parser.unreadBytes === 0 && this.#client.transaction === undefined
+      if (isBetweenRequests && !requests.isThrottled && parsedBytes === requests.parsedBytes) this.quit()
     }
     setImmediate(() => setImmediate(check))
-  }
-
-  #setPaused(isPaused: boolean): void {
-    if (isPaused === this.#isPaused) return
-    this.#isPaused = isPaused
-    if (isPaused) this.#transport.pause()
-    else this.#transport.resume()
   }
 
   /** Schedules work for the next event-loop iteration, which batches replies that complete separately. */
@@ -493,7 +354,7 @@ export class Connection implements Caller, Watched {
   #end(): void {
     this.#output.flush()
     this.#close()
-    this.#setPaused(false)
+    this.#input.setPaused(false)
     this.#socket.end(() => this.#linger(this.#shared.backend.now()))
   }
 
@@ -517,13 +378,9 @@ export class Connection implements Caller, Watched {
   #close(): void {
     this.#isClosed = true
     clearTimeout(this.#finishTimer)
-    this.#parts = undefined
-    this.#client.transaction = undefined
-    this.#throttled = undefined
-    this.#parser.clear()
-    this.#client.buffers.close(this.#pipeline.first === undefined ? 'unused' : 'in-use')
+    this.#requests.close()
     this.#pipeline.close()
     this.#output.close()
-    this.#memory.close()
+    this.#input.close()
   }
 }

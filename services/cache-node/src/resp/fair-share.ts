@@ -1,6 +1,6 @@
 /**
- * Divides what each Redis connection may always use among the connections. A fixed amount per connection would let
- * a thousand busy clients exhaust the node's memory, and overflow its queue of forwarded commands.
+ * Divides the commands in flight among the Redis connections. A fixed number per connection would let a thousand busy
+ * clients overflow the node's queue of forwarded commands.
  */
 
 /** The most unanswered steps of a connection. A step is typically one command, or one key of a multi-key command. */
@@ -10,36 +10,14 @@ export const nodeStepsMax = 2_048
 /** The smallest share fits the header of an `MGET` and one of its reads. */
 const stepsMin = 2
 
-/** The largest allowance. A connection has one allowance for its input, and one for replies that wait for earlier ones. */
-export const allowanceBytes = 65_536
-/**
- * Beyond this many busy connections, the allowance shrinks with the square of their number. Earlier connections keep
- * what they have read, so the total would have no bound if it shrank only in proportion.
- */
-export const fullAllowancesMax = 128
-const allowanceBytesMin = 8_192
-
 export class FairShare {
   /** The unanswered steps of all connections. */
   steps = 0
-  /** The connections that hold input or unanswered requests. */
-  busyConnections = 0
   #stepsEach = stepsMax
 
   /** The number of unanswered steps at which a connection must wait now. */
   get stepsLimit(): number {
     return this.steps < nodeStepsMax ? stepsMax : this.#stepsEach
-  }
-
-  /** The bytes that a connection may hold even while the shared memory is used up. */
-  get allowanceBytes(): number {
-    if (!this.isCrowded) return allowanceBytes
-    return Math.max(allowanceBytesMin, Math.floor(allowanceBytes * (fullAllowancesMax / this.busyConnections) ** 2))
-  }
-
-  /** Whether so many connections are busy that their allowances are reduced. */
-  get isCrowded(): boolean {
-    return this.busyConnections > fullAllowancesMax
   }
 
   /** Sets the number of open connections. Idle ones count, because a share of steps cannot be taken back. */

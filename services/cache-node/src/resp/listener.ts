@@ -5,8 +5,8 @@ import { type AddressInfo, createServer, type ListenOptions, type Server, type S
 import type { FastifyBaseLogger } from 'fastify'
 import type { Authorizer } from '../auth/authorizer.ts'
 import type { Unreadiness } from '../http/admin/health-routes.ts'
+import type { Accounts } from '../memory/accounts.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
-import type { BufferPools } from '../net/buffer-pools.ts'
 import type { ConnectionLimit } from '../net/connection-limit.ts'
 import { type AddressLimit, limitAddresses } from '../net/listener.ts'
 import { LoopCounter } from '../net/time-slice.ts'
@@ -16,10 +16,8 @@ import type { SharedTimer } from '../runtime/shared-timer.ts'
 import type { ServerInfo } from './commands/command.ts'
 import { Connection, type Shared } from './connection.ts'
 import type { Backend } from './execution/backend.ts'
-import { LargeReplies } from './execution/large-replies.ts'
 import { Arrivals } from './execution/presence.ts'
 import { FairShare } from './fair-share.ts'
-import { InputBudget } from './input-budget.ts'
 import { Refusals } from './refusals.ts'
 import { defaultRespTimeouts, type RespTimeouts } from './timeouts.ts'
 import { tlsAcceptor } from './tls.ts'
@@ -30,9 +28,7 @@ export type NodeInfo = Omit<ServerInfo, keyof RespStats | 'runId' | 'port' | 'co
 export interface RespListenerOptions {
   readonly backend: Backend
   readonly authorizer: Authorizer
-  readonly pools: BufferPools
-  /** The input size that only one connection at a time may exceed (input-budget.ts). */
-  readonly turnBytes: number
+  readonly accounts: Accounts
   readonly logger: Pick<FastifyBaseLogger, 'warn'>
   readonly oversizedWrites: OversizedWrites
   readonly timer: Pick<SharedTimer, 'every'>
@@ -77,21 +73,26 @@ export class RespListener {
   #isLeaving = false
 
   constructor(options: RespListenerOptions) {
-    const { backend, authorizer, pools, tls, connectionLimit, addressLimit, timeouts = defaultRespTimeouts } = options
+    const {
+      backend,
+      authorizer,
+      accounts,
+      tls,
+      connectionLimit,
+      addressLimit,
+      timeouts = defaultRespTimeouts,
+    } = options
     const loop = new LoopCounter()
-    const share = new FairShare()
     const runId = randomBytes(20).toString('hex')
     this.#options = options
     this.#shared = {
       backend,
       authorizer,
-      pools,
+      accounts,
       loop,
       timeouts,
-      largeReplies: new LargeReplies(pools),
       arrivals: new Arrivals(backend, backend.slowLog.stalls),
-      share,
-      budget: new InputBudget(pools.commands.bytes / 2, share, options.turnBytes),
+      share: new FairShare(),
       counters: this.#counters,
       refusals: new Refusals(options.logger, options.oversizedWrites),
       unreadiness: options.unreadiness,

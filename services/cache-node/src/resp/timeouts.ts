@@ -2,21 +2,15 @@
 export interface RespTimeouts {
   /** The time allowed for a TLS handshake. */
   readonly handshakeMs: number
-  /** The time allowed to authenticate, and the longest pause in the middle of a request. */
+  /** The time allowed to authenticate, and the longest silence in the middle of a request or a reply. */
   readonly requestMs: number
-  /** How long a client may neither read its pending replies nor send anything. */
-  readonly stuckMs: number
-  /** How long a silent client may hold input memory for which other clients are waiting. */
-  readonly stalledMs: number
-  /** How long a client may leave a large reply unread while other Redis clients wait for its buffer. */
-  readonly unreadMs: number
   /** How long a closing connection waits for a silent client to close its side, after the last reply. */
   readonly lingerMs: number
   /** How long a client may keep sending after the node has sent its last reply. */
   readonly closingMs: number
   /** The grace period for answering the commands in flight after the access token is revoked. */
   readonly revokedMs: number
-  /** How long a crowded node holds back small replies while it delays the commands behind them. */
+  /** How long the node holds back small replies while the commands behind them wait for memory. */
   readonly heldRepliesMs: number
   /** The interval between timeout checks. A timeout can fire this much later. */
   readonly checkMs: number
@@ -25,9 +19,6 @@ export interface RespTimeouts {
 export const defaultRespTimeouts: RespTimeouts = {
   handshakeMs: 8_000,
   requestMs: 30_000,
-  stuckMs: 10_000,
-  stalledMs: 3_000,
-  unreadMs: 2_000,
   lingerMs: 1_000,
   closingMs: 2_000,
   revokedMs: 500,

@@ -4,7 +4,7 @@
  *
  *      ticks          │     │     │     │     │     │        every 100 ms
  *      gossip         ●     ●     ●     ●     ●     ●
- *      buffer pools   ●                             ●        every 500 ms
+ *      statistics     ●                             ●        every 500 ms
  */
 
 import { Histogram } from '../observability/histogram.ts'

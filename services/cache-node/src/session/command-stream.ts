@@ -1,6 +1,7 @@
 /** Runs a binary protocol session over an upgraded socket. Redis connections use the same transport. */
 import type { Duplex } from 'node:stream'
 import type { LoopCounter } from '../net/time-slice.ts'
+import { sendProgressOf } from '../runtime/tuning/send-progress.ts'
 import { useSharedReadBuffer } from '../runtime/tuning/shared-read-buffer.ts'
 import type { SessionHandler } from './handler.ts'
 import type { SessionTransport } from './session.ts'
@@ -30,43 +31,46 @@ export class SocketTransport implements SessionTransport {
   readonly openedMs: number
   readonly #socket: Duplex
   readonly #now: () => number
-  #receivedMs: number
+  #activeMs: number
   #isPaused = false
-  #sentBytes = 0
-  /** When the client stopped reading its pending output, or undefined if it is keeping up. */
-  #stuckSinceMs: number | undefined
-  /** The total number of bytes that the client had read at the last check. */
-  #drainedBytes = 0
+  #lastProgress: number | undefined
 
   constructor(socket: Duplex, now: () => number) {
     this.#socket = socket
     this.#now = now
     this.openedMs = now()
-    this.#receivedMs = this.openedMs
+    this.#activeMs = this.openedMs
   }
 
   /** Starts passing the socket's events to a reader. For `isNextReadShort`, see `useSharedReadBuffer`. */
   listen(reader: SocketReader, isNextReadShort?: () => boolean): void {
     const socket = this.#socket
     socket.on('data', (chunk: Uint8Array) => {
-      this.#receivedMs = this.#now()
+      this.#activeMs = this.#now()
       reader.receive(chunk)
     })
     const receiveBorrowed = (chunk: Uint8Array): void => {
-      this.#receivedMs = this.#now()
+      this.#activeMs = this.#now()
       reader.receiveBorrowed(chunk)
     }
     useSharedReadBuffer(socket, receiveBorrowed, isNextReadShort)
-    socket.on('drain', () => reader.drained())
+    // Wait for the callbacks of the writes, which return their buffers.
+    socket.on('drain', () => process.nextTick(() => reader.drained()))
     socket.on('end', () => reader.finish())
     // Socket errors need no handling, because a `close` event always follows.
     socket.on('error', () => {})
     socket.on('close', () => reader.abort())
   }
 
-  /** Returns how long the client has sent nothing. Time during which the node has paused reading does not count. */
+  /**
+   * Returns how long the client has neither sent anything nor read any of its pending output. Time during which the node
+   * has paused reading for its own reasons does not count. Call it periodically.
+   */
   silentMs(now: number): number {
-    return this.#isPaused ? 0 : now - this.#receivedMs
+    const progress = this.sendProgress()
+    if (progress === undefined ? this.#isPaused : progress !== this.#lastProgress) this.#activeMs = now
+    this.#lastProgress = progress
+    return now - this.#activeMs
   }
 
   /** Bytes waiting in the socket's output buffer, which the kernel has not accepted yet. */
@@ -74,22 +78,13 @@ export class SocketTransport implements SessionTransport {
     return this.#socket.writableLength
   }
 
-  /** Returns how long the client has not read any of its pending output. */
-  stuckMs(now: number): number {
-    const { unsentBytes } = this
-    // Compare the total bytes that the client has read. The number of unsent bytes would not show progress, because it
-    // stays the same if new replies are added as fast as old ones are read.
-    const drainedBytes = this.#sentBytes - unsentBytes
-    if (unsentBytes === 0 || drainedBytes > this.#drainedBytes) this.#stuckSinceMs = undefined
-    this.#drainedBytes = drainedBytes
-    if (unsentBytes > 0) this.#stuckSinceMs ??= now
-    return this.#stuckSinceMs === undefined ? 0 : now - this.#stuckSinceMs
+  sendProgress(): number | undefined {
+    return this.unsentBytes === 0 ? undefined : sendProgressOf(this.#socket)
   }
 
   send(bytes: Uint8Array, done?: () => void): boolean {
     const isCopied = done === undefined && bytes.length <= copiedBytesMax && this.unsentBytes > 0
     let mayReuse = isCopied
-    this.#sentBytes += bytes.length
     if (done === undefined) this.#socket.write(isCopied ? new Uint8Array(bytes) : bytes)
     else
       this.#socket.write(bytes, () => {
@@ -112,7 +107,7 @@ export class SocketTransport implements SessionTransport {
 
   resume(): void {
     this.#isPaused = false
-    this.#receivedMs = this.#now()
+    this.#activeMs = this.#now()
     this.#socket.resume()
   }
 

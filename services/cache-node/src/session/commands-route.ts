@@ -15,12 +15,14 @@ import {
 } from '@ringhold/sdk/protocol'
 import type { FastifyPluginCallback } from 'fastify'
 import * as Type from 'typebox'
+import { outputBytes } from '../memory/accounts.ts'
 import { abortResponse, whenClosed } from '../net/connection-end.ts'
 import { LoopCounter } from '../net/time-slice.ts'
 import { isFromWire } from '../runtime/tuning/free.ts'
+import { sendProgressOf } from '../runtime/tuning/send-progress.ts'
 import type { SessionHandler } from './handler.ts'
 import type { SessionTransport } from './session.ts'
-import { outputBytes, Session } from './session.ts'
+import { Session } from './session.ts'
 
 export interface CommandsRouteOptions {
   /** Returns the session handler for a request, restricted to its sender's permissions. */
@@ -134,6 +136,10 @@ class ReplyTransport implements SessionTransport {
 
   isFull(bytes: number): boolean {
     return this.#unsentBytes > bytes
+  }
+
+  sendProgress(): number | undefined {
+    return this.#unsentBytes === 0 ? undefined : sendProgressOf(this.#request.socket)
   }
 
   pause(): void {

@@ -1,5 +1,5 @@
 import type { ByteCommand, Limits } from '@ringhold/sdk/protocol'
-import type { BufferPools } from '../net/buffer-pools.ts'
+import type { Accounts } from '../memory/accounts.ts'
 import type { ClientRecord, ClientSocket } from '../observability/client-list.ts'
 import type { DeferredResult } from '../replication/commands/command-result.ts'
 import type { CommandPrefetcher, CommandResult } from '../replication/executor.ts'
@@ -12,7 +12,7 @@ export interface SessionHandler {
   /** The name of this node. */
   readonly self: string
   readonly limits: Limits
-  readonly pools: BufferPools
+  readonly accounts: Accounts
   /**
    * Executes a command, whose bytes are valid only during the call. `receivedAt` is its arrival time in monotonic
    * milliseconds. Returns undefined for a hit that was written directly to `sink`.

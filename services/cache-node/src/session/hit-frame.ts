@@ -7,13 +7,11 @@ import {
   writeError,
   writeHitHead,
 } from '@ringhold/sdk/protocol'
+import { allowanceBytes } from '../memory/account.ts'
 import { tooLarge } from '../replication/commands/derive.ts'
 import { HitSink, ttlMsLeft } from '../replication/hit-sink.ts'
 import { nowhere } from '../store/store.ts'
 import type { Watch } from '../watches/watches.ts'
-
-/** A reply with a value larger than this many bytes needs a buffer from the shared pool, and waits if none is free. */
-const smallBytesMax = 16_384
 
 export class HitFrame extends HitSink {
   ttlMs: number | undefined = undefined
@@ -51,7 +49,7 @@ export class HitFrame extends HitSink {
       writeError(this.#writer, id, tooLarge(this.length, this.valueBytesMax))
       return
     }
-    this.isDeferred = this.length > smallBytesMax && !this.#writer.reserveOrWait(this.length + frameOverheadBytesMax)
+    this.isDeferred = this.length > allowanceBytes && !this.#writer.reserveOrWait(this.length + frameOverheadBytesMax)
     if (this.isDeferred) {
       this.target = nowhere
       return

@@ -29,8 +29,8 @@ import {
   writeRing,
   writeSignal,
 } from '@ringhold/sdk/protocol'
+import { InputBuffers, OutputBuffers, outputBytes, type Sender, scarceOutputBytes } from '../memory/accounts.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
-import { type BufferPools, CommandBuffers, ReplyBuffers } from '../net/buffer-pools.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
 import type { ClientRecord } from '../observability/client-list.ts'
 import { FrameBuffer } from './frame-buffer.ts'
@@ -51,16 +51,6 @@ export interface SessionOptions {
 
 /** A session stops reading commands while this many of its commands are waiting for another node. */
 export const waitingMax = 256
-/**
- * The high-water mark for a session's output. Replies are flushed when they reach this size, and no more commands are
- * executed while the client is this far behind.
- */
-export const outputBytes = 262_144
-/**
- * The reduced high-water mark for a session's output, in bytes. It applies while the unsent replies of all sessions
- * together use too much memory.
- */
-const outputBytesTight = 65_536
 /** A session checks whether to yield to the event loop after this many commands or bytes, whichever comes first. */
 const commandsBetweenChecks = 32
 const bytesBetweenChecks = 65_536
@@ -70,22 +60,18 @@ const bytesBetweenChecks = 65_536
  */
 export const checksBetweenFlushes = 4
 
-/** Returns the high-water mark that currently applies to a connection's output, in bytes. */
-export function highWaterMarkOf({ unpooledBytes, unpooledBytesMax }: BufferPools): number {
-  return unpooledBytes > unpooledBytesMax ? outputBytesTight : outputBytes
-}
-
 export class Session {
   readonly #options: SessionOptions
   readonly #reader: FrameReader
   readonly #names: Names
   readonly #frameBuffer: FrameBuffer
   readonly #slice: TimeSlice
-  readonly #commandBuffers: CommandBuffers
-  readonly #replyBuffers: ReplyBuffers
+  readonly #inputBuffers: InputBuffers
+  readonly #outputBuffers: OutputBuffers
   readonly #writer: FrameWriter
   readonly #responder: Responder
   #client: Hello | undefined
+  #receivedBytes = 0
   #isPaused = false
   #isScheduled = false
   /** When the session last read the clock. Commands use it as their arrival time, to avoid a clock read for each. */
@@ -99,15 +85,16 @@ export class Session {
   constructor(options: SessionOptions) {
     this.#options = options
     const { handler, transport, record } = options
-    const { pools } = handler
-    const user = { onAvailable: () => this.#workSoon(), evicted: () => transport.destroy() }
-    this.#commandBuffers = new CommandBuffers(pools, user)
-    this.#replyBuffers = new ReplyBuffers(pools, user)
-    const writer = new FrameWriter(undefined, this.#replyBuffers)
+    const holder = { hasDeadline: true, onAvailable: () => this.#workSoon(), close: () => transport.destroy() }
+    // A paused session waits for its client only if there are replies to read.
+    const progress = () => (this.#isPaused ? transport.sendProgress() : this.#receivedBytes)
+    this.#inputBuffers = new InputBuffers(handler.accounts, { ...holder, progress })
+    this.#outputBuffers = new OutputBuffers(handler.accounts, { ...holder, progress: () => transport.sendProgress() })
+    const writer = new FrameWriter(undefined, this.#outputBuffers)
     const reader = new FrameReader({
       frameBytesMax: handler.limits.valueBytesMax + frameOverheadBytesMax,
       fault: 'RINGHOLD_BAD_REQUEST',
-      room: this.#commandBuffers,
+      room: this.#inputBuffers,
     })
     const names = new Names()
     this.#writer = writer
@@ -136,7 +123,7 @@ export class Session {
   /** Processes a chunk of input and takes ownership of it. Its memory is freed once it has been consumed. */
   receive(chunk: Uint8Array): void {
     if (this.#isClosed) return
-    if (this.#commandBuffers.borrowed !== undefined) this.#commandBuffers.progress()
+    this.#receivedBytes += chunk.length
     this.#frameBuffer.receive(chunk)
     this.#work()
   }
@@ -144,7 +131,7 @@ export class Session {
   /** Processes a chunk of input that is valid only during this call. Any unread remainder is copied. */
   receiveBorrowed(chunk: Uint8Array): void {
     if (this.#isClosed) return
-    if (this.#commandBuffers.borrowed !== undefined) this.#commandBuffers.progress()
+    this.#receivedBytes += chunk.length
     this.#frameBuffer.receiveBorrowed(chunk)
     this.#work()
     this.#frameBuffer.keep()
@@ -187,8 +174,8 @@ export class Session {
     this.#responder.close()
     this.#frameBuffer.clear()
     this.#writer.clear()
-    this.#commandBuffers.leave()
-    this.#replyBuffers.leave()
+    this.#inputBuffers.cancel()
+    this.#outputBuffers.balance.cancel()
   }
 
   #work(): void {
@@ -272,18 +259,17 @@ export class Session {
    * look at the transport, so it is valid only if `#mayContinue()` returned true and nothing has been sent since.
    */
   #hasCapacity(): boolean {
-    return this.#writer.length < outputBytesTight && this.#responder.inFlight < waitingMax && !this.#isClosed
+    return this.#writer.length < scarceOutputBytes && this.#responder.inFlight < waitingMax && !this.#isClosed
   }
 
   /** Returns whether the session may execute another command, or must apply backpressure. Flushes a full buffer. */
   #mayContinue(): boolean {
-    const bytes = highWaterMarkOf(this.#options.handler.pools)
+    const bytes = this.#outputBuffers.highWaterMark
     if (this.#writer.length >= bytes) this.#flush()
     if (!this.#isClosed && this.#responder.inFlight < waitingMax && !this.#options.transport.isFull(bytes)) return true
-    // The session is under backpressure and cannot use a buffer yet. Leave the buffer pools' wait queues, so that it
-    // does not hold up other sessions.
-    this.#commandBuffers.leave()
-    this.#replyBuffers.leave()
+    // The session is under backpressure and cannot use a buffer yet. Stop waiting, so that it does not hold up others.
+    this.#inputBuffers.cancel()
+    this.#outputBuffers.balance.cancel()
     return false
   }
 
@@ -318,7 +304,7 @@ export class Session {
   /** Retries the read that is waiting for a reply buffer. Returns false if it must keep waiting. */
   #retryBlocked(): boolean {
     if (!this.#responder.resume(this.#checkedAt)) return false
-    this.#replyBuffers.leave()
+    this.#outputBuffers.balance.cancel()
     return true
   }
 
@@ -332,14 +318,7 @@ export class Session {
   }
 
   #flush(): void {
-    if (this.#writer.length === 0 || this.#isClosed) return
-    const { transport } = this.#options
-    if (this.#writer.isLent) {
-      const { bytes, buffer } = this.#writer.handOver()
-      const give = () => this.#replyBuffers.give(buffer)
-      if (transport.send(bytes, give)) give()
-    } else if (transport.send(this.#writer.bytes)) this.#writer.clear()
-    else this.#writer.take()
+    if (!this.#isClosed) this.#outputBuffers.send(this.#writer, this.#options.transport)
   }
 
   /**
@@ -380,17 +359,14 @@ export class Session {
 }
 
 /** A session's transport: a socket (command-stream.ts) or an HTTP request and its reply (commands-route.ts). */
-export interface SessionTransport {
-  /**
-   * Writes bytes to the client and returns whether the caller may reuse them at once. If not, they must stay unchanged
-   * until `done` is called, which also happens when the connection closes.
-   */
-  send(bytes: Uint8Array, done?: () => void): boolean
+export interface SessionTransport extends Sender {
   /**
    * Returns whether more than the given number of bytes are waiting to be sent. The transport calls `Session.drained()`
    * when the client catches up.
    */
   isFull(bytes: number): boolean
+  /** Returns a number that changes when the client reads its output, or undefined if none is waiting. */
+  sendProgress(): number | undefined
   /** Stops delivering input chunks until `resume` is called. */
   pause(): void
   resume(): void

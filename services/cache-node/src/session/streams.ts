@@ -1,7 +1,6 @@
 /**
  * Tracks one listener's open streams, which are client connections upgraded to the binary protocol. Once per second it
- * closes those that have gone silent (idle clients send pings), have not completed the handshake, or do not read their
- * replies.
+ * closes those that have gone silent (idle clients send pings), or have not completed the handshake.
  */
 import type { Duplex } from 'node:stream'
 import { LoopCounter } from '../net/time-slice.ts'
@@ -12,10 +11,8 @@ import type { SessionHandler } from './handler.ts'
 export interface StreamTimeouts {
   /** The time allowed for the client's hello frame to arrive. */
   readonly handshakeMs: number
-  /** How long the client may send nothing. An idle client pings four times in this period. */
+  /** How long the client may neither send nor read. An idle client pings four times in this period. */
   readonly silenceMs: number
-  /** How long the client may go without reading any of its pending replies. */
-  readonly stuckMs: number
   /** The interval between timeout checks. A timeout can fire this much later. */
   readonly checkMs: number
 }
@@ -23,7 +20,6 @@ export interface StreamTimeouts {
 export const defaultStreamTimeouts: StreamTimeouts = {
   handshakeMs: 10_000,
   silenceMs: 60_000,
-  stuckMs: 10_000,
   checkMs: 1_000,
 }
 
@@ -103,10 +99,10 @@ export class Streams {
 
   #checkTimeouts(): void {
     const now = this.#now()
-    const { handshakeMs, silenceMs, stuckMs } = this.#timeouts
+    const { handshakeMs, silenceMs } = this.#timeouts
     for (const stream of this.#open) {
       const isHandshakeOverdue = stream.session.client === undefined && now - stream.openedMs > handshakeMs
-      if (isHandshakeOverdue || stream.silentMs(now) > silenceMs || stream.stuckMs(now) > stuckMs) stream.destroy()
+      if (isHandshakeOverdue || stream.silentMs(now) > silenceMs) stream.destroy()
     }
   }
 }

@@ -1,5 +1,6 @@
 import { type Test, test } from 'tap'
 import { sharedFleet } from '../../../integration/in-process-fleet.ts'
+import { areUnused } from '../../memory/small-accounts.ts'
 import { restApp } from '../rest-app.ts'
 import { send } from '../wire.ts'
 
@@ -124,7 +125,7 @@ test('a batch limits its commands, its request size and the size of returned val
   await batch(rest, [{ type: 'set', key: 'k', value: 'x'.repeat(1_000_000) }])
   const { outcomes } = await batch(rest, Array(6).fill(get))
   t.strictSame(statusesOf(outcomes), [200, 200, 200, 200, 413, 413])
-  t.equal(rest.pools.commands.borrowedBytes, 0)
+  t.ok(areUnused(rest.accounts))
 })
 
 test('a malformed batch is rejected as a whole, and no command runs', async (t) => {

@@ -3,6 +3,7 @@ import { type Test, test } from 'tap'
 import type { CacheNode } from '#node/node.js'
 import { until } from '#support/until.js'
 import { startFleet } from '../../../integration/in-process-fleet.ts'
+import { fill } from '../../memory/small-accounts.ts'
 import { send, sendBytes } from '../wire.ts'
 
 const pathOf = (key: string): string => `/v1/caches/default/keys/${key}`
@@ -51,14 +52,13 @@ test('a rejected request does not block later requests for its key', async (t) =
 
 test('a write waits for an earlier read of the same key, and requests for other keys do not', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
-  const { clientUrl: url, pools } = node
+  const { clientUrl: url, accounts } = node
   await send(url, { method: 'PUT', path: pathOf('large'), body: Buffer.alloc(20_000, 'x') })
-  const { replies: answers } = pools
-  const all = answers.take(answers.bytes, { onAvailable: () => {}, evicted: () => {} }) as Uint8Array
+  const release = fill(accounts.output)
   const replies = sendBytes(url, [ask('GET', 'large'), put('large', 'new'), put('other', 'v'), last].join(''))
   await until(async () => (await send(url, { path: pathOf('other') })).status === 200, 'the other key to be written')
   t.equal((await send(url, { method: 'HEAD', path: pathOf('large') })).headers['content-length'], '20000')
-  answers.give(all)
+  release()
   t.strictSame(statusesIn(await replies), ['200', '204', '201', '404'])
   t.match(await replies, /\r\n\r\nx{20000}HTTP/)
   t.equal((await send(url, { path: pathOf('large') })).body.toString(), 'new')

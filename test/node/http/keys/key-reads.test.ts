@@ -2,6 +2,7 @@ import { test } from 'tap'
 import type { CacheNode } from '#node/node.js'
 import { until } from '#support/until.js'
 import { sharedFleet, startFleet } from '../../../integration/in-process-fleet.ts'
+import { areUnused, fill } from '../../memory/small-accounts.ts'
 import { send, sendBytes } from '../wire.ts'
 
 const keyUrl = (key: string): string => `/v1/caches/default/keys/${encodeURIComponent(key)}`
@@ -79,20 +80,19 @@ test('the request line may name the host, and the cache may be percent-encoded',
 
 test('a large value waits for a pooled buffer, and a small one does not', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
-  const { clientUrl: url, pools } = node
-  const { replies: pool } = pools
+  const { clientUrl: url, accounts } = node
   const values = [1, 2].map((byte) => Buffer.alloc(500_000, byte))
   for (const [at, body] of values.entries()) await send(url, { method: 'PUT', path: keyUrl(`large-${at}`), body })
   await send(url, { method: 'PUT', path: keyUrl('small'), body: 'v' })
-  const all = pool.take(pool.bytes, { onAvailable: () => {}, evicted: () => {} }) as Uint8Array
+  const release = fill(accounts.output)
   const large = values.map((_, at) => send(url, { path: keyUrl(`large-${at}`) }))
-  await until(() => pool.waiting === 2, 'both reads to wait')
+  await until(() => accounts.output.waiting.size === 2, 'both reads to wait')
   t.match(await send(url, { path: keyUrl('small') }), { status: 200 })
   t.match(await send(url, { method: 'HEAD', path: keyUrl('large-0') }), { status: 200 }, 'HEAD needs no buffer')
-  pool.give(all)
+  release()
   for (const [at, { status, body }] of (await Promise.all(large)).entries()) {
     t.equal(status, 200)
     t.ok(body.equals(values[at] as Buffer), 'each read gets its own value')
   }
-  await until(() => pool.borrowedBytes === 0, 'all buffers to be returned')
+  await until(() => areUnused(accounts), 'all buffers to be returned')
 })

@@ -1,4 +1,5 @@
 import { test } from 'tap'
+import { areUnused } from '../../memory/small-accounts.ts'
 import { restApp } from '../rest-app.ts'
 
 const url = '/v1/caches/default/keys/k'
@@ -287,13 +288,14 @@ test('a write with fewer copies than min-copies returns an error, but is stored'
 })
 
 test('the buffer of a request body is returned to the pool, even if the request is rejected', async (t) => {
-  const { app, pools } = restApp(t)
+  const { app, accounts } = restApp(t)
+  const { pool } = accounts
   const payload = Buffer.alloc(100_000, 7)
   let most = 0
-  const take = pools.commands.take.bind(pools.commands)
-  pools.commands.take = (bytes, user) => {
-    const piece = take(bytes, user)
-    most = Math.max(most, pools.commands.borrowedBytes)
+  const take = pool.take.bind(pool)
+  pool.take = (bytes) => {
+    const piece = take(bytes)
+    most = Math.max(most, pool.borrowedBytes)
     return piece
   }
   for (const [query, statusCode] of [
@@ -303,12 +305,12 @@ test('the buffer of a request body is returned to the pool, even if the request 
   ] as const) {
     t.match(await app.inject({ method: 'PUT', url: url + query, payload }), { statusCode })
     t.ok(most >= 100_000, 'a buffer was borrowed')
-    t.equal(pools.commands.borrowedBytes, 0)
+    t.equal(pool.borrowedBytes, 0)
     most = 0
   }
   t.match(await app.inject({ method: 'DELETE', url, payload }), { statusCode: 204 })
   t.match(await app.inject({ method: 'PUT', url, payload: Buffer.alloc(1_048_577) }), { statusCode: 413 })
-  t.strictSame([pools.commands.borrowedBytes, pools.commands.waiting], [0, 0])
+  t.ok(areUnused(accounts))
 })
 
 test('a misspelled TTL header is ignored, and reported in every reply and once in the log', async (t) => {

@@ -2,9 +2,9 @@
 import { type CommandView, RingholdError } from '@ringhold/sdk/protocol'
 import tap, { type Test, test } from 'tap'
 import type { CacheNode } from '#node/index.js'
+import { turnsMax } from '#node/memory/account.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
 import { renameAttemptsMax, takeOperation } from '#node/resp/commands/rename.js'
-import { largeReplyBytesMax } from '#node/resp/execution/large-replies.js'
 import { until } from '#support/until.js'
 import { fleetOf } from '../../../cli/backup/backup-fleet.ts'
 import { RedisClient } from '../redis-client.ts'
@@ -72,9 +72,9 @@ test('opposite RENAMEs at the same time never lose both keys', async (t) => {
   }
 })
 
-test('concurrent RENAMEs of large values hold only as many as the memory for large replies allows', async (t) => {
+test('concurrent RENAMEs of large values hold only as many as the input account allows', async (t) => {
   const value = new Uint8Array(2 ** 20)
-  const many = range(12).map(() => new RedisClient(t, first.respPort))
+  const many = range(24).map(() => new RedisClient(t, first.respPort))
   await Promise.all(many.map((_, at) => sdk.set(`large${at}`, value)))
   let [copying, peak] = [0, 0]
   intercept(t, ({ type, key }) => {
@@ -83,7 +83,7 @@ test('concurrent RENAMEs of large values hold only as many as the memory for lar
   })
   const replies = await Promise.all(many.map((client, at) => client.one(`RENAME large${at} moved${at}`)))
   t.strictSame(new Set(replies), new Set(['+OK']))
-  t.ok(peak <= largeReplyBytesMax / value.length, `${peak} values were held at once`)
+  t.ok(peak <= first.accounts.input.bytesMax / 2 / value.length + turnsMax, `${peak} values were held at once`)
 })
 
 test('a RENAME that fails keeps the source', async (t) => {

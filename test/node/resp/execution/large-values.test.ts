@@ -1,11 +1,11 @@
 /** Tests large values that travel between nodes for Redis clients. */
 import tap, { test } from 'tap'
 import type { CacheNode } from '#node/index.js'
-import { BufferPools } from '#node/net/buffer-pools.js'
-import { waitingReplyBytesMax } from '#node/resp/execution/large-replies.js'
-import { heldReplyBytesMax } from '#node/resp/execution/pipeline.js'
+import { tickMs } from '#node/memory/account.js'
+import { pipelineBytesMax } from '#node/resp/execution/pipeline.js'
 import { until } from '#support/until.js'
 import { addNode, agree, settle } from '../../../integration/in-process-fleet.ts'
+import { smallAccounts } from '../../memory/small-accounts.ts'
 import { deafSocket, listenerOn, RedisClient } from '../redis-client.ts'
 
 const mebibyte = 2 ** 20
@@ -34,20 +34,21 @@ test('values stay intact when the buffers of their requests and messages are fre
   }
 })
 
-test('forwarded values for clients that do not read wait for the pool, and other clients still get theirs', async (t) => {
+test('forwarded values for clients that do not read wait for memory, and other clients still get theirs', async (t) => {
   const value = 'x'.repeat(mebibyte)
   await redis.one(['SET', remote, value])
-  const pools = new BufferPools(0)
-  const { port } = await listenerOn(t, near, { pools })
+  const accounts = smallAccounts()
+  const { port } = await listenerOn(t, near, { accounts })
   for (let count = 0; count < 36; count++) (await deafSocket(t, port)).write(`GET ${remote}\r\n`.repeat(8))
   let peakBytes = 0
-  const isPoolExhausted = (): boolean => {
-    peakBytes = Math.max(peakBytes, pools.unpooledBytes)
-    return pools.replies.waiting >= 6
+  const isAccountFull = (): boolean => {
+    peakBytes = Math.max(peakBytes, accounts.output.sharedBytes)
+    return accounts.output.waiting.size >= 6
   }
-  await until(isPoolExhausted, 'several clients wait for a buffer', { everyMs: 1 })
-  const ticker = setInterval(() => pools.tick(), 125)
+  await until(isAccountFull, 'several clients wait for a buffer', { everyMs: 1 })
+  const ticker = setInterval(() => accounts.tick(), tickMs)
   t.teardown(() => clearInterval(ticker))
-  t.ok((await new RedisClient(t, port).one(`GET ${remote}`)) === value)
-  t.ok(peakBytes <= 2 * waitingReplyBytesMax + heldReplyBytesMax, `${peakBytes} bytes were outside the pool`)
+  const reply = await new RedisClient(t, port).one(`GET ${remote}`)
+  t.ok(reply === value, String(reply).slice(0, 99))
+  t.ok(peakBytes <= accounts.output.bytesMax + pipelineBytesMax, `${peakBytes} bytes were held`)
 })

@@ -1,12 +1,12 @@
 /** Tests how Redis commands become operations: their atomicity, order, errors and memory. */
 import tap, { test } from 'tap'
 import { orderedCommandsMax } from '#node/resp/commands/exec.js'
-import { largeReplyBytesMax } from '#node/resp/execution/large-replies.js'
 import { leastCommandBytes, operationBytes } from '#node/resp/execution/operating.js'
 import { stepsMax } from '#node/resp/fair-share.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../../integration/in-process-fleet.ts'
+import { fill } from '../../memory/small-accounts.ts'
 import { RedisClient, type Value, type Words } from '../redis-client.ts'
 import { Interceptor } from './interceptor.ts'
 
@@ -91,11 +91,13 @@ test('writes with large replies wait for memory before they run, and lose no val
   const port = new Interceptor(t, node, (_, { valueBytesMax = 0 }) =>
     valueBytesMax > megabyte.length ? 'hold' : undefined,
   )
+  const fitting = 7
+  const release = fill(node.accounts.output, { freeBytes: (fitting + 1) * megabyte.length })
   const replies = values.map((_, at) => new RedisClient(t, node.respPort).one(`GETSET old${at} new`))
-  const fitting = largeReplyBytesMax / megabyte.length - 1
   await until(() => port.results.length === values.length, 'every command has learned the size of its reply')
   t.strictSame(new Set(await redis.all(...values.map((_, at) => `STRLEN old${at}`))), new Set([megabyte.length]))
   t.equal((await port.held(fitting)).length, fitting)
+  release()
   port.rule = undefined
   port.release()
   t.ok((await Promise.all(replies)).every((reply, at) => reply === values[at]))
@@ -111,7 +113,11 @@ test('a command that does not return the value does not fetch it from the coordi
   const reads = ['EXISTS', 'TOUCH', 'TYPE', 'TTL', 'PEXPIRETIME', 'STRLEN'].map((name) => `${name} big`)
   for (const command of [...reads, 'EXPIRE big 99 NX', 'PERSIST big', 'APPEND big x', 'SET big 1 KEEPTTL']) {
     t.notMatch(String(await redis.one(command)), /ERR/)
-    const areSmall = results.splice(0).map(({ outcome }) => outcome.type === 'hit' && outcome.value.length < 100)
-    t.strictSame(areSmall, [true], command)
+    const sizes = results.splice(0).flatMap(({ outcome }) => (outcome.type === 'hit' ? outcome.value.length : []))
+    t.strictSame(
+      sizes.map((size) => size < 100),
+      [true],
+      command,
+    )
   }
 })

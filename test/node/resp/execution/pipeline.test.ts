@@ -1,6 +1,6 @@
 import tap, { test } from 'tap'
 import { orderedCommandsMax } from '#node/resp/commands/exec.js'
-import { sentBytesMax } from '#node/resp/execution/pipeline.js'
+import { pipelineBytesMax } from '#node/resp/execution/pipeline.js'
 import { stepsMax } from '#node/resp/fair-share.js'
 import { defaultRespTimeouts } from '#node/resp/timeouts.js'
 import { manualBytes } from '#node/runtime/tuning/free.js'
@@ -15,7 +15,7 @@ const redis = new RedisClient(tap, node.respPort)
 const sets = (length: number): string[] => Array.from({ length }, (_, at) => `SET k${at} 1`)
 
 test('a transaction that has begun is completed although its connection is reset, within a time limit', async (t) => {
-  const timeouts = { ...defaultRespTimeouts, stuckMs: 60_000 }
+  const timeouts = { ...defaultRespTimeouts, requestMs: 60_000 }
   const listener = await listenerOn(t, node, { timeouts })
   const port = new Interceptor(t, node)
   let caller: CommandView['caller']
@@ -39,7 +39,7 @@ test('a transaction that has begun is completed although its connection is reset
     await until(() => caller?.destroyed, 'the connection has ended')
     t.equal(await redis.one('DBSIZE'), count)
   }
-  timeouts.stuckMs = 1
+  timeouts.requestMs = 1
   await resetDuringExec(2)
   await until(() => caller?.destroyed, 'the node has given up')
   t.throws(() => port.release(), /after its deadline/)
@@ -61,7 +61,7 @@ test('after a large value, writes and misses restore the concurrency of a pipeli
 
 test('a large MSET or MULTI sends only a few of its values at a time', async (t) => {
   const port = new Interceptor(t, node)
-  const pairs = Array.from({ length: 40 }, (_, at) => [`k${at}`, `${at}`.padEnd(sentBytesMax / 4, 'x')])
+  const pairs = Array.from({ length: 40 }, (_, at) => [`k${at}`, `${at}`.padEnd(pipelineBytesMax / 8, 'x')])
   const transaction = (...options: string[]) => [
     ['MULTI'],
     ...pairs.map((pair) => ['SET', ...pair, ...options]),
@@ -71,10 +71,10 @@ test('a large MSET or MULTI sends only a few of its values at a time', async (t)
     await redis.one('FLUSHDB')
     port.rule = () => 'hold'
     const replies = new RedisClient(t, node.respPort).all(...commands)
-    for (let round = 0; round < 10; round++) {
-      await port.held(4)
+    for (let round = 0; round < 5; round++) {
+      await port.held(8)
       await redis.one('PING')
-      t.equal((await port.held()).length, 4)
+      t.equal((await port.held()).length, 8)
       port.release()
     }
     await replies

@@ -23,7 +23,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import type { Static, TSchema } from 'typebox'
 import * as Type from 'typebox'
-import type { BufferPool } from '../../net/buffer-pool.ts'
+import type { Accounts } from '../../memory/accounts.ts'
 import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/executor.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
@@ -46,8 +46,7 @@ export interface BatchRouteOptions {
     command: ByteCommand,
     origin: Origin,
   ) => CommandResult | Promise<CommandResult>
-  /** The pool that request bodies are read into. */
-  readonly pool: BufferPool
+  readonly accounts: Accounts
 }
 
 const BatchCommand = Type.Object(
@@ -136,8 +135,8 @@ const schema = {
 const concurrencyMax = 32
 
 export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app, options, done) => {
-  const { self, execute, pool, onOversizedWrite } = options
-  acceptOnlyJson(app, { pool, bytesMax: batchBytesMax, onParsed: keepValueTexts })
+  const { self, execute, accounts, onOversizedWrite } = options
+  acceptOnlyJson(app, { accounts, bytesMax: batchBytesMax, onParsed: keepValueTexts })
 
   app.post('/v1/caches/:cache/batch', { schema }, async (request, reply) => {
     const { cache } = request.params

@@ -1,6 +1,6 @@
 /**
- * Reads a request body into the buffer pool for commands. This bounds the memory of concurrent uploads and leaves no
- * large garbage.
+ * Reads a request body into a pooled buffer, which counts against the input account. This bounds the memory of
+ * concurrent uploads and leaves no large garbage.
  *
  *      Content-Length ─► too large? ─► a small buffer ─► full? ─► wait for a pooled buffer that fits the whole body
  */
@@ -8,15 +8,10 @@ import { isUtf8 } from 'node:buffer'
 import type { IncomingMessage } from 'node:http'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyInstance } from 'fastify'
-import type { BufferPool, PoolUser } from '../../net/buffer-pool.ts'
+import { allowanceBytes, type Holder } from '../../memory/account.ts'
+import { type Accounts, InputBuffers } from '../../memory/accounts.ts'
 import { checkCoding } from '../../net/strictness.ts'
 import { free, isFromWire } from '../../runtime/tuning/free.ts'
-
-/**
- * A request gets a pooled buffer only after this many bytes of its body have arrived. A client therefore cannot occupy
- * the pool just by sending a large Content-Length.
- */
-const smallBytes = 16_384
 
 const nothing = new Uint8Array(0)
 
@@ -28,7 +23,7 @@ export interface Body {
 
 export interface BodyOptions {
   readonly request: IncomingMessage
-  readonly pool: BufferPool
+  readonly accounts: Accounts
   /** The largest body that is accepted, in bytes. */
   readonly bytesMax: number
 }
@@ -47,11 +42,11 @@ export interface JsonBodyOptions extends Omit<BodyOptions, 'request'> {
 }
 
 /** Makes the routes of a Fastify plugin accept JSON bodies, and reject all others with RINGHOLD_BAD_CONTENT. */
-export function acceptOnlyJson(app: FastifyInstance, { pool, bytesMax, onParsed }: JsonBodyOptions): void {
+export function acceptOnlyJson(app: FastifyInstance, { accounts, bytesMax, onParsed }: JsonBodyOptions): void {
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('application/json', async (_request: unknown, request: IncomingMessage) => {
     checkCoding(request)
-    const body = await readBody({ request, pool, bytesMax })
+    const body = await readBody({ request, accounts, bytesMax })
     try {
       // Treat an empty body as absent, because generated clients send a Content-Type even without a body.
       if (body.bytes.length === 0) return undefined
@@ -90,14 +85,16 @@ function jsonIn(bytes: Uint8Array): { readonly value: unknown; readonly text: st
   }
 }
 
-class BodyReader implements PoolUser {
+class BodyReader implements Holder {
+  readonly hasDeadline = true
   readonly #request: IncomingMessage
-  readonly #pool: BufferPool
+  readonly #accounts: Accounts
   readonly #bytesMax: number
   readonly #resolve: (body: Body) => void
   readonly #reject: (error: Error) => void
   /** The Content-Length, or the maximum size for a chunked body. */
   readonly #expected: number
+  #buffers: InputBuffers | undefined
   #memory: Uint8Array = nothing
   #length = 0
   /** A received chunk that is waiting for a buffer from the pool. */
@@ -105,9 +102,13 @@ class BodyReader implements PoolUser {
   #isEnded = false
   #isDone = false
 
-  constructor({ request, pool, bytesMax }: BodyOptions, resolve: (body: Body) => void, reject: (error: Error) => void) {
+  constructor(
+    { request, accounts, bytesMax }: BodyOptions,
+    resolve: (body: Body) => void,
+    reject: (error: Error) => void,
+  ) {
     this.#request = request
-    this.#pool = pool
+    this.#accounts = accounts
     this.#bytesMax = bytesMax
     this.#resolve = resolve
     this.#reject = reject
@@ -145,7 +146,11 @@ class BodyReader implements PoolUser {
     })
   }
 
-  evicted(): void {
+  progress(): number | undefined {
+    return this.#isDone || this.#rest !== undefined ? undefined : this.#length
+  }
+
+  close(): void {
     this.#request.destroy()
   }
 
@@ -163,17 +168,17 @@ class BodyReader implements PoolUser {
     }
     this.#memory.set(chunk, this.#length)
     this.#length = length
-    this.#pool.progress(this.#memory)
     if (isFromWire(this.#request)) free(chunk)
   }
 
   /**
-   * Grows the body buffer to hold `length` bytes. Returns false if the buffer pool is exhausted. A body starts in a
-   * small unpooled buffer, unless its first chunk is already too large for that.
+   * Grows the body buffer to hold `length` bytes. Returns false if it must wait. A body starts in a small buffer, so a
+   * client cannot occupy memory just by sending a large Content-Length.
    */
   #grow(length: number): boolean {
-    const small = Math.min(this.#expected, smallBytes)
-    const larger = length <= small ? new Uint8Array(small) : this.#pool.take(this.#expected, this)
+    const small = Math.min(this.#expected, allowanceBytes)
+    if (length > small) this.#buffers ??= new InputBuffers(this.#accounts, this)
+    const larger = this.#buffers === undefined ? new Uint8Array(small) : this.#buffers.take(this.#expected)
     if (larger === undefined) return false
     larger.set(this.#memory.subarray(0, this.#length))
     this.#memory = larger
@@ -189,13 +194,13 @@ class BodyReader implements PoolUser {
   #fail(error: Error): void {
     if (this.#isDone) return
     this.#isDone = true
-    this.#pool.leave(this)
+    this.#buffers?.cancel()
     this.#release()
     this.#reject(error)
   }
 
   #release(): void {
-    if (this.#pool.owns(this.#memory)) this.#pool.give(this.#memory)
+    if (this.#memory.length > allowanceBytes) this.#buffers?.give(this.#memory)
     this.#memory = nothing
   }
 }

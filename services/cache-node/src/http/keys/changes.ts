@@ -6,7 +6,7 @@ import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebo
 import { headerNames, isTtlMs } from '@ringhold/sdk/protocol'
 import type { FastifyRequest, preValidationHookHandler } from 'fastify'
 import * as Type from 'typebox'
-import type { BufferPool } from '../../net/buffer-pool.ts'
+import type { Accounts } from '../../memory/accounts.ts'
 import { writeFields } from '../header-schemas.ts'
 import { strict, validTtlMs, WriteQuery } from '../schema.ts'
 import { acceptOnlyJson } from './body.ts'
@@ -17,8 +17,7 @@ import { type CommandFields, Counter, countedOf, counterFields, type KeyWrites }
 
 export interface KeyChangesOptions {
   readonly writes: KeyWrites
-  /** The pool that request bodies are read into. */
-  readonly pool: BufferPool
+  readonly accounts: Accounts
 }
 
 const bodyBytesMax = 4_096
@@ -74,8 +73,8 @@ const getAndTouch = {
 }
 const take = { ...common, operationId: 'take', summary: 'Atomically read and delete a value', replies: valueReplies }
 
-export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app, { writes, pool }, done) => {
-  acceptOnlyJson(app, { pool, bytesMax: bodyBytesMax })
+export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app, { writes, accounts }, done) => {
+  acceptOnlyJson(app, { accounts, bytesMax: bodyBytesMax })
   app.addHook('onRequest', (request, reply, next) => {
     writes.begin(request, reply)
     next()

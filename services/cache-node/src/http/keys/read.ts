@@ -18,8 +18,9 @@ import {
 } from '@ringhold/sdk/protocol'
 import type { FastifySchema } from 'fastify'
 import * as Type from 'typebox'
+import { allowanceBytes } from '../../memory/account.ts'
+import type { Accounts } from '../../memory/accounts.ts'
 import type { AcceptBacklog } from '../../net/accept-backlog.ts'
-import type { BufferPool } from '../../net/buffer-pool.ts'
 import { abortResponse, detectHangUp, isAborted } from '../../net/connection-end.ts'
 import type { FastPath } from '../../net/listener.ts'
 import { problemReply } from '../../net/problems.ts'
@@ -45,6 +46,7 @@ import {
 import { acquireLease, leaseMsMax, leaseMsOf } from './leases.ts'
 import { type PreconditionResult, preconditionCheckOf } from './preconditions.ts'
 import { entryHeaders, failedCondition, hit as hitReply, miss, nodeHeaders } from './replies.ts'
+import { balanceOf } from './unsent-replies.ts'
 import { ValueSink } from './value-sink.ts'
 
 export interface KeyReadsOptions extends ReplyingNode {
@@ -53,8 +55,7 @@ export interface KeyReadsOptions extends ReplyingNode {
   readonly order: KeyOrder
   /** Reports whether the TCP accept backlog is long. Default: assume that it is not. */
   readonly backlog?: AcceptBacklog
-  /** The pool that large values are sent from. */
-  readonly pool: BufferPool
+  readonly accounts: Accounts
   /** Returns this node's local copy of a key, without asking the coordinator. */
   readonly ownCopy: (request: IncomingMessage, cache: string, key: string) => OwnCopy
   /** Called with unexpected errors, which indicate a bug in the node. */
@@ -218,7 +219,7 @@ export class KeyReads implements FastPath {
     const { headers, method } = response.req
     const check = preconditionCheckOf(headers)
     const sink = new ValueSink({
-      pool: this.#options.pool,
+      accounts: this.#options.accounts,
       response,
       isWanted: method === 'GET',
       preconditionCheckOf: check,
@@ -236,7 +237,7 @@ export class KeyReads implements FastPath {
     const { command, origin, sink, response } = read
     const executed = this.#options.execute(response.req, command, origin, sink)
     if (executed === undefined && sink.isDeferred) return sink.waitForBuffer().then(() => this.#executeLater(read))
-    sink.leave()
+    sink.stopWaiting()
     if (executed instanceof Promise) return executed.then((later) => this.#reply(read, later))
     if (executed !== undefined) return this.#reply(read, executed)
     const { self } = this.#options
@@ -298,8 +299,10 @@ export class KeyReads implements FastPath {
     headers['content-type'] = hit.contentType
     headers['content-length'] = String(hit.length)
     response.writeHead(200, headers)
-    if (hit instanceof ValueSink) hit.send()
-    else response.end(hit.value)
+    // A value from another node is already in memory, so it is counted without waiting.
+    if (!(hit instanceof ValueSink) && hit.length > allowanceBytes)
+      balanceOf(response, this.#options.accounts.output).hold(hit.length)
+    response.end(hit.value)
   }
 
   #fail(raised: unknown, response: ServerResponse): void {

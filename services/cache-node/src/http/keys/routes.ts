@@ -15,7 +15,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import type { FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
-import type { BufferPool } from '../../net/buffer-pool.ts'
+import type { Accounts } from '../../memory/accounts.ts'
 import { quoted } from '../../net/validation-errors.ts'
 import { tagsField, writeFields } from '../header-schemas.ts'
 import { anyValue, validTtlMs, WriteQuery } from '../schema.ts'
@@ -30,8 +30,7 @@ export interface KeyRoutesOptions {
   readonly writes: KeyWrites
   /** Returns the largest value size in bytes that a cache accepts. */
   readonly valueBytesMaxOf: (cache: string) => number
-  /** The pool that large request bodies are read into. */
-  readonly pool: BufferPool
+  readonly accounts: Accounts
 }
 
 const common = {
@@ -80,10 +79,10 @@ const deleteSchema = {
 const noBytes = Buffer.alloc(0)
 
 export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, options, done) => {
-  const { writes, valueBytesMaxOf, pool } = options
+  const { writes, valueBytesMaxOf, accounts } = options
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', ({ params }: FastifyRequest, payload: IncomingMessage) =>
-    readBody({ request: payload, pool, bytesMax: valueBytesMaxOf((params as { cache: string }).cache) }),
+    readBody({ request: payload, accounts, bytesMax: valueBytesMaxOf((params as { cache: string }).cache) }),
   )
   app.addHook('onRequest', (request, reply, next) => {
     writes.begin(request, reply)

@@ -1,89 +1,65 @@
 /**
- * Limits the memory of large HTTP replies that do not use the buffer pool: batches, listings, hashes and get-and-touch.
- * Otherwise, clients that never read these replies could exhaust the heap.
- *
- * A request for such a reply first waits until the earlier replies on its connection have been sent. It also waits
- * while the unsent replies of all connections exceed the limit. While the limit is exceeded, the node closes
- * connections that are too slow to read their reply.
+ * Counts large HTTP replies against the output account. The size of a batch, a listing, a hash or a get-and-touch is not
+ * known in advance, so such a request waits for a small reservation, and its reply is counted when it is complete.
  */
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, onRequestHookHandler, onSendHookHandler } from 'fastify'
+import { type Account, allowanceBytes, Balance } from '../../memory/account.ts'
 import { abortResponse, isAborted, whenClosed } from '../../net/connection-end.ts'
+import { sendProgressOf } from '../../runtime/tuning/send-progress.ts'
 
-export const unsentBytesMax = 64 * 2 ** 20
-/**
- * How long a client may take to read its reply before it is disconnected. It applies only while unsent replies exceed
- * their memory limit.
- */
-const graceMs = 1_000
-/** Smaller replies fit into the socket buffer of the operating system, and are not counted. */
-const countedBytesMin = 65_536
+/** Returns a balance that lasts until the response has been sent, or its connection has closed. */
+export function balanceOf(response: ServerResponse, account: Account, onAvailable = () => {}): Balance {
+  const { req: request } = response
+  const balance: Balance = new Balance(account, {
+    hasDeadline: true,
+    onAvailable,
+    progress: () => {
+      if (balance.heldBytes > 0) return sendProgressOf(request.socket)
+      return request.complete || request.isPaused() ? undefined : request.socket.bytesRead
+    },
+    close: () => abortResponse(response),
+  })
+  whenClosed(response, () => {
+    balance.cancel()
+    balance.hold(0)
+  })
+  return balance
+}
 
-export class UnsentReplies {
-  /** When each unsent reply was written, oldest first. */
-  readonly #writtenAt = new Map<ServerResponse, number>()
-  readonly #waiting: (() => void)[] = []
-  #bytes = 0
-  #timer: NodeJS.Timeout | undefined
-
-  /**
-   * Applies the memory limit for unsent replies to the routes that match `hasLargeReply`. Only routes registered after
-   * this call are affected.
-   */
-  guard(app: FastifyInstance, hasLargeReply: (route: string) => boolean): void {
-    app.addHook('onRoute', (route) => {
-      if (!hasLargeReply(`${route.method} ${route.url}`)) return
-      // Check the limit on unsent replies twice. The first check keeps the body of a waiting request out of memory. The
-      // second is needed because the limit may have been exceeded while the body was read.
-      route.onRequest = [route.onRequest ?? [], this.#admit].flat()
-      route.preHandler = [route.preHandler ?? [], this.#admit].flat()
-      route.onSend = [route.onSend ?? [], this.#count].flat()
-    })
+/** Applies the account to the routes that match `hasLargeReply` and are registered after this call. */
+export function countLargeReplies(
+  app: FastifyInstance,
+  account: Account,
+  hasLargeReply: (route: string) => boolean,
+): void {
+  const replies = new WeakMap<ServerResponse, { readonly balance: Balance; next?: (() => void) | undefined }>()
+  const resume = (response: ServerResponse): void => {
+    const reply = replies.get(response)
+    if (reply?.next === undefined || isAborted(response) || !reply.balance.reserve(2 * allowanceBytes)) return
+    const { next } = reply
+    reply.next = undefined
+    next()
   }
-
-  readonly #admit: onRequestHookHandler = (_request, { raw: response }, done) => {
-    const start = (): void => {
-      if (this.#bytes <= unsentBytesMax) done()
-      else this.#waiting.push(() => isAborted(response) || start())
-    }
+  const admit: onRequestHookHandler = (_request, { raw: response }, next) => {
+    const resumeSoon = () => setImmediate(resume, response)
+    replies.set(response, { balance: replies.get(response)?.balance ?? balanceOf(response, account, resumeSoon), next })
     // A pipelined response gets the socket when all earlier ones have been sent.
-    if (response.socket === null) response.once('socket', () => setImmediate(start))
-    else start()
+    if (response.socket === null) response.once('socket', resumeSoon)
+    else resume(response)
   }
-
-  readonly #count: onSendHookHandler = (_request, { raw: response }, payload, done) => {
-    const bytes = typeof payload === 'string' || payload instanceof Uint8Array ? payload.length : 0
-    if (bytes >= countedBytesMin) {
-      this.#bytes += bytes
-      this.#writtenAt.set(response, performance.now())
-      whenClosed(response, () => {
-        this.#bytes -= bytes
-        this.#writtenAt.delete(response)
-        this.#resume()
-      })
-      this.#closeOverdue()
-    }
+  const count: onSendHookHandler = (_request, { raw: response }, payload, done) => {
+    const balance = isAborted(response) ? undefined : replies.get(response)?.balance
+    balance?.hold(typeof payload === 'string' || payload instanceof Uint8Array ? payload.length : 0)
+    balance?.cancel()
     done()
   }
-
-  /**
-   * Starts one waiting request per event-loop iteration. The newest goes first, because its client is the most likely
-   * to be still waiting.
-   */
-  #resume(): void {
-    if (this.#waiting.length === 0 || this.#bytes > unsentBytesMax) return
-    this.#waiting.pop()?.()
-    setImmediate(() => this.#resume())
-  }
-
-  #closeOverdue(): void {
-    if (this.#timer !== undefined || this.#bytes <= unsentBytesMax) return
-    this.#timer = setTimeout(() => {
-      this.#timer = undefined
-      if (this.#bytes <= unsentBytesMax) return
-      const overdueAt = performance.now() - graceMs
-      for (const [response, writtenAt] of this.#writtenAt) if (writtenAt <= overdueAt) abortResponse(response)
-      this.#closeOverdue()
-    }, graceMs / 4).unref()
-  }
+  app.addHook('onRoute', (route) => {
+    if (!hasLargeReply(`${route.method} ${route.url}`)) return
+    // The first check keeps the body of a waiting request out of memory. The second is needed because the account may
+    // have filled up while the body was read.
+    route.onRequest = [route.onRequest ?? [], admit].flat()
+    route.preHandler = [route.preHandler ?? [], admit].flat()
+    route.onSend = [route.onSend ?? [], count].flat()
+  })
 }

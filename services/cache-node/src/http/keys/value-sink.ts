@@ -7,21 +7,16 @@
  */
 import type { ServerResponse } from 'node:http'
 import { freshOf, type Miss, type Version } from '@ringhold/sdk/protocol'
-import type { BufferPool, PoolUser } from '../../net/buffer-pool.ts'
-import { abortResponse, isAborted, whenClosed } from '../../net/connection-end.ts'
+import { allowanceBytes, type Balance } from '../../memory/account.ts'
+import type { Accounts } from '../../memory/accounts.ts'
+import { whenClosed } from '../../net/connection-end.ts'
 import { HitSink, ttlMsLeft } from '../../replication/hit-sink.ts'
 import { nowhere } from '../../store/store.ts'
 import type { PreconditionResult } from './preconditions.ts'
-
-const unpooledBytesMax = 16_384
-/**
- * A value in a pooled buffer is sent in chunks of this size. Each sent chunk shows that the client is still reading, so
- * the pool waits longer before it takes the buffer back.
- */
-const stepBytes = 131_072
+import { balanceOf } from './unsent-replies.ts'
 
 export interface ValueSinkOptions {
-  readonly pool: BufferPool
+  readonly accounts: Accounts
   /** The response that will carry the value. */
   readonly response: ServerResponse
   readonly isWanted: boolean
@@ -31,14 +26,13 @@ export interface ValueSinkOptions {
   readonly preconditionCheckOf?: ((version: Version) => PreconditionResult) | undefined
 }
 
-export class ValueSink extends HitSink implements PoolUser {
+export class ValueSink extends HitSink {
   foundTags: Uint8Array | undefined = undefined
   ttlMs: number | undefined = undefined
   /** The miss to report if the entry is stale or is a cached "not found". Only `getOrSet` may serve such entries. */
   miss: Miss | undefined = undefined
   readonly #options: ValueSinkOptions
-  #isPooled = false
-  #isWaiting = false
+  #balance: Balance | undefined
   #tryAgain = () => {}
 
   constructor(options: ValueSinkOptions) {
@@ -47,22 +41,24 @@ export class ValueSink extends HitSink implements PoolUser {
   }
 
   override onFound(): void {
-    const { pool, response, isWanted, preconditionCheckOf } = this.#options
+    const { isWanted, preconditionCheckOf } = this.#options
     this.isDeferred = false
     this.ttlMs = ttlMsLeft(this.expiresAt, this.now)
     if (this.isWhole) this.#readTagsAndFreshness()
     const isSent = isWanted && this.miss === undefined && (preconditionCheckOf?.(this.version) ?? 'send') === 'send'
     if (!isSent) this.target = nowhere
-    else if (this.length <= unpooledBytesMax) this.target = Buffer.allocUnsafe(this.length)
-    else {
-      const borrowed = pool.take(this.length, this)
-      this.isDeferred = borrowed === undefined
-      this.target = borrowed ?? nowhere
-      this.#isWaiting = borrowed === undefined
-      if (borrowed === undefined) return
-      this.#isPooled = true
-      whenClosed(response, () => pool.give(borrowed))
-    }
+    else this.target = this.length <= allowanceBytes ? Buffer.allocUnsafe(this.length) : this.#borrow()
+  }
+
+  #borrow(): Uint8Array {
+    const { accounts, response } = this.#options
+    this.#balance ??= balanceOf(response, accounts.output, () => this.#tryAgain())
+    this.isDeferred = !this.#balance.reserve(this.length)
+    if (this.isDeferred) return nowhere
+    this.#balance.hold(this.length)
+    const buffer = accounts.pool.take(this.length)
+    whenClosed(response, () => accounts.pool.give(buffer))
+    return buffer
   }
 
   /**
@@ -84,46 +80,16 @@ export class ValueSink extends HitSink implements PoolUser {
     return this.target
   }
 
-  /** Writes the value and ends the response. */
-  send(): void {
-    const { pool, response } = this.#options
-    const value = this.target
-    let at = 0
-    const next = () => {
-      // Once the response is closed, its buffer is back in the pool and must not be read.
-      if (isAborted(response)) return
-      pool.progress(value)
-      const step = value.subarray(at, at + stepBytes)
-      at += stepBytes
-      if (at < value.length) response.write(step, next)
-      else response.end(step)
-    }
-    if (this.#isPooled) next()
-    else response.end(value)
-  }
-
-  /** Resolves when the pool may have a buffer and the read should be retried, or when the response closes. */
+  /** Resolves when there is memory for the value and the read should be retried, or when the response closes. */
   waitForBuffer(): Promise<void> {
     return new Promise((resolve) => {
       this.#tryAgain = resolve
-      whenClosed(this.#options.response, () => {
-        this.leave()
-        resolve()
-      })
+      whenClosed(this.#options.response, resolve)
     })
   }
 
-  /** Leaves the pool's wait queue, once the read has a buffer or no longer needs one. */
-  leave(): void {
-    if (this.#isWaiting) this.#options.pool.leave(this)
-    this.#isWaiting = false
-  }
-
-  onAvailable(): void {
-    this.#tryAgain()
-  }
-
-  evicted(): void {
-    abortResponse(this.#options.response)
+  /** Stops waiting for memory, once the read has a buffer or no longer needs one. */
+  stopWaiting(): void {
+    this.#balance?.cancel()
   }
 }

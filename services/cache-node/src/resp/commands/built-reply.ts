@@ -22,12 +22,12 @@ export class BuiltReply {
   bytes = 0
   /** The chunks are kept outside the heap, which would not shrink soon afterwards. */
   readonly #chunks: Uint8Array[] = []
-  readonly #memory: ClientState['listingMemory']
+  readonly #memory: ClientState['workingMemory']
   readonly #advice: string
 
   /** `advice` tells the client what to do if the reply is too large. */
   constructor(client: ClientState, advice: string) {
-    this.#memory = client.listingMemory
+    this.#memory = client.workingMemory
     this.#advice = advice
   }
 

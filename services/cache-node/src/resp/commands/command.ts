@@ -126,8 +126,8 @@ export interface ClientState {
   readonly unreadiness: () => Unreadiness
   /** Whether the client has read or changed a cache. This tells applications from health checkers. */
   readonly hasUsedCache: boolean
-  /** Sets the total memory that `KEYS` or `SCAN` holds. `grow` resolves when the port's budget allows that much. */
-  readonly listingMemory: { grow(bytes: number): Promise<void>; shrink(bytes: number): void }
+  /** Sets the memory that a command such as `KEYS` holds. `grow` resolves when the input account allows that much. */
+  readonly workingMemory: { grow(bytes: number): Promise<void>; shrink(bytes: number): void }
 }
 
 export interface Transaction {

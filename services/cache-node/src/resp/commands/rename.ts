@@ -10,7 +10,6 @@
  * a failure can leave both keys, but never neither. The copy is a compare-and-set, so that undoing it restores exactly
  * what it has replaced, which may be the copy of the rename that has won.
  */
-import { setTimeout as pause } from 'node:timers/promises'
 import {
   type CommandView,
   type Condition,
@@ -20,7 +19,6 @@ import {
   type Hit,
   type Miss,
   type Outcome,
-  RingholdError,
   readAnswer,
   type Version,
   writeOutcome,
@@ -28,10 +26,9 @@ import {
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import { isConflict } from '../../replication/commands/routing.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
-import { retryWindowMs } from '../execution/attempts.ts'
 import { outcomeOf } from '../execution/awaited.ts'
+import type { Backend } from '../execution/backend.ts'
 import type { Key } from '../execution/key.ts'
-import type { LargeReplies } from '../execution/large-replies.ts'
 import { Barrier, errorReplyOf } from '../execution/steps.ts'
 import { CommandError } from '../wire/errors.ts'
 import { decodeResult, encodeProgram } from '../wire/program.ts'
@@ -47,7 +44,7 @@ const summary = 'Copies an entry to another key, and then deletes it.'
 const noSuchKey = new CommandError('ERR no such key')
 const takeRequest = new Request(new TextEncoder().encode('rename'), 0, [0, 'rename'.length])
 const noBytes = new Uint8Array(0)
-const queues = new WeakMap<LargeReplies, RenameQueue>()
+const queues = new WeakMap<Backend, RenameQueue>()
 
 export const renameCommand: Command = {
   name: 'rename',
@@ -57,11 +54,15 @@ export const renameCommand: Command = {
   summary,
   run: (call) => {
     const [source, destination] = [call.key(1), call.key(2)]
-    return new Barrier((step) => {
-      const { largeReplies } = step.host
-      const queue = queues.get(largeReplies) ?? new RenameQueue()
-      queues.set(largeReplies, queue)
-      return queue.run(step, [source, destination], (holds) => new Rename(step, source, destination).run(holds))
+    const { backend, workingMemory } = call.client
+    const queue = queues.get(backend) ?? new RenameQueue()
+    queues.set(backend, queue)
+    return new Barrier(async (step) => {
+      // The sizes of the source and the destination are unknown until they have been read. The memory is reserved before
+      // joining the queue, because the connections behind this one in the queue may hold what it needs.
+      await workingMemory.grow(2 * valueBytesMaxOf(backend.caches, source.cache))
+      const rename = () => new Rename(step, source, destination).run((bytes) => workingMemory.shrink(bytes))
+      return queue.run([source, destination], rename).finally(() => workingMemory.shrink(0))
     })
   },
 }
@@ -232,31 +233,14 @@ function atVersion(version: Version): Condition {
 
 /**
  * Starts the renames of one node in the order of their arrival. A rename waits for the earlier ones that share a key
- * with it, so only renames on different nodes can race, and then for the memory that its values may need.
+ * with it, so only renames on different nodes can race.
  */
 class RenameQueue {
   /** The end of the last rename of each ring token. */
   readonly #lastOf = new Map<number, Promise<unknown>>()
-  /** The last wait for memory. */
-  #lastWait: Promise<unknown> = Promise.resolve()
 
-  /** Runs `work`, which can call `holds` to release the memory that it does not need. */
-  run(
-    step: Barrier,
-    keys: readonly [Key, Key],
-    work: (holds: (bytes: number) => void) => Promise<Reply>,
-  ): Promise<Reply> {
-    const { backend, largeReplies } = step.host
-    const result = Promise.all(keys.map(({ token }) => this.#lastOf.get(token))).then(async () => {
-      // The sizes of the source and the destination are unknown until they have been read.
-      let reservedBytes = 2 * valueBytesMaxOf(backend.caches, keys[0].cache)
-      const holds = (bytes: number): void => {
-        largeReplies.release(Math.max(0, reservedBytes - bytes))
-        reservedBytes = Math.min(reservedBytes, bytes)
-      }
-      await this.#reserve(step, reservedBytes)
-      return work(holds).finally(() => holds(0))
-    })
+  run(keys: readonly Key[], work: () => Promise<Reply>): Promise<Reply> {
+    const result = Promise.all(keys.map(({ token }) => this.#lastOf.get(token))).then(work)
     const ended = result
       .catch(() => {})
       .then(() => {
@@ -264,19 +248,5 @@ class RenameQueue {
       })
     for (const { token } of keys) this.#lastOf.set(token, ended)
     return result
-  }
-
-  /** Waits until the node's memory for large replies has this many bytes free, and reserves them. */
-  #reserve({ host: { backend, largeReplies, output }, caller, acceptedAt }: Barrier, bytes: number): Promise<void> {
-    const poll = async (): Promise<void> => {
-      while (!largeReplies.reserve(bytes, output)) {
-        if (caller.destroyed || backend.now() - acceptedAt > retryWindowMs)
-          throw new RingholdError('RINGHOLD_OVERLOADED', { detail: 'the node has no free memory to copy the value' })
-        await pause(1)
-      }
-    }
-    const reserved = this.#lastWait.then(poll, poll)
-    this.#lastWait = reserved
-    return reserved
   }
 }

@@ -37,7 +37,7 @@ const mergedBytesMax = 65_536
 /** The reply size that a batch of commands is always allowed: a fixed base, plus a few bytes per command. */
 const smallReplyBytes = 4_096
 const replyBytesPerCommand = 16
-/** Replies of more than this many bytes count against the node's limit for large replies. */
+/** Replies of more than this many bytes need their output buffer before the commands run. */
 const largeReplyBytes = 65_536
 /** A reply of more bytes may have taken long to compute, so the node serves other clients before computing it again. */
 const costlyReplyBytes = 524_288
@@ -71,9 +71,8 @@ export class Operating extends GuardedStep {
   /** The number of commands answered so far. `#replies` holds those replies that are still unsent. */
   #answered = 0
   #replies: Reply[] = []
-  /** The reply size that the coordinator last reported as too large. `#reservedBytes` is the memory reserved for it. */
+  /** The reply size that the coordinator last reported as too large. */
   #neededBytes = 0
-  #reservedBytes = 0
   #scriptFlags = 0
   /** Lets the next postponed script run. It is set while this batch is first in the queue of slow scripts. */
   #leaveQueue: (() => void) | undefined
@@ -131,16 +130,19 @@ export class Operating extends GuardedStep {
   }
 
   #attempt(): void {
-    const { output, largeReplies } = this.host
+    const { output } = this.host
     if (this.#replies.length > 0) output.write(new Replies(this.#replies.splice(0)))
     // Allow an eighth more than the reported reply size, because other clients may be appending to the value.
     const neededBytes = Math.ceil(this.#neededBytes * 1.125)
     if (this.#commands.length === 0) this.#deliver([])
     else if (neededBytes <= largeReplyBytes) this.#submit(neededBytes)
-    else if (output.hasCapacity() && largeReplies.reserve(neededBytes, output)) {
-      this.#reservedBytes = neededBytes
-      this.#submit(neededBytes)
-    } else this.#deferLater()
+    else if (output.reserveAlone(neededBytes)) this.#submit(neededBytes)
+    else {
+      // The reply cannot be dropped after the operation has run, so wait for its buffer first.
+      this.#release()
+      this.awaitedBytes = neededBytes
+      this.defer()
+    }
   }
 
   #submit(neededBytes: number): void {
@@ -244,8 +246,6 @@ export class Operating extends GuardedStep {
   }
 
   #release(): void {
-    if (this.#reservedBytes > 0) this.host.largeReplies.release(this.#reservedBytes)
-    this.#reservedBytes = 0
     this.#leaveQueue?.()
     this.#leaveQueue = undefined
   }

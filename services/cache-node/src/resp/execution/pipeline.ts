@@ -10,6 +10,7 @@
  * Keys are told apart by their ring token. Keys that share a token wait for each other, which is harmless.
  */
 import type { Hit, Miss } from '@ringhold/sdk/protocol'
+import { allowanceBytes } from '../../memory/account.ts'
 import { answerBytesMax } from '../../replication/commands/batch-execution.ts'
 import { free } from '../../runtime/tuning/free.ts'
 import type { FairShare } from '../fair-share.ts'
@@ -18,13 +19,11 @@ import { Operating } from './operating.ts'
 import { Barrier, DeferredReply, ListHeader, type Part, type ReadingStep, Step, type StepHost } from './steps.ts'
 
 /**
- * A connection starts no further step while its unfinished steps send this many bytes. Forwarding and replication copy
- * those bytes, so a large `MSET` or `MULTI` would otherwise take several times its size.
+ * A connection starts no further step while its unfinished steps send this many bytes, which forwarding and replication
+ * copy, or while this many bytes of complete replies wait for an earlier reply.
  */
-export const sentBytesMax = 1_048_576
-/** The most memory for replies that are complete but cannot be written yet, because an earlier reply is pending. */
-export const heldReplyBytesMax = 2_097_152
-/** Values up to this size are kept regardless of `heldReplyBytesMax`, because the number of steps bounds their total. */
+export const pipelineBytesMax = 2_097_152
+/** Values up to this size are kept regardless of `pipelineBytesMax`, because the number of steps bounds their total. */
 const smallValueBytes = 4_096
 /**
  * The expected value size is a decaying maximum of the recent sizes. Each smaller value multiplies it by this factor.
@@ -33,8 +32,7 @@ const valueSizeDecay = 7 / 8
 /** Unfinished steps are counted by ring token in this many buckets, which spares most searches for a step's key. */
 const buckets = 256
 
-export interface PipelineOptions
-  extends Pick<StepHost, 'backend' | 'largeReplies' | 'presence' | 'caller' | 'output' | 'record'> {
+export interface PipelineOptions extends Pick<StepHost, 'backend' | 'presence' | 'caller' | 'output' | 'record'> {
   readonly share: FairShare
   /**
    * Called when a command finishes or is deferred asynchronously. It must schedule `advance()`, not call it directly.
@@ -44,7 +42,6 @@ export interface PipelineOptions
 
 export class Pipeline implements StepHost {
   readonly backend: StepHost['backend']
-  readonly largeReplies: StepHost['largeReplies']
   readonly presence: StepHost['presence']
   readonly caller: StepHost['caller']
   readonly output: StepHost['output']
@@ -75,7 +72,6 @@ export class Pipeline implements StepHost {
 
   constructor(options: PipelineOptions) {
     this.backend = options.backend
-    this.largeReplies = options.largeReplies
     this.presence = options.presence
     this.caller = options.caller
     this.output = options.output
@@ -195,7 +191,7 @@ export class Pipeline implements StepHost {
     const steps = this.#steps
     const { length } = steps
     if (length === 0) return false
-    if (this.#sentBytes + (this.#open?.sentBytes ?? 0) >= sentBytesMax) return true
+    if (this.#sentBytes + (this.#open?.sentBytes ?? 0) >= pipelineBytesMax) return true
     const isBlocked = steps[length - 1] instanceof Barrier || (steps[0] as Step).state === 'deferred'
     return (
       isBlocked ||
@@ -336,16 +332,18 @@ export class Pipeline implements StepHost {
     if (!list?.hasFailed) this.output.write(reply)
   }
 
-  /** Borrows the output buffer that a deferred read has waited for. Returns false if it must keep waiting. */
+  /** Borrows the output buffer that a deferred step has waited for. Returns false if it must keep waiting. */
   #reserveFor(step: Step): boolean {
     if (step.awaitedBytes === 0 || !this.isNext(step)) return true
-    // Flush earlier replies before reserving, because a flush afterwards would give the reserved buffer away.
-    this.output.flush()
-    return this.output.hasCapacity() && this.output.reserve(step.awaitedBytes)
+    if (!this.output.reserveAlone(step.awaitedBytes)) return false
+    // The wait for memory does not count against the time for retries.
+    step.acceptedAt = this.now
+    step.awaitedBytes = 0
+    return true
   }
 
   get #heldBytesLimit(): number {
-    return this.largeReplies.isScarce ? this.#share.allowanceBytes : heldReplyBytesMax
+    return this.output.balance.account.isScarce ? allowanceBytes : pipelineBytesMax
   }
 
   #count(steps: number): void {
@@ -359,6 +357,6 @@ export class Pipeline implements StepHost {
   #hold(bytes: number): void {
     if (this.#isClosed) return
     this.heldBytes += bytes
-    this.largeReplies.heldBytes += bytes
+    this.output.balance.add(bytes)
   }
 }

@@ -8,14 +8,12 @@ import type { ClientRecord } from '../../observability/client-list.ts'
 import { CommandError, commandErrorOf } from '../wire/errors.ts'
 import { arrayOf, noReply, type Reply } from '../wire/reply.ts'
 import type { Backend, Caller } from './backend.ts'
-import type { LargeReplies } from './large-replies.ts'
 import type { Output } from './output.ts'
 import type { Presence } from './presence.ts'
 
 /** The parts of a connection's pipeline that a step uses to execute its command and to deliver the reply. */
 export interface StepHost {
   readonly backend: Backend
-  readonly largeReplies: LargeReplies
   readonly presence: Presence
   readonly caller: Caller
   readonly output: Output
@@ -68,7 +66,7 @@ export abstract class Step {
   position = 0
   /** The earlier step on the same ring token that this one is waiting for. It is cached to avoid searching again. */
   blocker: Step | undefined = undefined
-  /** The output buffer size that a read is waiting for, after it had to drop its value for lack of memory. */
+  /** The output buffer size that the step is waiting for. */
   awaitedBytes = 0
   /** The version that a read has seen, which is 0 for a miss. */
   readVersion: Version | undefined = undefined

@@ -30,7 +30,7 @@ const lengthDigits = 10
 const largeBufferBytes = 131_072
 const [tlsHandshake, lineFeed, carriageReturn, dollar, asterisk, minus, zero] = [0x16, 10, 13, 0x24, 0x2a, 0x2d, 0x30]
 const blockBytes = 65_536
-/** A request with more arguments than this still to arrive counts as a batch for the input memory budget. */
+/** A request with more arguments than this still to arrive counts as a batch in the input account. */
 const singleKeyArguments = 8
 /** A buffer that would exceed this size grows straight to `mappedBytes`, so that it is not copied again. */
 const hugeBufferBytes = 4_194_304
@@ -65,6 +65,8 @@ export class RequestParser {
   #packed: Int32Array | undefined
   /** The number that `#readLength` parsed last. */
   #length = 0
+  /** The size that the current request will have with the argument that is arriving, or 0. */
+  #awaitedSize = 0
   /** Whether a returned request points into the buffer, which the parser must then not free. */
   #isReferenced = false
   #copiesLeft = 0
@@ -83,6 +85,11 @@ export class RequestParser {
   get memoryBytes(): number {
     const offsets = this.#offsets.length + (this.#packed?.length ?? 0)
     return this.unreadBytes === 0 ? 0 : memoryOf(this.unreadBytes, offsets >>> 1)
+  }
+
+  /** The bytes that are missing from the argument that is arriving. */
+  get awaitedBytes(): number {
+    return this.#missing === 0 ? 0 : Math.max(0, this.#awaitedSize - this.unreadBytes)
   }
 
   /** Whether the incomplete request still lacks many arguments, as a large `MSET` does. */
@@ -190,6 +197,7 @@ export class RequestParser {
       this.#checkCount(isAuthenticated)
       this.#at = next
       this.#missing = Math.max(0, this.#length)
+      this.#awaitedSize = 0
     } else if (this.#offsets.length > plainOffsets) this.#packed = this.#packOffsets()
     const bytes = this.#bytes
     const start = this.#start
@@ -202,6 +210,7 @@ export class RequestParser {
       if (from < 0) return undefined
       const to = from + this.#length
       this.#checkSize(to + 2 - start, isAuthenticated)
+      this.#awaitedSize = to + 2 - start
       if (to + 2 > this.#end) return undefined
       if (bytes[to] !== carriageReturn || bytes[to + 1] !== lineFeed) throw new ProtocolError('invalid CRLF in request')
       offsets.push(from - start, to - start)

@@ -10,7 +10,7 @@
 import type { View } from '@ringhold/sdk/membership'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
-import type { PeerBufferPool } from '../../../net/peer-buffer-pool.ts'
+import type { BufferPool } from '../../../memory/buffer-pool.ts'
 import type { Keyring } from '../../../peers/keyring.ts'
 import { PeerServer } from '../../../peers/peer-server.ts'
 import { headersTo, misaddressed } from '../../../peers/replication-protocol.ts'
@@ -27,7 +27,7 @@ export const sharingTickMs = 1_000
 export interface ScriptSharingOptions {
   readonly self: string
   readonly fleet: string
-  readonly pool: PeerBufferPool
+  readonly pool: BufferPool
   readonly keyring: Keyring
   readonly logger: Pick<FastifyBaseLogger, 'debug'>
 }

@@ -1,10 +1,10 @@
 /**
- * Tests sessions that share a node's buffer pools. Large commands and values wait for buffers, and small ones never do.
+ * Tests sessions that share a node's memory accounts. Large commands and values wait for buffers, and small ones never do.
  */
 import fc from 'fast-check'
 import { test } from 'tap'
-import type { BufferPool } from '#node/net/buffer-pool.js'
-import { BufferPools } from '#node/net/buffer-pools.js'
+import { stalledMs, turnsMax } from '#node/memory/account.js'
+import type { Accounts } from '#node/memory/accounts.js'
 import { LoopCounter } from '#node/net/time-slice.js'
 import type { CommandResult } from '#node/replication/executor.js'
 import type { HitSink } from '#node/replication/hit-sink.js'
@@ -13,6 +13,7 @@ import { Session } from '#node/session/session.js'
 import { defaultLimits, FrameReader, frameTypes } from '#sdk/protocol/index.js'
 import { bytesOf, commands, FrameRecorder, helloBytes } from '../session/frames.ts'
 import { handlerDefaults } from '../session/handler-defaults.ts'
+import { areUnused, fill, smallAccounts, tick } from './small-accounts.ts'
 
 const large = 1_000_000
 const miss: CommandResult = { outcome: { type: 'miss' }, by: 'n1' }
@@ -23,7 +24,7 @@ const nextIteration = () => new Promise<void>((resolve) => setImmediate(resolve)
  * Returns a fake session handler. Every get is a hit, and the key gives the value's length in bytes. Every set records
  * the sum of the value's bytes.
  */
-function fakeHandler(pools: BufferPools) {
+function fakeHandler(accounts: Accounts) {
   const sums = new Map<string, number>()
   const hit = (key: string, sink: HitSink) => {
     Object.assign(sink, { length: Number(key), contentType: 'text/plain', version: 1, expiresAt: undefined })
@@ -33,7 +34,7 @@ function fakeHandler(pools: BufferPools) {
   const handler: SessionHandler = {
     self: 'n1',
     limits: defaultLimits,
-    pools,
+    accounts,
     execute: (command, _origin, sink) => {
       const key = Buffer.from(command.key).toString()
       if (command.type === 'set') sums.set(key, sumOf(command.value))
@@ -85,6 +86,10 @@ class FakeClient {
     this.session.drained()
   }
 
+  sendProgress(): number | undefined {
+    return this.#unsent.length === 0 ? undefined : this.listener.answers.length
+  }
+
   isFull(bytes: number): boolean {
     return this.unsentBytes > bytes
   }
@@ -107,29 +112,29 @@ class FakeClient {
 }
 
 test('while replication is behind, large commands are admitted in order at half of its pace', async (t) => {
-  const pools = new BufferPools(2 ** 32)
-  const { handler, sums } = fakeHandler(pools)
+  const accounts = smallAccounts({ replicationBytes: 32 * 2 ** 20 })
+  const { handler, sums } = fakeHandler(accounts)
   const send = (key: string, bytes: number) => {
     const { session } = new FakeClient(handler)
     const frame = bytesOf([commands.set(key, Buffer.alloc(bytes))])
     for (let at = 0; at < frame.length; at += 65_536) session.receive(frame.slice(at, at + 65_536))
   }
   const executedAt = async (bytes: number) => {
-    pools.setUnreplicatedBytes(bytes)
-    for (let ticks = 0; ticks < 20; ticks++) pools.tick()
+    accounts.replication.setUnreplicatedBytes(bytes)
+    for (let ticks = 0; ticks < 20; ticks++) accounts.tick()
     await nextIteration()
     return [...sums.keys()]
   }
   const slow = new FakeClient(handler)
   slow.session.receive(bytesOf([commands.set('slow', Buffer.alloc(large))]).slice(0, 500_000))
   const limit = 32 * 2 ** 20
-  pools.setUnreplicatedBytes(limit + 24 * large)
+  accounts.replication.setUnreplicatedBytes(limit + 24 * large)
   for (const key of ['a', 'b', 'c']) send(key, large)
   send('small', 1)
   t.strictSame(await executedAt(limit + 25 * large), ['small'])
   t.strictSame(await executedAt(limit + 23 * large), ['small', 'a'])
   t.strictSame(await executedAt(limit), ['small', 'a', 'b', 'c'])
-  pools.setUnreplicatedBytes(limit + large)
+  accounts.replication.setUnreplicatedBytes(limit + large)
   send('d', large)
   t.notOk(sums.has('d'))
   t.equal((await executedAt(limit + large)).at(-1), 'd', 'some more are admitted when replication has stalled')
@@ -137,10 +142,10 @@ test('while replication is behind, large commands are admitted in order at half 
 })
 
 test('a large command waits for a buffer that others hold, and small commands do not', async (t) => {
-  const pools = new BufferPools(0)
-  const { handler, sums } = fakeHandler(pools)
+  const accounts = smallAccounts()
+  const { handler, sums } = fakeHandler(accounts)
   const [first, second, third] = [new FakeClient(handler), new FakeClient(handler), new FakeClient(handler)]
-  const held = hold(pools.commands)
+  const release = fill(accounts.input, { freeTurns: 1 })
   const value = Buffer.alloc(large, 7)
   const [a, b] = [bytesOf([commands.set('a', value)]), bytesOf([commands.set('b', value)])]
   first.session.receive(a.slice(0, 500_000))
@@ -156,44 +161,46 @@ test('a large command waits for a buffer that others hold, and small commands do
   second.session.receive(b.slice(500_000))
   t.equal(second.listener.answers.length, 1)
   t.strictSame([sums.get('a'), sums.get('b')], [7 * large, 7 * large])
-  t.strictSame([pools.commands.borrowedBytes, pools.commands.waiting], [held, 0])
+  release()
+  t.ok(areUnused(accounts))
 })
 
 test('a client that stalls within a large command is disconnected when others wait, and they proceed', async (t) => {
-  const pools = new BufferPools(0)
-  const { handler } = fakeHandler(pools)
+  const accounts = smallAccounts()
+  const { handler } = fakeHandler(accounts)
   const [slow, other] = [new FakeClient(handler), new FakeClient(handler)]
-  const held = hold(pools.commands)
+  const release = fill(accounts.input, { freeTurns: 1 })
   const bytes = bytesOf([commands.set('a', new Uint8Array(large))])
   slow.session.receive(bytes.slice(0, 10_000))
-  tick(pools, 100)
+  tick(accounts, 10 * stalledMs)
   t.notOk(slow.isDestroyed, 'it may stall while no other session waits')
   slow.session.receive(bytes.slice(10_000, 10_001))
   for (const part of [bytes.slice(0, 10_000), bytes.slice(10_000)]) other.session.receive(part)
-  tick(pools, 2)
+  tick(accounts, 200)
   t.notOk(slow.isDestroyed)
-  tick(pools, 6)
+  tick(accounts, 800)
   t.ok(slow.isDestroyed)
   await nextIteration()
   t.equal(other.listener.answers.length, 1)
-  t.equal(pools.commands.borrowedBytes, held)
+  release()
+  t.ok(areUnused(accounts))
 })
 
 test('a frame that only announces a large length borrows no buffer', async (t) => {
-  const pools = new BufferPools(0)
-  const { session } = new FakeClient(fakeHandler(pools).handler)
+  const accounts = smallAccounts()
+  const { session } = new FakeClient(fakeHandler(accounts).handler)
   session.receive(bytesOf([commands.set('a', new Uint8Array(large))]).slice(0, 4_096))
-  t.equal(pools.commands.borrowedBytes, 0)
+  t.ok(areUnused(accounts))
 })
 
 test('a large reply waits for a buffer that a slow client holds, small replies do not, and order is kept', async (t) => {
-  const pools = new BufferPools(0)
-  const { handler } = fakeHandler(pools)
+  const accounts = smallAccounts()
+  const { handler } = fakeHandler(accounts)
   const [slow, other, third] = [new FakeClient(handler), new FakeClient(handler), new FakeClient(handler)]
-  const held = hold(pools.replies)
+  const release = fill(accounts.output, { freeTurns: 1 })
   slow.isReading = false
   slow.session.receive(bytesOf([commands.get(String(large))]))
-  t.ok(pools.replies.borrowedBytes >= held + large)
+  t.ok(accounts.pool.borrowedBytes >= large)
   other.session.receive(bytesOf([commands.get('1'), commands.get(String(large)), commands.get('2')]))
   t.strictSame(said(other), ['hit 1'])
   t.ok(other.isPaused)
@@ -203,44 +210,46 @@ test('a large reply waits for a buffer that a slow client holds, small replies d
   await nextIteration()
   t.strictSame(said(other), ['hit 1', `hit ${large}`, 'hit 2'])
   t.notOk(other.isPaused)
-  t.strictSame([pools.replies.borrowedBytes, pools.replies.waiting, pools.unpooledBytes], [held, 0, 0])
+  release()
+  t.ok(areUnused(accounts))
 })
 
 test('a client that does not read is disconnected when others wait for its buffer', async (t) => {
-  const pools = new BufferPools(0)
-  const { handler } = fakeHandler(pools)
+  const accounts = smallAccounts()
+  const { handler } = fakeHandler(accounts)
   const [slow, other] = [new FakeClient(handler), new FakeClient(handler)]
-  hold(pools.replies)
+  fill(accounts.output, { freeTurns: 1 })
   slow.isReading = false
   slow.session.receive(bytesOf([commands.get(String(large))]))
   other.session.receive(bytesOf([commands.get(String(large))]))
-  tick(pools, 8)
+  tick(accounts, 1_000)
   t.ok(slow.isDestroyed)
   await nextIteration()
   t.strictSame(said(other), [`hit ${large}`])
 })
 
 test('a closed session leaves the wait queue and returns its buffer', async (t) => {
-  const pools = new BufferPools(0)
-  const { handler } = fakeHandler(pools)
+  const accounts = smallAccounts()
+  const { handler } = fakeHandler(accounts)
   const [holder, waiting, last] = [new FakeClient(handler), new FakeClient(handler), new FakeClient(handler)]
-  const held = hold(pools.commands)
+  const release = fill(accounts.input, { freeTurns: 1 })
   const bytes = bytesOf([commands.set('a', new Uint8Array(large))])
   holder.session.receive(bytes.slice(0, 10_000))
   waiting.session.receive(bytes.slice(0, 10_000))
   for (const part of [bytes.slice(0, 10_000), bytes.slice(10_000)]) last.session.receive(part)
-  t.equal(pools.commands.waiting, 2)
+  t.equal(accounts.input.waiting.size, 2)
   waiting.destroy()
-  t.equal(pools.commands.waiting, 1)
+  t.equal(accounts.input.waiting.size, 1)
   holder.destroy()
   await nextIteration()
   t.equal(last.listener.answers.length, 1)
-  t.strictSame([pools.commands.borrowedBytes, pools.commands.waiting], [held, 0])
+  release()
+  t.ok(areUnused(accounts))
 })
 
 test('the total unsent output stays bounded however many clients do not read', async (t) => {
-  const pools = new BufferPools(0)
-  const { handler } = fakeHandler(pools)
+  const accounts = smallAccounts()
+  const { handler } = fakeHandler(accounts)
   const clients = Array.from({ length: 200 }, () => new FakeClient(handler))
   for (const talk of clients) {
     talk.isReading = false
@@ -255,7 +264,7 @@ test('the total unsent output stays bounded however many clients do not read', a
     await nextIteration()
   }
   t.ok(clients.every(({ listener }) => listener.answers.length === 400))
-  t.strictSame([pools.replies.borrowedBytes, pools.unpooledBytes], [0, 0])
+  t.ok(areUnused(accounts))
 })
 
 test('with any chunking and read pattern, all commands are answered within the memory limits', async (t) => {
@@ -267,8 +276,8 @@ test('with any chunking and read pattern, all commands are answered within the m
     turns: fc.array(fc.record({ who: fc.nat(), isReading: fc.boolean() }), { maxLength: 60 }),
   })
   const property = fc.asyncProperty(script, async ({ lists, chunks, turns }) => {
-    const pools = new BufferPools(0)
-    const { handler } = fakeHandler(pools)
+    const accounts = smallAccounts({ inputBytes: large, outputBytes: large })
+    const { handler } = fakeHandler(accounts)
     const sides = lists.map((list, side) => ({
       talk: new FakeClient(handler),
       left: bytesOfList(list, side),
@@ -281,8 +290,7 @@ test('with any chunking and read pattern, all commands are answered within the m
       talk.session.receive(left.slice(0, bytes))
       return left.subarray(bytes)
     }
-    const areKept = () =>
-      pools.commands.borrowedBytes <= pools.commands.bytes && pools.replies.borrowedBytes <= pools.replies.bytes
+    const areKept = () => accounts.pool.borrowedBytes <= 2 * (large + turnsMax * 1_400_000)
     for (const { who, isReading } of turns) {
       const side = sides[who % sides.length] as (typeof sides)[number]
       if (isReading) side.talk.read()
@@ -300,7 +308,7 @@ test('with any chunking and read pattern, all commands are answered within the m
       await nextIteration()
       if (!areKept()) return false
     }
-    return isDone() && pools.commands.borrowedBytes + pools.replies.borrowedBytes + pools.unpooledBytes === 0
+    return isDone() && areUnused(accounts)
   })
   const details = await fc.check(property, { numRuns: 60 })
   t.ok(!details.failed, fc.defaultReportMessage(details) ?? '60 runs')
@@ -338,16 +346,6 @@ test('a frame reader borrows a buffer only for a large partial frame, and return
   reader.release()
   t.strictSame(lent, [large.length, -large.length])
 })
-
-function tick(pools: BufferPools, times: number): void {
-  for (let at = 0; at < times; at++) pools.tick()
-}
-
-/** Permanently borrows so much of a pool that only one large buffer still fits. Returns the bytes borrowed. */
-function hold(room: BufferPool): number {
-  room.take(room.bytes - 2 * large + 500_000, { onAvailable: () => {}, evicted: () => {} })
-  return room.borrowedBytes
-}
 
 function said({ listener }: FakeClient): string[] {
   return listener.answers.map(({ said, value }) => `${said} ${value?.length}`)

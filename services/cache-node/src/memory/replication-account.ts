@@ -1,0 +1,78 @@
+/**
+ * Slows down large HTTP and SDK writes while too many bytes wait for replicas. Redis writes need no pacing, because they
+ * stay in the input account until they are answered.
+ *
+ * Beyond its size, the account admits half as many bytes as the replicas confirm. It does not stop altogether, because
+ * writes from other nodes and from Redis clients could then keep it closed.
+ */
+import type { Holder } from './account.ts'
+
+/**
+ * The further bytes that are admitted while replication is stalled, as when a replica is paused. Backpressure would
+ * otherwise also delay the small commands behind a large one, until that replica times out.
+ */
+const stalledExtraBytes = 12_582_912
+/** Replication counts as stalled if replicas confirm fewer bytes than this in a tick. */
+const stalledBelowBytes = 2_097_152
+
+type Writer = Pick<Holder, 'onAvailable'>
+
+export class ReplicationAccount {
+  readonly #bytesMax: number
+  /** The writers that wait, oldest first, with the sizes of their writes. */
+  readonly #waiting = new Map<Writer, number>()
+  #bytes = 0
+  /** The bytes that may still be admitted. Writers wait while it is not positive. */
+  #credit = Number.POSITIVE_INFINITY
+  /** The bytes that replicas have confirmed since the last tick. It is infinite unless backpressure has lasted that long. */
+  #confirmedBytes = Number.POSITIVE_INFINITY
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax
+  }
+
+  /** Returns whether a write may be read now. If not, `onAvailable` is called when the writer should ask again. */
+  admit(bytes: number, writer: Writer): boolean {
+    if (this.#credit <= 0) {
+      this.#waiting.set(writer, bytes)
+      return false
+    }
+    this.#credit -= bytes
+    this.cancel(writer)
+    return true
+  }
+
+  cancel(writer: Writer): void {
+    this.#waiting.delete(writer)
+  }
+
+  /** Records the size of the writes that wait for replicas. */
+  setUnreplicatedBytes(bytes: number): void {
+    const before = this.#bytes
+    const limit = this.#bytesMax
+    this.#bytes = bytes
+    if (bytes <= limit && before <= limit) return
+    this.#confirmedBytes += before <= limit ? Number.POSITIVE_INFINITY : Math.max(0, before - bytes)
+    if (bytes <= limit) this.#setCredit(Number.POSITIVE_INFINITY)
+    else if (before <= limit) this.#setCredit(0)
+    else if (bytes < before) this.#setCredit(Math.min(stalledExtraBytes, this.#credit + (before - bytes) / 2))
+  }
+
+  /** Eases the backpressure if replication has stalled. Call it every `tickMs`. */
+  tick(): void {
+    const excessBytes = this.#bytes - this.#bytesMax
+    const isStalled = excessBytes > 0 && this.#confirmedBytes < stalledBelowBytes
+    this.#setCredit(isStalled ? Math.max(this.#credit, stalledExtraBytes - excessBytes) : this.#credit)
+    this.#confirmedBytes = 0
+  }
+
+  #setCredit(bytes: number): void {
+    this.#credit = bytes
+    let leftBytes = bytes
+    for (const [writer, wantedBytes] of this.#waiting) {
+      if (leftBytes <= 0) return
+      writer.onAvailable()
+      leftBytes -= wantedBytes
+    }
+  }
+}
