@@ -1968,7 +1968,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     limits: {
       bytesMax: 262144,
       budgets: { tombstoneBytesMax: 200, tagRecordsMax: 16, expiredVersionBytesMax: 1000000 },
-      settings: { hintMs: 1000, waitingBytesMax: 2000000, retainedBytesMax: retainedBytesFor(0) },
+      settings: { hintMs: 1000, waitingBytesMax: 2000000, retainedBytesMax: retainedBytesFor(300) },
     },
     chaosMs: 15139,
     faults: [
