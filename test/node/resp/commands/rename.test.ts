@@ -121,11 +121,10 @@ test('RENAME writes nothing after it has removed a source that changed only once
   t.strictSame(await other.one('MGET from to'), [null, '2'])
 })
 
-test('RENAME does not overwrite its copy for a source whose TTL alone keeps changing', async (t) => {
-  await other.all('SET sliding 1', 'DEL to')
-  keepChanging(t, 'sliding', () => other.one('EXPIRE sliding 900'))
-  intercept(t, ({ operation }) => operation !== undefined && other.one('DEL to'))
-  t.strictSame(await redis.all('RENAME sliding to', 'MGET sliding to'), ['+OK', [null, null]])
+test('RENAME keeps a value that an opposite RENAME moves back during its last attempt', async (t) => {
+  await other.all('SET from 1', 'DEL to')
+  keepChanging(t, 'from', () => other.one('RENAME to from'))
+  t.strictSame(await redis.all('RENAME from to', 'MGET from to'), ['+OK', [null, '1']])
 })
 
 test('RENAME takes a changed source from a coordinator of version 0.3.0 too', async (t) => {
@@ -208,7 +207,7 @@ test('RENAME overwrites a destination that other clients keep changing', async (
   let writes = 0
   interceptAttempts(t, 'set', () => other.one(`SET to changed${++writes}`))
   t.strictSame(await redis.all('RENAME from to', 'MGET from to'), ['+OK', [null, '1']])
-  t.equal(writes, renameAttemptsMax)
+  t.equal(writes, renameAttemptsMax + 1, 'each attempt has a conditional write, and then one write overwrites')
 })
 
 test('workers that claim a busy hash with RENAME collect every increment once', async (t) => {

@@ -8,7 +8,8 @@
  *
  * Only one client can remove a value, so it goes to exactly one rename. The copy exists before the source is removed, so
  * a failure can leave both keys, but never neither. The copy is a compare-and-set, so that undoing it restores exactly
- * what it has replaced, which may be the copy of the rename that has won.
+ * what it has replaced, which may be the copy of the rename that has won. A destination that keeps changing is in the
+ * end overwritten, and that copy stays even if the source is gone.
  */
 import {
   type CommandView,
@@ -37,7 +38,7 @@ import { Request } from '../wire/request.ts'
 import type { Command } from './command.ts'
 import type { KeyState } from './key-state.ts'
 
-/** The most attempts while other clients keep changing one of the keys. The last attempt cannot conflict with them. */
+/** The most attempts while other clients keep changing one of the keys. The last attempt overrides their changes. */
 export const renameAttemptsMax = 16
 
 const summary = 'Copies an entry to another key, and then deletes it.'
@@ -83,18 +84,20 @@ interface Copy {
 }
 
 /** One execution of `RENAME`. */
-class Rename {
+export class Rename {
   readonly #step: Barrier
   readonly #source: Key
   readonly #destination: Key
+  readonly #attemptsMax: number
   #copy: Copy | undefined
   /** The sentence that tells the client what a failure may have left behind. */
   #damage: string | undefined
 
-  constructor(step: Barrier, source: Key, destination: Key) {
+  constructor(step: Barrier, source: Key, destination: Key, attemptsMax = renameAttemptsMax) {
     this.#step = step
     this.#source = source
     this.#destination = destination
+    this.#attemptsMax = attemptsMax
   }
 
   /** `holds` is called with the bytes of the values that the rename keeps in memory, once they are known. */
@@ -117,20 +120,24 @@ class Rename {
       const entry = await this.#read(this.#source)
       if (entry === undefined) return this.#undo()
       if (this.#source.equals(this.#destination)) return ok
-      const isLast = attempts === renameAttemptsMax
+      const isLast = attempts === this.#attemptsMax
       const expiresAt = backend.now() + (entry.ttlMs ?? Number.POSITIVE_INFINITY)
       // Let another rename of this value end first. If both lost, this one would restore the other's copy.
       const yields = !isLast && this.#copy === undefined && replaced !== undefined && isCopyOf(replaced, entry)
-      const write = entryCommand(this.#destination, entry, isLast ? undefined : expected)
-      const written = yields ? undefined : await this.#execute(write)
-      if (written?.type !== 'created' && written?.type !== 'replaced') {
+      let version = yields ? undefined : await this.#write(entry, expected)
+      if (version === undefined && isLast) {
+        version = await this.#write(entry)
+        // This write may have replaced the only copy of a rename that has won, so undoing it must keep the value.
+        replaced = entry
+      }
+      if (version === undefined) {
         replaced = await this.#read(this.#destination)
         expected = conditionFor(replaced)
         continue
       }
-      this.#copy = { version: written.version, expiresAt, replaced }
+      this.#copy = { version, expiresAt, replaced }
       this.#damage = 'Both keys may exist now.'
-      expected = atVersion(written.version)
+      expected = atVersion(version)
       holds(entry.value.length + (replaced?.value.length ?? 0))
       if (!isConflict(await this.#execute(entryCommand(this.#source, undefined, atVersion(entry.version))))) return ok
       if (isLast) return this.#takeAndCorrect(entry)
@@ -141,11 +148,8 @@ class Rename {
     this.#damage = 'The old key may be gone, and the new key may lack its last writes.'
     const taken = await this.#take(copied)
     if (taken === undefined) return this.#undo()
-    // A new TTL alone is not worth overwriting what other clients may have done to the copy.
-    const { version, expiresAt } = this.#copy as Copy
-    const isGoodCopy = isSameValue(taken, copied) && this.#step.host.backend.now() < expiresAt
-    const correction = entryCommand(this.#destination, taken, isGoodCopy ? atVersion(version) : undefined)
-    await outcomeOf(this.#step, correction, 'corrects')
+    // Write even an equal value again, because an opposite rename may have moved the copy back to the source.
+    await outcomeOf(this.#step, entryCommand(this.#destination, taken), 'corrects')
     return ok
   }
 
@@ -165,6 +169,12 @@ class Rename {
     command.isWhole = true
     const found = freshOf((await this.#execute(command)) as Hit | Miss)
     return found.type === 'hit' ? found : undefined
+  }
+
+  /** Copies an entry to the destination. Returns the version of the copy, or undefined if the condition has failed. */
+  async #write(entry: Hit, condition?: Condition): Promise<Version | undefined> {
+    const written = await this.#execute(entryCommand(this.#destination, entry, condition))
+    return written.type === 'created' || written.type === 'replaced' ? written.version : undefined
   }
 
   /** Deletes the source and returns its entry, or undefined if it does not exist. */
@@ -219,12 +229,9 @@ function conditionFor(entry: Hit | undefined): Condition {
 }
 
 function isCopyOf(copy: Hit, original: Hit): boolean {
-  return copy.version > original.version && isSameValue(copy, original)
-}
-
-function isSameValue(one: Hit, other: Hit): boolean {
   const isEqual = (a: Uint8Array = noBytes, b: Uint8Array = noBytes): boolean => Buffer.compare(a, b) === 0
-  return one.contentType === other.contentType && isEqual(one.tags, other.tags) && isEqual(one.value, other.value)
+  if (copy.version <= original.version || copy.contentType !== original.contentType) return false
+  return isEqual(copy.tags, original.tags) && isEqual(copy.value, original.value)
 }
 
 function atVersion(version: Version): Condition {
