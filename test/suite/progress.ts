@@ -38,7 +38,10 @@ export function reportProgress(root: Test): void {
       if (now() - reportedAt >= reportGapMs) report()
     })
     parent.on('subtestStart', (test) => {
-      if (!running.has(test as Test)) watch(test as Test)
+      if (!running.has(test as Test)) {
+        watch(test as Test)
+        endOnlyOnce(test as Test)
+      }
       running.add(test as Test)
       report()
     })
@@ -61,4 +64,17 @@ export function reportProgress(root: Test): void {
     const test = [...running].at(-1)
     test?.timeout({ expired: test.name, message: `the test hung: ${test.name}` })
   })
+}
+
+/**
+ * Hides from tap that the function of a hung test has ended after all. tap would end the test a second time, and would
+ * from then on run two tests at once, which fails those that share a fleet or a mock.
+ */
+function endOnlyOnce(test: Test): void {
+  const { cb } = test
+  if (cb === undefined) return
+  test.cb = (...args) => {
+    const result = cb.apply(test, args)
+    return result instanceof Promise ? result.finally(() => test.timedOut && new Promise(() => {})) : result
+  }
 }

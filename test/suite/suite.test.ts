@@ -123,6 +123,16 @@ test('a hung test fails and names itself, unless it declares a longer time', asy
        test('next', async (t) => t.pass())`,
       { pass: 1, fail: 1, output: /not ok 1 - the test hung: waits/ },
     ],
+    'it continues after it has failed, and the next tests still run one at a time': [
+      `let running = 0
+       test('waits', (t) => new Promise((resolve) => {
+         const timer = setInterval(() => {}, 1000)
+         t.teardown(() => { clearInterval(timer); setTimeout(resolve, 0) })
+       }))
+       for (const name of ['a', 'b'])
+         test(name, async (t) => { running++; await pause(50); t.equal(running--, 1) })`,
+      { pass: 2, fail: 1 },
+    ],
     'it blocks the event loop': [
       "test('outer', (t) => t.test('spins', async () => { for (;;); }))",
       { fail: 1, output: /not ok - group hung for \d+ s in "outer > spins"/ },
