@@ -2,17 +2,24 @@
 import { once } from 'node:events'
 import { setTimeout } from 'node:timers/promises'
 
+/** Matches the errors with which an overloaded fleet answers, or with which a client gives up on it. */
+const overloadError = /RINGHOLD_(OVERLOADED|(OWNER_|REQUEST_)?TIMEOUT)|could not connect: no response/
+
 export class Counts {
   operations = 0
   hits = 0
   wrong = 0
   failed = 0
   disconnects = 0
+  /** The calls that have timed out or were shed, if `mayOverload` is set. Otherwise they count as failed. */
+  timedOut = 0
+  mayOverload = false
   /** The first problem of each kind. */
   examples = {}
 
   /** @param {'wrong' | 'failed' | 'disconnects'} kind */
   problem(kind, text) {
+    if (kind === 'failed' && this.mayOverload && overloadError.test(`${text.code} ${text}`)) return void this.timedOut++
     this[kind]++
     this.examples[kind] ??= String(text).slice(0, 300)
   }
@@ -28,6 +35,7 @@ export async function runLoad(prepare) {
   const counts = new Counts()
   const [settings] = await once(process, 'message')
   const workers = await prepare(settings, counts)
+  counts.mayOverload = settings.mayOverload
   process.send('prepared')
   const [{ seconds, drainSeconds }] = await once(process, 'message')
   const endMs = performance.now() + seconds * 1_000

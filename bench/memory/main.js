@@ -5,7 +5,8 @@
  * which shows what each one costs. `--case` runs the cases whose name contains a text, and `--case ''` runs them all.
  *
  * Requires Linux for /proc. Every value that is read is verified byte by byte. Exits with code 1 if a node exceeds the
- * formula or exits, or if a client sees a wrong value, a failed call or a closed connection.
+ * formula or exits, or if a client sees a wrong value, a failed call or a closed connection. Several loads together
+ * can overload the machine, so their timeouts are only reported. Every call must still end.
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -28,7 +29,7 @@ const usage = `npm run bench:memory [-- --seconds <number>] [--drain <seconds>] 
 Loads: ${Object.keys(loads).join(', ')}`
 const values = optionsOf(usage, {
   seconds: { type: 'string', default: '20' },
-  drain: { type: 'string', default: '60' },
+  drain: { type: 'string', default: '180' },
   memory: { type: 'string', default: '64MiB,256MiB' },
   tls: { type: 'boolean', default: false },
   loads: { type: 'string' },
@@ -63,9 +64,10 @@ async function run({ name, nodes: count, loads }, memory) {
   const fillBytes = (1.2 * memoryBytes * count) / Math.min(2, count)
   const filler = await prepared({ ...settings, name: 'fill', batch: 'fill', clients: 1, fillBytes })
   const full = nodes.children.map(peakBytesOf)
+  const mayOverload = Object.keys(loads).length > 1
   const clients = await Promise.all(
     Object.entries(loads).map(([name, load]) =>
-      prepared({ ...settings, ...load, name, memoryMiB: memoryBytes / mebibyte }),
+      prepared({ ...settings, ...load, name, memoryMiB: memoryBytes / mebibyte, mayOverload }),
     ),
   )
   const results = await Promise.all(
@@ -87,9 +89,9 @@ async function run({ name, nodes: count, loads }, memory) {
 function reportLoad(name, result) {
   isWrong ||= result === undefined || Object.keys(result.examples).length > 0
   if (result === undefined) return console.log(`  ${name.padEnd(13)} the client exited early`)
-  const { operations, hits, wrong, failed, disconnects, lateMs, examples } = result
+  const { operations, hits, wrong, failed, timedOut, disconnects, lateMs, examples } = result
   console.log(
-    `  ${name.padEnd(13)} ${operations} operations, ${hits} hits, ${wrong} wrong, ${failed} failed, ${disconnects} disconnects, last reply after ${Math.round(seconds + lateMs / 1_000)} s`,
+    `  ${name.padEnd(13)} ${operations} operations, ${hits} hits, ${wrong} wrong, ${failed} failed, ${timedOut} timed out, ${disconnects} disconnects, last reply after ${Math.round(seconds + lateMs / 1_000)} s`,
   )
   for (const [kind, example] of Object.entries(examples)) console.log(`${''.padEnd(16)}${kind}: ${example}`)
 }

@@ -14,8 +14,8 @@ export interface Sample {
 const sampleEveryMs = 1_000
 
 /**
- * Returns a node's maximum RSS as documented in docs/configuration.md. The bound includes an allowance for values in
- * flight, which depends on the largest value size.
+ * Returns a node's maximum RSS under the soak test's load, which depends on the largest value size. It is lower than the
+ * formula in docs/configuration.md, which covers every load.
  */
 export function rssBoundMiB(memoryMiB: number, largestMiB: number): number {
   return memoryMiB * 1.15 + 100 + (largestMiB > 1 ? 100 : 30)

@@ -44,7 +44,7 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     const row = { name: `${name} per second`, value: rate.toFixed(rate < 10 ? 2 : 0) }
     return least === undefined ? row : { ...row, requirement: `at least ${least}`, status: ifStrict(rate >= least) }
   })
-  // The load has scripts, for which docs/configuration.md adds this much to the bound.
+  // The load has scripts.
   const luaRuntimeMiB = 10
   const boundMiB = rssBoundMiB(options.memoryBytes / 2 ** 20, options.largestBytes / 2 ** 20) + luaRuntimeMiB
   const peaks = [...result.peakMiB.values()]

@@ -25,7 +25,9 @@ export class ConnectionClosed extends Error {}
 
 export class Connection {
   readonly #socket: Socket
-  readonly #waiters: Waiter[] = []
+  /** The commands without a reply, oldest first. `shift` would be slow on an array with very many. */
+  readonly #waiters = new Map<number, Waiter>()
+  #sent = 0
   #input = ''
   /** The length that the input must reach before the next reply can be complete. */
   #neededLength = 0
@@ -38,7 +40,7 @@ export class Connection {
       cause = error
     })
     socket.on('close', () => {
-      for (const { reject } of this.#waiters.splice(0))
+      for (const { reject } of this.#waiters.values())
         reject(new ConnectionClosed('the connection was closed', { cause }))
     })
   }
@@ -65,7 +67,7 @@ export class Connection {
     if (this.#socket.destroyed) return Promise.reject(new ConnectionClosed('the connection is closed'))
     this.#socket.write(encode(commands), 'latin1')
     return Promise.all(
-      commands.map(() => new Promise<Reply>((resolve, reject) => this.#waiters.push({ resolve, reject }))),
+      commands.map(() => new Promise<Reply>((resolve, reject) => this.#waiters.set(this.#sent++, { resolve, reject }))),
     )
   }
 
@@ -96,7 +98,9 @@ export class Connection {
       const parsed = parse(this.#input, 0)
       this.#neededLength = typeof parsed === 'number' ? parsed : 0
       if (typeof parsed === 'number') return
-      const waiter = this.#waiters.shift()
+      const oldest = this.#sent - this.#waiters.size
+      const waiter = this.#waiters.get(oldest)
+      this.#waiters.delete(oldest)
       if (waiter === undefined) throw new Error(`received a reply without a command: ${JSON.stringify(parsed.reply)}`)
       this.#input = this.#input.slice(parsed.end)
       waiter.resolve(parsed.reply)

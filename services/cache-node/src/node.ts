@@ -236,8 +236,6 @@ export class CacheNode {
       timer: this.#timer,
       clock: this.clock,
       settings: defaultReplicationSettings,
-      // A queue must fit the forwarded commands, and the writes to replicate, which come from the input.
-      queueBytesMax: defaultReplicationSettings.waitingBytesMax + this.sizes.inputBytes,
       view: () => this.view,
       onRingSuspect: (peerUrl) => this.#gossiper?.suspectRing(peerUrl),
       onSilent: (member) => this.#gossiper?.probeSilent(member),

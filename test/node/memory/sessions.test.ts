@@ -120,7 +120,7 @@ test('while replication is behind, large commands are admitted in order at half 
     for (let at = 0; at < frame.length; at += 65_536) session.receive(frame.slice(at, at + 65_536))
   }
   const executedAt = async (bytes: number) => {
-    accounts.replication.setUnreplicatedBytes(bytes)
+    accounts.replication.setAwaitedBytes(bytes)
     for (let ticks = 0; ticks < 20; ticks++) accounts.tick()
     await nextIteration()
     return [...sums.keys()]
@@ -128,13 +128,13 @@ test('while replication is behind, large commands are admitted in order at half 
   const slow = new FakeClient(handler)
   slow.session.receive(bytesOf([commands.set('slow', Buffer.alloc(large))]).slice(0, 500_000))
   const limit = 32 * 2 ** 20
-  accounts.replication.setUnreplicatedBytes(limit + 24 * large)
+  accounts.replication.setAwaitedBytes(limit + 24 * large)
   for (const key of ['a', 'b', 'c']) send(key, large)
   send('small', 1)
   t.strictSame(await executedAt(limit + 25 * large), ['small'])
   t.strictSame(await executedAt(limit + 23 * large), ['small', 'a'])
   t.strictSame(await executedAt(limit), ['small', 'a', 'b', 'c'])
-  accounts.replication.setUnreplicatedBytes(limit + large)
+  accounts.replication.setAwaitedBytes(limit + large)
   send('d', large)
   t.notOk(sums.has('d'))
   t.equal((await executedAt(limit + large)).at(-1), 'd', 'some more are admitted when replication has stalled')

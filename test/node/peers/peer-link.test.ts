@@ -133,6 +133,9 @@ test('only the requests that exceed the send queue limit fail', async (t) => {
     outcomes.map(({ type }) => type),
     ['reply', 'reply', 'failed', 'failed'],
   )
+  const awaiting = requester(t, url, { queueBytesMax: 4_000, awaitedBytes: () => 4_000 })
+  const all = await Promise.all([1, 2, 3, 4].map((token) => awaiting.ask(reclaim(token))))
+  t.same(new Set(all.map(({ type }) => type)), new Set(['reply']), 'requests that are still awaited do not count')
 })
 
 test('a malformed request gets a coded error and closes only its own connection', async (t) => {

@@ -1,5 +1,5 @@
 /**
- * Slows down large HTTP and SDK writes while too many bytes wait for replicas. Redis writes need no pacing, because they
+ * Slows down large HTTP and SDK writes while too many bytes wait for replicas or coordinators. Redis writes need no pacing, because they
  * stay in the input account until they are answered.
  *
  * Beyond its size, the account admits half as many bytes as the replicas confirm. It does not stop altogether, because
@@ -46,8 +46,8 @@ export class ReplicationAccount {
     this.#waiting.delete(writer)
   }
 
-  /** Records the size of the writes that wait for replicas. */
-  setUnreplicatedBytes(bytes: number): void {
+  /** Records the size of the writes that wait for other nodes. */
+  setAwaitedBytes(bytes: number): void {
     const before = this.#bytes
     const limit = this.#bytesMax
     this.#bytes = bytes

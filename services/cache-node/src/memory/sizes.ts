@@ -11,7 +11,7 @@ export interface AccountSizes {
   readonly inputBytes: number
   /** Replies that clients have not read yet. */
   readonly outputBytes: number
-  /** Writes that replicas have not confirmed yet. */
+  /** Writes that replicas have not confirmed yet, and forwarded commands. */
   readonly replicationBytes: number
   /** Data that is kept in case it is needed: saved replies, hints and streams to joining nodes. */
   readonly retainedBytes: number

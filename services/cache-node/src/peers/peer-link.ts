@@ -7,7 +7,7 @@
  *               ▼ 'refused'           ▼ 'failed' (the request may have been executed)
  *
  * Every request completes exactly once, and never before `send()` returns. Unsent requests survive a broken connection,
- * and at most `queueBytesMax` bytes are buffered. The caller enforces request deadlines, and ignores replies that
+ * and `queueBytesMax` bounds the buffered bytes. The caller enforces request deadlines, and ignores replies that
  * arrive too late.
  */
 import { type Upgraded, upgrade } from '@ringhold/sdk/lane'
@@ -39,8 +39,13 @@ export interface PeerLinkOptions<Request, Reply> {
   readonly onProblem: (problem: Error) => void
   /** The timeout for establishing the connection, in milliseconds. */
   readonly connectTimeoutMs: number
-  /** The maximum number of bytes waiting to be sent. Further requests fail. Default: 64 MiB. */
-  readonly queueBytesMax?: number | undefined
+  /** The most bytes that may wait to be sent, beyond `awaitedBytes`. Further requests fail. Default: 12 MiB. */
+  readonly queueBytesMax?: number
+  /**
+   * Returns the size of the caller's requests that have not timed out, which the memory accounts bound. A slow peer
+   * would otherwise collect the requests that have. Default: 0.
+   */
+  readonly awaitedBytes?: () => number
 }
 
 interface PendingRequest {
@@ -237,9 +242,10 @@ export class PeerLink<Request, Reply> {
   }
 
   #mayTakeMore(): boolean {
-    const { queueBytesMax = 67_108_864 } = this.#options
+    const { queueBytesMax = 12_582_912, awaitedBytes } = this.#options
     const queuedBytes = this.#writer.length + (this.#connection?.unsentBytes ?? 0)
-    return !this.#isClosed && queuedBytes < queueBytesMax && this.#pending.size < inFlightMax
+    const hasRoom = queuedBytes < queueBytesMax || queuedBytes - (awaitedBytes?.() ?? 0) < queueBytesMax
+    return !this.#isClosed && hasRoom && this.#pending.size < inFlightMax
   }
 
   #closeConnection(): void {

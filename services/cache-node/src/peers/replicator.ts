@@ -46,8 +46,6 @@ export interface ReplicatorOptions {
   readonly timer: Pick<SharedTimer, 'every'>
   readonly clock: Pick<NodeClock, 'now'>
   readonly settings: Pick<ReplicationSettings, 'tickIntervalMs' | 'idleTickIntervalMs'>
-  /** The most bytes of unsent requests to one peer. Default: that of PeerLink. */
-  readonly queueBytesMax?: number
   readonly view: () => View
   /** Called with the peer URL of a node whose ring differs from this node's. */
   readonly onRingSuspect: (peerUrl: string) => void
@@ -233,7 +231,7 @@ export class Replicator {
   }
 
   #reportBacklog(): void {
-    this.#options.account?.setUnreplicatedBytes(this.#options.engine.unreplicatedBytes)
+    this.#options.account?.setAwaitedBytes(this.#options.engine.awaitedBytes)
   }
 
   #performOne(effect: ReplicationEffect): void {
@@ -302,7 +300,7 @@ export class Replicator {
       pool,
       keyring,
       connectTimeoutMs,
-      queueBytesMax: this.#options.queueBytesMax,
+      awaitedBytes: () => this.#options.engine.awaitedBytes,
       onCompleted: (id, outcome) => this.#onCompleted(id, outcome),
       onProblem: (problem) => logger.debug({ peer: name, err: problem }, 'a connection to a peer failed'),
     })

@@ -75,9 +75,9 @@ export class ReplicationEngine {
     this.#roles = new Roles(this.#parts)
   }
 
-  /** The size of the writes that wait for replicas, counted once per replica. */
-  get unreplicatedBytes(): number {
-    return this.#parts.replicas.unreplicatedBytes
+  /** The size of the commands that wait for other nodes, and of the writes that wait for replicas. */
+  get awaitedBytes(): number {
+    return this.#parts.replicas.unreplicatedBytes + this.#parts.waiting.bytes
   }
 
   /** The subscriptions to changes of the keys that this node coordinates. */

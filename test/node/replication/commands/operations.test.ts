@@ -80,10 +80,10 @@ test('updates of large values beyond their memory limit wait in order, and those
   for (const key of large) t.equal(b.storedValue(key)?.slice(-3), 'x12')
   net.fate = () => 10 * settings.replicaTimeoutMs
   const unreplicated = large.map((key) => on(key, 'APPEND', '3'))
-  t.ok(a.engine.unreplicatedBytes > settings.replicationBytesMax)
+  t.ok(a.engine.awaitedBytes > settings.replicationBytesMax)
   net.run(1.5 * settings.replicaTimeoutMs)
   t.strictSame(unreplicated.map(replyOf), new Array(5).fill(bytes + 3), 'a silent replica costs one timeout')
-  t.equal(a.engine.unreplicatedBytes, 0)
+  t.equal(a.engine.awaitedBytes, 0)
 })
 
 test('one update of a large value runs while plain writes keep the replication account full', async (t) => {
@@ -101,7 +101,7 @@ test('one update of a large value runs while plain writes keep the replication a
   )
   t.equal(groups().length, 1)
   net.run(70)
-  t.ok(a.engine.unreplicatedBytes >= settings.replicationBytesMax)
+  t.ok(a.engine.awaitedBytes >= settings.replicationBytesMax)
   t.strictSame(boxes.map(replyOf), new Array(3).fill(bytes + 1))
 })
 

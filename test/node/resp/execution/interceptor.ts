@@ -44,8 +44,8 @@ export class Interceptor {
     return this.#held.map(({ key }) => key)
   }
 
-  /** Executes the commands that are held. */
-  release(): void {
-    for (const { run } of this.#held.splice(0)) run()
+  /** Executes the commands that are held, or only the one at an index. */
+  release(index?: number): void {
+    for (const { run } of index === undefined ? this.#held.splice(0) : this.#held.splice(index, 1)) run()
   }
 }

@@ -7,6 +7,7 @@ import { manualBytes } from '#node/runtime/tuning/free.js'
 import type { CommandView } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../../integration/in-process-fleet.ts'
+import { fill, smallAccounts } from '../../memory/small-accounts.ts'
 import { listenerOn, RedisClient } from '../redis-client.ts'
 import { Interceptor } from './interceptor.ts'
 
@@ -126,4 +127,27 @@ test('a read that is answered before an earlier read of its key is repeated only
   t.strictSame(await overtake('SET other 1'), ['old', 'old', 3, 3])
   t.strictSame(await overtake('SET read newer'), ['newer', 'newer', 5, 5])
   t.strictSame(await overtake('DEL read'), [null, null, 0, 5])
+})
+
+test('an MGET that repeats a key is answered although its first value has to be read again', async (t) => {
+  const value = 'x'.repeat(100_000)
+  await redis.one(['SET', 'twice', value])
+  const accounts = smallAccounts()
+  const listener = await listenerOn(t, node, { accounts })
+  fill(accounts.output, { freeTurns: 1 })
+  const port = new Interceptor(t, node, () => 'hold')
+  for (const order of [
+    [0, 0],
+    [1, 0],
+  ]) {
+    port.rule = () => 'hold'
+    const reply = new RedisClient(t, listener.port).one('MGET twice twice')
+    await port.held(2)
+    port.rule = undefined
+    for (const index of order) {
+      port.release(index)
+      await redis.one('PING')
+    }
+    t.ok(((await reply) as string[]).join() === `${value},${value}`)
+  }
 })

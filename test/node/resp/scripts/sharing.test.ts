@@ -47,7 +47,7 @@ test('a reply has no more scripts than fit into a frame, and the rest can be req
   const scripts = Array.from({ length: 60 }, (_, at) => returning(200 + at, 60_000))
   const { cache } = second.scripts.sharing
   for (const [at, script] of scripts.entries())
-    cache.add({ script, stamp: cache.nextStamp(Date.now()), owners: new Map([[`owner-${at % 4}`, true]]) })
+    cache.add({ script, stamp: cache.nextStamp(Date.now()), owners: new Map([[`owner-${at % 4}`, at % 2 === 0]]) })
   const exists = ['SCRIPT', 'EXISTS', ...scripts.map(({ sha }) => sha)]
   t.ok(((await one.one(exists)) as number[]).includes(1))
   t.strictSame(await one.one(exists), new Array(60).fill(1))

@@ -34,11 +34,12 @@ export interface WaitingCommandsOptions {
 
 export class WaitingCommands {
   readonly order = new ClientOrder()
+  /** The size of the admitted commands. */
+  bytes = 0
   readonly #context: ReplicationContext
   readonly #rpc: PeerRpc
   #parked: ParkedCommand[] = []
   #admitted = 0
-  #bytes = 0
   /** How many of the waiting commands are unconditional deletes. */
   #deletes = 0
 
@@ -95,12 +96,12 @@ export class WaitingCommands {
     const { waitingMax, waitingBytesMax, extraDeletesMax } = this.#context.settings
     if (isPlainDelete(command) && this.#deletes < extraDeletesMax) return true
     const counted = this.#admitted - Math.min(this.#deletes, extraDeletesMax)
-    return counted < waitingMax && this.#bytes + bytesOf(command) <= waitingBytesMax
+    return counted < waitingMax && this.bytes + bytesOf(command) <= waitingBytesMax
   }
 
   #count(command: CommandView, change: 1 | -1): void {
     this.#admitted += change
-    this.#bytes += change * bytesOf(command)
+    this.bytes += change * bytesOf(command)
     if (isPlainDelete(command)) this.#deletes += change
   }
 

@@ -138,6 +138,7 @@ export class Pipeline implements StepHost {
     step.blocker = earlier
     this.#waiting++
     if (outcome.type === 'miss' || this.#mayHold(outcome.value.length)) this.#keep(step, outcome, earlier)
+    this.changed(step)
     return true
   }
 
@@ -281,10 +282,8 @@ export class Pipeline implements StepHost {
     const steps = this.#steps
     const end = Math.min(steps.length, 1 + header.count)
     if (end <= header.count && !this.#isFull()) return false
-    for (let at = end - 1; at > 0; at--) {
-      const { state } = steps[at] as Step
-      if (state === 'waiting' || state === 'running') return false
-    }
+    // If none runs, a waiting read waits for a deferred one, which cannot start before the reply has begun.
+    for (let at = end - 1; at > 0; at--) if ((steps[at] as Step).state === 'running') return false
     return true
   }
 

@@ -19,7 +19,7 @@ export const scriptsPerShare = Math.floor(cachedScriptBytesMax / overheadBytes)
  * All shares of one kind together hold at most as much as this many full ones, however many access tokens there are.
  * Beyond that, the fullest share evicts.
  */
-export const fullSharesMax = 8
+export const fullSharesMax = 2
 
 /** The owner of a script if authentication is off, or if the script came from a node that does not report owners. */
 export const unnamedOwner = ''
