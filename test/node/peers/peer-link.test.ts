@@ -225,7 +225,7 @@ test('large values arrive intact, and all borrowed buffers are returned', async 
     const { value } = copy as { value: Uint8Array }
     reply({ type: 'other-ring', ring: `${value.length} ${value.every((byte) => byte === value.length % 251)}` })
   })
-  const { ask } = requester(t, url)
+  const { ask } = requester(t, url, { awaitedBytes: () => 20_300_000 })
   const sizes = Array.from({ length: 40 }, (_, nth) => 1 + nth * 26_000)
   const outcomes = await Promise.all(sizes.map((bytes) => ask(apply(bytes))))
   t.match(
@@ -239,7 +239,7 @@ test('both ends return their borrowed buffers when a connection breaks mid-trans
   const listener = await peerListener(t, () => {
     for (const socket of listener.sockets) socket.destroy()
   })
-  const { ask, link } = requester(t, listener.url)
+  const { ask, link } = requester(t, listener.url, { awaitedBytes: () => 30_000_000 })
   const asked = Array.from({ length: 30 }, () => ask(apply(1_000_000)))
   t.match(await asked[0], { type: 'failed' })
   link.destroy()
