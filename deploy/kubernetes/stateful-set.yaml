@@ -76,9 +76,9 @@ spec:
           resources:
             requests:
               cpu: 250m
-              memory: 352Mi
+              memory: 384Mi
             limits:
-              memory: 352Mi
+              memory: 384Mi
           # Keeps the ports open until the Service has stopped sending new connections to this pod.
           lifecycle:
             preStop:

@@ -66,9 +66,9 @@ export const formula = {
   /** Covers the entries, and the tables that grow with them. */
   factor: 1.15,
   /** Covers Node.js, the heap, the accounts, the Lua runtime and the script cache. */
-  fixedBytes: 160 * mebibyte,
-  connectionBytes: 64 * 1_024,
-  tlsConnectionBytes: 128 * 1_024,
+  fixedBytes: 192 * mebibyte,
+  connectionBytes: 80 * 1_024,
+  tlsConnectionBytes: 160 * 1_024,
   /** What RINGHOLD_MEMORY=auto leaves for connections. */
   autoConnectionsBytes: 32 * mebibyte,
 } as const
