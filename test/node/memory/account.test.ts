@@ -69,6 +69,19 @@ test('a stalled connection is closed only while others need its memory, and soon
   }
 })
 
+test('a stalled connection stays open if it holds little, or if the account is only somewhat overdrawn', async (t) => {
+  const account = new Account(1_000 * kib, 1_000 * kib)
+  const [small, large] = [balanceIn(account), balanceIn(account)]
+  const closedWith = (largeBytes: number): boolean[] => {
+    large.hold(largeBytes)
+    for (let passed = 0; passed <= stalledMs; passed += tickMs) account.tick()
+    return [small.seen.isClosed, large.seen.isClosed]
+  }
+  small.hold(64 * kib)
+  t.strictSame(closedWith(1_900 * kib), [false, false])
+  t.strictSame(closedWith(2_100 * kib), [false, true])
+})
+
 test('only one batch at a time grows beyond the size of a turn, and the others follow', async (t) => {
   const { turnBytes } = accountSizesFor(0)
   const account = new Account(100 * kib, turnBytes)

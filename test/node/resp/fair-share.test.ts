@@ -95,7 +95,7 @@ test('clients that wait for the node are not disconnected, unlike one that stall
   for (const client of others.slice(0, 12)) {
     replies.push(client.one(large))
     if (replies.length <= 3) await port.held(replies.length)
-    if (replies.length === 1) await stalled.all('MULTI', ['ECHO', 'x'.repeat(100_000)])
+    if (replies.length === 1) await stalled.all('MULTI', ['ECHO', 'x'.repeat(500_000)])
   }
   await port.held(5)
   t.equal(await medium.one(['SET', 'medium', 'x'.repeat(allowanceBytes / 4)]), '+OK')

@@ -32,7 +32,7 @@ export type Need = 'request' | 'batch' | 'read-ahead'
 
 /** A connection or an HTTP request that holds memory. */
 export interface Holder {
-  /** Whether its client gives up after a short time, as those of HTTP and the SDK do. */
+  /** Whether its client gives up after a short time, as the SDK and HTTP clients of single keys do. */
   readonly hasDeadline: boolean
   /** Called when the memory that it has waited for is reserved. It must not use the account before it has returned. */
   onAvailable(): void
@@ -116,11 +116,15 @@ export class Balance {
     return this.#wantedBytes > 0
   }
 
-  /** Whether the account lacks memory that this connection holds. */
+  /**
+   * Whether the account lacks memory that this connection holds. That is so if others wait, or if memory that could not
+   * wait has filled the account twice over. Small holders, which together have at most a quarter, do not count.
+   */
   get holdsUpOthers(): boolean {
-    const { waiting, turns, sharedBytes, bytesMax } = this.account
-    if (this.#excessBytes === 0) return false
-    return sharedBytes > bytesMax || (waiting.size > 0 && (turns.size === turnsMax || turns.get(this) === 'read-ahead'))
+    const { waiting, turns, debtors, sharedBytes, bytesMax } = this.account
+    if (this.#excessBytes <= (this.hasTurn ? 0 : bytesMax / 4 / debtors.size)) return false
+    if (sharedBytes > 2 * bytesMax) return true
+    return waiting.size > 0 && (turns.size === turnsMax || turns.get(this) === 'read-ahead')
   }
 
   /** Records how much memory the connection holds, whether or not that fits. Growth uses up the reservation. */

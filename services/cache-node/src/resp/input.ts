@@ -45,7 +45,7 @@ export class Input {
   #isDrained = true
   /** The working memory of the current command. `#wanted` is a pending request for a larger total. */
   #workingBytes = 0
-  #wanted: { readonly bytes: number; readonly grant: () => void } | undefined
+  #wanted: { readonly bytes: number; readonly need: Need; readonly grant: () => void } | undefined
   #isClosed = false
 
   constructor(options: InputOptions) {
@@ -98,15 +98,15 @@ export class Input {
   }
 
   /** Resolves when the current command may hold `bytes` in total, or when the connection has closed. */
-  grow(bytes: number): Promise<void> {
+  grow(bytes: number, need: Need = 'batch'): Promise<void> {
     return new Promise((grant) => {
       if (this.#isClosed) return grant()
-      this.#wanted = { bytes, grant }
+      this.#wanted = { bytes, need, grant }
       this.#grantWorkingMemory()
     })
   }
 
-  /** Records that the current command now holds only `bytes`. */
+  /** Records that the current command now holds `bytes`, without waiting. */
   shrink(bytes: number): void {
     this.#workingBytes = bytes
     if (!this.#isClosed) this.#count()
@@ -127,7 +127,7 @@ export class Input {
     const wanted = this.#wanted
     if (wanted === undefined) return true
     const moreBytes = wanted.bytes - this.#workingBytes
-    if (moreBytes > 0 && !this.balance.reserve(moreBytes, 'batch')) return false
+    if (moreBytes > 0 && !this.balance.reserve(moreBytes, wanted.need)) return false
     this.#workingBytes = wanted.bytes
     this.#count()
     this.#wanted = undefined

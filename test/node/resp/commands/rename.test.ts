@@ -7,6 +7,7 @@ import { DeferredResult } from '#node/replication/commands/command-result.js'
 import { renameAttemptsMax, takeOperation } from '#node/resp/commands/rename.js'
 import { until } from '#support/until.js'
 import { fleetOf } from '../../../cli/backup/backup-fleet.ts'
+import { fill } from '../../memory/small-accounts.ts'
 import { RedisClient } from '../redis-client.ts'
 
 const { nodes, client: sdk } = await fleetOf(tap, 2, { respPort: 0 })
@@ -74,7 +75,7 @@ test('opposite RENAMEs at the same time never lose both keys', async (t) => {
 
 test('concurrent RENAMEs of large values hold only as many as the input account allows', async (t) => {
   const value = new Uint8Array(2 ** 20)
-  const many = range(24).map(() => new RedisClient(t, first.respPort))
+  const many = range(32).map(() => new RedisClient(t, first.respPort))
   await Promise.all(many.map((_, at) => sdk.set(`large${at}`, value)))
   let [copying, peak] = [0, 0]
   intercept(t, ({ type, key }) => {
@@ -83,7 +84,13 @@ test('concurrent RENAMEs of large values hold only as many as the input account 
   })
   const replies = await Promise.all(many.map((client, at) => client.one(`RENAME large${at} moved${at}`)))
   t.strictSame(new Set(replies), new Set(['+OK']))
-  t.ok(peak <= first.accounts.input.bytesMax / 2 / value.length + turnsMax, `${peak} values were held at once`)
+  t.ok(peak <= first.accounts.input.bytesMax / value.length + turnsMax, `${peak} values were held at once`)
+})
+
+test('a RENAME does not wait for the transactions of other clients', async (t) => {
+  const { input } = first.accounts
+  t.teardown(fill(input, { freeBytes: input.bytesMax / 2 }))
+  t.strictSame(await redis.all('SET beside 1', 'RENAME beside transactions'), ['+OK', '+OK'])
 })
 
 test('a RENAME that fails keeps the source', async (t) => {

@@ -9,10 +9,15 @@ import { abortResponse, isAborted, whenClosed } from '../../net/connection-end.t
 import { sendProgressOf } from '../../runtime/tuning/send-progress.ts'
 
 /** Returns a balance that lasts until the response has been sent, or its connection has closed. */
-export function balanceOf(response: ServerResponse, account: Account, onAvailable = () => {}): Balance {
+export function balanceOf(
+  response: ServerResponse,
+  account: Account,
+  onAvailable = () => {},
+  hasDeadline = true,
+): Balance {
   const { req: request } = response
   const balance: Balance = new Balance(account, {
-    hasDeadline: true,
+    hasDeadline,
     onAvailable,
     progress: () => {
       if (balance.heldBytes > 0) return sendProgressOf(request.socket)
@@ -43,7 +48,10 @@ export function countLargeReplies(
   }
   const admit: onRequestHookHandler = (_request, { raw: response }, next) => {
     const resumeSoon = () => setImmediate(resume, response)
-    replies.set(response, { balance: replies.get(response)?.balance ?? balanceOf(response, account, resumeSoon), next })
+    replies.set(response, {
+      balance: replies.get(response)?.balance ?? balanceOf(response, account, resumeSoon, false),
+      next,
+    })
     // A pipelined response gets the socket when all earlier ones have been sent.
     if (response.socket === null) response.once('socket', resumeSoon)
     else resume(response)

@@ -127,7 +127,7 @@ export interface ClientState {
   /** Whether the client has read or changed a cache. This tells applications from health checkers. */
   readonly hasUsedCache: boolean
   /** Sets the memory that a command such as `KEYS` holds. `grow` resolves when the input account allows that much. */
-  readonly workingMemory: { grow(bytes: number): Promise<void>; shrink(bytes: number): void }
+  readonly workingMemory: { grow(bytes: number, need?: 'request'): Promise<void>; shrink(bytes: number): void }
 }
 
 export interface Transaction {

@@ -59,9 +59,9 @@ export const renameCommand: Command = {
     const queue = queues.get(backend) ?? new RenameQueue()
     queues.set(backend, queue)
     return new Barrier(async (step) => {
-      // The sizes of the source and the destination are unknown until they have been read. The memory is reserved before
-      // joining the queue, because the connections behind this one in the queue may hold what it needs.
-      await workingMemory.grow(2 * valueBytesMaxOf(backend.caches, source.cache))
+      // The size of the source is unknown until it has been read. The memory is reserved before joining the queue,
+      // because the connections behind this one in the queue may hold what it needs.
+      await workingMemory.grow(valueBytesMaxOf(backend.caches, source.cache), 'request')
       const rename = () => new Rename(step, source, destination).run((bytes) => workingMemory.shrink(bytes))
       return queue.run([source, destination], rename).finally(() => workingMemory.shrink(0))
     })
