@@ -7,14 +7,19 @@ test('a replica gets a permit only after its digest has matched, and until it mi
   const { progress, ownership } = new Peers({ names: ['a', 'b'] }).node('a').parts
   const token = [...ownership.coordinated][0] as number
   const pull = () => progress.pageSent('b', TokenSet.of([token]), { isFirst: true, isLast: true })
+  const compare = () => progress.comparisonBegan('b')
   const differ = () => progress.digestsDiffered(token, 'b')
   const match = () => progress.digestsMatched(token, 'b')
   const miss = () => progress.missedWrite(token, 'b')
   const steps: [what: string, events: (() => unknown)[], state: ReplicaState, isPermitted: boolean][] = [
     ['at first', [], 'behind', false],
-    ['a write is missed after a pull', [pull, miss, differ], 'behind', false],
-    ['all pages were sent', [pull, differ], 'filled', false],
+    ['a write is missed after a pull', [pull, miss, compare, differ], 'behind', false],
+    ['a write is missed during the next comparison', [pull, compare, miss, differ], 'behind', false],
+    ['the last page was sent during this comparison', [compare, pull, differ], 'behind', false],
+    ['all pages were sent before this comparison', [compare, differ], 'filled', false],
     ['the digests match', [match], 'in-sync', true],
+    ['a pull for a passing difference is ending', [pull, differ], 'in-sync', true],
+    ['the digests match after a missed write', [miss, match], 'in-sync', true],
     ['a hint is stored', [() => progress.setHasHints('b', true)], 'in-sync', false],
     ['the hint is delivered', [() => progress.setHasHints('b', false)], 'in-sync', true],
     ['the digests keep differing', [differ], 'differing', true],

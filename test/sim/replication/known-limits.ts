@@ -117,7 +117,7 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
   'a former owner keeps its version floor, which is above an entry from the other side of a partition': {
     breach: /did not converge after the faults: node-\d has 1 strayTokens/,
     plan: {
-      seed: 20070915,
+      seed: 20077075,
       nodes: 4,
       seedsKnown: 1,
       copies: 3,
@@ -152,7 +152,7 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
   'a write runs on a slow coordinator, and its retry runs on the replica that has taken over': {
     breach: /and again by the same command/,
     plan: {
-      seed: 821175,
+      seed: 824675,
       nodes: 6,
       seedsKnown: 6,
       copies: 2,

@@ -36,14 +36,16 @@ export interface PagePosition {
 /** What the coordinator knows of one replica, apart from the state of each token. */
 class Progress {
   /**
-   * The ring tokens that the replica has begun (`pulling`) or finished (`pulled`) copying from this node. A token is
-   * removed if the replica misses a write to it.
+   * The ring tokens that the replica is copying from this node (`pulling`), and those whose last page was sent since
+   * (`sent`) or before (`pulled`) the latest comparison began. A token is removed if the replica misses a write to it.
    */
   pulling = new TokenSet()
+  sent = new TokenSet()
   pulled = new TokenSet()
 
   outdatePull(token: number): void {
     this.pulling.delete(token)
+    this.sent.delete(token)
     this.pulled.delete(token)
   }
 }
@@ -131,22 +133,34 @@ export class ReplicaProgress {
   }
 
   /**
-   * Records that a replica's digest of a ring token has differed repeatedly. The replica stops counting towards the
-   * replication factor, unless it has pulled the whole token since the last call. Returns whether it has.
+   * Counts the pulls whose last page has been sent as complete. They do not count in the comparison that started them,
+   * because a page may list only keys, whose entries the replica has yet to fetch.
+   */
+  comparisonBegan(replica: string): void {
+    const { sent, pulled } = this.#of(replica)
+    pulled.addAll(sent)
+    sent.clear()
+  }
+
+  /**
+   * Records that a replica's digest of a ring token has differed repeatedly, and returns whether the replica has pulled
+   * the whole token since the last call. If not, it stops counting towards the replication factor, unless its pull is
+   * just ending.
    */
   digestsDiffered(token: number, replica: string): boolean {
-    const hasPulled = this.#of(replica).pulled.delete(token)
+    const { sent, pulled } = this.#of(replica)
+    const hasPulled = pulled.delete(token)
     if (hasPulled) this.#isCopy.set(token, replica)
-    else this.#isCopy.unset(token, replica)
+    else if (!sent.has(token)) this.#isCopy.unset(token, replica)
     return hasPulled
   }
 
   pageSent(replica: string, tokens: TokenSet, { isFirst, isLast }: PagePosition): void {
     if (!isFirst && !isLast) return
-    const { pulling, pulled } = this.#of(replica)
+    const { pulling, sent } = this.#of(replica)
     for (const token of tokens) {
       if (isFirst) pulling.add(token)
-      if (isLast && pulling.delete(token)) pulled.add(token)
+      if (isLast && pulling.delete(token)) sent.add(token)
     }
   }
 
@@ -193,6 +207,7 @@ export class ReplicaProgress {
       const { owned, coordinated } = tokensOf(this.#context.ring, replica)
       const replicated = owned.without(coordinated)
       progress.pulling = progress.pulling.within(replicated)
+      progress.sent = progress.sent.within(replicated)
       progress.pulled = progress.pulled.within(replicated)
     }
   }

@@ -246,6 +246,7 @@ export class Repair implements PullListener {
     }
     comparison.toRecheck.clear()
     comparison.missed.clear()
+    this.#progress.comparisonBegan(peer)
     // The ring tokens with the fewest replicas known to be in sync are compared first.
     const lackingOf = (token: number): number => this.#progress.lackingReplicas(token)
     if (ring.ownersPerToken > 2) tokens.sort((a, b) => lackingOf(b) - lackingOf(a))
