@@ -116,6 +116,26 @@ test('a fetch reply that arrives after the sync has completed does not restore a
   t.equal(peers.version('b', key), undefined)
 })
 
+test("one peer's old tombstone does not let another peer's entry pass the version floor", async (t) => {
+  const peers = new Peers({ names: ['a', 'b', 'c'], copies: 1 })
+  const key = 'key-1'
+  const place = peers.place(key)
+  const { parts, store } = peers.node('c')
+  peers.putTombstone('a', key, 5)
+  peers.put('b', key, { version: 10 })
+  store.floors.dropRecord(place.token, 20, peers.now + 600_000)
+  parts.completeness.markCompleteUpTo(place.token, 20)
+  peers.ring(['c'])
+  peers.latencyMsOf = ({ type }) => (type === 'fetch' ? 1 : 80)
+  peers.claim()
+  let isFetched: boolean | undefined
+  parts.sync.fetchKey(place, (answered) => {
+    isFetched = answered
+  })
+  t.ok(peers.runUntil(() => isFetched === true, 1_000))
+  t.equal(peers.version('c', key), undefined)
+})
+
 test('a sync transfers tombstones and entries with their remaining lifetime', async (t) => {
   const peers = new Peers({ names: ['a'], copies: 1 })
   peers.putTombstone('a', 'gone', 7, 5_000)

@@ -54,7 +54,7 @@ export class RecordApplier {
       if (record.version > highest) highest = record.version
       if (record.ttlMs !== undefined && record.ttlMs <= 0) continue
       const location = this.locationOf(record)
-      if (!accepts(location, record)) continue
+      if (!accepts(location, record) || this.#hidesFloor(location, record)) continue
       if (store.apply(location, changeOf(record, now), now) !== 'applied') continue
       this.#watches.changed(location)
       this.#onNewerRecord(location.token)
@@ -62,6 +62,16 @@ export class RecordApplier {
     this.#context.observeVersion(highest)
     this.#rate.add(bytes, now)
     this.entries += records.length
+  }
+
+  /**
+   * Returns whether a record is an old tombstone for a key that the version floor already deletes. The floor covers only
+   * absent keys, so storing the tombstone would let a deleted entry with a version between the two come back.
+   */
+  #hidesFloor(location: KeyLocation, { type, version }: ReplicatedRecord): boolean {
+    const { store, now } = this.#context
+    if (type !== 'tombstone' || version >= store.floors.floor(location.token, location.cache)) return false
+    return store.version(location, now) === undefined
   }
 }
 
