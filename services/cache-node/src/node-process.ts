@@ -3,7 +3,7 @@ import { parentPort } from 'node:worker_threads'
 import { keepTicksFast } from '@ringhold/sdk/lane'
 import closeWithGrace from 'close-with-grace'
 import { configOf } from './config/config.ts'
-import { checkContainer, containerLimit, serviceVariables } from './config/container.ts'
+import { checkContainer, containerLimit, serviceVariables, withParentLimits } from './config/container.ts'
 import { exitCodeOf } from './config/start-failures.ts'
 import { isAuto, secretWarnings } from './config/values.ts'
 import { freeEarly } from './runtime/tuning/free.ts'
@@ -35,7 +35,7 @@ export async function runNode(): Promise<void> {
       const limitBytes = containerLimit()
       const tooSmall = checkContainer(config.memoryBytesMax, limitBytes)
       if (tooSmall !== undefined) newLogger(config).warn(tooSmall)
-      if (limitBytes === undefined && isAuto(process.env.RINGHOLD_MEMORY))
+      if (withParentLimits(limitBytes) === undefined && isAuto(process.env.RINGHOLD_MEMORY))
         newLogger(config).warn(
           `RINGHOLD_MEMORY=auto found no container memory limit, so the node uses the default of ${config.memoryBytesMax / 2 ** 20}MiB; set a limit or a size`,
         )

@@ -447,7 +447,14 @@ export class CacheNode {
       },
     })
     this.#maintenance.start()
-    this.#stopAccountTicks = this.#timer.every(accountsTickMs, () => this.accounts.tick())
+    this.#stopAccountTicks = this.#timer.every(accountsTickMs, () => {
+      const connections = this.accounts.tick()
+      if (connections > 0)
+        this.#options.logger.warn(
+          { connections },
+          'closed stalled client connections, because others need their memory',
+        )
+    })
     this.#stopNameChecks = this.#names.watch(this.#timer)
     this.#stopObserving = this.#timer.every(observeEveryMs, () => this.#observe())
     this.#stopWatching.push(this.#timer.every(clientTickMs, () => this.clients.tick()))

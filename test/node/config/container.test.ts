@@ -2,7 +2,13 @@
 import { readFileSync } from 'node:fs'
 import { test } from 'tap'
 import { configOf, configWithin } from '#node/config/config.js'
-import { autoMemoryBytes, checkContainer, containerLimit, shortfallBytes } from '#node/config/container.js'
+import {
+  autoMemoryBytes,
+  checkContainer,
+  containerLimit,
+  shortfallBytes,
+  withParentLimits,
+} from '#node/config/container.js'
 import { accountSizesFor, containerBytesFor, formula, totalOf } from '#node/memory/sizes.js'
 import { NodeProcess } from '#support/node-process.js'
 
@@ -24,6 +30,27 @@ test('auto is the largest size that leaves the container room for its connection
   }
   t.equal(autoMemoryBytes(176 * mebibyte), 16 * mebibyte, 'it is never below the minimum')
   t.equal(configWithin({}, 4_096 * mebibyte).memoryBytesMax, 256 * mebibyte, 'it is not the default')
+})
+
+test('auto uses the limit of a parent cgroup if that is lower', async (t) => {
+  const limitWith = (own: number | undefined, files: Record<string, string>) =>
+    withParentLimits(own, (path) => files[path] ?? '')
+  const v2 = {
+    '/proc/self/cgroup': '0::/a/b/c\n',
+    '/sys/fs/cgroup/a/b/memory.max': 'max\n',
+    '/sys/fs/cgroup/a/memory.max': '500\n',
+  }
+  t.strictSame(
+    [undefined, 400, 600].map((own) => limitWith(own, v2)),
+    [500, 400, 500],
+  )
+  const v1 = {
+    '/proc/self/cgroup': '5:cpu:/x\n4:memory:/a/b\n0::/\n',
+    '/sys/fs/cgroup/memory/memory.limit_in_bytes': '9223372036854771712\n',
+  }
+  t.equal(limitWith(undefined, v1), undefined)
+  t.equal(limitWith(600, { ...v1, '/sys/fs/cgroup/memory/a/memory.limit_in_bytes': '300\n' }), 300)
+  t.equal(limitWith(undefined, {}), undefined, 'a system without cgroups')
 })
 
 test('a node starts with 160 MiB beyond its memory, and otherwise names values that would work', async (t) => {

@@ -107,7 +107,7 @@ class Modelled {
   readonly output: Balance
   isClosed = false
   wasEvicted = false
-  /** Whether the connection has anything to do. A lost notification therefore leaves it waiting for ever. */
+  /** Whether the connection has anything to do. A lost notification therefore leaves it waiting forever. */
   #isAwake = true
   readonly #requests: { readonly bytes: number; readonly replyBytes: number; readonly need: Need }[]
   #unsentBytes: number
@@ -238,9 +238,9 @@ function interleave(seed: number): string | { readonly hasWaited: boolean; reado
   }
   for (const { habit, isClosed, wasEvicted, input, output } of clients) {
     if (habit === 'prompt' && wasEvicted) return 'a prompt client was disconnected'
-    if (!isClosed && habit !== 'stalls' && habit !== 'never reads') return `a client that ${habit} waits for ever`
-    if (input.isWaiting && habit === 'stalls') return 'a client waits for input memory for ever'
-    if (output.isWaiting) return 'a client waits for output memory for ever'
+    if (!isClosed && habit !== 'stalls' && habit !== 'never reads') return `a client that ${habit} waits forever`
+    if (input.isWaiting && habit === 'stalls') return 'a client waits for input memory forever'
+    if (output.isWaiting) return 'a client waits for output memory forever'
   }
   for (const client of clients) client.close()
   const isEmpty = ({ sharedBytes, turns, waiting, debtors }: Account) =>

@@ -12,7 +12,7 @@ import { readSecrets } from '../peers/keyring.ts'
 import { bytesMaxMin } from '../store/byte-store.ts'
 import { type Caches, readCaches } from './caches.ts'
 import type { CertificateFiles } from './certificates.ts'
-import { autoMemoryBytes, containerLimit, isServiceVariable } from './container.ts'
+import { autoMemoryBytes, containerLimit, isServiceVariable, withParentLimits } from './container.ts'
 import { readFailure } from './start-failures.ts'
 import { decodeText } from './text-file.ts'
 import { booleanOf, bytesOf, isAuto, listOf, unquotedEnvironment, withoutCredentials } from './values.ts'
@@ -435,7 +435,10 @@ function secretsOf(text: string, file: string | undefined): string[] {
 }
 
 function memoryOf(text: string, limitBytes: number | undefined): number {
-  if (isAuto(text)) return limitBytes === undefined ? memoryOf(memoryDefault, undefined) : autoMemoryBytes(limitBytes)
+  if (isAuto(text)) {
+    const lowest = withParentLimits(limitBytes)
+    return lowest === undefined ? memoryOf(memoryDefault, undefined) : autoMemoryBytes(lowest)
+  }
   const bytes = bytesOf(text)
   if (bytes === undefined)
     throw badConfig(

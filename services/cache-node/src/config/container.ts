@@ -2,7 +2,9 @@
  * Adapts a node to running in a container: checks the memory limit, and recognizes the environment variables that
  * Kubernetes and Docker inject.
  */
+import { readFileSync } from 'node:fs'
 import { totalmem } from 'node:os'
+import { posix } from 'node:path'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { accountSizesFor, containerBytesFor, memoryBytesFor, totalOf } from '../memory/sizes.ts'
 import { bytesMaxMin } from '../store/byte-store.ts'
@@ -21,6 +23,30 @@ const spareBytesMin = 160 * mebibyte
  */
 export function containerLimit(reported = process.constrainedMemory(), machineBytes = totalmem()): number | undefined {
   return reported > 0 && reported < machineBytes ? reported : undefined
+}
+
+/**
+ * Returns the lowest of a limit and those of the parent cgroups, such as a systemd slice, which Node.js does not read.
+ * Only RINGHOLD_MEMORY=auto uses it, because a node with an explicit size must start wherever it did before.
+ */
+export function withParentLimits(limitBytes: number | undefined, read = textOrNothing): number | undefined {
+  const cgroups = read('/proc/self/cgroup')
+  const v1 = /^\d+:(?:.*,)?memory(?:,.*)?:(\/.*)/m.exec(cgroups)?.[1]
+  const [root, file] = v1 === undefined ? ['', 'memory.max'] : ['/memory', 'memory.limit_in_bytes']
+  let lowest = limitBytes ?? Number.POSITIVE_INFINITY
+  for (let path = v1 ?? /^0::(\/.*)/m.exec(cgroups)?.[1] ?? '/'; path !== '/'; ) {
+    path = posix.dirname(path)
+    lowest = Math.min(lowest, Number(read(posix.join('/sys/fs/cgroup', root, path, file))) || lowest)
+  }
+  return lowest === limitBytes ? limitBytes : containerLimit(lowest)
+}
+
+function textOrNothing(path: string): string {
+  try {
+    return readFileSync(path, 'utf8')
+  } catch {
+    return ''
+  }
 }
 
 /** Returns the value of RINGHOLD_MEMORY=auto in a container with this limit. */

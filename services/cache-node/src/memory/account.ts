@@ -78,13 +78,15 @@ export class Account {
     for (const balance of waiting.reverse()) balance.serve()
   }
 
-  /** Closes the connections that have stalled while others need their memory. Call it every `tickMs`. */
-  tick(): void {
-    if (this.debtors.size === 0) return
+  /** Closes the stalled connections whose memory others need, and returns their number. Call it every `tickMs`. */
+  tick(): number {
+    if (this.debtors.size === 0) return 0
     const isUrgent = [...this.waiting].some(({ holder }) => holder.hasDeadline)
     const msMax = isUrgent ? stalledMs / urgency : stalledMs
     const stalled = [...this.debtors].filter((balance) => balance.countIdleTick() * tickMs >= msMax)
-    for (const { holder } of stalled.filter(({ holdsUpOthers }) => holdsUpOthers)) holder.close()
+    const closed = stalled.filter(({ holdsUpOthers }) => holdsUpOthers)
+    for (const { holder } of closed) holder.close()
+    return closed.length
   }
 }
 

@@ -31,11 +31,10 @@ export class Accounts {
     this.pool = new BufferPool(inputBytes)
   }
 
-  /** Call it every `tickMs`. */
-  tick(): void {
-    this.input.tick()
-    this.output.tick()
+  /** Returns the number of stalled connections that it has closed. Call it every `tickMs`. */
+  tick(): number {
     this.replication.tick()
+    return this.input.tick() + this.output.tick()
   }
 }
 
