@@ -117,7 +117,7 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
   'a former owner keeps its version floor, which is above an entry from the other side of a partition': {
     breach: /did not converge after the faults: node-\d has 1 strayTokens/,
     plan: {
-      seed: 20077075,
+      seed: 20070355,
       nodes: 4,
       seedsKnown: 1,
       copies: 3,
@@ -183,7 +183,7 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
   'a former owner misses a delete, and its cleanup takes longer than the delete is remembered': {
     breach: /was read although it was deleted/,
     plan: {
-      seed: 20090795,
+      seed: 20091355,
       nodes: 5,
       seedsKnown: 5,
       copies: 3,

@@ -86,12 +86,13 @@ export function copyOfReply(reply: PeerReply): PeerReply {
 
 /**
  * Returns a copy of a command as a peer would decode it. The absolute deadline and the guard are dropped, because they
- * refer to the sender's clock.
+ * refer to the sender's clock. Only the sender retries the command, so `retryMs` is not sent either.
  */
 function read(command: CommandView): CommandView {
   const copy = command.kept()
   copy.dueAt = Number.POSITIVE_INFINITY
   copy.guard = undefined
+  copy.retryMs = 0
   copy.leftMs = command.leftMs
   return copy
 }
