@@ -46,7 +46,8 @@ test('the errors of a saturated process name it as the cause, and not the node',
   node.deaf = true
   for (let count = 0; count < 256; count++) calls.push(cache.get('k'))
   const errors: RingholdError[] = []
-  for (let step = 0; errors.length === 0; step++) {
+  const hasBothCodes = () => new Set(errors.map(({ code }) => code)).size > 1
+  for (let step = 0; !hasBothCodes() && held.length > 0; step++) {
     held.pop()?.()
     for (const end = performance.now() + checkMs / 4; performance.now() < end; );
     await new Promise((resolve) => setImmediate(resolve))
