@@ -76,9 +76,9 @@ spec:
           resources:
             requests:
               cpu: 250m
-              memory: 384Mi
+              memory: 416Mi
             limits:
-              memory: 384Mi
+              memory: 416Mi
           # Keeps the ports open until the Service has stopped sending new connections to this pod.
           lifecycle:
             preStop:

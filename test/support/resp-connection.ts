@@ -20,6 +20,11 @@ interface Waiter {
   reject(error: Error): void
 }
 
+interface Progress {
+  readonly items: Reply[]
+  end: number
+}
+
 /** The connection closed before the reply arrived, so the command may or may not have been executed. */
 export class ConnectionClosed extends Error {}
 
@@ -31,6 +36,8 @@ export class Connection {
   #input = ''
   /** The length that the input must reach before the next reply can be complete. */
   #neededLength = 0
+  /** The items of the next reply that have been parsed, so that a long array is parsed only once. */
+  #progress: Progress = { items: [], end: 0 }
 
   private constructor(socket: Socket) {
     this.#socket = socket
@@ -95,9 +102,10 @@ export class Connection {
   #receive(chunk: string): void {
     this.#input += chunk
     while (this.#input.length >= this.#neededLength) {
-      const parsed = parse(this.#input, 0)
+      const parsed = parse(this.#input, 0, this.#progress)
       this.#neededLength = typeof parsed === 'number' ? parsed : 0
       if (typeof parsed === 'number') return
+      this.#progress = { items: [], end: 0 }
       const oldest = this.#sent - this.#waiters.size
       const waiter = this.#waiters.get(oldest)
       this.#waiters.delete(oldest)
@@ -122,7 +130,11 @@ function bulkOf(word: string): string {
 }
 
 /** Parses the reply that begins at `start`. If it is incomplete, returns the least length that the input needs. */
-function parse(input: string, start: number): { readonly reply: Reply; readonly end: number } | number {
+function parse(
+  input: string,
+  start: number,
+  progress?: Progress,
+): { readonly reply: Reply; readonly end: number } | number {
   const lineEnd = input.indexOf('\r\n', start)
   if (lineEnd < 0) return input.length + 1
   const type = input.charAt(start)
@@ -134,12 +146,14 @@ function parse(input: string, start: number): { readonly reply: Reply; readonly 
     return input.length < end + size + 2
       ? end + size + 2
       : { reply: type + input.slice(end, end + size), end: end + size + 2 }
-  const items: Reply[] = []
+  const items = progress?.items ?? []
+  end = progress?.end || end
   while (items.length < (type === '%' ? 2 * size : size)) {
     const item = parse(input, end)
     if (typeof item === 'number') return item
     items.push(item.reply)
     end = item.end
+    if (progress !== undefined) progress.end = end
   }
   return { reply: { type, items }, end }
 }

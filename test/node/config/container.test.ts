@@ -22,7 +22,7 @@ test('a limit of 0, or of at least the memory of the machine, counts as none', a
 })
 
 test('auto is the largest size that leaves the container room for its connections', async (t) => {
-  for (const limit of [256, 352, 512, 1_000.5, 4_096, 10_240].map((mebibytes) => mebibytes * mebibyte)) {
+  for (const limit of [288, 352, 512, 1_000.5, 4_096, 10_240].map((mebibytes) => mebibytes * mebibyte)) {
     const { memoryBytesMax } = configWithin({ RINGHOLD_MEMORY: ' "Auto" ' }, limit)
     t.ok(containerBytesFor(memoryBytesMax) + formula.autoConnectionsBytes <= limit)
     t.ok(containerBytesFor(memoryBytesMax + mebibyte) + formula.autoConnectionsBytes > limit)
@@ -58,7 +58,7 @@ test('a node starts with 160 MiB beyond its memory, and otherwise names values t
     t.doesNotThrow(() => checkContainer(memory, memory + 160 * mebibyte))
     t.throws(() => checkContainer(memory, memory + 159 * mebibyte), { code: 'RINGHOLD_BAD_CONFIG' })
   }
-  const message = /is 352MiB, but the node needs 487MiB: raise the limit, or set RINGHOLD_MEMORY to auto or 111MiB/
+  const message = /is 352MiB, but the node needs 519MiB: raise the limit, or set RINGHOLD_MEMORY to auto or 83MiB/
   t.throws(() => checkContainer(256 * mebibyte, 352 * mebibyte), { message })
   t.throws(() => checkContainer(16 * mebibyte, 64 * mebibyte), { message: /raise the limit\. / }, 'no size would fit')
 })
@@ -78,7 +78,7 @@ test('the accounts shrink by what the container lacks, and the node warns only i
       t.equal(checkContainer(memory, limit) === undefined, Math.abs(saved - shortfall) < 5)
     }
   }
-  t.match(checkContainer(4_096 * mebibyte, 4_256 * mebibyte), /may kill this node .* needs 4903MiB/)
+  t.match(checkContainer(4_096 * mebibyte, 4_256 * mebibyte), /may kill this node .* needs 4935MiB/)
 })
 
 test('a node process reads the limit of its container', async (t) => {
@@ -87,7 +87,7 @@ test('a node process reads the limit of its container', async (t) => {
     const node = new NodeProcess({ env: { RINGHOLD_MEMORY: memory }, args: ['--check'], preload })
     return `${await node.ended} ${node.stdout}${node.stderr}`
   }
-  t.equal(await check('auto', 256), '0 ')
+  t.equal(await check('auto', 288), '0 ')
   t.match(await check('auto', 0), /^0 .*found no container memory limit, so the node uses the default of 256MiB/)
   t.match(await check('auto', 128), /^2 .*raise the limit/)
   t.match(await check('1GiB', 1_184), /^0 .*may kill this node/)
@@ -103,7 +103,7 @@ test('the manual has the formula and the examples that the node computes', async
     `(${tlsConnectionBytes / 1_024} KiB with TLS)`,
     `It leaves ${text(formula.autoConnectionsBytes)} for`,
     ...[64, 256, 4_096].map((memory) => `iB | ${containers(memory * mebibyte)} |`),
-    ...[384, 512, 4_096].map((limit) => `| ${text(limit * mebibyte)} | ${text(autoMemoryBytes(limit * mebibyte))} |`),
+    ...[416, 512, 4_096].map((limit) => `| ${text(limit * mebibyte)} | ${text(autoMemoryBytes(limit * mebibyte))} |`),
   ]
   for (const line of lines) t.ok(manual.includes(line), line)
 })

@@ -66,7 +66,7 @@ export const formula = {
   /** Covers the entries, and the tables that grow with them. */
   factor: 1.15,
   /** Covers Node.js, the heap, the accounts, the Lua runtime and the script cache. */
-  fixedBytes: 192 * mebibyte,
+  fixedBytes: 224 * mebibyte,
   connectionBytes: 80 * 1_024,
   tlsConnectionBytes: 160 * 1_024,
   /** What RINGHOLD_MEMORY=auto leaves for connections. */
