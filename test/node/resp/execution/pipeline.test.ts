@@ -78,8 +78,10 @@ test('a large MSET or MULTI sends only a few of its values at a time', async (t)
       t.equal((await port.held()).length, 8)
       port.release()
     }
-    await replies
+    // On a busy machine, a write can count as late and be sent again.
     port.rule = undefined
+    port.release()
+    await replies
     t.ok((await redis.all(...pairs.map(([key]) => `GET ${key}`))).every((value, at) => value === pairs[at]?.[1]))
   }
 })
