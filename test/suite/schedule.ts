@@ -92,6 +92,7 @@ export const schedule: Schedule = {
     'end-to-end/near-cache',
     'node/memory',
     'node/peers/channel-binding',
+    'node/peers/replicator',
     'node/runtime/tuning/shared-read-buffer',
     'sdk/call/failure',
     'sdk/fake-timers',
