@@ -34,13 +34,13 @@ test('five containers form one fleet', async (t) => {
     t.equal(user, 'node', 'the node does not run as root')
   })
 
-  await t.test('the smallest documented container is accepted, with a warning about the Redis port', async (t) => {
+  await t.test('the smallest documented container is accepted, with a warning about its size', async (t) => {
     const settings = ['MEMORY=64MiB', 'RESP_PORT=7201', 'INSECURE=1'].map((setting) => `--env=RINGHOLD_${setting}`)
     const id = await docker('run', '--detach', '--network=none', '--memory=224m', ...settings, 'ringhold-node')
     t.teardown(() => docker('rm', '--force', id))
     const health = () => docker('inspect', '--format', '{{.State.Health.Status}}', id)
     await until(async () => (await health()) === 'healthy', 'the node is healthy', waitOptions)
-    t.match(await docker('logs', id), 'raise its limit by 64MiB')
+    t.match(await docker('logs', id), 'limit is 224MiB, but the node needs 298MiB: raise the limit')
   })
 
   await t.test('within 20 s, all five nodes and the console are healthy and the nodes agree on one ring', async (t) => {
