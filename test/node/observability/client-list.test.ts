@@ -41,9 +41,10 @@ test('the lists of 10,000 connections, and the names in them, stay within their 
   const records = Array.from({ length: 10_000 }, () => node.clients.of(new FakeSocket(), 'sdk'))
   const list = (limit: number) =>
     fetch(`${node.clientUrl}/v1/clients?limit=${limit}`, { headers: { 'user-agent': 'a '.repeat(999) } })
-  Object.assign(records[9_000] as object, { commands: 500 })
+  Object.assign(records[9_000] as object, { commands: 500, subscriptions: 3, outbox: { unsentBytes: 70 } })
   const { connections, clients } = (await (await list(listedClientsMax)).json()) as ClientsReply
   t.strictSame([connections.sdk, clients.length, clients[0]?.commands], [10_000, listedClientsMax, 500])
+  t.hasStrict(clients[0], { subscriptions: 3, unreadBytes: 70 })
   t.equal((await list(listedClientsMax + 1)).status, 400)
 
   const redis = new RedisClient(t, node.respPort)

@@ -42,6 +42,10 @@ export class ClientRecord implements ClientIdentity, Sender {
   /** The name of the latest Redis command. It comes from the command table, never from the client's bytes. */
   lastCommand: string | undefined = undefined
   redis: RedisState | undefined = undefined
+  /** The number of channels and patterns that the connection has subscribed to. Its interface updates it. */
+  subscriptions = 0
+  /** The queue of a subscriber's messages that have not yet been written to its socket. */
+  outbox: { readonly unsentBytes: number } | undefined = undefined
   readonly #socket: ClientSocket
   #activeAt: number
   #commandsAtTick = 0
@@ -65,9 +69,9 @@ export class ClientRecord implements ClientIdentity, Sender {
     return addressOf(this.#socket.localAddress, this.#socket.localPort)
   }
 
-  /** The bytes of replies that the node holds because the client has not read them. */
+  /** The bytes of replies and messages that the node holds because the client has not read them. */
   get unreadBytes(): number {
-    return this.#socket.writableLength
+    return Math.max(this.#socket.writableLength, this.outbox?.unsentBytes ?? 0)
   }
 
   commandsPerSecond(now: number): number {

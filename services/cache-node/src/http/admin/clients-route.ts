@@ -27,7 +27,8 @@ const ClientsReply = Type.Object({
       accessToken: Type.Optional(Type.String({ description: 'The name of the access token.' })),
       commands: Count,
       commandsPerSecond: Type.Number({ description: 'The average of the last 5 to 10 seconds.' }),
-      unreadBytes: Type.Integer({ description: 'Replies that the node holds because the client has not read them.' }),
+      subscriptions: Type.Optional(Type.Integer({ description: 'Channels and patterns. Absent if there are none.' })),
+      unreadBytes: Type.Integer({ description: 'Replies and messages that the client has not read yet.' }),
       ageMs: Count,
       idleMs: Count,
     }),
@@ -78,7 +79,7 @@ export const clientsRoute: FastifyPluginCallbackTypebox<ClientsRouteOptions> = (
 }
 
 function rowOf(record: ClientRecord, now: number): ClientsReply['clients'][number] {
-  const { id, name, address, accessToken, commands, unreadBytes } = record
+  const { id, name, address, accessToken, commands, subscriptions, unreadBytes } = record
   return {
     id,
     interface: record.interface,
@@ -88,6 +89,7 @@ function rowOf(record: ClientRecord, now: number): ClientsReply['clients'][numbe
     unreadBytes,
     ageMs: Math.round(now - record.openedAt),
     idleMs: Math.round(record.idleMs(now)),
+    ...(subscriptions > 0 && { subscriptions }),
     ...(name !== undefined && { name }),
     ...(accessToken !== undefined && { accessToken }),
   }
