@@ -175,7 +175,7 @@ const writesOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
   words('SET', key, value, some(fc.oneof(oneOf('NX', 'XX', 'GET', 'KEEPTTL', 'nx', 'get'), expiry), 1, 3)),
   words('SETEX', key, seconds, value),
   words('PSETEX', key, milliseconds, value),
-  words(oneOf('SETNX', 'GETSET', 'APPEND', 'APPEND'), key, value),
+  words(oneOf('SETNX', 'MSETNX', 'GETSET', 'APPEND', 'APPEND'), key, value),
   words('MSET', some(words(key, value), 1, 4)),
   words(oneOf('INCR', 'DECR'), key),
   words(oneOf('INCRBY', 'DECRBY'), key, integer),

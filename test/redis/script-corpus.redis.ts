@@ -30,6 +30,13 @@ test('scripts convert numbers, replies and errors as in Redis', { timeout: 120_0
       t.equal(found, wanted, `RESP${protocol}: ${JSON.stringify(source)}`)
     }
   }
+
+  const versions = 'return string.format("%s %06x", redis.REDIS_VERSION, redis.REDIS_VERSION_NUM)'
+  for (const connection of [redis, connections[0] as Connection]) {
+    const [, version = ''] = /redis_version:(\S+)/.exec(`${await connection.send('INFO', 'server')}`) ?? []
+    const number = Buffer.from(version.split('.').map(Number)).toString('hex')
+    t.equal(await connection.send('EVAL', versions, '0'), `$${version} ${number}`, 'scripts see the version of INFO')
+  }
 })
 
 test("every part of Redis' Lua either exists, or is counted when a script fails for lack of it", async (t) => {
@@ -48,7 +55,7 @@ test("every part of Redis' Lua either exists, or is counted when a script fails 
   const namesOn = async (each: Connection) => `${await each.send('EVAL', listing, '0')}`.split(' ').slice(1)
   const present = await namesOn(ours)
   const absent = (await namesOn(redis)).filter((name) => !present.includes(name))
-  t.ok(absent.includes('cmsgpack'))
+  t.ok(absent.includes('redis.acl_check_cmd'))
   for (const name of absent) {
     const error = t.throws(() => run(`${name}()`))
     t.match(error, { refusal: /^lua:/ }, name)

@@ -34,6 +34,12 @@ const expressions = lines`
   redis.log('a', 'b')
   redis.log(9, 'b')
   redis.setresp(4)
+  {redis.REPL_NONE, redis.REPL_AOF, redis.REPL_REPLICA, redis.REPL_SLAVE, redis.REPL_ALL, redis.set_repl(redis.REPL_ALL)}
+  {select('#', redis.set_repl(redis.REPL_NONE)), redis.call('INCR', KEYS[1])}
+  redis.set_repl()
+  redis.set_repl(4)
+  redis.set_repl(-1)
+  {redis.call('MSETNX', KEYS[1], 1), redis.call('MSETNX', KEYS[1], 2), redis.call('GET', KEYS[1])}
   redis.call()
   redis.pcall('GET', {})
   redis.call('SET', KEYS[1], true)
@@ -77,6 +83,81 @@ const expressions = lines`
   {cjson.decode('null') == cjson.null, type(cjson.null), cjson.encode_max_depth(), cjson.encode_sparse_array()}
 `
 
+const binaryExpressions = lines`
+  cmsgpack.pack(nil, true, false, type, cjson.null, ARGV, {}, {{}, {1, {2}}}, {a = {b = 1}})
+  cmsgpack.pack({[2] = 1}, {[0] = 1}, {[1.5] = 1}, {[true] = 1}, {[{}] = 1}, {1, nil, 3}, {[2^32] = 1}, {['1'] = 1})
+  cmsgpack.pack()
+  {cmsgpack.unpack(cmsgpack.pack(true, false, ARGV, {1, {2}}))}
+  cjson.encode(cmsgpack.unpack('\130\161a\1\161a\146\192\2'))
+  {select('#', cmsgpack.unpack('')), select('#', cmsgpack.unpack('\192\192')), cmsgpack.unpack(12)}
+  {cmsgpack.unpack('\221\0\0\0\1\7\219\0\0\0\1a'), cmsgpack.unpack('\223\0\0\0\1\1\7')}
+  tostring(cmsgpack.unpack('\207' .. ('\255'):rep(8)))
+  {cmsgpack.unpack_one('\1\2')}
+  {cmsgpack.unpack_one('\1\2', 1, 'ignored')}
+  {cmsgpack.unpack_one('\1\2', 2)}
+  {cmsgpack.unpack_limit('\1\2\3\4', 2, 1)}
+  {cmsgpack.unpack_limit('\1\2', 0)}
+  {cmsgpack.unpack_limit('\1\2', 0, 1)}
+  cmsgpack.unpack_limit('\1')
+  cmsgpack.unpack_one('\1', -1)
+  cmsgpack.unpack_one('\1', 2)
+  cmsgpack.unpack({})
+  cmsgpack.unpack('\146\1')
+  cmsgpack.unpack('\129\192\1')
+  #{cmsgpack.unpack(('\1'):rep(7000))}
+  cmsgpack.unpack(('\1'):rep(9000))
+  struct.pack('c2c0sx c', 'abc', ARGV[2], ARGV[2], 12)
+  struct.pack('i0>i16<I9\0z', 1, -2, 2^40)
+  {struct.pack('!bi3bd!2bl', 1, 2, 3, 4, 5, 6), struct.size('!bi3bd!2bl'), struct.size('!4bc3xhT'), struct.size('')}
+  {struct.unpack('!4bi4', ('\1'):rep(9), 2)}
+  {struct.unpack('Bc0sxc2', '\2ab\0-cde')}
+  {struct.unpack('c1c0i0', '1ab')}
+  {struct.unpack('>I9<I16', ('\0'):rep(8) .. '\1\2' .. ('\0'):rep(15))}
+  {struct.unpack('', 'a', 5)}
+  struct.pack('i')
+  struct.pack('c3', 'a')
+  struct.pack('z')
+  struct.pack('i33', 1)
+  struct.pack('c99999999999', 'a')
+  struct.pack('!3')
+  struct.pack('!0')
+  struct.size('s')
+  struct.size('c0')
+  struct.unpack('h', 'a')
+  struct.unpack('b', 'a', 0)
+  struct.unpack('b', 'a', -1)
+  struct.unpack('b', 'a', 2^32 + 1)
+  struct.unpack('s', 'a')
+  struct.unpack('c0', 'a', 1)
+  struct.unpack('sc0', 'x\0ab')
+  struct.unpack('bc0', '\255ab')
+  struct.unpack(('b'):rep(9000), ('b'):rep(9000))
+`
+
+/** The numbers at which MessagePack or `struct` changes to another size. */
+const edges = [5, 7, 8, 15, 16, 31, 32, 63].flatMap((bits) => [
+  `2^${bits} - 1`,
+  `2^${bits}`,
+  `-2^${bits}`,
+  `-2^${bits} - 1`,
+])
+
+/** Returns a script that encodes and decodes a number in every binary format. */
+const binaryFormsOf = (number: string): string => `local n = ${number}
+  local forms = {cmsgpack.pack(n), string.format('%.17g', cmsgpack.unpack(cmsgpack.pack(n)))}
+  for format in ('b B h >H i >i3 I5 >i7 l >L T f >f d >d'):gmatch('%S+') do
+    local bytes = struct.pack(format, n)
+    forms[#forms + 1] = {bytes, string.format('%.17g %d', struct.unpack(format, bytes))}
+  end
+  return forms`
+
+/** Returns a script that encodes and decodes a string, an array and a map of one size. */
+const containersOf = (size: number): string => `local array, map = {}, {}
+  for i = 1, math.min(${size}, 300) do array[i] = i map[-i] = i end
+  local packed = cmsgpack.pack(('a'):rep(${size}), array)
+  local text, copy = cmsgpack.unpack(packed)
+  return {redis.sha1hex(packed), #text, copy, cmsgpack.pack(map):byte(), cmsgpack.unpack(cmsgpack.pack(map))[-${size}]}`
+
 const statements = lines`
   error('text')
   error('text', 0)
@@ -95,6 +176,8 @@ const statements = lines`
   return 1 +
   return 'unfinished
   local function f() return 1 + f() end f()
+  local t = {} t[1] = t return cmsgpack.pack(t)
+  local t = {} for i = 0, 255 do t[i + 1] = tostring(select(2, pcall(cmsgpack.unpack, string.char(i)))):sub(1, 5) end return t
   math.randomseed(12) return {math.random(1000), math.random(-5, 5), tostring(math.random())}
   local f = coroutine.wrap(function() coroutine.yield(redis.call('INCR', KEYS[1])) return 5 end) return {f(), f()}
   redis.setresp(3) return {true, false, redis.call('GET', KEYS[1]) == nil}
@@ -126,7 +209,9 @@ export const corpus: readonly string[] = [
   ...numbers.map(
     (number) => `local n = ${number} return {n, n .. '', cjson.encode(n), string.format('%d %.3f', n, n)}`,
   ),
-  ...expressions.map((expression) => `return ${expression}`),
+  ...[...numbers, ...edges, '1.5', '1e300', '1/0', '-1/0'].map(binaryFormsOf),
+  ...[15, 16, 31, 32, 255, 256, 65_535, 65_536].map(containersOf),
+  ...[...expressions, ...binaryExpressions].map((expression) => `return ${expression}`),
   ...statements,
   ...[...jsonTexts, ''].map((text) => `return cjson.encode(cjson.decode([==[${text}]==]))`),
   ...shebangs.map((line) => `${line}\n\nerror('in line 3')`),

@@ -283,7 +283,7 @@ const redisCommands: Readonly<Record<string, Row>> = {
     GETEX text, SETNX text a, APPEND text a, GETSET text b, SET text c GET, MSET text d other e, SETEX text 3600 f
     PSETEX text 3600000 g, EXPIRE text 3600, PEXPIRE text 3600000, TTL text, PTTL text, EXPIREAT text ${inAnHour}
     PEXPIREAT text ${inAnHour}000, EXPIRETIME text, PEXPIRETIME text, PERSIST text
-    INCR number, INCRBY number 2, DECR number, DECRBY number 2, INCRBYFLOAT number 0.5
+    MSETNX text a, INCR number, INCRBY number 2, DECR number, DECRBY number 2, INCRBYFLOAT number 0.5
     HGET hash a, HMGET hash a b, HGETALL hash, HEXISTS hash a, HLEN hash, HSTRLEN hash a, HKEYS hash, HVALS hash
     HSCAN hash 0, HSET hash b 1, HSETNX hash a 1, HMSET hash c 1, HINCRBY hash b 1, HINCRBYFLOAT hash b 0.5, HDEL hash a
     CLIENT|HELP, COMMAND|HELP, CONFIG|HELP, MEMORY|HELP, SCRIPT|HELP, SLOWLOG|HELP

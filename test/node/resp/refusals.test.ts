@@ -41,6 +41,19 @@ test('refused commands appear by name in the statistics, the metrics and the CLI
   t.match(stdout, /REFUSED REDIS COMMAND +COUNT\nother +1,000\nsadd +2\n/)
 })
 
+test('MSETNX stores one key, and is refused for several, also in a transaction or a script', async (t) => {
+  const node = await addNode(t, [], 'n1', { respPort: 0 })
+  const client = new RedisClient(t, node.respPort)
+  t.strictSame(await client.all('MSETNX lock a', 'MSETNX lock b', 'GET lock'), [1, 0, 'a'])
+  const refused = /^-ERR MSETNX got 2 keys, but takes only one/
+  t.match(await client.one('MSETNX a 1 b 2'), refused)
+  t.match((await client.all('MULTI', 'GET a', 'MSETNX a 1 b 2', 'EXEC')).at(-1), [null, refused])
+  t.match(await client.one(['EVAL', "redis.call('MSETNX', KEYS[1], 1, KEYS[2], 2)", '2', 'a', 'b']), refused)
+  t.match(await client.one('MSETNX a 1 b'), /^-ERR wrong number of arguments/)
+  t.equal(await client.one('EXISTS a b'), 0)
+  t.strictSame(node.resp?.refusedCommands, { 'msetnx:keys': 3 })
+})
+
 test("a refused script counts at the client's node, wherever it ran", async (t) => {
   const coordinator = await addNode(t, [], 'n1', { respPort: 0 })
   const node = await addNode(t, [coordinator], 'n2', { respPort: 0 })
@@ -56,13 +69,13 @@ test("a refused script counts at the client's node, wherever it ran", async (t) 
   await client.all('MULTI', script("redis.call('GET', 'second')"), 'EXEC')
   await client.all(script("redis.call('ZADD', KEYS[1], 1, 'a')"), script("redis.call('KEYS', '*')"))
   await client.all(script('while true do end'), script(' '.repeat(scriptBytesMax)))
-  await client.all(script('cmsgpack.pack(1)'))
+  await client.all(script('os.clock()'))
   t.strictSame(node.resp?.refusedCommands, {
     'script:keys': 1,
     zadd: 1,
     'script:command': 1,
     'script:limit': 2,
-    'lua:cmsgpack': 1,
+    'lua:os': 1,
   })
   t.strictSame(coordinator.resp?.refusedCommands, {})
 
@@ -82,17 +95,16 @@ test("a script that fails for lack of a part of Redis' Lua is refused under that
     }
   }
   const rows = [
-    ['return cmsgpack.pack(1)', 'lua:cmsgpack'],
-    ['return _G.struct.size("d")', 'lua:struct'],
+    ['return _G.server.call("PING")', 'lua:server'],
     ['return os.clock()', 'lua:os'],
-    ['redis.set_repl(3)', 'lua:redis.set_repl'],
-    ['return redis.REDIS_VERSION_NUM > 0', 'lua:redis.REDIS_VERSION_NUM'],
+    ['redis.acl_check_cmd("GET")', 'lua:redis.acl_check_cmd'],
+    ['return redis.VALKEY_VERSION_NUM > 0', 'lua:redis.VALKEY_VERSION_NUM'],
     ['local new = cjson.new return new()', 'lua:cjson.new'],
     ['error("a script of its own")', undefined],
     ['return misspelled', undefined],
     ['return redis.misspelled()', undefined],
-    ['return redis[{}] or redis.set_repl or 7', 7],
-    ['if not redis.set_repl then return redis.error_reply("over the limit") end', undefined],
+    ['return redis[{}] or redis.debug or 7', 7],
+    ['if not redis.debug then return redis.error_reply("over the limit") end', undefined],
     ['return redis.pcall("ZADD")', 'zadd'],
     ['if redis.pcall("ZADD").err then error("reworded") end', 'zadd'],
     ['redis.pcall("ZADD") return 7', 7],

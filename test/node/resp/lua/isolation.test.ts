@@ -4,9 +4,9 @@ import { scriptOf } from '#node/resp/lua/script.js'
 import { invocationOf, run } from './run.ts'
 
 test('a script has only these globals', async (t) => {
-  const expected = `ARGV KEYS _G _VERSION assert bit cjson collectgarbage coroutine error gcinfo getmetatable ipairs load
-    loadstring math next pairs pcall rawequal rawget rawset redis select setmetatable string table tonumber tostring type
-    unpack xpcall`
+  const expected = `ARGV KEYS _G _VERSION assert bit cjson cmsgpack collectgarbage coroutine error gcinfo getmetatable
+    ipairs load loadstring math next pairs pcall rawequal rawget rawset redis select setmetatable string struct table
+    tonumber tostring type unpack xpcall`
   t.strictSame(
     run('local t = {} for name in pairs(_G) do t[#t + 1] = name end table.sort(t) return t'),
     expected.split(/\s+/),
@@ -15,7 +15,7 @@ test('a script has only these globals', async (t) => {
 })
 
 test('globals, libraries and the metatable of strings are read-only', async (t) => {
-  const libraries = ['_G', 'bit', 'cjson', 'coroutine', 'math', 'redis', 'string', 'table']
+  const libraries = ['_G', 'bit', 'cjson', 'cmsgpack', 'coroutine', 'math', 'redis', 'string', 'struct', 'table']
   const indirect = ["getmetatable('')", "getmetatable('').__index", 'getmetatable(_G)', 'select(2, pairs(math))']
   const changes = ['t.x = 1', "rawset(t, 'x', 1)", 'setmetatable(t, {})', 'table.insert(t, 1)']
   const sources = [...libraries, ...indirect].flatMap((table) =>

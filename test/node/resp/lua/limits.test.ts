@@ -83,6 +83,19 @@ test('JSON that is nested too deeply raises an error', async (t) => {
   t.throws(() => run('cjson.decode_max_depth(1001)'), /between 1 and 1000/)
 })
 
+test('MessagePack that is nested too deeply, or announces more than it has, raises an error', async (t) => {
+  const unpack = (bytes: string) => run('return #cmsgpack.unpack(ARGV[1])', { args: [Buffer.from(bytes, 'latin1')] })
+  t.equal(unpack(`${'\x91'.repeat(scriptTableDepthMax)}\x01`), 1)
+  t.throws(() => unpack(`${'\x91'.repeat(scriptTableDepthMax + 1)}\x01`), /too many nested/)
+  for (const type of '\xdb\xdd\xdf') t.throws(() => unpack(`${type}\xff\xff\xff\xff\x01`), /Missing bytes/)
+})
+
+test('unpacking a part of a large value costs only the work for that part', async (t) => {
+  const args = [Buffer.alloc(2 ** 20, 1)]
+  const both = "struct.unpack('B', ARGV[1], at) + select(2, cmsgpack.unpack_one(ARGV[1], at))"
+  t.equal(run(`local sum = 0 for at = 1, 2000 do sum = sum + ${both} end return sum`, { args }), 4000)
+})
+
 test('a reply and a pattern can be nested up to their limits', async (t) => {
   for (const wrapped of ['{t}', '{map = {k = t}}']) {
     const nested = (depth: number) => run(`local t = 1 for i = 1, ${depth} do t = ${wrapped} end return t`)

@@ -5,6 +5,7 @@ import type { Unreadiness } from '../../http/admin/health-routes.ts'
 import { slowEntriesMax } from '../../observability/slow-log.ts'
 import type { Work } from '../execution/steps.ts'
 import { type Reply, Verbatim } from '../wire/reply.ts'
+import { redisVersion } from '../wire/version.ts'
 import type { Call, Command, ServerInfo } from './command.ts'
 import { databases } from './databases.ts'
 import { Glob } from './glob.ts'
@@ -14,8 +15,6 @@ import { slowLogCommand } from './slow-log.ts'
 import { withSubcommands } from './subcommands.ts'
 import { readTime } from './time.ts'
 
-/** The Redis version whose behaviour the commands follow. Clients choose commands and options by it. */
-export const redisVersion = '7.2.0'
 /** The name of the Redis policy that is closest to the store's S3-FIFO: any key may be evicted, rarely read ones first. */
 const evictionPolicy = 'allkeys-lfu'
 const patternsPerYield = 16

@@ -4,7 +4,7 @@ import { valueBytesMaxOf } from '../../config/caches.ts'
 import type { Key } from '../execution/key.ts'
 import { PlainWrite, Read } from '../execution/key-steps.ts'
 import type { Step } from '../execution/steps.ts'
-import { notAnInteger, syntaxError, wrongArity } from '../wire/errors.ts'
+import { CommandError, notAnInteger, syntaxError, wrongArity } from '../wire/errors.ts'
 import { ok, type Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 import type { Arguments, Call, Command } from './command.ts'
@@ -65,11 +65,18 @@ export const stringCommands: readonly Command[] = [
     arity: 3,
     ...writing,
     summary: 'Stores a value unless the key has one.',
-    apply: (key, { request }) => {
-      checkSize(key.settings, request.lengthOf(2))
-      if (key.entry !== undefined) return 0
-      key.replace(request.view(2), undefined)
-      return 1
+    apply: setIfAbsent,
+  },
+  {
+    name: 'msetnx',
+    arity: -3,
+    ...writing,
+    isVariadic: true,
+    summary: 'Stores a value unless the key has one. It takes only one key.',
+    check: checkOnePair,
+    apply: (key, call) => {
+      checkOnePair(call)
+      return setIfAbsent(key, call)
     },
   },
   {
@@ -176,6 +183,24 @@ function set(key: KeyState, call: Arguments): Reply {
   const reply = returnsOld ? get(key) : isSkipped ? null : ok
   if (!isSkipped) key.replace(request.view(2), ttlMs)
   return reply
+}
+
+function setIfAbsent(key: KeyState, { request }: Arguments): number {
+  checkSize(key.settings, request.lengthOf(2))
+  if (key.entry !== undefined) return 0
+  key.replace(request.view(2), undefined)
+  return 1
+}
+
+/** Refuses an `MSETNX` of several keys, which would have to be atomic across nodes. */
+function checkOnePair({ request: { count } }: Arguments): void {
+  if (count % 2 === 0) throw wrongArity('msetnx')
+  if (count === 3) return
+  throw new CommandError(
+    `ERR MSETNX got ${(count - 1) / 2} keys, but takes only one, because keys are stored on different nodes. ` +
+      'Send SET with NX for each key.',
+    'msetnx:keys',
+  )
 }
 
 /**

@@ -1,19 +1,16 @@
 /**
  * The parts of the Lua environment of Redis 7 and 8, and of Valkey, that scripts do not have here. A script that fails
- * after it has looked for one counts as refused, under a code such as `lua:cmsgpack`.
+ * after it has looked for one counts as refused, under a code such as `lua:os`.
  */
 import { globalsIndex, types } from './c-api.ts'
 import { define } from './library.ts'
 import type { Stack } from './stack.ts'
 
-const absentGlobals = ['cmsgpack', 'struct', 'os', 'server', 'getfenv', 'setfenv', 'newproxy', '__redis__err__handler']
+const absentGlobals = ['os', 'server', 'getfenv', 'setfenv', 'newproxy', '__redis__err__handler']
 const absentMembers = {
-  redis: [
-    ...['set_repl', 'REPL_ALL', 'REPL_AOF', 'REPL_NONE', 'REPL_REPLICA', 'REPL_SLAVE'],
-    ...['REDIS_VERSION', 'REDIS_VERSION_NUM', 'SERVER_NAME', 'VALKEY_VERSION', 'VALKEY_VERSION_NUM'],
-    ...['acl_check_cmd', 'breakpoint', 'debug'],
-  ],
+  redis: ['SERVER_NAME', 'VALKEY_VERSION', 'VALKEY_VERSION_NUM', 'acl_check_cmd', 'breakpoint', 'debug'],
   cjson: ['new', 'decode_array_with_array_mt', '_NAME', '_VERSION'],
+  cmsgpack: ['_NAME', '_VERSION', '_COPYRIGHT', '_DESCRIPTION'],
 }
 
 /** Returns the refusal code of an undefined global, or undefined if Redis does not have it either. */

@@ -13,7 +13,9 @@ export const costs = {
   escape: 400,
   /** The cost of formatting one number as `printf` does. */
   formattedNumber: 4000,
-  /** The cost of entering one JSON array or object, including unwinding its stack frames after an error. */
+  /** The cost of converting one number to or from its bytes, for `cmsgpack` and `struct`. */
+  binaryNumber: 500,
+  /** The cost of entering one encoded array or object, including unwinding its stack frames after an error. */
   nesting: 2000,
   /** The cost per byte of replacing the control characters in a status or error reply. */
   messageByte: 120,

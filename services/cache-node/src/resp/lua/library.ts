@@ -37,7 +37,7 @@ export function extend(
   stack: Stack,
   name: string,
   library: Library,
-  constants: Readonly<Record<string, number | null>> = {},
+  constants: Readonly<Record<string, number | string | null>> = {},
 ): void {
   if (stack.pushField(globalsIndex, name) === types.nil) {
     stack.pop()

@@ -16,7 +16,7 @@ export const scriptMemoryBytesMax = 8 * 1024 * 1024
 export const scriptStackBytesMax = 256 * 1024
 /** The size that each nested C call adds, for its frame on V8's stack. A call between Lua functions does not count. */
 export const callFrameBytes = 64
-/** The most nested tables in a reply or in JSON. It is the default of `cjson` in Redis. */
+/** The most nested tables in a reply, in JSON or in MessagePack. It is the default of `cjson` in Redis. */
 export const scriptTableDepthMax = 1000
 /** The length at which a script's error message, status reply or log line is truncated. */
 export const scriptMessageBytesMax = 4 * 1024

@@ -7,6 +7,12 @@ export function int64Of(value: number): bigint {
   return Math.abs(value) < 2 ** 63 ? BigInt(Math.trunc(value)) : -(2n ** 63n)
 }
 
+/** Truncates a number to an unsigned 64-bit integer. A negative number gives its two's complement. */
+export function uint64Of(value: number): bigint {
+  if (value >= 2 ** 64) return 0n
+  return value >= 2 ** 63 ? BigInt(value) : BigInt.asUintN(64, int64Of(value))
+}
+
 /** Formats a number like C's `%.{digits}g`. */
 export function formatNumber(machine: Machine, value: number, digits: number): string {
   if (Number.isSafeInteger(value)) {

@@ -6,7 +6,7 @@ import { globalsIndex, type Pointer, registryIndex } from './c-api.ts'
 import { define, extend, type HostFunction } from './library.ts'
 import type { Stack } from './stack.ts'
 
-const libraries = ['bit', 'cjson', 'coroutine', 'math', 'redis', 'string', 'table']
+const libraries = ['bit', 'cjson', 'cmsgpack', 'coroutine', 'math', 'redis', 'string', 'struct', 'table']
 const refusal = 'Attempt to modify a readonly table'
 
 /** Maps the address of each read-only proxy table to the Lua registry slot that holds the real table. */

@@ -2,6 +2,7 @@
 import { CommandError } from '../wire/errors.ts'
 import type { Protocol, Reply } from '../wire/reply.ts'
 import { Request } from '../wire/request.ts'
+import { redisVersion } from '../wire/version.ts'
 import { types } from './c-api.ts'
 import { costs } from './costs.ts'
 import { type Invocation, logLevels } from './invocation.ts'
@@ -12,6 +13,13 @@ import { formatNumber } from './numbers.ts'
 import { pushReply, pushTagged } from './reply-to-lua.ts'
 import { sha1Of } from './script.ts'
 import type { Stack } from './stack.ts'
+
+const replicationFlags = { REPL_NONE: 0, REPL_AOF: 1, REPL_REPLICA: 2, REPL_SLAVE: 2, REPL_ALL: 3 }
+const version = {
+  REDIS_VERSION: redisVersion,
+  /** The version with one byte for each of its parts, such as 0x070200. */
+  REDIS_VERSION_NUM: redisVersion.split('.').reduce((number, part) => 256 * number + Number(part), 0),
+}
 
 export class RedisLibrary {
   /** The protocol in which the script sees the replies of its commands. */
@@ -34,9 +42,10 @@ export class RedisLibrary {
       setresp: (stack) => this.#setProtocol(stack),
       // A no-op, as in Redis 7: a script's writes are always replicated, never the script itself.
       replicate_commands: (stack) => stack.result(true),
+      set_repl: checkReplicationFlags,
     }
     const levels = Object.fromEntries(logLevels.map((level, index) => [`LOG_${level.toUpperCase()}`, index]))
-    extend(main, 'redis', functions, levels)
+    extend(main, 'redis', functions, { ...levels, ...replicationFlags, ...version })
   }
 
   /** Resets the library for the next script. Without an argument, it drops the reference to the previous call. */
@@ -132,6 +141,16 @@ function taggedReply(stack: Stack, tag: 'ok' | 'err'): number {
 function withErrorClass(text: string): string {
   const message = trimmedMessage(text.startsWith('-') ? text.slice(1) : text)
   return message.includes(' ') ? message : `ERR ${message}`
+}
+
+/** `redis.set_repl` only checks its argument, because a script's entry is always replicated as a whole. */
+function checkReplicationFlags(stack: Stack): number {
+  // Redis 7.0 has this text, although the function takes one argument.
+  if (stack.top !== 1) raise(stack, 'redis.set_repl() requires two arguments.')
+  const flags = Math.trunc(stack.api.lua_tonumber(stack.thread, 1))
+  if (!(flags >= replicationFlags.REPL_NONE && flags <= replicationFlags.REPL_ALL))
+    raise(stack, 'Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.')
+  return 0
 }
 
 function sha1hex(stack: Stack): number {

@@ -14,6 +14,7 @@ import { JsonLibrary } from './json-library.ts'
 import { compiledScriptsBytesMax, scriptWorkMax, tooMuchWork } from './limits.ts'
 import { type Image, Machine } from './machine.ts'
 import { lineOf } from './messages.ts'
+import { openMsgpackLibrary } from './msgpack-library.ts'
 import { RandomLibrary } from './random.ts'
 import { protectGlobals } from './read-only.ts'
 import { RedisLibrary } from './redis-library.ts'
@@ -21,6 +22,7 @@ import { ReplyReader } from './reply-from-lua.ts'
 import { pushArray } from './reply-to-lua.ts'
 import { codeOf, type Script } from './script.ts'
 import { Stack } from './stack.ts'
+import { openStructLibrary } from './struct-library.ts'
 
 /**
  * The fixed Lua stack slots of the error handler and the real globals table. The script's function comes after them.
@@ -48,6 +50,8 @@ export class Sandbox {
     const stack = this.#stack
     openStandardLibraries(stack)
     openBitLibrary(stack)
+    openMsgpackLibrary(stack)
+    openStructLibrary(stack)
     this.#random = new RandomLibrary(stack)
     this.#json = new JsonLibrary(stack)
     this.#redis = new RedisLibrary(stack)

@@ -42,6 +42,11 @@ export class Stack {
     if (!this.api.lua_checkstack(this.thread, 8)) throw tooMuchRecursion()
   }
 
+  /** Ensures that a function can push one more result, or raises Lua's "stack overflow" error with this reason. */
+  reserveResult(reason: string): void {
+    if (!this.api.lua_checkstack(this.thread, 8)) this.fail(`stack overflow (${reason})`)
+  }
+
   type(index: number): number {
     return this.api.lua_type(this.thread, index)
   }
@@ -73,6 +78,12 @@ export class Stack {
   view(index: number): Uint8Array {
     const from = this.#locate(index)
     return new Uint8Array(this.machine.memory.buffer, from, this.machine.wordAt(lengthAt))
+  }
+
+  /** Like `view`, but the string's length costs no work. The caller must charge for the bytes that it reads. */
+  peek(index: number): Buffer {
+    const from = this.#locate(index, 0)
+    return this.machine.memory.subarray(from, from + this.machine.wordAt(lengthAt))
   }
 
   text(index: number): string {
@@ -163,9 +174,9 @@ export class Stack {
   }
 
   /** Returns the address of the string at a stack index, and writes its length to the scratch address `lengthAt`. */
-  #locate(index: number): Pointer {
+  #locate(index: number, byteCost = 1): Pointer {
     const from = this.api.luaL_checklstring(this.thread, index, lengthAt)
-    this.machine.spend(costs.value + (this.machine.wordAt(lengthAt) >>> 0))
+    this.machine.spend(costs.value + byteCost * (this.machine.wordAt(lengthAt) >>> 0))
     return from
   }
 

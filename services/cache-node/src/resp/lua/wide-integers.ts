@@ -5,7 +5,7 @@
 import { type CFunction, types } from './c-api.ts'
 import { costs } from './costs.ts'
 import type { HostFunction } from './library.ts'
-import { int64Of } from './numbers.ts'
+import { int64Of, uint64Of } from './numbers.ts'
 import type { Stack } from './stack.ts'
 
 const radixes: Readonly<Record<string, number>> = { d: 10, i: 10, u: 10, o: 8, x: 16, X: 16 }
@@ -69,11 +69,6 @@ function formatInteger(
     digits = digits.padStart(width - prefix.length, '0')
   const text = letter === 'X' ? (prefix + digits).toUpperCase() : prefix + digits
   return isLeftAligned ? text.padEnd(width) : text.padStart(width)
-}
-
-function uint64Of(value: number): bigint {
-  if (value >= 2 ** 64) return 0n
-  return value >= 2 ** 63 ? BigInt(value) : int64Of(value) & allBits
 }
 
 export function tonumber(stack: Stack, original: CFunction): number {
