@@ -12,7 +12,7 @@ import { Task } from './call/deadlocks.ts'
 import { type CallSettings, callSettingsOf } from './call-options.ts'
 import { type CacheContext, getCommand, getWithTagsCommand, type SetOptions, setCommand } from './commands.ts'
 import { badOption } from './fleet/fleet.ts'
-import { hashType, RingholdError, storedHashOf, withUnknownOutcome } from './protocol/index.ts'
+import { collectionTypeOf, RingholdError, storedCollectionOf, withUnknownOutcome } from './protocol/index.ts'
 import { setDecoder } from './results.ts'
 import { withTimeout } from './time/aborts.ts'
 import { now, setImmediate, setTimeout } from './time/timers.ts'
@@ -141,9 +141,10 @@ async function tryOnce<T>(
   const ttlMs = options.ttlMs ?? (entry === undefined ? target.ttlMs : entry.ttlMs)
   const condition = version === undefined ? { ifAbsent: true } : { ifVersion: version }
   const { tags = entry?.tags } = options
-  // If the entry is a Redis hash, store the new value as a hash too. Redis clients could not read its fields from JSON.
-  const { contentType = entry?.contentType === hashType ? hashType : undefined } = options
-  const stored = contentType === hashType ? storedHashOf(value) : value
+  // A Redis hash, set or sorted set keeps its type, because Redis clients could not read its elements from JSON.
+  const { contentType = collectionTypeOf(entry?.contentType)?.contentType } = options
+  const collection = collectionTypeOf(contentType)
+  const stored = collection === undefined ? value : storedCollectionOf(collection, value)
   const command = setCommand({ ...target, ttlMs }, key, stored, { ...options, tags, contentType, ...condition })
   engine.loads.supersede(command)
   return (await engine.run(command, call, setDecoder)).stored ? value : conflict

@@ -23,6 +23,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'the fields of a hash and of a command are limited': ['protocol/limits#hashFieldsMax'],
     'HSCAN refuses a long or slow pattern, and HMGET a huge reply': ['resp/lua/limits#scriptWorkMax'],
   },
+  'node/resp/commands/sets': {
+    'the members of a set, of a command and of a reply are limited': ['protocol/limits#hashFieldsMax'],
+  },
   'node/store/deletion-records': {
     'tombstones beyond their budget replace the oldest ones, and neither evict entries nor block writes': [
       'store/version-floors#tombstonesShareMax',

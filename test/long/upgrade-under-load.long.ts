@@ -113,6 +113,7 @@ test('a rolling upgrade under load fails no SDK call, and neither loses, resurre
       await verify(`with ${index + 1} of 3 nodes upgraded`)
       const ports = await Promise.all(fleet.nodes.map((node) => node.respPort()))
       await checkHashes(t, ports, index)
+      await checkSets(t, ports, index)
       await checkClaims(t, ports, index)
       await checkHalfClosed(t, ports, index)
     }
@@ -122,6 +123,8 @@ test('a rolling upgrade under load fails no SDK call, and neither loses, resurre
       Uint8Array.of(1, 0, 0, 0, 97, 1, 0, 0, 0, 98),
       'a client of 0.2.0 gets bytes',
     )
+    t.strictSame(await newClient.get('set:2:0'), new Set(['a']))
+    t.strictSame(await oldClient.get('set:2:0'), Uint8Array.of(1, 0, 0, 0, 97), 'a client of 0.3.0 gets bytes')
     await fleet.replace(0, { env })
     await verify('after a restart of the upgraded fleet')
   } finally {
@@ -138,6 +141,14 @@ async function checkHashes(t: Test, ports: readonly number[], stage: number): Pr
   const clients = ports.map((port) => new PlainClient(t, port))
   const create = (at: number) => clients[at % clients.length]?.one(`HSET hash:${stage}:${at} a b`)
   t.strictSame(new Set(await Promise.all(probes.map(create))), new Set([1]), 'every node creates hashes')
+}
+
+/** Checks that an upgraded node creates sets and sorted sets only when no old node is left, whichever coordinates. */
+async function checkSets(t: Test, ports: readonly number[], stage: number): Promise<void> {
+  const commands = probes.flatMap((at) => [`SADD set:${stage}:${at} a`, `ZADD zset:${stage}:${at} 1 a`])
+  const replies = await new PlainClient(t, ports[0]).all(...commands)
+  const outcomes = new Set(replies.map((reply) => String(reply).split(':')[0]))
+  t.strictSame(outcomes, new Set([stage === ports.length - 1 ? '1' : '-ERR RINGHOLD_UNSUPPORTED']))
 }
 
 /**

@@ -4,10 +4,13 @@ import { type Command, type Connection, itemsOf, type Reply } from '#support/res
 
 /** Parts of error messages that client libraries look for. They belong to an error's class, as its first word does. */
 const errorPhrases =
-  /unknown command|unknown subcommand|wrong number of arguments|syntax error|hash value is not an? \w+|no such key|not an integer|not a valid float|would overflow|invalid expire time/
+  /unknown command|unknown subcommand|wrong number of arguments|syntax error|hash value is not an? \w+|no such key|not an integer|not a valid float|would overflow|invalid expire time|must be positive|min or max [\w ]+|not compatible|single increment|NaN\)/
 
 /** The replies of these commands describe the server, so only their types are compared. */
 const describesServer = /^(INFO|TIME|HELLO|CLIENT ID)\b/
+
+/** The replies of these commands list keys or the members of a set, in any order. */
+const isUnordered = /^(KEYS|SMEMBERS|SINTER|SUNION|SDIFF|SPOP|SRANDMEMBER)$/
 
 /** The unit of the reply of each command that reports an expiry. */
 const expiryUnitsMs: Readonly<Record<string, number>> = { TTL: 1_000, PTTL: 1, EXPIRETIME: 1_000, PEXPIRETIME: 1 }
@@ -87,8 +90,15 @@ function comparable(command: Command, reply: Reply): unknown {
   if (nameOf(command) === 'DBSIZE' && typeof reply === 'object') return `:${reply.items.length}`
   if (nameOf(command) === 'COMMAND') return typeOf(reply)
   if (nameOf(command) === 'SCAN') return [typeOf(reply), itemsOf(reply).map(typeOf)]
-  if (nameOf(command) === 'KEYS') return [typeOf(reply), itemsOf(reply).toSorted()]
-  return reply
+  if (isUnordered.test(nameOf(command))) return [typeOf(reply), itemsOf(reply).toSorted()]
+  if (nameOf(command) === 'SSCAN') return itemsOf(reply).map((part) => [typeOf(part), itemsOf(part).toSorted()])
+  return /^(Z|EVAL$)/.test(nameOf(command)) ? withShortScores(reply) : reply
+}
+
+/** Redis 7.0 prints a score with 17 digits, and later versions with as few as identify it, as nodes do. */
+function withShortScores(reply: Reply): Reply {
+  if (typeof reply !== 'string') return { ...reply, items: reply.items.map(withShortScores) }
+  return /^[$,]-?(\d+[.e][\d.e+-]+|\d{17,})$/.test(reply) ? reply.charAt(0) + Number(reply.slice(1)) : reply
 }
 
 function typeOf(reply: Reply): string {

@@ -14,6 +14,7 @@ import {
   hashBatch,
   resolved,
   scanOptions,
+  setBatch,
 } from './random-commands.ts'
 import { replicated, startNodes, startRedis } from './servers.ts'
 
@@ -40,6 +41,15 @@ const hashes: fc.Arbitrary<Step[]> = fc.array(
     node: fc.nat(nodes.length - 1),
     drafts: hashBatch,
     scan: fc.constantFrom(['TYPE', 'hash'], ['TYPE', 'string']),
+  }),
+  { minLength: 1, maxLength: 3, size: 'max' },
+)
+
+const sets: fc.Arbitrary<Step[]> = fc.array(
+  fc.record({
+    node: fc.nat(nodes.length - 1),
+    drafts: setBatch,
+    scan: fc.constantFrom(['TYPE', 'set'], ['TYPE', 'zset']),
   }),
   { minLength: 1, maxLength: 3, size: 'max' },
 )
@@ -79,7 +89,12 @@ async function compareContents(comparison: Comparison): Promise<void> {
   for (const database of ['0', '1', '15']) {
     const [, listed] = await comparison.check([['SELECT', database], ['KEYS', '*'], ['DBSIZE']])
     const keys = itemsOf(listed).map((key) => `${key}`.slice(1))
-    await comparison.check(keys.flatMap((key) => ['GET', 'HGETALL', 'PEXPIRETIME'].map((name) => [name, key])))
+    await comparison.check(
+      keys.flatMap((key) => [
+        ...['GET', 'HGETALL', 'SMEMBERS', 'PEXPIRETIME'].map((name) => [name, key]),
+        ['ZRANGE', key, '0', '-1', 'WITHSCORES'],
+      ]),
+    )
   }
 }
 
@@ -110,6 +125,11 @@ for (const protocol of ['2', '3']) {
 
   test(`commands on hashes in RESP${protocol} get the replies of Redis`, async (t) => {
     const property = fc.asyncProperty(hashes, (steps) => compare(steps, protocol, true))
+    await checkSequences(t, property, 2 * seed + Number(protocol))
+  })
+
+  test(`commands on sets and sorted sets in RESP${protocol} get the replies of Redis`, async (t) => {
+    const property = fc.asyncProperty(sets, (steps) => compare(steps, protocol, true))
     await checkSequences(t, property, 2 * seed + Number(protocol))
   })
 }

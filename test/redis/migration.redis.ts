@@ -11,7 +11,7 @@ import { plainNode } from '#support/plain-node.js'
 import { startFleet } from '../integration/in-process-fleet.ts'
 import { startRedis } from './servers.ts'
 
-test('the script in the migration guide copies strings and hashes with their TTLs', async (t) => {
+test('the script in the migration guide copies strings, hashes, sets and sorted sets with their TTLs', async (t) => {
   const server = await startRedis(t)
   const redisUrl = `redis://127.0.0.1:${server.port}/3`
   const redis = new Redis(redisUrl)
@@ -22,7 +22,7 @@ test('the script in the migration guide copies strings and hashes with their TTL
 
   const guide = await readFile(new URL('../../../docs/migrating-from-redis.md', import.meta.url), 'utf8')
   const script = join(import.meta.dirname, 'copy-from-redis.mjs')
-  await writeFile(script, /### Copy strings and hashes.*?```js\n(.*?)```/s.exec(guide)?.[1] ?? '')
+  await writeFile(script, /### Copy the data.*?```js\n(.*?)```/s.exec(guide)?.[1] ?? '')
   const copy = async (from = redisUrl) => {
     const child = spawn('env', [...plainNode, script, from, nodes.join(), 'moved'])
     const [stdout, stderr, [code]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'exit')])
@@ -45,10 +45,12 @@ test('the script in the migration guide copies strings and hashes with their TTL
   await redis.set('session', 'Ada', 'PXAT', expiresAt)
   await redis.hset('hash', 'field', 'value', Buffer.from([0xff]), bytes)
   await redis.pexpireat('hash', expiresAt)
+  await redis.sadd('set', 'b', 10, 9, Buffer.from([0xff]))
+  await redis.zadd('zset', 0.1, 'b', 0.1, 'a', '-inf', 'c', 'inf', Buffer.from([0xff]))
   await redis.lpush('list', 'x')
   await cache.set('newer', 'new')
 
-  t.match(await copy(), { stdout: '{ copied: 1007, skipped: 1, failed: 0 }\n', code: 0 })
+  t.match(await copy(), { stdout: '{ copied: 1009, skipped: 1, failed: 0 }\n', code: 0 })
   t.strictSame(
     await cache.getMany(many),
     many.map((key) => `value of ${key}`),
@@ -58,6 +60,9 @@ test('the script in the migration guide copies strings and hashes with their TTL
   t.ok(bytes.equals((await cache.get('bytes')) as Uint8Array))
   t.strictSame(await cache.get('hash'), { field: 'value', '\uf7ff': new Uint8Array(bytes) })
   t.ok((await cache.exportEntry('hash'))?.expiresAt)
+  t.strictSame([...((await cache.get<Set<string>>('set')) ?? [])], ['10', '9', 'b', '\uf7ff'])
+  const scores = [...((await cache.get<Map<string, number>>('zset')) ?? [])]
+  t.strictSame(scores.flat(), ['c', -Infinity, 'a', 0.1, 'b', 0.1, '\uf7ff', Infinity])
   t.match(await cache.increment('visits'), { value: 42 })
   t.ok(Math.abs(((await cache.exportEntry('session'))?.expiresAt ?? 0) - expiresAt) < 10_000, 'the TTL is kept')
   t.equal((await cache.exportEntry('bytes'))?.expiresAt, undefined)
@@ -65,7 +70,7 @@ test('the script in the migration guide copies strings and hashes with their TTL
   await redis.set(Buffer.from([0xff, 0xfe]), 'x')
   await redis.set('large', Buffer.alloc(2_000_000))
   const again = await copy()
-  t.match(again, { stdout: '{ copied: 0, skipped: 1008, failed: 2 }\n', stderr: /not valid UTF-8/, code: 1 })
+  t.match(again, { stdout: '{ copied: 0, skipped: 1010, failed: 2 }\n', stderr: /not valid UTF-8/, code: 1 })
   t.match(again.stderr, /^"large": .*limit/m)
 
   redis.disconnect()

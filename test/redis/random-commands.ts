@@ -146,8 +146,10 @@ const glob = mostly(
 const scanOption = fc.oneof(
   words(oneOf('MATCH', 'match'), glob),
   words('COUNT', oneOf('1', '10', '1000', '0', '-1', 'many')),
-  words('TYPE', oneOf('string', 'STRING', 'hash')),
+  words('TYPE', oneOf('string', 'STRING', 'hash', 'set', 'zset')),
 )
+const scan = (name: string, key: fc.Arbitrary<string>): fc.Arbitrary<Draft> =>
+  words(name, key, mostly(oneOf('0'), oneOf('7', 'start')), some(scanOption, 0, 2))
 const flushMode = some(oneOf('ASYNC', 'SYNC', 'async'), 0, 1)
 const clientName = oneOf('shop', 'worker-1', '', 'two words', 'a\nb')
 
@@ -167,8 +169,76 @@ const hashReadsOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
   words(oneOf('HGET', 'HEXISTS', 'HSTRLEN'), key, field),
   words('HMGET', key, mostly(some(field, 1, 5), some(field, 16, 20))),
   words(oneOf('HGETALL', 'HGETALL', 'HKEYS', 'HVALS', 'HLEN'), key),
-  words('HSCAN', key, mostly(oneOf('0'), oneOf('7', 'start')), some(scanOption, 0, 2)),
+  scan('HSCAN', key),
 ]
+
+const member = mostly(oneOf('a', 'b', 'ab', 'c', '1', '10'), oneOf(...oddKeys, '', '\xff\xfe', '\x80', utf8('größe')))
+/** These counts select no member or all of them, so that the result is not random. */
+const noneOrAll = oneOf('0', '1000', '1000', 'many', '1.5')
+
+const setWritesOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
+  words('SADD', key, some(member, 1, 3)),
+  words('SADD', key, some(member, 4, 12)),
+  words('SREM', key, some(member, 1, 6)),
+]
+const setReadsOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
+  words(oneOf('SMEMBERS', 'SMEMBERS', 'SCARD'), key),
+  words('SISMEMBER', key, member),
+  words('SMISMEMBER', key, some(member, 1, 5)),
+  // Redis 7.0 pages even a small set, unless the count covers it.
+  words('SSCAN', key, mostly(oneOf('0'), oneOf('start')), some(scanOption, 0, 2), 'COUNT', '1000'),
+]
+
+const score = fc.oneof(
+  oneOf('0', '1', '1', '2', '3', '-1'),
+  oneOf('0', '1', '1', '2', '3', '-1'),
+  mostly(float, oneOf('1e308', '1e-320', '1e-400', '0x1.8p1', '0x', '0e999', '1700000000123456', '9007199254740993')),
+  oneOf('inf', '+inf', '-inf', '-0'),
+)
+const scoreBound = fc.oneof(
+  score,
+  score.map((text) => `(${text}`),
+  oneOf('-inf', '+inf'),
+)
+const scoreRange = fc.oneof(words(scoreBound, scoreBound), words('-inf', scoreBound), words(scoreBound, '-inf'))
+const position = mostly(fc.integer({ min: -4, max: 4 }).map(String), integer)
+const limit = words(oneOf('LIMIT', 'limit'), position, position)
+const rangeOptions = some(mostly(fc.oneof(words('WITHSCORES'), limit), words(oneOf('REV', 'BYSCORE', 'LIMIT'))), 0, 2)
+
+const sortedWritesOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
+  words('ZADD', key, some(words(score, member), 1, 3)),
+  words('ZADD', key, some(words(oneOf('0', '1', '2', '2.5', 'inf', '-inf'), member), 4, 12)),
+  words('ZADD', key, some(oneOf('NX', 'XX', 'GT', 'LT', 'CH', 'ch', 'INCR'), 1, 2), some(words(score, member), 1, 3)),
+  words('ZADD', key, some(oneOf('NX', 'XX', 'GT', 'LT'), 0, 1), 'INCR', score, member),
+  words('ZINCRBY', key, score, member),
+  words('ZREM', key, some(member, 1, 4)),
+  fc.oneof(words('ZREMRANGEBYSCORE', key, scoreRange), words('ZREMRANGEBYRANK', key, position, position)),
+  words(oneOf('ZPOPMIN', 'ZPOPMAX'), key, some(position, 0, 1)),
+]
+const sortedReadsOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
+  fc.oneof(words('ZCARD', key), words('ZSCORE', key, member), words('ZMSCORE', key, some(member, 1, 5))),
+  words('ZCOUNT', key, scoreRange),
+  words(oneOf('ZRANGE', 'ZREVRANGE'), key, position, position, rangeOptions),
+  words('ZRANGE', key, scoreRange, 'BYSCORE', some(oneOf('REV'), 0, 1), rangeOptions),
+  words(oneOf('ZRANGEBYSCORE', 'ZREVRANGEBYSCORE'), key, scoreRange, rangeOptions),
+  scan('ZSCAN', key),
+]
+
+const memberBound = mostly(
+  fc.oneof(
+    oneOf('-', '+'),
+    fc.tuple(oneOf('[', '('), member).map((parts) => parts.join('')),
+  ),
+  oneOf('a', '', '+a', '--'),
+)
+/** A range of members is defined only if all scores are equal, so these commands have a key of their own. */
+const onEqualScores = fc.oneof(
+  words('ZADD', 'lex', some(words('0', member), 1, 8)),
+  words(oneOf('ZLEXCOUNT', 'ZLEXCOUNT', 'ZREMRANGEBYLEX'), 'lex', memberBound, memberBound),
+  words(oneOf('ZRANGEBYLEX', 'ZREVRANGEBYLEX'), 'lex', memberBound, memberBound, rangeOptions),
+  words('ZRANGE', 'lex', memberBound, memberBound, 'BYLEX', some(fc.oneof(oneOf('REV'), limit), 0, 2)),
+)
+
 const writesOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
   words('SET', key, value),
   words('SET', key, value, expiry),
@@ -188,12 +258,16 @@ const writesOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
   words(oneOf('PERSIST', 'GETDEL'), key),
   words(oneOf('DEL', 'UNLINK'), some(key, 1, 3)),
   ...Array.from({ length: 3 }, () => fc.oneof(...hashWritesOn(key))),
+  fc.oneof(...setWritesOn(key), ...sortedWritesOn(key)),
 ]
 const readsOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
   words(oneOf('GET', 'GET', 'STRLEN', 'TYPE'), key),
   words(oneOf('TTL', 'PTTL', 'EXPIRETIME', 'PEXPIRETIME'), key),
   words(oneOf('MGET', 'MGET', 'EXISTS', 'TOUCH'), some(key, 1, 4)),
-  fc.oneof(words('GETRANGE', key, integer, integer), fc.oneof(...hashReadsOn(key))),
+  fc.oneof(
+    words('GETRANGE', key, integer, integer),
+    fc.oneof(...hashReadsOn(key), ...setReadsOn(key), ...sortedReadsOn(key)),
+  ),
 ]
 const [writes, reads] = [writesOn(key), readsOn(key)]
 const others = [
@@ -298,16 +372,43 @@ export const denseTransaction: fc.Arbitrary<Draft[]> = fc
 const onHashes = mutated(
   fc.oneof(...hashWritesOn(fewKey), ...hashReadsOn(fewKey), words('RENAME', fewKey, fewKey), onFewKeys, onFewKeys),
 )
-/** Commands and transactions on a few keys that mostly hold hashes. */
-export const hashBatch: fc.Arbitrary<Draft[]> = fc
-  .array(
-    mostly(
-      single(onHashes),
-      fc.array(onHashes, { maxLength: 6 }).map((drafts): Draft[] => [['MULTI'], ...drafts, ['EXEC']]),
-    ),
-    { minLength: 10, maxLength: 40, size: 'max' },
-  )
-  .map((blocks) => blocks.flat())
+
+const [setKey, sortedKey] = [mostly(oneOf('a', 'b'), fewKey), mostly(oneOf('ab', 'user:1'), fewKey)]
+const onSortedSet = fc.oneof(...sortedWritesOn(sortedKey), ...sortedReadsOn(sortedKey))
+/** Runs a command in a script, which gets the reply in either protocol. */
+const scripted = (command: fc.Arbitrary<Draft>): fc.Arbitrary<Draft> =>
+  fc
+    .tuple(oneOf(2, 3), command)
+    .map(([protocol, draft]) => [
+      'EVAL',
+      `redis.setresp(${protocol}) return redis.call(unpack(ARGV))`,
+      '1',
+      draft[1] as Word,
+      ...draft,
+    ])
+const onSets = fc.oneof(
+  { arbitrary: mutated(fc.oneof(...setWritesOn(setKey), ...setReadsOn(setKey))), weight: 6 },
+  { arbitrary: mutated(words(oneOf('SINTER', 'SUNION', 'SDIFF'), some(setKey, 1, 3))), weight: 2 },
+  { arbitrary: mutated(onSortedSet), weight: 12 },
+  { arbitrary: scripted(onSortedSet), weight: 2 },
+  { arbitrary: onEqualScores, weight: 3 },
+  // Without its last argument, each of these would be random. With a further one, Redis 7.0 and 7.2 differ.
+  words(oneOf('SPOP', 'SRANDMEMBER'), setKey, noneOrAll),
+  words(oneOf('ZRANK', 'ZREVRANK'), sortedKey, member),
+  fc.oneof(words('RENAME', fewKey, fewKey), onFewKeys),
+)
+
+/** Returns single commands and short transactions. */
+function batchOf(command: fc.Arbitrary<Draft>, maxLength: number): fc.Arbitrary<Draft[]> {
+  const transaction = fc.array(command, { maxLength: 6 }).map((drafts): Draft[] => [['MULTI'], ...drafts, ['EXEC']])
+  return fc
+    .array(mostly(single(command), transaction), { minLength: 10, maxLength, size: 'max' })
+    .map((blocks) => blocks.flat())
+}
+
+/** Commands and transactions on a few keys that mostly hold hashes, or mostly sets and sorted sets. */
+export const hashBatch: fc.Arbitrary<Draft[]> = batchOf(onHashes, 40)
+export const setBatch: fc.Arbitrary<Draft[]> = batchOf(onSets, 120)
 
 /** The options of a scan that is followed to its end. */
 export const scanOptions: fc.Arbitrary<Draft> = some(scanOption, 0, 3)

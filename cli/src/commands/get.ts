@@ -1,5 +1,5 @@
-/** `ringhold get` writes a value's raw bytes to stdout, or the fields of a hash as JSON. */
-import { checkCacheName, checkKey, hashJsonOf, hashType, RingholdError, readHashFields } from '@ringhold/sdk/protocol'
+/** `ringhold get` writes a value's raw bytes to stdout, or a Redis hash, set or sorted set as JSON. */
+import { checkCacheName, checkKey, collectionJsonOf, collectionTypeOf, RingholdError } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
@@ -13,7 +13,7 @@ export function addGet(program: Command, shell: Shell): void {
     .command('get')
     .summary("print a key's value")
     .description(
-      "Writes a key's value to stdout unchanged, without a trailing newline. A Redis hash is written as a JSON object. On a terminal, control characters are escaped. Exits with code 3 if the key does not exist.",
+      "Writes a key's value to stdout unchanged, without a trailing newline. A Redis hash, set or sorted set is written as JSON. On a terminal, control characters are escaped. Exits with code 3 if the key does not exist.",
     )
     .argument('<key>')
     .option('--cache <name>', 'cache name', 'default')
@@ -36,12 +36,12 @@ export async function getValue(context: Context, key: string, { cache, node }: G
   const entry = await withCache(context, cache, (target) => target.getBytes(key, { node }))
   if (entry) {
     const document = { cache, key, found: true, ...documentOf(entry), node, role: entry.role }
-    if (entry.contentType !== hashType) return { document, text: entry.value }
-    const fields = readHashFields(entry.value)
-    const detail = `the value has the content type ${hashType}, but is not a valid hash; \`ringhold dump\` shows its bytes`
-    if (fields === undefined) throw new RingholdError('RINGHOLD_NOT_A_HASH', { detail })
-    const json = hashJsonOf(fields)
-    return { document: { ...document, fields: JSON.parse(json) }, text: Buffer.from(json) }
+    const type = collectionTypeOf(entry.contentType)
+    if (type === undefined) return { document, text: entry.value }
+    const json = collectionJsonOf(type, entry.value)
+    const detail = `the value has the content type ${type.contentType}, but is not a valid ${type.noun}; \`ringhold dump\` shows its bytes`
+    if (json === undefined) throw new RingholdError(type.error, { detail })
+    return { document: { ...document, [type.elements]: JSON.parse(json) }, text: Buffer.from(json) }
   }
   const absent = { cache, key, found: false, node }
   return notFoundReport(absent)

@@ -5,23 +5,24 @@
 import { isUtf8 } from 'node:buffer'
 import type { Cache, ExportedEntry } from '@ringhold/sdk'
 import {
+  type CollectionType,
   checkTtlMs,
+  collectionJsonOf,
+  collectionTypeOf,
+  collectionTypes,
   defaultContentType,
-  hashJsonOf,
-  hashType,
   keptType,
   RingholdError,
-  readHashFields,
   staleMsOf,
-  storedHashOf,
+  storedCollectionOf,
   unmarkedType,
 } from '@ringhold/sdk/protocol'
 
 /**
  * How a value is represented in the editor. Browsers turn every line break of a text field into LF, so `crlf` marks
- * text whose line breaks must be turned back into CRLF. `fields` is a Redis hash as a JSON object.
+ * text whose line breaks must be turned back into CRLF. `hash`, `set` and `zset` are Redis collections as JSON.
  */
-export type Encoding = 'text' | 'crlf' | 'base64' | 'fields'
+export type Encoding = 'text' | 'crlf' | 'base64' | CollectionType['name']
 
 /** An entry as the page shows it. */
 export interface ShownEntry {
@@ -110,8 +111,9 @@ function edited(stored: ExportedEntry, edit: EntryEdit): ExportedEntry {
   const staleMs = ttlMs === null ? 0 : (staleMsOf(stored.contentType) ?? 0)
   const expiresAt = typeof ttlMs === 'number' ? Date.now() + ttlMs + staleMs : undefined
   const contentType = edit.contentType === undefined ? unmarkedType(stored.contentType) : typeOf(edit)
-  if (edit.encoding === 'fields' && contentType !== hashType)
-    throw badEdit('the content type of a hash cannot be changed; delete the key, and add it again')
+  const collection = collectionTypeFor(edit.encoding)
+  if (collection !== undefined && contentType !== collection.contentType)
+    throw badEdit(`the content type of a ${collection.noun} cannot be changed; delete the key, and add it again`)
   return {
     value: checked(edit.value === undefined ? stored.value : decode(edit), contentType),
     contentType: keptType(contentType, staleMs),
@@ -120,10 +122,15 @@ function edited(stored: ExportedEntry, edit: EntryEdit): ExportedEntry {
   }
 }
 
-/** Returns a value that is about to be stored. Throws if it has the content type of a hash, but is not one. */
+/** Returns a value that is about to be stored. Throws if it has the content type of a collection, but is not one. */
 function checked(value: Uint8Array, contentType: string): Uint8Array {
-  if (contentType !== hashType || readHashFields(value) !== undefined) return value
-  throw badEdit(`the value is not a valid hash, so it needs another content type than ${hashType}`)
+  const type = collectionTypeOf(contentType)
+  if (type === undefined || collectionJsonOf(type, value) !== undefined) return value
+  throw badEdit(`the value is not a valid ${type.noun}, so it needs another content type than ${contentType}`)
+}
+
+function collectionTypeFor(encoding: Encoding | undefined): CollectionType | undefined {
+  return Object.values(collectionTypes).find(({ name }) => name === encoding)
 }
 
 function typeOf({ contentType, encoding }: EntryEdit): string {
@@ -131,13 +138,13 @@ function typeOf({ contentType, encoding }: EntryEdit): string {
 }
 
 /**
- * Converts a value for the editor. A Redis hash becomes a JSON object. Any other value becomes text if a text field can
+ * Converts a value for the editor. A Redis collection becomes JSON. Any other value becomes text if a text field can
  * hold it without loss, and base64 otherwise.
  */
 export function encode(value: Uint8Array, contentType: string): Pick<ShownEntry, 'value' | 'encoding'> {
-  const fields = contentType === hashType ? readHashFields(value) : undefined
-  if (fields !== undefined)
-    return { value: JSON.stringify(JSON.parse(hashJsonOf(fields)), null, 2), encoding: 'fields' }
+  const type = collectionTypeOf(contentType)
+  const json = type && collectionJsonOf(type, value)
+  if (type && json) return { value: JSON.stringify(JSON.parse(json), null, 2), encoding: type.name }
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
   if (isUtf8(bytes) && !/;\s*charset=(?!"?(utf-?8|us-ascii))/i.test(contentType)) {
     const text = bytes.toString()
@@ -151,7 +158,8 @@ export function encode(value: Uint8Array, contentType: string): Pick<ShownEntry,
 /** Reverses `encode`. Throws RINGHOLD_BAD_REQUEST for invalid base64, which Node.js would silently skip. */
 export function decode({ value = '', encoding }: Pick<EntryEdit, 'value' | 'encoding'>): Buffer {
   if (typeof value !== 'string') throw badEdit('"value" must be a string')
-  if (encoding === 'fields') return Buffer.from(hashOf(value))
+  const collection = collectionTypeFor(encoding)
+  if (collection !== undefined) return Buffer.from(collectionOf(collection, value))
   if (encoding !== 'base64') return Buffer.from(encoding === 'crlf' ? value.replaceAll('\n', '\r\n') : value)
   const compact = value.replace(/\s/g, '')
   const bytes = Buffer.from(compact, 'base64')
@@ -159,20 +167,32 @@ export function decode({ value = '', encoding }: Pick<EntryEdit, 'value' | 'enco
   throw badEdit('the value is binary, so it must be valid base64 with padding')
 }
 
-/** Parses the fields of a hash. It refuses JSON numbers, because parsing may have rounded them. */
-function hashOf(json: string): Uint8Array {
+/** Converts the JSON of a collection to its stored bytes. */
+function collectionOf(type: CollectionType, json: string): Uint8Array {
   try {
     const parsed: unknown = JSON.parse(json)
-    if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) throw badEdit('it is not a JSON object')
-    const fields = Object.entries(parsed).map(([name, value]) => {
-      if (typeof value === 'string') return [name, value]
-      if (typeof value?.base64 === 'string') return [name, decode({ value: value.base64, encoding: 'base64' })]
-      throw badEdit(`the field ${JSON.stringify(name.slice(0, 64))} must be a string or { "base64": "…" }`)
-    })
-    return storedHashOf(Object.fromEntries(fields))
+    return storedCollectionOf(type, type.name === 'hash' ? fieldsOf(parsed) : membersOf(type, parsed))
   } catch (error) {
-    throw badEdit(`the hash is invalid: ${(error as RingholdError).facts?.detail ?? (error as Error).message}`)
+    throw badEdit(`the ${type.noun} is invalid: ${(error as RingholdError).facts?.detail ?? (error as Error).message}`)
   }
+}
+
+/** Returns the fields of a hash. It refuses JSON numbers, because parsing may have rounded them. */
+function fieldsOf(parsed: unknown): object {
+  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) throw badEdit('it is not a JSON object')
+  const fields = Object.entries(parsed).map(([name, value]) => {
+    if (typeof value === 'string') return [name, value]
+    if (typeof value?.base64 === 'string') return [name, decode({ value: value.base64, encoding: 'base64' })]
+    throw badEdit(`the field ${JSON.stringify(name.slice(0, 64))} must be a string or { "base64": "…" }`)
+  })
+  return Object.fromEntries(fields)
+}
+
+function membersOf(type: CollectionType, parsed: unknown): Set<unknown> | Map<unknown, unknown> {
+  if (!Array.isArray(parsed) || parsed.length === 0) throw badEdit('it is not a JSON array with at least one member')
+  if (type.name === 'set') return new Set(parsed)
+  const scoreOf = (score: unknown) => (score === 'inf' ? Infinity : score === '-inf' ? -Infinity : score)
+  return new Map(parsed.map((each) => [each?.member, scoreOf(each?.score)]))
 }
 
 function badEdit(detail: string): RingholdError {

@@ -8,6 +8,8 @@
  *       anything else application/json                          parsed JSON (a Date becomes a string)
  *       with a codec  the codec's, for objects and BigInt       the result of the codec's `decode`
  *       a Redis hash  application/vnd.ringhold.hash             an object of strings and bytes
+ *       a Redis set   application/vnd.ringhold.set              a Set of strings
+ *       a sorted set  application/vnd.ringhold.zset             a Map from strings to scores
  *
  * A client that does not know the `type=buffer` parameter (RFC 2046 §4.5.1) reads a Buffer as plain bytes. curl sends a
  * form content type by default, so that type is not taken literally: such a value is read as a JSON object or array if
@@ -16,17 +18,19 @@
 import { Buffer } from 'node:buffer'
 import { badOption } from '../fleet/fleet.ts'
 import {
+  type CollectionType,
   checkContentType,
+  collectionTypeOf,
   defaultLimits,
   type Hit,
-  hashType,
   isUtf8,
   isWellFormed,
   type Limits,
   ReceivedHit,
   RingholdError,
   readHashFields,
-  storedHashOf,
+  readMembers,
+  storedCollectionOf,
   utf8BytesPerUnit,
   utf8Length,
 } from '../protocol/index.ts'
@@ -90,8 +94,9 @@ export interface EncodeOptions {
  */
 export function encode(value: unknown, { contentType, codec, limits = defaultLimits }: EncodeOptions = {}): Encoded {
   if (contentType !== undefined) checkContentType(contentType, limits)
-  if (contentType === hashType && !ArrayBuffer.isView(value))
-    return encode(storedHashOf(value), { contentType, limits })
+  const collection = collectionTypeOf(contentType)
+  if (collection !== undefined && !ArrayBuffer.isView(value))
+    return encode(storedCollectionOf(collection, value), { contentType, limits })
   // An explicit content type bypasses the codec, because the caller wants a format that other clients can read.
   const encoded = codec && !contentType && isForCodec(value) ? encodedBy(codec, value) : encodedOf(value, limits)
   checkSize(encoded, limits)
@@ -164,7 +169,8 @@ function decodeStored(stored: Stored, codec: Codec | undefined): unknown {
     if (contentType === bufferType) return bufferCopyOf(viewOf(stored))
     for (const { contentType: type, decode } of codec === undefined ? [typedJson] : [codec, typedJson])
       if (contentType === type) return decode(copyOf(viewOf(stored)))
-    if (contentType === hashType) return fieldsOf(viewOf(stored))
+    const collection = collectionTypeOf(contentType)
+    if (collection !== undefined) return elementsOf(collection, viewOf(stored))
     const semicolon = contentType.indexOf(';')
     const type = (semicolon < 0 ? contentType : contentType.slice(0, semicolon)).trim().toLowerCase()
     if (type === jsonType || type.endsWith('+json')) return parseJson(textOf(stored))
@@ -181,10 +187,17 @@ function decodeStored(stored: Stored, codec: Codec | undefined): unknown {
   return copyOf(viewOf(stored))
 }
 
+/** Returns the members of a set or a sorted set, or the fields of a hash. */
+function elementsOf(type: CollectionType, bytes: Uint8Array): unknown {
+  const elements = type.name === 'hash' ? fieldsOf(bytes) : readMembers(type, bytes)
+  if (elements === undefined) throw new RingholdError(type.error)
+  return elements
+}
+
 /** Returns the fields of a hash as an object. Even a field named `__proto__` becomes an own property. */
-function fieldsOf(hash: Uint8Array): Record<string, string | Uint8Array> {
+function fieldsOf(hash: Uint8Array): Record<string, string | Uint8Array> | undefined {
   const fields = readHashFields(hash)
-  if (fields === undefined) throw new RingholdError('RINGHOLD_NOT_A_HASH')
+  if (fields === undefined) return undefined
   return Object.fromEntries(
     Array.from(fields, ([name, value]) => [name, typeof value === 'string' ? value : copyOf(value)]),
   )

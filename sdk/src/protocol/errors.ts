@@ -67,6 +67,11 @@ export const errorTable = {
     'Counters must be decimal integers: overwrite the key with one, or use another key.',
   ),
   RINGHOLD_NOT_A_HASH: entry(409, 'The stored value is not a hash', 'Read the key as a plain value, or delete it.'),
+  RINGHOLD_NOT_A_SET: entry(
+    409,
+    'The stored value is not a set or a sorted set',
+    'Read the key as a plain value, or delete it.',
+  ),
   RINGHOLD_OUT_OF_RANGE: entry(
     409,
     'The result would be out of range',

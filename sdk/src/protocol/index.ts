@@ -17,6 +17,18 @@ export {
 } from './answer-frame.ts'
 export { allCapabilities, capabilities, capabilityOf } from './capabilities.ts'
 export {
+  type CollectionType,
+  collectionTypeOf,
+  collectionTypes,
+  countElements,
+  countHashFields,
+  elementEnd,
+  hashItemEnd,
+  hashItemHeadBytes,
+  hashType,
+} from './collection-format.ts'
+export { collectionJsonOf, storedCollectionOf } from './collection-values.ts'
+export {
   type Accepted,
   type Ack,
   ackOf,
@@ -70,7 +82,6 @@ export {
 export { FrameReader, type FrameReaderOptions, type FrameRoom } from './frame-reader.ts'
 export { FrameWriter, type HandedOver, type WriterMemory } from './frame-writer.ts'
 export { hashJsonOf, readHashFields, storedHashOf } from './hash-fields.ts'
-export { countHashFields, hashItemEnd, hashItemHeadBytes, hashType } from './hash-value.ts'
 export { HedgeBudget } from './hedge-budget.ts'
 export {
   defaultContentType,
@@ -127,6 +138,7 @@ export {
   writeSilent,
   writeTrace,
 } from './session-frames.ts'
+export { readMembers } from './set-members.ts'
 export { freshOf, keptOf, keptType, missingType, staleMsOf, unmarkedType } from './stale-value.ts'
 export { encodeTag, packTags, tagHashSeed, tagsBytes, tagsIn, unpackTags, writeTags } from './tags.ts'
 export { isOnRing, readTopology, ringOf, type Topology, type TopologyMember } from './topology.ts'

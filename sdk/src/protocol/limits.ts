@@ -42,5 +42,5 @@ export const batchCommandsMax = 1_000
 /** Maximum size of a batch request in bytes. */
 export const batchBytesMax = 4_194_304
 
-/** Maximum number of fields of a Redis hash. It bounds the time of a command that lists them. */
+/** Maximum number of fields of a Redis hash, or members of a set. It bounds the time of a command that lists them. */
 export const hashFieldsMax = 65_536

@@ -25,8 +25,8 @@ import { type TopologyFeed, topologyRoute } from './http/admin/topology-route.ts
 import { HttpClients } from './http/http-clients.ts'
 import { type BatchRouteOptions, batchRoute } from './http/keys/batch.ts'
 import { keyChanges } from './http/keys/changes.ts'
+import { collectionRoutes } from './http/keys/collections.ts'
 import { KeyOrder, type RestExecute } from './http/keys/exchange.ts'
-import { fieldsRoute } from './http/keys/fields.ts'
 import { keysRoutes } from './http/keys/list.ts'
 import { KeyReads } from './http/keys/read.ts'
 import { keyRoutes } from './http/keys/routes.ts'
@@ -223,7 +223,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     return executor.execute(withRetryLimit(command, request), origin, undefined, httpClients.countCommand(request))
   }
   app.register(batchRoute, { self, execute: executeAuthorized, accounts, onOversizedWrite })
-  app.register(fieldsRoute, { execute: executeAuthorized, order: keys.order })
+  app.register(collectionRoutes, { execute: executeAuthorized, order: keys.order })
   app.register(topologyRoute, { feed: node.topologyFeed, ringChecksum: () => node.ring.checksum, whenRevoked })
   app.register(statsRoute, {
     stats: (cache, request, after) => {

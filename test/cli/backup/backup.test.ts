@@ -137,19 +137,36 @@ test('a cache that the access token cannot read fails the backup instead of bein
   t.match(await run('dump', '--cache', 'pages'), { code: 0, stdout: /"home"/ })
 })
 
-test('a backup and a dump restore hashes with their fields, order and TTL', async (t) => {
+test('a backup and a dump restore hashes, sets and sorted sets with their order and TTL', async (t) => {
   const file = join(stateFolder(t), 'hashes.jsonl.gz')
   const { nodes, run, flags } = await fleetOf(t, 1, { respPort: 0 })
   const redis = new RedisClient(t, nodes[0]?.respPort)
   const text = ['name', 'Ada', '2', '', '__proto__', '\r\n']
   const binary = ['\xff', '\0\xfe', 'long', 'x'.repeat(200)]
   await redis.all(['HSET', 'text', ...text], ['HSET', 'binary', ...binary], 'EXPIRE text 1000')
+  await redis.all('SADD set b a \xff', 'ZADD zset 0.1 b -inf \xff', 'EXPIRE zset 1000')
   await run('backup', file)
   const dump = (await run('dump')).stdout
   for (const restore of [() => run('restore', file), () => calledWithInput(['restore', ...flags], dump)]) {
-    t.equal(await redis.one('DEL text binary'), 2)
+    t.equal(await redis.one('DEL text binary set zset'), 4)
     await restore()
     const replies = await redis.all('HGETALL text', 'HGETALL binary', 'PERSIST text', 'PERSIST binary')
     t.strictSame(replies, [text, binary, 1, 0])
+    const sets = await redis.all('SMEMBERS set', 'ZRANGE zset 0 -1 WITHSCORES', 'PERSIST set', 'PERSIST zset')
+    t.strictSame(sets, [['a', 'b', '\xff'], ['\xff', '-inf', 'b', '0.1'], 0, 1])
   }
+
+  await t.test('the hashes in a backup that version 0.3.0 wrote can be read and changed', async (t) => {
+    const fixture = fileURLToPath(new URL('../../../cli/backup/backup-0.3.0.jsonl.gz', import.meta.url))
+    await redis.one('FLUSHALL')
+    t.match(await run('restore', fixture), { code: 0 })
+    const replies = await redis.all(
+      'HGETALL text',
+      'HGETALL binary',
+      'HINCRBY counts a 1',
+      'PERSIST counts',
+      'GET plain',
+    )
+    t.strictSame(replies, [text, binary, 42, 1, 'value'])
+  })
 })

@@ -240,6 +240,7 @@ const routes: Readonly<Record<string, Row>> = {
   [`GET ${keyRoute}`]: http(`GET ${key}`, { queries: ['', 'copy=own'] }),
   [`HEAD ${keyRoute}`]: http(`HEAD ${key}`),
   [`GET ${keyRoute}/fields`]: http('GET /v1/caches/:cache/keys/hash/fields'),
+  [`GET ${keyRoute}/members`]: http('GET /v1/caches/:cache/keys/s/members'),
   [`PATCH ${keyRoute}`]: http(`PATCH ${key}`, ttl),
   [`POST ${keyRoute}/get-and-touch`]: http(`POST ${key}/get-and-touch`, ttl),
   [`POST ${keyRoute}/increment`]: http('POST /v1/caches/:cache/keys/number/increment'),
@@ -286,6 +287,11 @@ const redisCommands: Readonly<Record<string, Row>> = {
     MSETNX text a, INCR number, INCRBY number 2, DECR number, DECRBY number 2, INCRBYFLOAT number 0.5
     HGET hash a, HMGET hash a b, HGETALL hash, HEXISTS hash a, HLEN hash, HSTRLEN hash a, HKEYS hash, HVALS hash
     HSCAN hash 0, HSET hash b 1, HSETNX hash a 1, HMSET hash c 1, HINCRBY hash b 1, HINCRBYFLOAT hash b 0.5, HDEL hash a
+    SMEMBERS s, SISMEMBER s a, SMISMEMBER s a, SCARD s, SRANDMEMBER s, SSCAN s 0, SINTER s, SUNION s, SDIFF s
+    ZSCORE z a, ZMSCORE z a, ZCARD z, ZCOUNT z 0 1, ZLEXCOUNT z - +, ZRANK z a, ZREVRANK z a, ZSCAN z 0, ZRANGE z 0 1
+    ZREVRANGE z 0 1, ZRANGEBYSCORE z 0 1, ZREVRANGEBYSCORE z 1 0, ZRANGEBYLEX z - +, ZREVRANGEBYLEX z + -
+    SADD s a, SREM s b, SPOP s 9, ZADD z 1 a, ZINCRBY z 1 a, ZREM z b, ZPOPMIN z, ZPOPMAX z
+    ZREMRANGEBYRANK z 0 1, ZREMRANGEBYSCORE z 0 1, ZREMRANGEBYLEX z - +
     CLIENT|HELP, COMMAND|HELP, CONFIG|HELP, MEMORY|HELP, SCRIPT|HELP, SLOWLOG|HELP
     RENAME other renamed, GETDEL renamed, DEL number, UNLINK hash, DISCARD, EXEC
   `),
@@ -345,6 +351,9 @@ async function refill({ nodes: [node], isBusy, owner }: Fleet): Promise<void> {
     'SET number 1',
     'DEL hash',
     'HSET hash a open',
+    'DEL s z',
+    'SADD s open',
+    'ZADD z 1 open',
     ...others,
     'PING',
   )
@@ -357,6 +366,8 @@ async function refill({ nodes: [node], isBusy, owner }: Fleet): Promise<void> {
     'DEL hash',
     'GET secret',
     'HSET hash secret 1',
+    'SADD s secret',
+    'ZADD z 1 secret',
     'SELECT default',
     'PING',
   )

@@ -38,6 +38,7 @@ const needs: Readonly<Record<string, RequiredScope>> = {
   [`GET ${key}`]: { scope: 'read' },
   [`HEAD ${key}`]: { scope: 'read' },
   [`GET ${key}/fields`]: { scope: 'read' },
+  [`GET ${key}/members`]: { scope: 'read' },
   [`PUT ${key}`]: { scope: 'write' },
   [`DELETE ${key}`]: { scope: 'write' },
   [`PATCH ${key}`]: { scope: 'write', body: { ttlMs: 60_000 } },

@@ -32,13 +32,13 @@ test('refused commands appear by name in the statistics, the metrics and the CLI
   for (const reply of await client.all(...probes, 'GET', 'INCRBY k x')) t.match(reply, /^-ERR /)
   t.strictSame(await counts(), {}, 'probes and ordinary errors do not count')
 
-  t.match(await client.one('SADD k a'), /^-ERR unknown command 'SADD'/)
-  await client.all('MULTI', 'sAdd k a', 'EXEC', 'CONFIG SET save 1', 'SUBSCRIBE news')
+  t.match(await client.one('LPUSH k a'), /^-ERR unknown command 'LPUSH'/)
+  await client.all('MULTI', 'lPush k a', 'EXEC', 'CONFIG SET save 1', 'SUBSCRIBE news')
   await client.all('__proto__', 'CLIENT x', ...Array.from({ length: 998 }, (_, at) => `made-up-${at}`))
-  t.strictSame(await counts(), { sadd: 2, 'config|set': 1, subscribe: 1, other: 1_000 })
-  t.match(await get('/metrics'), '\nringhold_resp_refused_commands_total{command="sadd"} 2\n')
+  t.strictSame(await counts(), { lpush: 2, 'config|set': 1, subscribe: 1, other: 1_000 })
+  t.match(await get('/metrics'), '\nringhold_resp_refused_commands_total{command="lpush"} 2\n')
   const { stdout } = await called(['stats', '--seeds', node.clientUrl], {})
-  t.match(stdout, /REFUSED REDIS COMMAND +COUNT\nother +1,000\nsadd +2\n/)
+  t.match(stdout, /REFUSED REDIS COMMAND +COUNT\nother +1,000\nlpush +2\n/)
 })
 
 test('MSETNX stores one key, and is refused for several, also in a transaction or a script', async (t) => {
@@ -67,12 +67,12 @@ test("a refused script counts at the client's node, wherever it ran", async (t) 
   t.strictSame(node.resp?.refusedCommands, {}, "a script's own error and NOSCRIPT do not count")
 
   await client.all('MULTI', script("redis.call('GET', 'second')"), 'EXEC')
-  await client.all(script("redis.call('ZADD', KEYS[1], 1, 'a')"), script("redis.call('KEYS', '*')"))
+  await client.all(script("redis.call('RPUSH', KEYS[1], 'a')"), script("redis.call('KEYS', '*')"))
   await client.all(script('while true do end'), script(' '.repeat(scriptBytesMax)))
   await client.all(script('os.clock()'))
   t.strictSame(node.resp?.refusedCommands, {
     'script:keys': 1,
-    zadd: 1,
+    rpush: 1,
     'script:command': 1,
     'script:limit': 2,
     'lua:os': 1,
@@ -86,7 +86,7 @@ test("a refused script counts at the client's node, wherever it ran", async (t) 
 
 test("a script that fails for lack of a part of Redis' Lua is refused under that part's name", async (t) => {
   const refusalOf = (source: string): unknown => {
-    const call = (): CommandError => new CommandError('ERR no such command', 'zadd')
+    const call = (): CommandError => new CommandError('ERR no such command', 'rpush')
     try {
       const reply = run(source, { call })
       return reply instanceof CommandError ? reply.refusal : reply
@@ -105,9 +105,9 @@ test("a script that fails for lack of a part of Redis' Lua is refused under that
     ['return redis.misspelled()', undefined],
     ['return redis[{}] or redis.debug or 7', 7],
     ['if not redis.debug then return redis.error_reply("over the limit") end', undefined],
-    ['return redis.pcall("ZADD")', 'zadd'],
-    ['if redis.pcall("ZADD").err then error("reworded") end', 'zadd'],
-    ['redis.pcall("ZADD") return 7', 7],
+    ['return redis.pcall("RPUSH")', 'rpush'],
+    ['if redis.pcall("RPUSH").err then error("reworded") end', 'rpush'],
+    ['redis.pcall("RPUSH") return 7', 7],
     ['error("ERR Script exceeded the patience of its author", 0)', undefined],
   ] as const
   for (const [source, refusal] of rows) t.equal(refusalOf(source), refusal, source)

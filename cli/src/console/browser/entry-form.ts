@@ -21,7 +21,9 @@ const units = [
 
 const encodingNotes: Partial<Record<ShownEntry['encoding'], string>> = {
   base64: ' The value is binary, so it is shown in base64.',
-  fields: ' The value is a Redis hash, whose fields are shown as JSON.',
+  hash: ' The value is a Redis hash, whose fields are shown as JSON.',
+  set: ' The value is a Redis set, whose members are shown as JSON.',
+  zset: ' The value is a Redis sorted set, whose members and scores are shown as JSON.',
 }
 
 const jsonNote = ' The JSON is indented here, and stored on one line.'

@@ -114,8 +114,8 @@ test('a script can use the commands on one key, TIME and PING, and no others', a
   t.ok(Math.abs(Number(seconds) - Date.now() / 1_000) < 60)
   for (const words of ['SELECT 1', 'KEYS *', 'FLUSHALL', 'EVAL return 0', 'SCRIPT FLUSH', 'AUTH a'])
     t.match(await redis.one(inner(words)), /^-ERR This Redis command is not allowed from script/, words)
-  const invalid = await redis.all(...['ZADD k 1 a', 'POST', 'GET', 'MSET k 1 k'].map(inner))
-  t.match(invalid, [/Unknown Redis command .* 'ZADD'/, /Unknown/, /Wrong number/, /wrong number/])
+  const invalid = await redis.all(...['RPUSH k a', 'POST', 'GET', 'MSET k 1 k'].map(inner))
+  t.match(invalid, [/Unknown Redis command .* 'RPUSH'/, /Unknown/, /Wrong number/, /wrong number/])
 })
 
 test('an EXPIRE inside MULTI is not moved in front of a script on its key', async (t) => {

@@ -31,7 +31,7 @@ export const keyUrl = '/v1/caches/:cache/keys/:key'
 
 /** Matches the request target of a key, which may include a scheme and host (RFC 9112 §3.2.2). */
 const keyTarget =
-  /^(?:https?:\/\/[^/]*)?\/v1\/caches\/([^/?]*)\/keys\/([^/?]*)(\/increment|\/get-and-touch|\/take|\/fields)?(?:\?(.*))?$/
+  /^(?:https?:\/\/[^/]*)?\/v1\/caches\/([^/?]*)\/keys\/([^/?]*)(\/increment|\/get-and-touch|\/take|\/fields|\/members)?(?:\?(.*))?$/
 
 /** The parsed request target of a key route. */
 export interface KeyPath {

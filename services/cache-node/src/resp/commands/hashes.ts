@@ -1,31 +1,29 @@
 /** The commands on hashes. A hash is one entry, so every change writes and replicates all of its fields. */
-import { hashFieldsMax, highestLimits } from '@ringhold/sdk/protocol'
-import { scriptWorkMax } from '../lua/limits.ts'
-import { CommandError, notAnInteger, syntaxError, wrongArity } from '../wire/errors.ts'
+import { collectionTypes, hashFieldsMax } from '@ringhold/sdk/protocol'
+import { CommandError, wrongArity } from '../wire/errors.ts'
 import { parseInteger } from '../wire/integer.ts'
 import { ok, type Reply } from '../wire/reply.ts'
-import type { Request } from '../wire/request.ts'
 import { Slices } from '../wire/slices.ts'
+import { counting, limited, reading, scanOf, variadic, writing } from './collections.ts'
 import type { Arguments, Command } from './command.ts'
 import { amountOf, digitsOf, floatOf, floatSumOf, integerSumOf } from './counters.ts'
-import { cursorOf } from './databases.ts'
-import { Glob } from './glob.ts'
 import type { KeyState } from './key-state.ts'
 import { zero } from './long-double.ts'
-import { StoredHash, tooManyFields } from './stored-hash.ts'
+import { tooManyElements } from './stored-collection.ts'
+import { StoredHash } from './stored-hash.ts'
 
-/** The estimated CPU cost of one glob comparison, and of parsing one byte of a pattern, in nanoseconds. */
-const stepWork = 8
-const patternWork = 200
-/** The comparisons that fit into one operation. `HSCAN` fails beyond them, because a command cannot be split. */
-const affordableSteps = scriptWorkMax / stepWork
-const tooSlow = new CommandError(`ERR matching the pattern takes more than ${affordableSteps} steps; use HGETALL`)
-
-const reading = { access: 'get', keys: 'first' } as const
-const writing = { access: 'set', keys: 'first' } as const
-const counting = { arity: 4, access: 'increment', keys: 'first', isCumulative: true } as const
-const ofNames = { arity: -3, isVariadic: true, check: checkNames } as const
+const type = collectionTypes.hash
 const ofPairs = { arity: -4, isVariadic: true, check: checkPairs } as const
+
+const scan = scanOf(read, (hash, matches) => {
+  const page = new Slices(hash.bytes, 2 * hash.size)
+  hash.each((nameFrom, nameTo, valueFrom, valueTo) => {
+    if (!matches(hash.bytes.subarray(nameFrom, nameTo))) return
+    page.add(nameFrom, nameTo)
+    page.add(valueFrom, valueTo)
+  })
+  return page
+})
 
 export const hashCommands: readonly Command[] = [
   { name: 'hset', ...ofPairs, ...writing, summary: 'Sets fields of a hash, and counts the new ones.', apply: set },
@@ -52,21 +50,14 @@ export const hashCommands: readonly Command[] = [
   },
   {
     name: 'hdel',
-    ...ofNames,
     ...writing,
+    ...variadic(type, -3, remove),
     summary: 'Deletes fields of a hash, and the key with the last one.',
-    apply: (key, call) => {
-      checkNames(call)
-      const hash = new StoredHash(key)
-      const found = hash.find(call.request, 1)
-      hash.remove(found)
-      return found.presentCount
-    },
   },
   { name: 'hincrby', ...counting, summary: 'Adds an integer to a field of a hash.', apply: add },
   { name: 'hincrbyfloat', ...counting, summary: 'Adds a decimal number to a field of a hash.', apply: addFloat },
   { name: 'hget', arity: 3, ...reading, summary: 'Reads a field of a hash.', apply: get },
-  { name: 'hmget', ...ofNames, ...reading, summary: 'Reads several fields of a hash.', apply: getMany },
+  { name: 'hmget', ...reading, ...variadic(type, -3, getMany), summary: 'Reads several fields of a hash.' },
   {
     name: 'hexists',
     arity: 3,
@@ -104,16 +95,17 @@ export const hashCommands: readonly Command[] = [
     summary: 'Lists the values of a hash.',
     apply: (key) => list(key, 'values'),
   },
-  { name: 'hscan', ...ofNames, ...reading, summary: 'Reads the fields of a hash that match a pattern.', apply: scan },
+  {
+    name: 'hscan',
+    ...reading,
+    ...variadic(type, -3, scan),
+    summary: 'Reads the fields of a hash that match a pattern.',
+  },
 ]
-
-function checkNames({ request: { count } }: Arguments): void {
-  if (count - 2 > hashFieldsMax) throw tooManyFields(`the command has ${count - 2}`, false)
-}
 
 function checkPairs({ command, request: { count } }: Arguments): void {
   if (count % 2 === 1) throw wrongArity(command.name)
-  if (count / 2 - 1 > hashFieldsMax) throw tooManyFields(`the command has ${count / 2 - 1}`)
+  if (count / 2 - 1 > hashFieldsMax) throw tooManyElements(type, `the command has ${count / 2 - 1}`)
 }
 
 function read(key: KeyState): StoredHash {
@@ -123,7 +115,7 @@ function read(key: KeyState): StoredHash {
 
 function list(key: KeyState, parts: 'names' | 'values' | 'both'): Slices {
   const hash = read(key)
-  const reply = new Slices(hash.bytes, 2 * hash.size, parts === 'both')
+  const reply = new Slices(hash.bytes, 2 * hash.size, parts === 'both' ? 'map' : 'array')
   hash.each((nameFrom, nameTo, valueFrom, valueTo) => {
     if (parts !== 'values') reply.add(nameFrom, nameTo)
     if (parts !== 'names') reply.add(valueFrom, valueTo)
@@ -136,15 +128,16 @@ function get(key: KeyState, { request }: Arguments): Uint8Array | null {
   return hash.get(hash.find(request, 1))
 }
 
-function getMany(key: KeyState, call: Arguments): Reply {
-  checkNames(call)
+function getMany(key: KeyState, { request }: Arguments): Reply {
   const hash = read(key)
-  const values = hash.getAll(hash.find(call.request, 1))
-  const bytes = values.contentBytes
-  if (bytes <= highestLimits.valueBytesMax) return values
-  throw new CommandError(
-    `ERR RINGHOLD_VALUE_TOO_LARGE: the values have ${bytes} bytes, but the limit is ${highestLimits.valueBytesMax}; name each field once`,
-  )
+  return limited(hash.getAll(hash.find(request, 1)), 'name each field once')
+}
+
+function remove(key: KeyState, { request }: Arguments): number {
+  const hash = new StoredHash(key)
+  const found = hash.find(request, 1)
+  hash.remove(found)
+  return found.presentCount
 }
 
 function set(key: KeyState, call: Arguments): number {
@@ -174,49 +167,4 @@ function addFloat(key: KeyState, { request }: Arguments): Reply {
   const sum = floatSumOf(key, value === null ? zero : floatOf(value, 'ERR hash value is not a float'), amount)
   hash.set(found, request, sum)
   return sum
-}
-
-/** Returns all matching fields at once, as Redis does for a small hash, because paging would reread the whole hash. */
-function scan(key: KeyState, call: Arguments): Reply {
-  const { request } = call
-  checkNames(call)
-  cursorOf(request.text(2))
-  const hash = read(key)
-  // Like Redis, report invalid options only if the key exists.
-  const glob = hash.size === 0 ? undefined : globOf(key, request)
-  const page = new Slices(hash.bytes, 2 * hash.size)
-  hash.each((nameFrom, nameTo, valueFrom, valueTo) => {
-    if (glob !== undefined && !glob.matches(hash.bytes.subarray(nameFrom, nameTo), affordableSteps)) return
-    page.add(nameFrom, nameTo)
-    page.add(valueFrom, valueTo)
-  })
-  const steps = glob?.steps ?? 0
-  key.work += stepWork * steps
-  if (steps > affordableSteps) throw tooSlow
-  return ['0', page]
-}
-
-/** Validates the options of `HSCAN`, and returns its pattern if it has one. */
-function globOf(key: KeyState, request: Request): Glob | undefined {
-  let patternAt = 0
-  key.work += patternWork * request.count
-  for (let index = 3; index < request.count; index += 2) {
-    if (index + 1 === request.count) throw syntaxError()
-    if (request.is(index, 'match')) patternAt = index + 1
-    else {
-      const count = request.is(index, 'count') ? request.integer(index + 1) : 0n
-      if (count === undefined) throw notAnInteger()
-      if (count < 1n) throw syntaxError()
-    }
-  }
-  if (patternAt === 0) return undefined
-  const bytes = request.lengthOf(patternAt)
-  // Each byte may start a class, for which parsing fills a table of 256 entries.
-  if (256 * bytes > affordableSteps) throw tooSlow
-  key.work += patternWork * bytes
-  const parsing = Glob.parse(request.view(patternAt), highestLimits.valueBytesMax)
-  for (;;) {
-    const { done, value } = parsing.next()
-    if (done) return value
-  }
 }

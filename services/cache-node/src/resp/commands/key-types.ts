@@ -7,7 +7,7 @@ import { decodeResult, encodeProgram } from '../wire/program.ts'
 import { type Raw, status } from '../wire/reply.ts'
 import { Request } from '../wire/request.ts'
 
-export const keyTypes = ['string', 'hash'] as const
+export const keyTypes = ['string', 'hash', 'set', 'zset'] as const
 export type KeyType = (typeof keyTypes)[number]
 
 const typeCommand = { request: new Request(new TextEncoder().encode('type'), 0, [0, 4]), from: 1, to: 1 }

@@ -1,5 +1,5 @@
 /** The commands that delete keys, check for them, and read or change their TTL. */
-import { hashType } from '@ringhold/sdk/protocol'
+import { collectionTypeOf } from '@ringhold/sdk/protocol'
 import type { Key } from '../execution/key.ts'
 import { PlainWrite } from '../execution/key-steps.ts'
 import { status } from '../wire/reply.ts'
@@ -8,7 +8,6 @@ import { Expire, type ExpiryUnit, expireUnits, expiryUnits } from './expiry.ts'
 import type { KeyState } from './key-state.ts'
 import { renameCommand } from './rename.ts'
 
-const types = { string: status('string'), hash: status('hash'), none: status('none') }
 const removal = {
   arity: -2,
   access: 'delete',
@@ -30,8 +29,8 @@ export const keyCommands: readonly Command[] = [
     isPeek: true,
     access: 'get',
     keys: 'first',
-    summary: 'Returns "string" or "hash" if the key exists, and "none" otherwise.',
-    apply: (key) => (key.read() === undefined ? types.none : key.contentType === hashType ? types.hash : types.string),
+    summary: 'Returns "string", "hash", "set" or "zset" if the key exists, and "none" otherwise.',
+    apply: (key) => status(key.read() === undefined ? 'none' : (collectionTypeOf(key.contentType)?.name ?? 'string')),
   },
   renameCommand,
   ...[...expireUnits].map(([name, unit]) => expireCommand(name, unit)),

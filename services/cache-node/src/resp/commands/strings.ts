@@ -1,5 +1,5 @@
 /** The commands that read and write whole values. */
-import { hashType } from '@ringhold/sdk/protocol'
+import { collectionTypeOf } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import type { Key } from '../execution/key.ts'
 import { PlainWrite, Read } from '../execution/key-steps.ts'
@@ -35,7 +35,7 @@ export const stringCommands: readonly Command[] = [
     keys: 'all',
     isList: true,
     summary: 'Reads several values.',
-    apply: (key) => (key.contentType === hashType ? null : get(key)),
+    apply: (key) => (collectionTypeOf(key.contentType) === undefined ? get(key) : null),
   },
   { name: 'getrange', arity: 4, access: 'get', keys: 'first', summary: 'Reads a part of a value.', apply: getRange },
   {

@@ -11,6 +11,9 @@ import { keyCommands } from './keys.ts'
 import { memoryCommand } from './memory.ts'
 import { scriptCommands } from './scripts.ts'
 import { serverCommands } from './server.ts'
+import { setAlgebraCommands } from './set-algebra.ts'
+import { setCommands } from './sets.ts'
+import { sortedSetCommands } from './sorted-sets.ts'
 import { stringCommands } from './strings.ts'
 import { withSubcommands } from './subcommands.ts'
 import { transactionCommands } from './transactions.ts'
@@ -45,6 +48,8 @@ const commandCommand: Command = withSubcommands(
 const groups: Readonly<Record<string, readonly Command[]>> = {
   string: [...stringCommands, ...counterCommands],
   hash: hashCommands,
+  set: [...setCommands, ...setAlgebraCommands],
+  'sorted-set': sortedSetCommands,
   generic: [...keyCommands, ...databaseCommands],
   transactions: transactionCommands,
   scripting: scriptCommands,

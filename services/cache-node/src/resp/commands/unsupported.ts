@@ -18,12 +18,10 @@ export const probeNames: ReadonlySet<string> = namesOf(`
 
 /** The commands whose absence can break an application or a tool. */
 export const unsupportedNames: ReadonlySet<string> = namesOf(`
-  sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember smove spop srandmember srem
-  sscan sunion sunionstore
+  sdiffstore sintercard sinterstore smove sunionstore
 
-  bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop
-  zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem zremrangebylex
-  zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore
+  bzmpop bzpopmax bzpopmin zdiff zdiffstore zinter zintercard zinterstore zmpop zrandmember zrangestore zunion
+  zunionstore
 
   blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset ltrim
   rpop rpoplpush rpush rpushx

@@ -1,6 +1,6 @@
 /** How the values of Redis clients are stored. */
 import { isUtf8 as isLargeUtf8 } from 'node:buffer'
-import { hashType, isUtf8, RingholdError } from '@ringhold/sdk/protocol'
+import { collectionTypeOf, isUtf8, RingholdError } from '@ringhold/sdk/protocol'
 import { wrongType } from '../wire/errors.ts'
 import type { ProgramSettings } from '../wire/program.ts'
 
@@ -26,7 +26,7 @@ export function checkSize(settings: Pick<ProgramSettings, 'cache' | 'valueBytesM
   throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
 }
 
-/** Throws Redis' error if a key holds a hash. */
+/** Throws Redis' error if a key holds a hash, a set or a sorted set. */
 export function checkString({ contentType }: { readonly contentType: string | undefined }): void {
-  if (contentType === hashType) throw wrongType
+  if (collectionTypeOf(contentType) !== undefined) throw wrongType
 }

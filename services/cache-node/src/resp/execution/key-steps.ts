@@ -2,9 +2,9 @@
 import {
   type CommandView,
   type Condition,
+  collectionTypeOf,
   freshOf,
   type Hit,
-  hashType,
   type Miss,
   type Outcome,
   RingholdError,
@@ -81,7 +81,7 @@ export class Read extends KeyStep {
     if (!this.submit(this.#key.command('get'), sink, now)) return
     this.readVersion = output.version
     if (output.isDeferred) this.state = 'deferred'
-    else if (output.contentType === hashType) this.#refuseHash()
+    else if (collectionTypeOf(output.contentType) !== undefined) this.#refuseCollection()
     else this.finish(noReply)
   }
 
@@ -89,12 +89,12 @@ export class Read extends KeyStep {
     const fresh = freshOf(outcome as Hit | Miss)
     if (this.host.holdsBack(this, outcome as Hit | Miss)) return
     if (fresh.type === 'miss') this.finish(null)
-    else if (fresh.contentType === hashType) this.#refuseHash()
+    else if (collectionTypeOf(fresh.contentType) !== undefined) this.#refuseCollection()
     else this.host.deliver(this, fresh.value)
   }
 
-  /** Replies to a read that found a hash: `GET` gets a WRONGTYPE error, and `MGET` gets null for that key. */
-  #refuseHash(): void {
+  /** Replies to a read that found a collection: `GET` gets a WRONGTYPE error, and `MGET` gets null for that key. */
+  #refuseCollection(): void {
     this.finish(this.list === undefined ? wrongType : null)
   }
 }

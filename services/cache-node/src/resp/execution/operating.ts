@@ -7,7 +7,7 @@
  */
 import { type Hit, highestLimits, type Outcome } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
-import type { CommandError } from '../wire/errors.ts'
+import { CommandError } from '../wire/errors.ts'
 import {
   commandBytes,
   decodeResult,
@@ -228,8 +228,8 @@ export class Operating extends GuardedStep {
     this.#release()
     for (const result of results) {
       this.#insert()
-      const { total } = this.#commands[this.#answered++] as KeyCommand
-      if (total === undefined) replies.push(result)
+      const { total, script } = this.#commands[this.#answered++] as KeyCommand
+      if (total === undefined) replies.push(script === undefined ? explainedIfUnknown(result) : result)
       else total.add(result)
     }
     this.#insert()
@@ -255,4 +255,13 @@ export class Operating extends GuardedStep {
     this.#release()
     setTimeout(() => this.defer(), 1)
   }
+}
+
+/** Rewords the error of a coordinator that lacks a command. This node has the command, so that coordinator is older. */
+function explainedIfUnknown(reply: Reply): Reply {
+  const name = reply instanceof CommandError ? /^ERR unknown command '(\w+)'/.exec(reply.message)?.[1] : undefined
+  if (name === undefined) return reply
+  return new CommandError(
+    `ERR RINGHOLD_UNSUPPORTED: the key's coordinator is older and does not support ${name.toUpperCase()}; upgrade every node before using it`,
+  )
 }

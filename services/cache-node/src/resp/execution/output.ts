@@ -1,5 +1,5 @@
 /** A connection's replies on their way to the socket. The store copies the value of a hit straight into this buffer. */
-import { FrameWriter, hashType } from '@ringhold/sdk/protocol'
+import { collectionTypeOf, FrameWriter } from '@ringhold/sdk/protocol'
 import { allowanceBytes, type Balance } from '../../memory/account.ts'
 import type { OutputBuffers } from '../../memory/accounts.ts'
 import { HitSink } from '../../replication/hit-sink.ts'
@@ -77,10 +77,10 @@ export class Output extends HitSink {
   override onFound(): void {
     const writer = this.#writer
     const bytes = this.length + framingBytes
-    // Do not copy a hash to the output. The caller replies with WRONGTYPE, or with null for `MGET`.
-    const isHash = this.contentType === hashType
-    this.isDeferred = !isHash && this.length > allowanceBytes && !this.reserve(this.length)
-    if (isHash || this.isDeferred) this.target = nowhere
+    // Do not copy a collection to the output. The caller replies with WRONGTYPE, or with null for `MGET`.
+    const isCollection = collectionTypeOf(this.contentType) !== undefined
+    this.isDeferred = !isCollection && this.length > allowanceBytes && !this.reserve(this.length)
+    if (isCollection || this.isDeferred) this.target = nowhere
     else {
       writer.reserve(bytes)
       this.at = writeBulkFrame(writer, this.length)

@@ -1,6 +1,8 @@
 /** Converts the reply of a command to a Lua value, by the rules of Redis. */
+
+import { formatDouble } from '../wire/double.ts'
 import { CommandError } from '../wire/errors.ts'
-import { Encoded, type Protocol, Raw, Replies, type Reply, Verbatim } from '../wire/reply.ts'
+import { Double, Encoded, Pairs, type Protocol, Raw, Replies, type Reply, Verbatim } from '../wire/reply.ts'
 import { Slices } from '../wire/slices.ts'
 import { costs } from './costs.ts'
 import type { Stack } from './stack.ts'
@@ -17,9 +19,12 @@ export function pushReply(stack: Stack, reply: Reply, protocol: Protocol): void 
   else if (reply instanceof Raw || reply instanceof Replies || reply instanceof Encoded)
     throw new TypeError('A script cannot read an encoded reply')
   else if (reply instanceof Verbatim) stack.push(reply.text)
+  else if (reply instanceof Double) pushDouble(stack, reply.value, protocol)
+  else if (reply instanceof Pairs) pushArray(stack, reply.toArray(protocol), protocol)
   else if (reply instanceof Slices) {
     stack.machine.spend(costs.value * reply.length + reply.contentBytes)
-    pushReply(stack, reply.isMap && protocol === 3 ? reply.toMap() : reply.toArray(), protocol)
+    if (protocol === 2 || reply.shape === 'array') pushArray(stack, reply.toArray(), protocol)
+    else pushCollection(stack, reply.shape === 'map' ? reply.toMap() : new Set(reply.toArray()))
   } else if (Array.isArray(reply)) pushArray(stack, reply, protocol)
   else if (protocol === 3) pushCollection(stack, reply)
   else {
@@ -43,6 +48,17 @@ export function pushTagged(stack: Stack, tag: 'ok' | 'err', text: string): void 
   const table = stack.pushTable()
   stack.push(text)
   stack.setField(table, tag)
+}
+
+function pushDouble(stack: Stack, value: number, protocol: Protocol): void {
+  stack.machine.spend(costs.value)
+  if (protocol === 2) stack.push(formatDouble(value))
+  else {
+    stack.reserve()
+    const table = stack.pushTable()
+    stack.push(value)
+    stack.setField(table, 'double')
+  }
 }
 
 function pushCollection(stack: Stack, collection: Map<string, Reply> | Set<Reply>): void {

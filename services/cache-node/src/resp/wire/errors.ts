@@ -10,7 +10,7 @@ import { errorTable, type RingholdError } from '@ringhold/sdk/protocol'
 /** Thrown to answer a command with an error. The message is the reply's text, with one character per byte. */
 export class CommandError extends Error {
   /**
-   * The code under which the error is counted if Redis would have run the command (see refusals.ts), such as `sadd` or
+   * The code under which the error is counted if Redis would have run the command (see refusals.ts), such as `lpush` or
    * `script:limit`. The codes are a fixed set, whatever clients send.
    */
   readonly refusal: string | undefined

@@ -1,7 +1,7 @@
 /**
  * Turns a nested reply into one block of RESP at the coordinator. From there on it is handled like a value of that size:
  * it counts against the same memory limits, and no other node creates an object for each of its elements. It always
- * fits into one message between nodes, because the size of a value bounds it for a hash, and the memory for a script.
+ * fits into one message between nodes, because the size of a value bounds it for a collection, and the memory for a script.
  */
 import { FrameWriter } from '@ringhold/sdk/protocol'
 import { CommandError } from './errors.ts'

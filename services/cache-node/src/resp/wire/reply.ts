@@ -1,6 +1,7 @@
 /** Replies as plain values, and their encoding in RESP2 and RESP3. */
 import type { FrameWriter } from '@ringhold/sdk/protocol'
 import { copy } from './copy.ts'
+import { formatDouble } from './double.ts'
 import { CommandError } from './errors.ts'
 import { Slices } from './slices.ts'
 
@@ -33,6 +34,30 @@ export class Verbatim {
   }
 }
 
+/** A floating-point number, such as a score. It is a bulk string in RESP2. */
+export class Double {
+  readonly value: number
+
+  constructor(value: number) {
+    this.value = value
+  }
+}
+
+/** A list of pairs, such as members and their scores. It is a flat array in RESP2, and an array of arrays in RESP3. */
+export class Pairs {
+  readonly elements: Reply[]
+
+  constructor(elements: Reply[]) {
+    this.elements = elements
+  }
+
+  toArray(protocol: Protocol): Reply[] {
+    const { elements } = this
+    if (protocol === 2) return elements
+    return Array.from({ length: elements.length / 2 }, (_, at) => elements.slice(2 * at, 2 * at + 2))
+  }
+}
+
 /** The replies of several commands, which are sent one after another. */
 export class Replies {
   readonly list: readonly Reply[]
@@ -55,6 +80,8 @@ export type Reply =
   | Raw
   | Encoded
   | Slices
+  | Double
+  | Pairs
   | Verbatim
   | CommandError
   | Replies
@@ -90,6 +117,8 @@ export function bytesOf(reply: Reply): number {
   if (reply instanceof CommandError) return framingBytes + reply.message.length
   if (reply instanceof Encoded) return framingBytes + reply.bytes.length
   if (reply instanceof Slices) return framingBytes + reply.contentBytes + sliceFramingBytes * reply.length
+  if (reply instanceof Double) return framingBytes
+  if (reply instanceof Pairs) return bytesOf(reply.elements)
   let bytes = framingBytes
   for (const element of reply instanceof Replies ? reply.list : reply) bytes += bytesOf(element)
   return bytes
@@ -108,7 +137,11 @@ export function encode(writer: FrameWriter, reply: Reply, protocol: Protocol): v
   else if (reply instanceof Encoded) writer.raw(reply.bytes)
   else if (reply instanceof Slices) encodeSlices(writer, reply, protocol)
   else if (reply instanceof Replies) for (const each of reply.list) encode(writer, each, protocol)
-  else if (reply instanceof Verbatim) {
+  else if (reply instanceof Pairs) encode(writer, reply.toArray(protocol), protocol)
+  else if (reply instanceof Double) {
+    if (protocol === 3) writer.latin1(`,${formatDouble(reply.value)}\r\n`)
+    else encode(writer, formatDouble(reply.value), protocol)
+  } else if (reply instanceof Verbatim) {
     if (protocol === 3) writer.latin1(`=${reply.text.length + 4}\r\ntxt:${reply.text}\r\n`)
     else encode(writer, reply.text, protocol)
   } else if (reply instanceof Map) {
@@ -120,8 +153,9 @@ export function encode(writer: FrameWriter, reply: Reply, protocol: Protocol): v
   }
 }
 
-function encodeSlices(writer: FrameWriter, { bytes, offsets, length, isMap }: Slices, protocol: Protocol): void {
-  writer.latin1(isMap && protocol === 3 ? `%${length / 2}\r\n` : `*${length}\r\n`)
+function encodeSlices(writer: FrameWriter, { bytes, offsets, length, shape }: Slices, protocol: Protocol): void {
+  if (protocol === 2 || shape === 'array') writer.latin1(`*${length}\r\n`)
+  else writer.latin1(shape === 'map' ? `%${length / 2}\r\n` : `~${length}\r\n`)
   for (let at = 0; at < 2 * length; at += 2) {
     const from = offsets[at] as number
     const to = offsets[at + 1] as number

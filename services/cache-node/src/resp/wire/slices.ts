@@ -3,22 +3,22 @@ import { latin1Of } from './request.ts'
 
 /**
  * A reply that lists ranges of one buffer as bulk strings. It needs no object for each element, which makes listing a
- * large hash several times faster.
+ * large collection several times faster.
  */
 export class Slices {
   readonly bytes: Uint8Array
-  /** Whether the elements are alternating keys and values of a map. */
-  readonly isMap: boolean
+  /** The type of the reply in RESP3. The elements of a map are alternating keys and values. */
+  readonly shape: 'array' | 'map' | 'set'
   /** The start and the end of each element. Both are -1 for a null. */
   readonly offsets: IntegerArray
   length = 0
   /** The total size of the elements. */
   contentBytes = 0
 
-  constructor(bytes: Uint8Array, capacity: number, isMap = false) {
+  constructor(bytes: Uint8Array, capacity: number, shape: Slices['shape'] = 'array') {
     this.offsets = integerArray(2 * capacity)
     this.bytes = bytes
-    this.isMap = isMap
+    this.shape = shape
   }
 
   add(from: number, to: number): void {
