@@ -20,7 +20,11 @@ const pure = [
   'services/cache-node/src/observability',
   'services/cache-node/src/leases',
   'services/cache-node/src/membership',
+  ...['broker', 'exchange', 'interest', 'message', 'peer', 'subscriptions'].map(
+    (name) => `services/cache-node/src/pubsub/${name}.ts`,
+  ),
   'services/cache-node/src/replication',
+  'services/cache-node/src/resp/commands/glob.ts',
   'services/cache-node/src/scans/scan.ts',
   'services/cache-node/src/store',
   'services/cache-node/src/watches',

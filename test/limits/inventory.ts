@@ -510,6 +510,30 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'memory/accounts#outputBytes',
     ],
   },
+  'sim/pubsub/broker': {
+    'a short pause loses nothing, unless more than the backlog is published meanwhile': ['pubsub/peer#backlogBytesMax'],
+    'subscribers are told of a silent peer that the other members can still reach': ['pubsub/peer#peerSilenceMsMax'],
+    'a late message of an earlier term is a gap, as long as the node remembers the publisher': [
+      'pubsub/broker#publishersMax',
+    ],
+    'oversized names and messages, and too many waiting messages, are refused': [
+      'protocol/limits#channelBytesMax',
+      'protocol/limits#messageBytesMax',
+    ],
+    'subscriptions beyond a limit are refused as a whole, and ending them frees their memory': [
+      'pubsub/subscriptions#subscriptionsMax',
+      'pubsub/subscriptions#subscriptionBytesMax',
+      'pubsub/subscriptions#patternsMax',
+    ],
+    'a pattern that needs too many steps for a channel gets a gap instead of the message': [
+      'pubsub/subscriptions#patternStepsMax',
+    ],
+  },
+  'node/pubsub/outboxes': {
+    'when unread messages fill their share of the account, only the slow subscribers are closed': [
+      'pubsub/outboxes#unreadShareMax',
+    ],
+  },
   'sim/partition': {
     'after a partition of more than five minutes, the smaller side drops its entries before the fleet converges': [
       'membership/settings#outageMsMax',

@@ -24,6 +24,11 @@ export const errorTable = {
     'Invalid cache name',
     'Use 1 to 64 characters from a-z, 0-9, _ and -, starting with a letter or digit.',
   ),
+  RINGHOLD_BAD_CHANNEL: entry(
+    400,
+    'Invalid channel',
+    'Use 1 to 1,024 bytes of valid UTF-8 for a channel or a pattern, and percent-encode it in URLs.',
+  ),
   RINGHOLD_BAD_TTL: entry(
     400,
     'Invalid TTL',
@@ -87,6 +92,11 @@ export const errorTable = {
     'Value too large',
     'Split the value, or raise the limit of the cache (RINGHOLD_CACHES; 1 MiB by default, at most 8 MiB) and of the client (`valueBytesMax`).',
   ),
+  RINGHOLD_MESSAGE_TOO_LARGE: entry(
+    413,
+    'Message too large',
+    'Keep a message within 1 MiB: store larger data under a key, and publish the key.',
+  ),
   RINGHOLD_BAD_CONTENT: entry(
     415,
     'Unsupported content type or encoding',
@@ -113,6 +123,11 @@ export const errorTable = {
     'Rate limit exceeded for this access token',
     'Reduce the request rate, or retry after the delay in Retry-After.',
     true,
+  ),
+  RINGHOLD_TOO_MANY_SUBSCRIPTIONS: entry(
+    429,
+    'Too many subscriptions',
+    'End unused subscriptions, replace many channels with one pattern, or spread the subscribers over more nodes.',
   ),
   RINGHOLD_HEAD_TOO_LARGE: entry(
     431,

@@ -44,3 +44,8 @@ export const batchBytesMax = 4_194_304
 
 /** Maximum number of fields of a Redis hash, or members of a set. It bounds the time of a command that lists them. */
 export const hashFieldsMax = 65_536
+
+/** Maximum length of the name of a channel, or of a pattern, in bytes. */
+export const channelBytesMax = 1_024
+/** Maximum size of a published message in bytes. */
+export const messageBytesMax = 1_048_576

@@ -47,6 +47,7 @@ import type { EventLog } from './observability/event-log.ts'
 import type { SlowLog } from './observability/slow-log.ts'
 import type { PeerServer } from './peers/peer-server.ts'
 import type { Replicator } from './peers/replicator.ts'
+import type { PubSub } from './pubsub/pubsub.ts'
 import type { Executor } from './replication/executor.ts'
 import { RespListener, type RespListenerOptions } from './resp/listener.ts'
 import { operate } from './resp/operate.ts'
@@ -120,6 +121,7 @@ interface PeerPortParts extends PortParts, HealthParts {
   readonly scripts: ScriptHost
   readonly gossipServer: PeerServer<PeerMessage, PeerMessage>
   readonly replicator: Pick<Replicator, 'server'>
+  readonly pubsub: PubSub
 }
 
 /** The routes whose replies can be megabytes and do not come from the buffer pool. */
@@ -320,10 +322,10 @@ export function respListener(
   })
 }
 
-/** Creates the listener for other nodes, which accepts the streams for gossip, replication and scripts. */
+/** Creates the listener for other nodes, which accepts the streams for gossip, replication, scripts and channels. */
 export function peerListener(node: PeerPortParts, logger: FastifyBaseLogger): Listener {
   const self = node.config.name
-  const servers = [node.gossipServer, node.replicator.server, node.scripts.sharing.server]
+  const servers = [node.gossipServer, node.replicator.server, node.scripts.sharing.server, node.pubsub.server]
   const connectionLimit = new ConnectionLimit({ port: 'peer', openFiles: node.openFiles, logger })
   // A peer that completes the handshake stays connected even if the process is short of file descriptors.
   const offers = servers.map(({ offer }) => ({

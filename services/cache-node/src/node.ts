@@ -54,6 +54,7 @@ import { type GossipCounters, Gossiper } from './peers/gossiper.ts'
 import { Keyring } from './peers/keyring.ts'
 import { PeerServer } from './peers/peer-server.ts'
 import { Replicator } from './peers/replicator.ts'
+import { PubSub } from './pubsub/pubsub.ts'
 import { type Counters, newCounters } from './replication/commands/local-execution.ts'
 import { ReplicationEngine } from './replication/engine.ts'
 import { Executor } from './replication/executor.ts'
@@ -112,6 +113,7 @@ export class CacheNode {
   readonly replicator: Replicator
   readonly scans: Scans
   readonly scripts: ScriptHost
+  readonly pubsub: PubSub
   readonly gossipServer: PeerServer<PeerMessage, PeerMessage>
   readonly clock = new NodeClock()
   readonly startedAt = this.clock.now()
@@ -120,6 +122,7 @@ export class CacheNode {
   readonly oversizedWrites: OversizedWrites
   readonly keptDefaultTtls = new KeptDefaultTtls()
   readonly events: EventLog
+  readonly #instance = randomUUID()
   readonly #observer: Observer
   readonly samples = new CommandSamples(Math.random, performance.now())
   readonly #options: NodeOptions
@@ -193,6 +196,14 @@ export class CacheNode {
         logger,
       }),
       log: new ScriptLog(logger, () => this.clock.now()),
+    })
+    this.pubsub = new PubSub({
+      self: { name: config.name, instance: this.#instance },
+      fleet: config.fleet,
+      accounts: this.accounts,
+      keyring: this.#keyring,
+      logger,
+      hasJoined: () => this.isServing,
     })
     this.oversizedWrites = new OversizedWrites(logger)
     this.slowLog = new SlowLog({ thresholdMs: config.slowMs ?? slowMsDefault, wallMs: Date.now })
@@ -419,7 +430,7 @@ export class CacheNode {
       )
     const { name, zone, weight, fleet, copies, joinTimeoutMs } = config
     this.#membership = new Membership({
-      self: { name, urls, zone, weight, instance: randomUUID() },
+      self: { name, urls, zone, weight, instance: this.#instance },
       fleet: { name: fleet, copies },
       seeds: config.seeds.filter((seed) => seed !== urls.peer),
       joinTimeoutMs,
@@ -463,6 +474,7 @@ export class CacheNode {
     for (const files of [this.certificates?.files, this.authorizer.files, this.#secretFile, this.cachesFile?.files])
       if (files !== undefined) this.#stopWatching.push(files.watch(this.#timer, logger))
     this.replicator.start()
+    this.pubsub.start(this.#timer)
     await this.#gossiper.join()
     logger.info({ urls, respPort: this.respPort, ring: this.ring.checksum, members: this.view.size }, 'ready')
   }
@@ -483,14 +495,17 @@ export class CacheNode {
   }
 
   async #stop(): Promise<void> {
+    this.pubsub.announceLeave()
+    const moved = this.pubsub.whenMoved(Math.min(drainMsMax, this.config.leaveTimeoutMs))
     await this.#gossiper?.leave()
-    await this.#handOver()
+    await Promise.all([this.#handOver(), moved])
     this.topologyFeed.close()
     await Promise.all([
       closeWithin(this.#clients, drainMsMax),
       this.#resp?.close(drainMsMax),
       this.scripts.sharing.handOver(),
     ])
+    await this.pubsub.handOver()
     await this.#gossiper?.depart()
     await this.#close([this.#peers], drainMsMax)
     this.#options.logger.info('stopped')
@@ -525,6 +540,7 @@ export class CacheNode {
     this.#gossiper?.close()
     this.gossipServer.destroy()
     this.scripts.sharing.close()
+    this.pubsub.close()
     await Promise.all([...listeners.map((listener) => closeWithin(listener, drainMs)), this.#resp?.close(drainMs)])
   }
 
@@ -532,6 +548,7 @@ export class CacheNode {
     const { view } = this
     this.#observer.viewChanged(view)
     this.scripts.sharing.viewChanged(view)
+    this.pubsub.viewChanged(view)
     const hasRingChanged = this.rings.update(view)
     const { ring } = this
     this.replicator.viewChanged({ view, ring, incarnation: this.self?.incarnation ?? 0 })

@@ -13,6 +13,7 @@ import type { Notice } from '../http/admin/health-routes.ts'
 import { AccessTokenError } from '../net/problems.ts'
 import { quoted } from '../net/validation-errors.ts'
 import { Audit } from './audit.ts'
+import { type ChannelAction, forbiddenChannel, mayUseChannel } from './channels.ts'
 import { isForeign, isServed } from './hosts.ts'
 import { type AccessRequest, allowed, forbidden, type Principal, RateLimits, unrestricted } from './principal.ts'
 import { TokenList } from './token-list.ts'
@@ -163,6 +164,16 @@ export class Authorizer {
     if (allowed(principal, access)) return
     this.audit.refused('RINGHOLD_FORBIDDEN', { by: principal.name, command: access.type })
     throw forbidden(principal, access, principal !== this.#list?.anonymous)
+  }
+
+  /**
+   * Throws RINGHOLD_FORBIDDEN unless the principal may use a channel. For a pattern, `channel` is undefined, and the
+   * caller must filter the deliveries.
+   */
+  checkChannel(principal: Principal, action: ChannelAction, channel: string | undefined): void {
+    if (mayUseChannel(principal, action, channel)) return
+    this.audit.refused('RINGHOLD_FORBIDDEN', { by: principal.name, command: action })
+    throw forbiddenChannel(principal, action, channel, principal !== this.#list?.anonymous)
   }
 
   #checkNames({ headers: { host, origin } }: IncomingMessage): void {

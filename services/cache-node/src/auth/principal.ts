@@ -9,6 +9,7 @@
 import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
 import { AccessTokenError } from '../net/problems.ts'
 import { quoted } from '../net/validation-errors.ts'
+import type { ChannelGrant } from './channels.ts'
 
 export const permissions = ['none', 'read', 'write', 'admin'] as const
 export type Permission = (typeof permissions)[number]
@@ -19,6 +20,8 @@ export interface Principal {
   /** The permission for all caches that are not listed in `caches`. */
   readonly scope: Permission
   readonly caches: ReadonlyMap<string, Permission>
+  /** The permissions for channels, if the principal's line has any. */
+  readonly channels?: readonly ChannelGrant[]
   /** The rate limit in commands per second on each node, or undefined for no limit. */
   readonly perSecond: number | undefined
 }

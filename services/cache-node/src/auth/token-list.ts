@@ -5,11 +5,13 @@
  *      # name      SHA-256 of the token    permissions          rate limit
  *      shop        sha256:9f86d081…        write
  *      reports     sha256:60303ae2…        read stock:write     500/s
+ *      chat        sha256:fd61a03a…        none subscribe=chat.*
  *      anonymous                           read
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { checkCacheName, RingholdError } from '@ringhold/sdk/protocol'
 import { linesOf } from '../config/text-file.ts'
+import { type ChannelGrant, parseChannelGrant } from './channels.ts'
 import { type Permission, type Principal, permissions } from './principal.ts'
 
 /**
@@ -76,8 +78,10 @@ export class TokenList {
 
   /** Whether the file gives no client any permission, for example because it is empty or has only comments. */
   get grantsNothing(): boolean {
-    const granted = [...this.#principals.values()].flatMap(({ scope, caches }) => [scope, ...caches.values()])
-    return granted.every((scope) => scope === 'none')
+    return [...this.#principals.values()].every(
+      ({ scope, caches, channels }) =>
+        channels === undefined && [scope, ...caches.values()].every((one) => one === 'none'),
+    )
   }
 
   /** Returns whether a principal from an earlier version of the file is still listed, with its line unchanged. */
@@ -116,16 +120,19 @@ function parsePrincipal(
   bad: (what: string) => RingholdError,
 ): Principal {
   const caches = new Map<string, Permission>()
+  const channels: ChannelGrant[] = []
   let scope: Permission = 'none'
   let perSecond: number | undefined
   for (const permissionWord of permissionWords) {
     const [, rateLimit] = rateLimitPattern.exec(permissionWord) ?? []
     const [word = '', cache] = permissionWord.split(':').reverse()
     const given = permissions.find((known) => known === word.toLowerCase())
+    const grant = parseChannelGrant(permissionWord)
     if (rateLimit !== undefined) perSecond = Number(rateLimit)
+    else if (grant !== undefined) channels.push(grant)
     else if (given === undefined || permissionWord.split(':').length > 2)
       throw bad(
-        `"${permissionWord}" is not a permission; use none, read, write or admin, CACHE:read for one cache, or a rate limit such as 500/s`,
+        `"${permissionWord}" is not a permission; use none, read, write or admin, CACHE:read for one cache, publish=CHANNEL or subscribe=PREFIX* for channels, or a rate limit such as 500/s`,
       )
     else if (cache === undefined) scope = given
     else {
@@ -137,5 +144,5 @@ function parsePrincipal(
       caches.set(cache, given)
     }
   }
-  return { name, scope, caches, perSecond }
+  return { name, scope, caches, perSecond, ...(channels.length > 0 && { channels }) }
 }

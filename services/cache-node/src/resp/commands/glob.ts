@@ -3,7 +3,6 @@
  * square of the key's length, whatever the pattern.
  */
 import { defaultLimits, digestChars } from '@ringhold/sdk/protocol'
-import type { Sliced } from './sliced.ts'
 
 const [star, question, open, close, backslash, caret, dash] = [...'*?[]\\^-'].map((sign) => sign.charCodeAt(0))
 
@@ -22,7 +21,7 @@ export class Glob {
   readonly #elements: readonly Element[]
   readonly #matchesEmpty: boolean
 
-  static *parse(pattern: Uint8Array, longestKeyBytes: number = defaultLimits.keyBytesMax): Sliced<Glob> {
+  static *parse(pattern: Uint8Array, longestKeyBytes: number = defaultLimits.keyBytesMax): Generator<undefined, Glob> {
     const elements: Element[] = []
     // Stop parsing once the pattern needs more bytes than the longest key has, because no key can match it.
     for (let at = 0; at < pattern.length && elements.length <= 2 * longestKeyBytes + 2; at++) {
@@ -74,7 +73,7 @@ export class Glob {
 }
 
 /** Adds the class that starts at `from`, and returns the offset of its `]`. An unclosed class ends with the pattern. */
-function* addClass(elements: Element[], pattern: Uint8Array, from: number): Sliced<number> {
+function* addClass(elements: Element[], pattern: Uint8Array, from: number): Generator<undefined, number> {
   const isNegated = pattern[from] === caret
   const listed = isNegated ? 0 : 1
   const table = new Uint8Array(256).fill(1 - listed)

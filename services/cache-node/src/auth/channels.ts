@@ -1,0 +1,54 @@
+/**
+ * The permissions for channels. They are words in the access token file, such as `subscribe=orders` or `publish=chat.*`.
+ * An access token without such words may use all channels only if it has no entries for single caches, so that one that
+ * is limited to some caches gains nothing.
+ */
+import type { RingholdError } from '@ringhold/sdk/protocol'
+import { AccessTokenError } from '../net/problems.ts'
+import { quoted } from '../net/validation-errors.ts'
+import type { Principal } from './principal.ts'
+
+export type ChannelAction = 'publish' | 'subscribe'
+
+/** The permission for one channel, or for all with a prefix. The name is a binary string, like a channel's. */
+export interface ChannelGrant {
+  readonly action: ChannelAction
+  readonly name: string
+  readonly isPrefix: boolean
+}
+
+const grantPattern = /^(publish|subscribe)=(?=.)([^*]*)(\*?)$/i
+
+/** Returns the grant that a word of the access token file describes, or undefined if it is no valid one. */
+export function parseChannelGrant(word: string): ChannelGrant | undefined {
+  const [, action, name = '', star] = grantPattern.exec(word) ?? []
+  if (action === undefined) return undefined
+  const bytes = Buffer.from(name).toString('latin1')
+  return { action: action.toLowerCase() as ChannelAction, name: bytes, isPrefix: star === '*' }
+}
+
+/** Returns whether a principal may publish or subscribe to a channel, or to any channel if none is given. */
+export function mayUseChannel(principal: Principal, action: ChannelAction, channel: string | undefined): boolean {
+  const { channels, caches, scope } = principal
+  if (channels === undefined)
+    return caches.size === 0 && scope !== 'none' && (scope !== 'read' || action === 'subscribe')
+  return channels.some(
+    (grant) =>
+      grant.action === action &&
+      (channel === undefined || (grant.isPrefix ? channel.startsWith(grant.name) : channel === grant.name)),
+  )
+}
+
+/** Returns the error for a principal that lacks the permission for a channel. */
+export function forbiddenChannel(
+  { name }: Principal,
+  action: ChannelAction,
+  channel: string | undefined,
+  hasToken: boolean,
+): RingholdError {
+  const target =
+    channel === undefined ? 'any channel' : `the channel ${quoted(Buffer.from(channel, 'latin1').toString())}`
+  const detail = `"${name}" may not ${action} to ${target}; add ${action}=CHANNEL to its line in the access token file`
+  const challenge = hasToken ? `Bearer error="insufficient_scope", scope="${action}"` : 'Bearer'
+  return new AccessTokenError('RINGHOLD_FORBIDDEN', detail, challenge)
+}

@@ -1,0 +1,342 @@
+/**
+ * Publish and subscribe for one node. It uses no clock and no sockets, so that the simulator can run it.
+ *
+ *      publish ─► this node's subscribers
+ *              └► the queue of each peer that wants the channel ─► that node's subscribers ─► their number
+ *
+ * Nothing is stored or relayed. A node numbers the messages that it publishes, and tells each peer the last number that
+ * it could not send. If the peer has not received that message, it reports a gap to its subscribers. A node that has
+ * subscribers also sends heartbeats, so that it notices a peer that crashed with messages in its queue.
+ */
+import { isGone, type Member, type View } from '@ringhold/sdk/membership'
+import { RingholdError } from '@ringhold/sdk/protocol'
+import { defaultReplicationSettings } from '../replication/settings.ts'
+import {
+  type ExchangeReply,
+  type ExchangeRequest,
+  type ExchangeResult,
+  type Item,
+  isQuery,
+  type Progress,
+} from './exchange.ts'
+import { slotOf } from './interest.ts'
+import {
+  checkName,
+  checkPublication,
+  type Kind,
+  kinds,
+  type Message,
+  type Publication,
+  type Subscriber,
+} from './message.ts'
+import { Operation, Peer } from './peer.ts'
+import { Subscriptions } from './subscriptions.ts'
+
+/** How many publishing nodes, and how many SDK clients that changed their connection, a node remembers. */
+export const publishersMax = 16_384
+/** A node handles a peer's messages until they have cost about this many deliveries, and then serves others. */
+const workPerRequest = 50_000
+
+export interface BrokerOptions {
+  /** This node's name, and the instance id of its process. */
+  readonly self: Pick<Member, 'name' | 'instance'>
+  /** A random integer that identifies this process in its messages. */
+  readonly origin: number
+  /** Returns whether the node has joined its fleet. */
+  readonly hasJoined: () => boolean
+  /** Called when there may be requests to send. The caller should soon call `takeRequests`. */
+  readonly onWork: () => void
+}
+
+export interface OutgoingRequest {
+  readonly request: ExchangeRequest
+  /** Must be called exactly once. */
+  readonly completed: (result: ExchangeResult) => void
+}
+
+export interface BrokerStats {
+  /** The distinct channels, including shard channels, and the distinct patterns that have a subscriber on this node. */
+  readonly channels: number
+  readonly patterns: number
+  readonly subscribers: number
+  readonly subscriptions: number
+  /** The messages that clients published through this node. */
+  readonly published: number
+  /** The messages that this node passed to subscribers, once for each subscription. */
+  readonly delivered: number
+  /** The messages that this node queued for other nodes, once for each node. */
+  readonly forwarded: number
+  /** The times that a subscriber was told that it may have missed a message. */
+  readonly gaps: number
+}
+
+export class Broker {
+  readonly #options: BrokerOptions
+  /** The other live members, by the instance id of their process. */
+  readonly #peers = new Map<string, Peer>()
+  readonly #subscriptions = new Subscriptions((slot) => {
+    for (const peer of this.#peers.values()) peer.slotChanged(slot)
+  })
+  /** The highest sequence number of each origin that was delivered or reported as a gap. */
+  readonly #received = new Map<number, number>()
+  /** The highest term of each SDK client that has changed its connection. */
+  readonly #terms = new Map<number, number>()
+  /** The subscribers whose connections have closed. Their pending confirmations are not reported. */
+  readonly #removed = new WeakSet<Subscriber>()
+  #sequence = 0
+  #delivered = 0
+  #forwarded = 0
+  #isStopping = false
+
+  constructor(options: BrokerOptions) {
+    this.#options = options
+  }
+
+  get stats(): BrokerStats {
+    const subscriptions = this.#subscriptions
+    return {
+      channels: subscriptions.topics('channel').size + subscriptions.topics('shard').size,
+      patterns: subscriptions.topics('pattern').size,
+      subscribers: subscriptions.subscribers,
+      subscriptions: subscriptions.size,
+      published: this.#sequence,
+      delivered: this.#delivered,
+      forwarded: this.#forwarded,
+      gaps: subscriptions.gaps,
+    }
+  }
+
+  /** Throws if a message exceeds a limit of size. */
+  check(publication: Publication): void {
+    checkPublication(publication)
+  }
+
+  /**
+   * Sends a message to its subscribers on all nodes. `done` gets their number when every responsive peer has delivered
+   * it, which slows a publisher down to the speed of the nodes.
+   */
+  publish(publication: Publication, done: (receivers: number) => void): void {
+    checkPublication(publication)
+    this.#checkAvailable()
+    const { channel, payload, contentType, isSharded, publisher, term } = publication
+    const { origin } = this.#options
+    const sequence = ++this.#sequence
+    const message: Message = { channel, payload, contentType, isSharded, publisher, term, origin, sequence }
+    const slot = slotOf(isSharded ? 'shard' : 'channel', channel)
+    const operation = new Operation(({ count }) => done(count))
+    for (const peer of this.#peers.values()) {
+      if (!peer.interest.wants(message, slot)) peer.skippedThrough = sequence
+      else if (!peer.hasLeft) {
+        peer.enqueue(message, operation)
+        this.#forwarded++
+      }
+    }
+    operation.count += this.#deliver(message)
+    this.#begin(operation)
+  }
+
+  /** Adds subscriptions. Their deliveries begin when `done` is called, which is when every responsive peer knows them. */
+  subscribe(subscriber: Subscriber, kind: Kind, names: readonly string[], done: () => void): void {
+    this.#checkReady()
+    this.#subscriptions.add(subscriber, kind, names)
+    this.#removed.delete(subscriber)
+    const operation = new Operation(() => {
+      if (this.#removed.has(subscriber)) return
+      this.#subscriptions.confirm(subscriber, kind, names)
+      done()
+    })
+    for (const peer of this.#peers.values()) peer.confirm(operation, false)
+    this.#begin(operation)
+  }
+
+  unsubscribe(subscriber: Subscriber, kind: Kind, name: string): void {
+    this.#subscriptions.delete(subscriber, kind, name)
+    this.#options.onWork()
+  }
+
+  /** Ends all subscriptions of a connection that has closed. */
+  remove(subscriber: Subscriber): void {
+    this.#removed.add(subscriber)
+    for (const kind of kinds)
+      for (const name of this.namesOf(subscriber, kind)) this.unsubscribe(subscriber, kind, name)
+  }
+
+  namesOf(subscriber: Subscriber, kind: Kind): string[] {
+    return [...this.#subscriptions.namesOf(subscriber, kind)]
+  }
+
+  countOf(subscriber: Subscriber, kind: Kind): number {
+    return this.#subscriptions.namesOf(subscriber, kind).size
+  }
+
+  /** Counts the subscriptions to each of the names on all responsive nodes. */
+  count(kind: Kind, names: readonly string[], done: (counts: number[]) => void): void {
+    for (const name of names) checkName(name)
+    this.#checkAvailable()
+    const counts = names.map((name) => this.#subscriptions.topics(kind).get(name)?.count ?? 0)
+    const all = new Operation(() => done(counts))
+    for (const [at, name] of names.entries()) {
+      all.addPart()
+      const one = new Operation(({ count }) => {
+        counts[at] = (counts[at] as number) + count
+        all.finishPart()
+      })
+      this.#ask({ kind, name }, one)
+    }
+    all.finishPart()
+  }
+
+  /** Lists the channels or patterns that have a subscriber on any responsive node. */
+  list(kind: Kind, done: (names: string[]) => void): void {
+    this.#checkAvailable()
+    const names = new Set<string>()
+    const operation = new Operation(() => {
+      for (const name of this.#subscriptions.topics(kind).keys()) names.add(name)
+      done([...names])
+    })
+    operation.names = names
+    this.#ask({ kind, name: undefined }, operation)
+  }
+
+  /**
+   * Calls `done` when every message that any node has published so far is delivered here, or reported as a gap. Its
+   * argument is false if a peer did not answer.
+   */
+  flush(done: (isComplete: boolean) => void): void {
+    const operation = new Operation(({ isComplete }) => done(isComplete))
+    for (const peer of this.#peers.values()) peer.confirm(operation, true)
+    this.#begin(operation)
+  }
+
+  /** Refuses further calls, and sends the queued messages and a farewell, so that the peers do not report a gap. */
+  stop(done: () => void): void {
+    this.#isStopping = true
+    const operation = new Operation(done)
+    for (const peer of this.#peers.values()) peer.sayFarewell(operation)
+    this.#begin(operation)
+  }
+
+  viewChanged(view: View): void {
+    const gone = new Map(this.#peers)
+    for (const { name, instance, status } of view.values()) {
+      if (name === this.#options.self.name || isGone(status) || gone.delete(instance)) continue
+      this.#peers.set(instance, new Peer(this.#subscriptions, this.#sequence))
+    }
+    for (const instance of gone.keys()) this.#peers.delete(instance)
+    for (const peer of gone.values()) peer.close()
+    this.#options.onWork()
+  }
+
+  /** Must be called every `tickMs`, and followed by `takeRequests`. */
+  tick(): void {
+    for (const peer of this.#peers.values()) peer.tick()
+  }
+
+  takeRequests(): OutgoingRequest[] {
+    const { self, origin } = this.#options
+    const requests: OutgoingRequest[] = []
+    for (const [to, peer] of this.#peers) {
+      const part = peer.takeRequest()
+      if (part === undefined) continue
+      const completed = (result: ExchangeResult): void => {
+        if (this.#peers.get(to) !== peer) return
+        // A gap must be known before subscriptions are confirmed, because it does not concern those.
+        if (typeof result !== 'string') this.#noteLoss(result)
+        peer.completed(result)
+        if (typeof result !== 'string') peer.received(this.#received.get(result.origin) ?? 0, result)
+        this.#options.onWork()
+      }
+      requests.push({ request: { ...part, from: self.instance, to, origin }, completed })
+    }
+    return requests
+  }
+
+  /** Handles a peer's request. Returns undefined if the request is meant for an earlier process of this node. */
+  receive(request: ExchangeRequest): ExchangeReply | undefined {
+    const { self, origin, onWork } = this.#options
+    if (request.to !== self.instance) return undefined
+    this.#noteLoss(request)
+    const { counts, names } = this.#handle(request)
+    const peer = this.#peers.get(request.from)
+    if (peer === undefined) {
+      const progress = { origin, lostThrough: 0, skippedThrough: 0, queuedThrough: 0, isFinal: false }
+      return { ...progress, version: 0, counts, names }
+    }
+    peer.hasContact = true
+    peer.interest.apply(request.interest)
+    peer.received(this.#received.get(request.origin) ?? 0, request)
+    if (request.lacksInterest) {
+      peer.isDue = true
+      onWork()
+    }
+    const { lostThrough, skippedThrough, queuedThrough, interest } = peer
+    const isFinal = this.#isStopping && peer.isDrained
+    return { origin, lostThrough, skippedThrough, queuedThrough, isFinal, version: interest.version, counts, names }
+  }
+
+  #handle({ origin, items }: ExchangeRequest): Pick<ExchangeReply, 'counts' | 'names'> {
+    const subscriptions = this.#subscriptions
+    const workEnd = subscriptions.work + workPerRequest
+    const counts: number[] = []
+    let names: string[] = []
+    let received = this.#received.get(origin) ?? 0
+    for (const item of items) {
+      if (isQuery(item)) {
+        const topics = subscriptions.topics(item.kind)
+        if (item.name === undefined) names = [...topics.keys()]
+        counts.push(item.name === undefined ? 0 : (topics.get(item.name)?.count ?? 0))
+      } else {
+        // A request can still arrive after its connection broke and the peer reported its messages as lost.
+        counts.push(item.sequence > received ? this.#deliver(item) : 0)
+        received = Math.max(received, item.sequence)
+      }
+      if (subscriptions.work > workEnd) break
+    }
+    remember(this.#received, origin, received)
+    return { counts, names }
+  }
+
+  #noteLoss({ origin, lostThrough }: Progress): void {
+    if (lostThrough <= (this.#received.get(origin) ?? 0)) return
+    remember(this.#received, origin, lostThrough)
+    this.#subscriptions.reportGap()
+  }
+
+  #deliver(message: Message): number {
+    const { publisher, term } = message
+    const newestTerm = publisher === 0 ? term : (this.#terms.get(publisher) ?? 0)
+    if (term > newestTerm) remember(this.#terms, publisher, term)
+    const count = this.#subscriptions.deliver(message, term < newestTerm)
+    this.#delivered += count
+    return count
+  }
+
+  #ask(query: Item, operation: Operation): void {
+    for (const peer of this.#peers.values()) peer.enqueue(query, operation)
+    this.#begin(operation)
+  }
+
+  #begin(operation: Operation): void {
+    this.#options.onWork()
+    operation.finishPart()
+  }
+
+  #checkReady(): void {
+    if (this.#isStopping || !this.#options.hasJoined())
+      throw new RingholdError('RINGHOLD_NOT_READY', { retryAfterMs: 100 })
+  }
+
+  #checkAvailable(): void {
+    this.#checkReady()
+    for (const { queuedBytes, isAwaited } of this.#peers.values())
+      if (isAwaited && queuedBytes > defaultReplicationSettings.waitingBytesMax)
+        throw new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 100 })
+  }
+}
+
+/** Sets a value, and drops the least recently set one if the map is full. */
+function remember(map: Map<number, number>, key: number, value: number): void {
+  map.delete(key)
+  map.set(key, value)
+  if (map.size > publishersMax) map.delete(map.keys().next().value as number)
+}

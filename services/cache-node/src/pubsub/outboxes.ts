@@ -1,0 +1,270 @@
+/**
+ * Queues the messages that subscribers have not read yet. All subscribers of a message share one encoded copy, and each
+ * socket holds only one small piece of its queue, so the memory grows with the longest backlog and not with the number
+ * of subscribers. That memory counts against the output account. A publisher never waits for it: when it is full, the
+ * subscriber with the longest backlog is closed.
+ */
+import type { Writable } from 'node:stream'
+import { type Account, Balance } from '../memory/account.ts'
+import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
+import type { Message } from './message.ts'
+
+/** The share of the output account that unread messages may take. The account keeps the rest for new requests. */
+export const unreadShareMax = 3 / 4
+/** The memory of a chunk besides its text, and of its place in one queue. */
+const chunkBytes = 96
+const referenceBytes = 16
+/** The size of one socket write. It is larger while there are few subscribers, which together get `sharedPieceBytes`. */
+const pieceBytesMin = 32_768
+const sharedPieceBytes = 2_097_152
+
+/** Bytes for one or more connections, as a binary string. */
+export interface Chunk {
+  readonly text: string
+  /** The number of queues that hold it. */
+  references: number
+}
+
+/** Encodes a message once for all of its subscribers that use one wire format. */
+export class SharedEncoding {
+  readonly #encode: (message: Message, pattern: string | undefined) => string
+  #message: Message | undefined
+  #pattern: string | undefined
+  #chunk: Chunk = { text: '', references: 0 }
+
+  constructor(encode: (message: Message, pattern: string | undefined) => string) {
+    this.#encode = encode
+  }
+
+  /** Only the last chunk is cached, because the broker delivers a message to one channel or pattern after the other. */
+  of(message: Message, pattern: string | undefined): Chunk {
+    if (message !== this.#message || pattern !== this.#pattern) {
+      this.#chunk = { text: this.#encode(message, pattern), references: 0 }
+      this.#message = message
+      this.#pattern = pattern
+    }
+    return this.#chunk
+  }
+}
+
+export class Outboxes {
+  /** The memory of all queues. */
+  heldBytes = 0
+  /** The number of subscribers that were closed because they were too slow. */
+  closedSubscribers = 0
+  /** The number of times that the account has asked for progress, which serves as a clock. */
+  ticks = 0
+  readonly #bytesMax: number
+  readonly #balance: Balance
+  readonly #open = new Set<Outbox>()
+  /** The outboxes that have something to write, and a socket that takes it. */
+  #writable: Outbox[] = []
+  #isScheduled = false
+
+  constructor(account: Account) {
+    this.#bytesMax = account.bytesMax * unreadShareMax
+    this.#balance = new Balance(account, {
+      hasDeadline: false,
+      onAvailable: () => {},
+      progress: () => {
+        this.ticks++
+        return this.#oldestProgress()
+      },
+      close: () => {
+        const stalledThrough = ((this.#oldestProgress() ?? 0) + this.ticks) / 2
+        for (const outbox of this.#open)
+          if (outbox.unsentBytes > 0 && outbox.progressTick <= stalledThrough) outbox.drop()
+      },
+    })
+  }
+
+  get pieceBytes(): number {
+    return Math.max(pieceBytesMin, Math.floor(sharedPieceBytes / (this.#open.size + 8)))
+  }
+
+  /** Creates the outbox of a connection. `onSlow` is called before the socket of a slow subscriber is destroyed. */
+  open(socket: Writable, onSlow?: () => void): Outbox {
+    const outbox = new Outbox(this, socket, onSlow)
+    if (socket.destroyed) outbox.close()
+    else {
+      this.#open.add(outbox)
+      socket.once('close', () => outbox.close())
+    }
+    return outbox
+  }
+
+  /** For an outbox: writes it at the end of this event-loop iteration, together with all messages until then. */
+  schedule(outbox: Outbox): void {
+    this.#writable.push(outbox)
+    this.settleSoon()
+  }
+
+  /** For an outbox: updates the account at the end of this event-loop iteration. */
+  settleSoon(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    setImmediate(() => {
+      this.#isScheduled = false
+      this.#flush()
+      this.#balance.hold(this.heldBytes)
+    })
+  }
+
+  /** For an outbox: enforces the limit after it has grown. */
+  limit(): void {
+    if (this.heldBytes <= this.#bytesMax) return
+    this.#flush()
+    while (this.heldBytes > this.#bytesMax) {
+      let slowest: Outbox | undefined
+      for (const outbox of this.#open) if (outbox.unsentBytes >= (slowest?.unsentBytes ?? 0)) slowest = outbox
+      ;(slowest as Outbox).drop()
+    }
+  }
+
+  /** For an outbox that has closed. */
+  forget(outbox: Outbox): void {
+    this.#open.delete(outbox)
+    this.settleSoon()
+  }
+
+  #flush(): void {
+    const writable = this.#writable
+    this.#writable = []
+    for (const outbox of writable) outbox.flush()
+  }
+
+  #oldestProgress(): number | undefined {
+    let oldest: number | undefined
+    for (const { unsentBytes, progressTick } of this.#open)
+      if (unsentBytes > 0 && (oldest === undefined || progressTick < oldest)) oldest = progressTick
+    return oldest
+  }
+}
+
+/** The output queue of one connection. While it has unsent bytes, nothing else may write to the socket. */
+export class Outbox {
+  /** The bytes that have not been passed to the socket. */
+  unsentBytes = 0
+  /** The tick of the last write, or at which the queue stopped being empty. */
+  progressTick = 0
+  readonly #all: Outboxes
+  readonly #socket: Writable
+  readonly #onSlow: (() => void) | undefined
+  #queue: (Chunk | undefined)[] = []
+  /** The first chunk that is not completely sent, and the offset of its unsent part. */
+  #head = 0
+  #offset = 0
+  #state: 'idle' | 'scheduled' | 'blocked' | 'closed' = 'idle'
+  #pendingWrites = 0
+  #isEnding = false
+  #onEmpty: (() => void)[] = []
+
+  constructor(all: Outboxes, socket: Writable, onSlow: (() => void) | undefined) {
+    this.#all = all
+    this.#socket = socket
+    this.#onSlow = onSlow
+  }
+
+  push(chunk: Chunk): void {
+    const all = this.#all
+    if (this.#state === 'closed' || this.#isEnding || chunk.text.length === 0) return
+    if (this.unsentBytes === 0) this.progressTick = all.ticks
+    this.#queue.push(chunk)
+    this.unsentBytes += chunk.text.length
+    all.heldBytes += referenceBytes + (chunk.references++ === 0 ? chunkBytes + chunk.text.length : 0)
+    if (this.#state === 'idle') {
+      this.#state = 'scheduled'
+      all.schedule(this)
+    } else all.settleSoon()
+    all.limit()
+  }
+
+  /** Queues a binary string for this connection alone. */
+  write(text: string): void {
+    this.push({ text, references: 0 })
+  }
+
+  /** Calls `callback` when everything has been passed to the socket, or the connection has closed. */
+  whenEmpty(callback: () => void): void {
+    if (this.unsentBytes === 0) callback()
+    else this.#onEmpty.push(callback)
+  }
+
+  /** Sends what is queued, and then closes the connection. */
+  end(): void {
+    if (this.#state === 'closed' || this.#isEnding) return
+    this.#isEnding = true
+    this.whenEmpty(() => this.#socket.end(() => this.#socket.destroy()))
+  }
+
+  /** For `Outboxes`: writes until the queue is empty or the socket takes no more. */
+  flush(): void {
+    const socket = this.#socket
+    if (!socket.writable) this.close()
+    if (this.#state === 'closed') return
+    this.#state = 'idle'
+    while (this.unsentBytes > 0 && this.#state === 'idle') {
+      this.#pendingWrites++
+      socket.write(this.#takePiece(), 'latin1', this.#written)
+      this.progressTick = this.#all.ticks
+      if (socket.writableLength > 0) this.#state = 'blocked'
+    }
+    // The callbacks run later, because this may be called in the middle of a delivery.
+    if (this.unsentBytes === 0 && this.#onEmpty.length > 0) process.nextTick(() => this.#notifyIfEmpty())
+  }
+
+  /** For `Outboxes`: closes a slow subscriber. */
+  drop(): void {
+    this.#all.closedSubscribers++
+    this.close()
+    this.#onSlow?.()
+    this.#socket.destroy()
+  }
+
+  /** For `Outboxes`: frees the queue. */
+  close(): void {
+    if (this.#state === 'closed') return
+    this.#state = 'closed'
+    while (this.#head < this.#queue.length) this.#shift()
+    this.unsentBytes = 0
+    this.#all.forget(this)
+    process.nextTick(() => this.#notifyIfEmpty())
+  }
+
+  readonly #written = (): void => {
+    this.#pendingWrites--
+    // The callback of an earlier write, which completed at once, can run while a later one is still pending.
+    if (this.#state !== 'blocked' || this.#pendingWrites > 0) return
+    this.#state = this.unsentBytes > 0 ? 'scheduled' : 'idle'
+    if (this.unsentBytes > 0) this.#all.schedule(this)
+  }
+
+  #notifyIfEmpty(): void {
+    while (this.unsentBytes === 0 && this.#onEmpty.length > 0) this.#onEmpty.shift()?.()
+  }
+
+  #takePiece(): string {
+    const bytes = Math.min(this.unsentBytes, this.#all.pieceBytes)
+    let piece = ''
+    while (piece.length < bytes) {
+      const { text } = this.#queue[this.#head] as Chunk
+      const end = this.#offset + bytes - piece.length
+      piece += this.#offset === 0 && end >= text.length ? text : text.slice(this.#offset, end)
+      if (end >= text.length) this.#shift()
+      else this.#offset = end
+    }
+    this.unsentBytes -= bytes
+    countCopiedBytes(bytes)
+    return piece
+  }
+
+  #shift(): void {
+    const chunk = this.#queue[this.#head] as Chunk
+    this.#queue[this.#head++] = undefined
+    this.#offset = 0
+    this.#all.heldBytes -= referenceBytes + (--chunk.references === 0 ? chunkBytes + chunk.text.length : 0)
+    if (this.#head < this.#queue.length && (this.#head < 1_024 || 2 * this.#head < this.#queue.length)) return
+    this.#queue = this.#queue.slice(this.#head)
+    this.#head = 0
+  }
+}
