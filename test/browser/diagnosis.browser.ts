@@ -117,6 +117,15 @@ test('the console answers the five questions', async (t) => {
       t.match(await page.locator('tbody tr').first().textContent(), 'c9999')
     })
 
+    await t.test('recent refusals are in the headline, and the overview counts them', async (t) => {
+      await redis.all('LPUSH queue job', `SET large ${'x'.repeat(2 ** 20 + 1)}`)
+      await headline.getByText('Refused in the last 5 minutes: lpush and writes that are too large.').waitFor()
+      await headline.locator('a[href="#overview"]').click()
+      await page.getByText('Writes that were too large: 1.').waitFor()
+      t.match(await rowOf(page, 'lpush').textContent(), 'lpush1')
+      await checkNarrow(t, page, 'overview')
+    })
+
     await t.test('a refused caches file is in the headline, and its reason is shown', async (t) => {
       await headline.locator('a[href="#settings"]').click()
       await page.locator('.note', { hasText: odd }).waitFor()

@@ -59,6 +59,7 @@ export function installFakeFeed({ nodes, everyMs }: { readonly nodes: number; re
           hotKeys: [],
           notices: [],
           refusedCommands: [],
+          oversizedWrites: 0,
           condition,
         })
       }, everyMs)

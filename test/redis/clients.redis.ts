@@ -92,6 +92,17 @@ test('no library has hidden a refused command, and their probes while connecting
   }
 })
 
+test('clients in Cluster or Sentinel mode report what to configure instead', async (t) => {
+  const [{ port }] = (await startNodes(t, 1)) as [RespNode]
+  const errors = Object.entries(JSON.parse(await run(process.execPath, 'topology.js', `${port}`)))
+  t.equal(errors.length, 4)
+  const advice = 'Configure the client for a standalone Redis'
+  for (const [client, text] of errors) t.match(text, advice, client)
+  const python = (call: string) => run('venv/bin/python', '-c', `import redis; redis.${call}`)
+  await t.rejects(python(`Sentinel([('127.0.0.1', ${port})]).master_for('cache').ping()`), new RegExp(advice))
+  await t.rejects(python(`RedisCluster('127.0.0.1', ${port})`), /Cluster mode is not enabled on this node/)
+})
+
 test('the clients and cache libraries work over TLS, with an access token as the password', async (t) => {
   const tls = { RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_KEY: key, RINGHOLD_TLS_CA: ca }
   const env = { ...tls, RINGHOLD_TOKENS: tokens, RINGHOLD_SECRET: 'secret-of-the-test-fleet' }

@@ -5,7 +5,15 @@ import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { gatherEvictionNotices } from '../diagnosis/misses.ts'
 import { errorCodeOf, exitCodes } from '../exit-code.ts'
-import { diagnose, type Evidence, type Finding, isProblem, ownNotices, transientCodes } from '../fleet/diagnosis.ts'
+import {
+  diagnose,
+  type Evidence,
+  type Finding,
+  isProblem,
+  ownNotices,
+  transientCodes,
+  withRefusalsAsProblems,
+} from '../fleet/diagnosis.ts'
 import { gatherEvidence } from '../fleet/evidence.ts'
 import { fetchHealth } from '../fleet/node-api.ts'
 import { viewsOf } from '../fleet/survey.ts'
@@ -20,6 +28,10 @@ import type { Painter } from '../output/terminal.ts'
 const recheckForMs = 5_000
 const recheckEveryMs = 500
 
+interface DoctorOptions {
+  readonly strict?: boolean
+}
+
 export function addDoctor(program: Command, shell: Shell): void {
   program
     .command('doctor')
@@ -27,16 +39,20 @@ export function addDoctor(program: Command, shell: Shell): void {
     .description(
       'Queries every node and reports ring disagreements, dead or unreachable members, under-replicated ring tokens, clock skew, unresolvable host names, nearly full memory, misses caused by evictions, CPU starvation, mixed versions, inconsistent cache settings, refused Redis commands and scripts, and empty access token files. Exits with code 4 if it finds a problem.',
     )
-    .addHelpText('before', examples('ringhold doctor', "ringhold doctor --json | jq -r '.findings[].text'"))
-    .action((_options, command: Command) =>
-      shell.run(command, (context) => examine(context).catch((error) => explainRefusal(context, error))),
+    .option('--strict', 'count refused commands, scripts and sizes as problems, to check an application')
+    .addHelpText(
+      'before',
+      examples('ringhold doctor', 'ringhold doctor --strict', "ringhold doctor --json | jq -r '.findings[].text'"),
+    )
+    .action((options: DoctorOptions, command: Command) =>
+      shell.run(command, (context) => examine(context, options).catch((error) => explainRefusal(context, error))),
     )
 }
 
 /**
  * Diagnoses the fleet. Findings that may be transient are rechecked for up to five seconds before they are reported.
  */
-export async function examine(context: Context): Promise<Report> {
+export async function examine(context: Context, { strict }: DoctorOptions): Promise<Report> {
   const until = performance.now() + recheckForMs
   let evidence = await gatherEvidence(context.seeds, context.requestOptions)
   let findings = diagnose(evidence)
@@ -47,6 +63,7 @@ export async function examine(context: Context): Promise<Report> {
   }
   const { survey } = evidence
   findings.push(...(await gatherEvictionNotices(survey, context.requestOptions)))
+  if (strict) findings = withRefusalsAsProblems(findings)
   const isHealthy = !findings.some(isProblem)
   return {
     document: { fleet: survey.fleet, isHealthy, nodes: viewsOf(survey).map(({ node }) => node), findings },

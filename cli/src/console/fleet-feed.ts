@@ -22,6 +22,7 @@ import { type Survey, surveyFleet } from '../fleet/survey.ts'
 import { EvictionWatch } from './eviction-watch.ts'
 import { type FleetSnapshot, metricsOf, type NodeMetrics, snapshotOf } from './fleet-snapshot.ts'
 import { type Latency, latencyOf, recordedBetween } from './latency.ts'
+import { RefusalWatch } from './refusal-watch.ts'
 
 /**
  * The polling interval while a console page is open. With no page open, the feed polls only every five seconds, to
@@ -99,6 +100,7 @@ export class FleetFeed {
   readonly #addressMap: AddressMap | undefined
   readonly #listeners = new Set<Listener>()
   readonly #samples: Sample[] = []
+  readonly #refusals = new RefusalWatch()
   /** Recent statistics by node name, oldest first. */
   #readings = new Map<string, readonly Reading[]>()
   #token: string | undefined
@@ -188,12 +190,8 @@ export class FleetFeed {
     this.#urls = survey.members.flatMap((member) => (member.view ? addressOf(member, this.#requestOptions) : []))
     this.#sample(measured)
     const figures = new Map([...measured].map(([name, { metrics }]) => [name, metrics]))
-    return snapshotOf(
-      survey,
-      figures,
-      [...measured.values()].map(({ stats }) => stats),
-      this.#evictions.caches,
-    )
+    const stats = [...measured.values()].map((each) => each.stats)
+    return snapshotOf(survey, figures, stats, this.#evictions.caches, this.#refusals.update(stats, performance.now()))
   }
 
   #withRecentViews({ fleet, members }: Survey): Survey {

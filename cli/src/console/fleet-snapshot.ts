@@ -10,6 +10,7 @@ import type { Rates } from '../fleet/rates.ts'
 import { type RefusedCommand, refusedCommandsOf } from '../fleet/refused-commands.ts'
 import { mergeMembers, type Survey, shownStatus, viewsOf } from '../fleet/survey.ts'
 import { plural } from '../output/format.ts'
+import { recentRefusalsMs } from './refusal-watch.ts'
 
 /** The statistics of one node. Rates are per second. */
 export interface NodeMetrics extends Rates {
@@ -49,6 +50,8 @@ export interface FleetSnapshot {
   readonly condition: Condition
   readonly notices: readonly Notice[]
   readonly refusedCommands: readonly RefusedCommand[]
+  /** The number of writes that the nodes have refused as too large since they started. */
+  readonly oversizedWrites: number
   /** The most requested keys of the fleet. Empty for a page that may not see the names of caches and keys. */
   readonly hotKeys: readonly HotKey[]
   /** The totals of each cache. Absent for a page that may not see the names of caches and keys. */
@@ -59,7 +62,7 @@ export interface FleetSnapshot {
 
 /** A finding for the headline, with the view that has its details. */
 export interface Notice {
-  readonly view: 'misses' | 'settings'
+  readonly view: 'overview' | 'misses' | 'settings'
   readonly text: string
 }
 
@@ -87,14 +90,15 @@ export function metricsOf(
 }
 
 /**
- * Builds a fleet snapshot from the topology, the metrics and the latest statistics of each node, and the names of the
- * caches that are short of memory.
+ * Builds a fleet snapshot from the topology, the metrics and the latest statistics of each node, the names of the
+ * caches that are short of memory, and the names of the recent refusals.
  */
 export function snapshotOf(
   survey: Survey,
   figures: ReadonlyMap<string, NodeMetrics>,
   stats: readonly NodeStats[],
   shortOfMemory: readonly string[],
+  recentRefusals: readonly string[],
 ): FleetSnapshot {
   const views = viewsOf(survey)
   const { ringSeed, copies } = views[0] as Topology
@@ -121,8 +125,9 @@ export function snapshotOf(
     ...(ring !== undefined && { ring }),
     nodes,
     condition,
-    notices: noticesOf(shortOfMemory, settings),
+    notices: [...refusalNotices(recentRefusals), ...noticesOf(shortOfMemory, settings)],
     refusedCommands,
+    oversizedWrites: stats.reduce((sum, { oversizedWrites = 0 }) => sum + oversizedWrites, 0),
     ...names,
   }
 }
@@ -148,6 +153,11 @@ export function noticesOf(shortOfMemory: readonly string[], { refusals }: FleetS
   const nodes = refusals.flatMap((refusal) => refusal.nodes)
   if (nodes.length > 0) notices.push({ view: 'settings', text: `${listText(nodes)} refused the changed caches file.` })
   return notices
+}
+
+function refusalNotices(names: readonly string[]): Notice[] {
+  if (names.length === 0) return []
+  return [{ view: 'overview', text: `Refused in the last ${recentRefusalsMs / 60_000} minutes: ${listText(names)}.` }]
 }
 
 function evictionNotice(caches: string): Notice {

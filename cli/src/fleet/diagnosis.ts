@@ -49,6 +49,9 @@ export const transientCodes: ReadonlySet<FindingCode> = new Set([
   'too-slow',
 ])
 
+/** The notices about requests that were refused. `doctor --strict` reports them as problems. */
+const refusalCodes: ReadonlySet<FindingCode> = new Set(['commands-refused', 'script-limit', 'oversized-writes'])
+
 /**
  * The responses that the diagnosis is based on. The maps are keyed by node name, and omit nodes that did not respond.
  */
@@ -86,6 +89,15 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...oversizedWrites(evidence),
     ...keptDefaultTtls(evidence),
   ]
+  return problemsFirst(findings)
+}
+
+/** Turns the notices about refused commands, scripts and sizes into problems. */
+export function withRefusalsAsProblems(findings: readonly Finding[]): Finding[] {
+  return problemsFirst(findings.map((each) => (refusalCodes.has(each.code) ? { ...each, level: 'problem' } : each)))
+}
+
+function problemsFirst(findings: readonly Finding[]): Finding[] {
   return [...findings.filter(isProblem), ...findings.filter((finding) => !isProblem(finding))]
 }
 

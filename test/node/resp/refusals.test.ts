@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'tap'
+import type { Finding } from '#cli/fleet/diagnosis.js'
 import { lineOf } from '#node/auth/token-list.js'
 import { commands } from '#node/resp/commands/table.js'
 import { probeNames, unsupportedNames } from '#node/resp/commands/unsupported.js'
@@ -39,6 +40,38 @@ test('refused commands appear by name in the statistics, the metrics and the CLI
   t.match(await get('/metrics'), '\nringhold_resp_refused_commands_total{command="lpush"} 2\n')
   const { stdout } = await called(['stats', '--seeds', node.clientUrl], {})
   t.match(stdout, /REFUSED REDIS COMMAND +COUNT\nother +1,000\nlpush +2\n/)
+})
+
+test('Cluster and Sentinel clients are told what to configure, and only a named master counts', async (t) => {
+  const node = await addNode(t, [], 'n1', { respPort: 0 })
+  const client = new RedisClient(t, node.respPort)
+  const [cluster, sentinel, ping] = await client.all('CLUSTER SLOTS', 'SENTINEL MASTERS', 'PING')
+  t.match(cluster, /^-ERR unknown command 'CLUSTER', .*This instance has cluster support disabled.* standalone Redis/)
+  t.match(sentinel, /^-ERR unknown command 'SENTINEL', .* standalone Redis/)
+  t.match(ping, 'PONG')
+  t.strictSame(node.resp?.refusedCommands, {})
+  await client.one('SENTINEL get-master-addr-by-name cache')
+  t.strictSame(node.resp?.refusedCommands, { sentinel: 1 })
+})
+
+test('doctor --strict exits with code 4 after a refusal, which is otherwise a notice', async (t) => {
+  const refusals = {
+    'commands-refused': ['LPUSH', 'k', 'a'],
+    'script-limit': ['EVAL', 'while true do end', '0'],
+    'oversized-writes': ['SET', 'k', 'x'.repeat(2 ** 20 + 1)],
+  }
+  for (const [code, command] of Object.entries(refusals)) {
+    const node = await addNode(t, [], 'n1', { respPort: 0 })
+    const doctor = async (...flags: string[]) => {
+      const { code: exitCode, stdout } = await called(['doctor', '--json', '--seeds', node.clientUrl, ...flags], {})
+      const { isHealthy, findings } = JSON.parse(stdout) as { isHealthy: boolean; findings: Finding[] }
+      return [exitCode, isHealthy, findings.find((finding) => finding.code === code)?.level]
+    }
+    t.strictSame(await doctor('--strict'), [0, true, undefined], 'other notices, such as too few nodes, do not count')
+    await new RedisClient(t, node.respPort).one(command)
+    t.strictSame(await doctor(), [0, true, 'notice'], code)
+    t.strictSame(await doctor('--strict'), [4, false, 'problem'], code)
+  }
 })
 
 test('MSETNX stores one key, and is refused for several, also in a transaction or a script', async (t) => {

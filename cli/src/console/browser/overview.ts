@@ -91,10 +91,10 @@ export function overview(live: Live): Component<FleetSnapshot> {
       {},
       el('h2', { class: 'unseen' }, 'Overview'),
       el('dl', { class: 'figures' }, ...cells.map(({ element }) => element)),
+      refused.element,
       el('div', { class: 'charts' }, ...charts.map(({ chart }) => chart.element)),
       nodes.element,
       hot,
-      refused.element,
     ),
     update: (fleet) => {
       for (const { of, large, small } of cells) {
@@ -105,7 +105,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
       nodes.update(presentOf(fleet))
       hotKeys.update(fleet.hotKeys)
       hot.hidden = fleet.hotKeys.length === 0
-      refused.update(fleet.refusedCommands)
+      refused.update(fleet)
       if (drawn === live.samples) return
       drawn = live.samples
       const span = spanOf(live.samples)
@@ -139,24 +139,30 @@ function hotKeyTable(live: Live): Table<HotKey> {
   })
 }
 
-function refusedTable(): Component<readonly RefusedCommand[]> {
+function refusedTable(): Component<FleetSnapshot> {
   const list = new Table<RefusedCommand>({
     label: 'Refused Redis commands',
     keyOf: ({ command }) => command,
     columns: [textColumn('Command', ({ command }) => command), numberColumn('Refusals', ({ count }) => count)],
   })
+  const commands = el('div', {}, el('p', {}, 'Ringhold does not support these Redis commands:'), list.element)
+  const sizes = el('p')
   const element = el(
     'div',
     { class: 'part' },
-    el('h2', {}, 'Refused Redis commands'),
-    el('p', {}, "Ringhold does not support these, and a library may hide the errors. The nodes' logs name the client."),
-    list.element,
+    el('h2', {}, 'Refused since the nodes started'),
+    el('p', {}, "A library may hide these errors. The nodes' logs name the client."),
+    sizes,
+    commands,
   )
   return {
     element,
-    update: (refused) => {
-      list.update(refused)
-      element.hidden = refused.length === 0
+    update: ({ refusedCommands, oversizedWrites }) => {
+      list.update(refusedCommands)
+      commands.hidden = refusedCommands.length === 0
+      setText(sizes, `Writes that were too large: ${countText(oversizedWrites)}. The limit is a cache's valueBytesMax.`)
+      sizes.hidden = oversizedWrites === 0
+      element.hidden = commands.hidden && sizes.hidden
     },
   }
 }

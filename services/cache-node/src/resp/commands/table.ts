@@ -16,6 +16,7 @@ import { setCommands } from './sets.ts'
 import { sortedSetCommands } from './sorted-sets.ts'
 import { stringCommands } from './strings.ts'
 import { withSubcommands } from './subcommands.ts'
+import { topologyError } from './topology-errors.ts'
 import { transactionCommands } from './transactions.ts'
 import { refusalOfCommand } from './unsupported.ts'
 
@@ -101,8 +102,10 @@ function unknownCommand(request: Request): Error {
   let quoted = ''
   for (let index = 1; index < request.count && quoted.length < quotedChars; index++)
     quoted += `'${request.text(index, quotedChars - quoted.length)}' `
+  const message = `ERR unknown command '${request.text(0)}', with args beginning with: ${quoted}`
+  if (request.is(0, 'cluster') || request.is(0, 'sentinel')) return topologyError(request, message)
   const refusal = request.count > 1 && request.text(1) === probeChannel ? undefined : refusalOfCommand(request.text(0))
-  return new CommandError(`ERR unknown command '${request.text(0)}', with args beginning with: ${quoted}`, refusal)
+  return new CommandError(message, refusal)
 }
 
 /** Looks up the commands listed after `COMMAND INFO` or `COMMAND DOCS`. Returns all commands if none is listed. */
