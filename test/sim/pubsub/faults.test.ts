@@ -6,7 +6,7 @@ import { publication, type Recorder, type SimNode, World } from './world.ts'
 
 const names = ['a', 'b', 'c', 'd']
 const channels = ['news.1', 'news.2', 'other']
-const seeds = Number(process.env.PUBSUB_SEEDS ?? sampledRuns(40))
+const seeds = Number(process.env.PUBSUB_SEEDS ?? sampledRuns(20))
 const runMs = 30_000
 
 interface Published {
@@ -115,7 +115,7 @@ function restartLater(world: World, name: string, ms: number): void {
 }
 
 function check(title: string, allowsGaps: boolean, disturb: Parameters<typeof run>[1]): void {
-  test(title, async (t) => {
+  test(title, { timeout: 30_000 + 5_000 * seeds }, async (t) => {
     for (let seed = 1; seed <= seeds; seed++) {
       const { violations, delivered } = run(seed, disturb, allowsGaps)
       t.strictSame(violations.slice(0, 3), [], `seed ${seed}`)

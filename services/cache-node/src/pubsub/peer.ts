@@ -95,8 +95,7 @@ export class Peer {
   #confirmations: Confirmation[] = []
   #flushes: { readonly operation: Operation; readonly through: number }[] = []
   #inFlight: InFlight | undefined
-  /** The last version of this node's interest that was sent, and the one that the peer has confirmed, or 0. */
-  #sentVersion = 0
+  /** The version of this node's interest that the peer has confirmed, or 0. */
   #confirmedVersion = 0
   readonly #changedSlots = new Set<number>()
   /**
@@ -172,7 +171,7 @@ export class Peer {
     const base = this.#confirmedVersion
     const changed = [...(base === 0 ? slots.keys() : this.#changedSlots)]
     const [added, removed] = [changed.filter((slot) => slots.has(slot)), changed.filter((slot) => !slots.has(slot))]
-    const version = ++this.#sentVersion
+    const version = ++this.#subscriptions.slotsVersion
     const { lostThrough, skippedThrough } = this
     const isFinal = this.#farewell !== undefined && this.isDrained
     this.#changedSlots.clear()

@@ -36,6 +36,8 @@ interface SubscriberState {
 export class Subscriptions {
   /** The number of topics in each slot that has any. */
   readonly slots = new Map<number, number>()
+  /** The version under which the slots were last sent to any peer. It still rises when a peer was forgotten meanwhile. */
+  slotsVersion = 0
   /** The number of confirmations so far. */
   confirmations = 0
   /** The number of subscriptions. */
