@@ -20,6 +20,12 @@ const pathParameters = {
     description: 'The name of a cache, which need not exist yet.',
   },
   key: { type: 'string', minLength: 1, maxLength: 512, description: '1 to 512 bytes of UTF-8, percent-encoded.' },
+  channel: {
+    type: 'string',
+    minLength: 1,
+    maxLength: 1024,
+    description: '1 to 1,024 bytes of UTF-8, percent-encoded.',
+  },
   tags: {
     type: 'string',
     minLength: 1,
@@ -155,7 +161,7 @@ function requestSchemaOf({ url, schema }, { keyUrl, openPaths, traceField }) {
     summary,
     description,
     // Generated clients have one module or class per tag.
-    tags: [url.startsWith(keyUrl) ? 'keys' : url.startsWith('/v1/caches/') ? 'caches' : 'node'],
+    tags: [url.startsWith(keyUrl) ? 'keys' : (/^\/v1\/(caches(?=\/)|channels)/.exec(url)?.[1] ?? 'node')],
     params: { type: 'object', properties: Object.fromEntries(names.map((name) => [name, pathParameters[name]])) },
     ...(querystring && { querystring }),
     headers: { type: 'object', properties: { ...fields, ...traceField } },
@@ -234,7 +240,7 @@ td, th { text-align: left; vertical-align: top; padding: .2rem 1rem .2rem 0 }
 </style>
 <h1>${textOf(info.title)} HTTP API</h1>
 <p>${textOf(info.description)} Machine-readable version: <a href="/openapi.json">openapi.json</a>, OpenAPI 3.1.</p>
-<p>Every route accepts a traceparent header, and HEAD works wherever GET does, except for the event stream.</p>
+<p>Every route accepts a traceparent header, and HEAD works wherever GET does, except for the event streams.</p>
 ${operations.join('\n')}
 <h2>Response headers</h2>
 ${tableOf(['header', ''], headers)}

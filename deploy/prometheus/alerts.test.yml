@@ -109,6 +109,8 @@ tests:
         values: 0+9x60
       - series: ringhold_deaths_total{instance="a"}
         values: 0+1x60
+      - series: ringhold_pubsub_closed_subscribers_total{instance="a"}
+        values: 0+1x60
     promql_expr_test:
       - expr: count by (alertname, fleet, instance) (ALERTS{alertstate="firing"})
         eval_time: 45m
@@ -118,6 +120,7 @@ tests:
           - { labels: '{alertname="RingholdMemoryTooSmall", fleet="shop", instance="a"}', value: 1 }
           - { labels: '{alertname="RingholdOverloaded", fleet="shop", instance="a"}', value: 1 }
           - { labels: '{alertname="RingholdStalls", fleet="shop", instance="a"}', value: 1 }
+          - { labels: '{alertname="RingholdSlowSubscribers", fleet="shop", instance="a"}', value: 1 }
           - { labels: '{alertname="RingholdNodesLost", fleet="shop", instance="a"}', value: 1 }
 
   # The clock starts at 0. The certificate of a has 14 days left after 10 minutes, and that of b expires after 20

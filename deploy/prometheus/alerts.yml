@@ -58,6 +58,15 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has frequent event-loop stalls'
           description: The node is short of CPU, or its machine is swapping.
+      - alert: RingholdSlowSubscribers
+        expr: |
+          (rate(ringhold_pubsub_closed_subscribers_total[5m]) > 0)
+            * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} keeps disconnecting subscribers that read too slowly'
+          description: They miss messages. Find them with `ringhold clients --sort unread`.
       - alert: RingholdNodesLost
         expr: |
           (increase(ringhold_deaths_total[10m]) > 0)

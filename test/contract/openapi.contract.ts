@@ -50,6 +50,7 @@ test('outside tools can use a fleet through its OpenAPI document', async (t) => 
     await cache.set('json', { id: 1 })
     const report = await run('openapi-python-client', 'generate', '--url', document, '--meta', 'none')
     t.strictSame(report.match(/(?<=^WARNING parsing )\S+ \S+/gm)?.sort(), [
+      'POST /v1/channels/{channel}',
       'POST /v1/commands',
       'PUT /v1/caches/{cache}/keys/{key}',
     ])
@@ -71,8 +72,8 @@ test('outside tools can use a fleet through its OpenAPI document', async (t) => 
       ...['run', document, '--header', `Authorization: Bearer ${token}`, '--checks', checks.join()],
       ...['--phases', 'coverage,fuzzing', '--max-examples', '10', '--seed', '1'],
       ...['--suppress-health-check', 'all', '--request-timeout', '60', '--no-shrink'],
-      // The event stream never ends. test/node/http/openapi.test.ts checks its reply.
-      ...['--exclude-path', '/v1/events'],
+      // Event streams never end. test/node/http/openapi.test.ts checks their replies.
+      ...['streamEvents', 'subscribe', 'subscribeMany'].flatMap((id) => ['--exclude-operation-id', id]),
     )
     t.comment(report)
     t.match(report, /\d{3,} generated, \d+ passed/)

@@ -4,6 +4,7 @@ from io import BytesIO
 
 from ringhold_client import AuthenticatedClient
 from ringhold_client.api.caches import batch, count_keys, invalidate_tags, list_keys
+from ringhold_client.api.channels import publish
 from ringhold_client.api.keys import delete_key, get_value, head_value, increment, put_value, take, touch
 from ringhold_client.api.node import get_stats, get_topology
 from ringhold_client.models import BatchBody, IncrementBody, PutValueAck, TouchBody
@@ -78,6 +79,7 @@ expect(call(list_keys, prefix="ad", limit=10, stale=False).parsed.keys, ["ada"])
 expect(call(take, "absent").parsed.payload.read(), b"loaded")
 expect(call(invalidate_tags, "red").status_code, 204)
 expect(call(count_keys, prefix="unconfirmed").parsed.count, 0)
+expect(publish.sync("news", client=client, body=File(BytesIO(b"Hello"))).receivers, 0)
 expect(len(get_topology.sync(client=client).members), 3)
 expect(get_stats.sync(client=client).status, "alive")
 expect(get_stats.sync(client=AuthenticatedClient(url, token="wrong")).code, "RINGHOLD_UNAUTHORIZED")

@@ -217,6 +217,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'event subscribers are limited, and a disconnect frees a slot': ['http/admin/events-route#followersMax'],
     'a subscriber that does not read is disconnected': ['http/admin/events-route#unreadBytesMax'],
   },
+  'node/http/channels': {
+    'pipelined messages keep their order, up to a limit': ['http/channels/requests#pipelinedMax'],
+  },
   'node/http/keys/preconditions': {
     'a write with a very long condition gives up when its key keeps changing': [
       'http/keys/preconditions#longConditionAttemptsMax',

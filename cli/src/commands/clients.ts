@@ -13,7 +13,7 @@ export function addClients(program: Command, shell: Shell): void {
     .command('clients')
     .summary('list client connections with their rate of commands and unread bytes')
     .description(
-      'Lists the SDK, HTTP and Redis connections of all nodes. OPS/S covers the last 5 to 10 seconds, and UNREAD is the size of the replies that a node holds because the client has not read them. Needs the admin permission. Exits with code 4 if a node is left out.',
+      'Lists the SDK, HTTP and Redis connections of all nodes. OPS/S covers the last 5 to 10 seconds, SUBS counts subscriptions to channels and patterns, and UNREAD is the size of the replies and messages that a node holds because the client has not read them. Needs the admin permission. Exits with code 4 if a node is left out.',
     )
     .option('--limit <count>', 'maximum number of connections, up to 1000', integerInRange(1, 1_000), 50)
     .addOption(
@@ -29,6 +29,7 @@ const columns = [
   { title: 'ADDRESS' },
   { title: 'ACCESS TOKEN' },
   { title: 'OPS/S', align: 'right' },
+  { title: 'SUBS', align: 'right' },
   { title: 'UNREAD', align: 'right' },
   { title: 'AGE', align: 'right' },
   { title: 'IDLE', align: 'right' },
@@ -57,6 +58,7 @@ function cellsOf(client: ClientConnection): string[] {
     address,
     accessToken,
     countText(commandsPerSecond),
+    countText(client.subscriptions ?? 0),
     bytesText(unreadBytes),
     ...times,
     name,

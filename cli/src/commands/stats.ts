@@ -8,6 +8,7 @@ import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { type HotKey, hotKeysOf, hotKeysText } from '../fleet/hot-keys.ts'
 import { addressOf, fetchStats, type NodeStats, type RequestOptions } from '../fleet/node-api.ts'
+import { type PubSubStats, pubSubText } from '../fleet/pubsub-activity.ts'
 import { refusedCommandsOf, refusedCommandsText } from '../fleet/refused-commands.ts'
 import { areAllMembersUp, type SurveyedMember, shownStatus, surveyFleet } from '../fleet/survey.ts'
 import { type Load, type Moves, movesOf, type Total, totalOf } from '../fleet/totals.ts'
@@ -24,6 +25,7 @@ interface StatsRow extends Pick<NodeStats, 'refusedCommands'> {
   readonly moves: Moves | undefined
   /** Number of ring tokens whose owners are not all known to hold the same entries. */
   readonly underReplicatedTokens: number | undefined
+  readonly pubsub?: PubSubStats | undefined
   readonly hotKeys?: readonly HotKey[] | undefined
 }
 
@@ -32,7 +34,7 @@ export function addStats(program: Command, shell: Shell): void {
     .command('stats')
     .summary('show entries and memory per node, rebalancing and hot keys')
     .description(
-      'Shows how many entries each node coordinates (ENTRIES) and holds as a replica (REPLICAS). During rebalancing, it also shows the ring tokens moving to each node (MOVING), the entries still to transfer (LEFT) and the transfer rate (RATE). Further tables list the hot keys and the refused Redis commands. Exits with code 4 if a member is dead or unreachable.',
+      'Shows how many entries each node coordinates (ENTRIES) and holds as a replica (REPLICAS). During rebalancing, it also shows the ring tokens moving to each node (MOVING), the entries still to transfer (LEFT) and the transfer rate (RATE). Further tables list the hot keys, the refused Redis commands, and the subscribers and messages of each node since it started. CLOSED counts subscribers that read too slowly. Exits with code 4 if a member is dead or unreachable.',
     )
     .option('--cache <name>', 'count only this cache')
     .addHelpText(
@@ -73,7 +75,8 @@ export async function countEntries(context: Context, cache: string | undefined):
     text:
       tableText(nodes, { ...total, ofMean }, context.paint) +
       hotKeysText(hotKeys) +
-      refusedCommandsText(refusedCommands),
+      refusedCommandsText(refusedCommands) +
+      (cache === undefined ? pubSubText(nodes) : ''),
     exitCode: isHealthy ? exitCodes.ok : exitCodes.degraded,
   }
 }
@@ -91,6 +94,7 @@ async function fetchRow(member: SurveyedMember, cache: string | undefined, askin
       load: loadOf(stats, cache),
       moves: movesTo(stats),
       underReplicatedTokens,
+      pubsub: stats.pubsub,
       hotKeys: stats.hotKeys,
       refusedCommands: stats.refusedCommands,
     }

@@ -18,17 +18,21 @@ export function addToken(program: Command, shell: Shell): void {
     .command('token')
     .summary('create an access token')
     .description(
-      "Prints a new access token on stdout, and on stderr the line to add to the nodes' RINGHOLD_TOKENS file. The line contains only a hash, so the access token cannot be shown again.",
+      "Prints a new access token on stdout, and on stderr the line to add to the nodes' RINGHOLD_TOKENS file. The line contains only a hash, so the access token cannot be shown again. Without publish= and subscribe=, an access token that names no cache may subscribe to all channels with read, and publish with write. Nodes of version 0.3.0 reject a file with these two words.",
     )
     .argument('<name>', 'name of the client that will use the access token')
     .argument(
       '[permissions...]',
-      'read, write or admin; CACHE:write limits one to a cache; 500/s sets a rate limit in commands per second',
+      'read, write or admin; CACHE:write limits one to a cache; publish=CHANNEL and subscribe=CHANNEL allow a channel, or with a final * all that start so; 500/s sets a rate limit in commands per second',
     )
     .option('--file <path>', 'append the line to this file instead of printing it')
     .addHelpText(
       'before',
-      examples('ringhold token shop write --file tokens', 'ringhold token reports stock:read 500/s'),
+      examples(
+        'ringhold token shop write --file tokens',
+        'ringhold token reports stock:read 500/s',
+        "ringhold token billing 'subscribe=orders:*' publish=invoices",
+      ),
     )
     .action((name: string, permissions: string[], options: TokenOptions, command: Command) =>
       shell.run(command, async () => newToken(name, permissions, options)),

@@ -31,7 +31,7 @@ export function addTop(program: Command, shell: Shell): void {
     .command('top')
     .summary('show live statistics per node')
     .description(
-      'Shows the throughput, hit ratio, evictions and memory use of each node, and the hot keys. Refreshes until you press q or Ctrl-C.',
+      'Shows the throughput, hit ratio, evictions and memory use of each node, the rate of messages, and the hot keys. Refreshes until you press q or Ctrl-C.',
     )
     .option('--every-ms <ms>', 'refresh interval in milliseconds', integerInRange(everyMsMin, everyMsMax), 1_000)
     .addOption(new DurationOption('every', { minMs: everyMsMin, maxMs: everyMsMax }))
@@ -152,7 +152,9 @@ function tableText(nodes: readonly TopRow[]): string {
     perSecond: sumOf(nodes.flatMap(({ perSecond }) => perSecond ?? [])),
   }
   const rows = nodes.map(({ node, ...figures }) => [node, ...cellsOf(figures)])
-  return tableOf(columns, [...rows, ['total', ...cellsOf(total)]])
+  const { published, delivered } = total.perSecond
+  const messages = `\n\nMessages per second: ${countText(published)} published, ${countText(delivered)} delivered`
+  return tableOf(columns, [...rows, ['total', ...cellsOf(total)]]) + (published + delivered > 0 ? messages : '')
 }
 
 function sum(nodes: readonly TopRow[], name: 'entries' | 'bytes' | 'memoryBytesMax'): number {

@@ -64,7 +64,7 @@ export interface Sample {
   readonly latency: Latency
 }
 
-export interface NodeSample extends Rates, Pick<NodeMetrics, 'entries' | 'bytes'> {
+export interface NodeSample extends Omit<Rates, 'published' | 'delivered'>, Pick<NodeMetrics, 'entries' | 'bytes'> {
   readonly latency: Latency
 }
 
@@ -260,4 +260,4 @@ export class FleetFeed {
   }
 }
 
-const noRates: Rates = { hits: 0, misses: 0, sets: 0, deletes: 0, evictions: 0 }
+const noRates: Rates = { hits: 0, misses: 0, sets: 0, deletes: 0, evictions: 0, published: 0, delivered: 0 }

@@ -6,6 +6,7 @@ import { type CacheTotals, cacheTotalsOf } from '../fleet/cache-totals.ts'
 import { type HotKey, hotKeysOf } from '../fleet/hot-keys.ts'
 import type { NodeStats } from '../fleet/node-api.ts'
 import { type FleetSettings, fleetSettingsOf } from '../fleet/node-settings.ts'
+import type { PubSubStats } from '../fleet/pubsub-activity.ts'
 import type { Rates } from '../fleet/rates.ts'
 import { type RefusedCommand, refusedCommandsOf } from '../fleet/refused-commands.ts'
 import { mergeMembers, type Survey, shownStatus, viewsOf } from '../fleet/survey.ts'
@@ -24,6 +25,8 @@ export interface NodeMetrics extends Rates {
   readonly moving: number
   /** The keys that this node's clients request most often. */
   readonly hotKeys: readonly HotKey[]
+  /** The counts since the node started. Absent if its version has no publish and subscribe. */
+  readonly pubsub?: PubSubStats
 }
 
 export interface NodeSnapshot {
@@ -74,7 +77,7 @@ export interface Condition {
 
 /** Combines a node's statistics and its per-second rates into the metrics that the console displays. */
 export function metricsOf(
-  { entries, bytes, memoryBytesMax, copies, hotKeys = [] }: NodeStats,
+  { entries, bytes, memoryBytesMax, copies, hotKeys = [], pubsub }: NodeStats,
   rates: Rates,
 ): NodeMetrics {
   return {
@@ -86,6 +89,7 @@ export function metricsOf(
     missing: copies.underReplicatedTokens,
     moving: copies.syncingTokens + copies.tokens.claiming,
     hotKeys,
+    ...(pubsub && { pubsub }),
   }
 }
 

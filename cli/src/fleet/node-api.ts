@@ -6,6 +6,7 @@ import type { Status } from '@ringhold/sdk/membership'
 import { errorOf, RingholdError, readTopology, type Topology } from '@ringhold/sdk/protocol'
 import type { AddressMap } from './address-map.ts'
 import type { HotKey } from './hot-keys.ts'
+import type { PubSubStats } from './pubsub-activity.ts'
 import { textLinesOf } from './text-lines.ts'
 import { fetchNode } from './tls.ts'
 import type { Load } from './totals.ts'
@@ -32,6 +33,8 @@ export interface NodeStats {
   readonly cacheReads?: Readonly<Record<string, { readonly hits: number; readonly misses: number }>>
   /** The latency histograms of reads and writes. Older nodes do not report them. */
   readonly latency?: LatencyHistograms
+  /** The counts of publish and subscribe. Older nodes do not report them. */
+  readonly pubsub?: PubSubStats
   /** Total number of caches on the node. Undefined if `caches` lists all of them. */
   readonly cacheCount?: number
   readonly hotKeys?: readonly HotKey[]

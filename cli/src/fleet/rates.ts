@@ -1,9 +1,9 @@
 /** Computes per-second rates from the nodes' cumulative counters. */
 import type { NodeStats } from './node-api.ts'
 
-const counted = ['hits', 'misses', 'sets', 'deletes', 'evictions'] as const
+const counted = ['hits', 'misses', 'sets', 'deletes', 'evictions', 'published', 'delivered'] as const
 
-/** Hits, misses, sets, deletes and evictions per second. */
+/** Hits, misses, sets, deletes, evictions, and published and delivered messages per second. */
 export type Rates = Readonly<Record<(typeof counted)[number], number>>
 
 /**
@@ -12,10 +12,14 @@ export type Rates = Readonly<Record<(typeof counted)[number], number>>
  */
 export function ratesOf(before: NodeStats, now: NodeStats, ms: number): Rates {
   const rates = counted.map((name) => {
-    const since = now[name] >= before[name] ? before[name] : 0
-    return [name, Math.round(((now[name] - since) * 1_000) / ms)]
+    const [from, to] = [counterOf(before, name), counterOf(now, name)]
+    return [name, Math.round(((to >= from ? to - from : to) * 1_000) / ms)]
   })
   return Object.fromEntries(rates) as Rates
+}
+
+function counterOf(stats: NodeStats, name: keyof Rates): number {
+  return name === 'published' || name === 'delivered' ? (stats.pubsub?.[name] ?? 0) : stats[name]
 }
 
 /** Adds up the rates of several nodes. */

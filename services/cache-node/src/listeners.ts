@@ -22,6 +22,8 @@ import { missesRoute } from './http/admin/misses-route.ts'
 import { slowLogRoute } from './http/admin/slow-log-route.ts'
 import { statsRoute } from './http/admin/stats-route.ts'
 import { type TopologyFeed, topologyRoute } from './http/admin/topology-route.ts'
+import { publishRoute } from './http/channels/publish-route.ts'
+import { subscribeRoutes } from './http/channels/subscribe-routes.ts'
 import { HttpClients } from './http/http-clients.ts'
 import { type BatchRouteOptions, batchRoute } from './http/keys/batch.ts'
 import { keyChanges } from './http/keys/changes.ts'
@@ -196,7 +198,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   httpClients.watch(app)
   const onOversizedWrite = ({ socket }: IncomingMessage) => node.oversizedWrites.record(node.clients.of(socket, 'http'))
   app.addHook('onSend', (request, reply, _payload, done) => {
-    if (reply.statusCode === 413) onOversizedWrite(request.raw)
+    if (reply.statusCode === 413 && !request.url.startsWith('/v1/channels/')) onOversizedWrite(request.raw)
     done()
   })
   upgradeTo(app.server, offers, self)
@@ -226,6 +228,9 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   }
   app.register(batchRoute, { self, execute: executeAuthorized, accounts, onOversizedWrite })
   app.register(collectionRoutes, { execute: executeAuthorized, order: keys.order })
+  const channels = { pubsub: node.pubsub, authorizer, httpClients }
+  app.register(publishRoute, { ...channels, accounts })
+  app.register(subscribeRoutes, channels)
   app.register(topologyRoute, { feed: node.topologyFeed, ringChecksum: () => node.ring.checksum, whenRevoked })
   app.register(statsRoute, {
     stats: (cache, request, after) => {

@@ -13,6 +13,7 @@ import { listedMax, type NodeStats } from './http/admin/stats-route.ts'
 import type { OwnCopy } from './http/keys/read.ts'
 import type { CommandSamples } from './observability/hot-keys.ts'
 import type { OversizedWrites } from './observability/oversized-writes.ts'
+import type { PubSub } from './pubsub/pubsub.ts'
 import type { Counters } from './replication/commands/local-execution.ts'
 import { ttlMsLeft } from './replication/hit-sink.ts'
 import type { Readiness } from './replication/ownership/decide.ts'
@@ -47,6 +48,7 @@ export interface StatsSource extends StoreSource {
   readonly unsentBytes: number
   readonly cachesFile?: { readonly status: NonNullable<NodeStats['cachesFile']> } | undefined
   readonly resp: RespStats | undefined
+  readonly pubsub: PubSub
   readonly oversizedWrites: OversizedWrites
   readonly keptDefaultTtls: { readonly counts: Record<string, number> }
 }
@@ -86,6 +88,7 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
   const { bytesByKind, hits: _hits, ...store } = details
   const { cacheReads, ...counters } = node.counters
   const { reads, writes } = node.samples
+  const { closedSubscribers, heldBytes } = node.pubsub.outboxes
   return {
     node: node.config.name,
     fleet: node.config.fleet,
@@ -121,6 +124,7 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
     },
     hotKeys: node.samples.hotKeys.top(performance.now()),
     gossip: node.gossip,
+    pubsub: { ...node.pubsub.broker.stats, closedSubscribers, heldBytes },
     oversizedWrites: node.oversizedWrites.count,
     keptDefaultTtls: node.keptDefaultTtls.counts,
     ...(node.resp && { refusedCommands: node.resp.refusedCommands }),

@@ -8,6 +8,8 @@ const idle = {
   sets: 0,
   deletes: 0,
   evictions: 0,
+  published: 0,
+  delivered: 0,
   entries: 9,
   replicas: 9,
   bytes: 9,

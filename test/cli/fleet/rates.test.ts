@@ -1,8 +1,8 @@
 import { test } from 'tap'
 import { ratesOf, sumOf } from '#cli/fleet/rates.js'
 
-const nothing = { hits: 0, misses: 0, sets: 0, deletes: 0, evictions: 0 }
-const stats = (counted: object) => ({ ...nothing, ...counted }) as Parameters<typeof ratesOf>[0]
+const nothing = { hits: 0, misses: 0, sets: 0, deletes: 0, evictions: 0, published: 0, delivered: 0 }
+const stats = (counted: object) => ({ ...nothing, ...counted }) as unknown as Parameters<typeof ratesOf>[0]
 
 test('rates are per second, regardless of the interval between readings', async (t) => {
   t.match(ratesOf(stats({ hits: 100, sets: 5 }), stats({ hits: 300, sets: 6 }), 2_000), { hits: 100, sets: 1 })
@@ -10,6 +10,12 @@ test('rates are per second, regardless of the interval between readings', async 
 
 test("a restarted node's counters count from 0", async (t) => {
   t.strictSame(ratesOf(stats({ hits: 1_000 }), stats({ hits: 50 }), 1_000), { ...nothing, hits: 50 })
+})
+
+test('a node that does not report messages, such as one before its upgrade, counts as having none', async (t) => {
+  const upgraded = stats({ pubsub: { published: 4, delivered: 12 } })
+  t.strictSame(ratesOf(stats({}), upgraded, 2_000), { ...nothing, published: 2, delivered: 6 })
+  t.strictSame(ratesOf(upgraded, stats({}), 2_000), nothing)
 })
 
 test('rates of nodes add up', async (t) => {

@@ -140,6 +140,20 @@ const events: Row = async ({ fleet, viewer }) => {
   return [event.replace(/"(id|time)":"[^"]*"/g, ''), /secret/.test(text)]
 }
 
+/** Returns a row that subscribes, and reads the first event or the refusal. */
+function subscription(path: string): Row {
+  return async ({ fleet, viewer }) => {
+    const sent = get(`${fleet.nodes[0].clientUrl}${path}`, { headers: bearer(viewer) })
+    const [reply] = (await once(sent, 'response')) as [IncomingMessage]
+    let text = ''
+    for await (const chunk of reply) {
+      text += chunk
+      if (text.includes('\n\n')) break
+    }
+    return text
+  }
+}
+
 const place = (cache: string, key = 'text') => ({ cache, key: Buffer.from(key) })
 const frames: Readonly<Record<string, (cache: string) => ByteCommand>> = {
   get: (cache) => ({ type: 'get', ...place(cache), isWhole: true }),
@@ -231,6 +245,9 @@ const routes: Readonly<Record<string, Row>> = {
   'GET /v1/clients': totals(http('GET /v1/clients?sort=age&limit=1')),
   'GET /v1/misses': http('GET /v1/misses', byCache),
   'GET /v1/events': events,
+  'POST /v1/channels/:channel': http('POST /v1/channels/unheard', { json: 1 }),
+  'GET /v1/channels/:channel': subscription('/v1/channels/over-http'),
+  'GET /v1/channels': subscription('/v1/channels?pattern=over-http*'),
   'GET /v1/key-sizes': keySizes,
   'GET /v1/keys': http('GET /v1/keys', {
     queries: [...pages, ...pages.map((query) => `caches=:cache&${query}`), `caches=${shared},:cache&end=9000`],

@@ -62,6 +62,9 @@ const needs: Readonly<Record<string, RequiredScope>> = {
   'GET /v1/clients': { scope: 'admin' },
   'GET /v1/caches': any,
   'GET /v1/events': any,
+  'POST /v1/channels/:channel': { scope: 'write' },
+  'GET /v1/channels/:channel': { scope: 'read' },
+  'GET /v1/channels': { scope: 'read' },
   'GET /v1/explain/:cache/:key': any,
   'GET /metrics': any,
 }
@@ -100,8 +103,8 @@ test('every route rejects a missing, wrong or insufficient access token without 
     for (const wrong of [undefined, 'Bearer', 'Basic dG9rZW4tYWRtaW46', 'token-admin'])
       t.equal(await ask(wrong), '401 Bearer', `${name} with ${wrong}`)
     t.equal(await ask('Bearer token-unknown'), '401 Bearer error="invalid_token"', name)
-    // Skip the event stream, whose reply never ends. It uses the same authorizer as the other routes.
-    if (url === '/v1/events') continue
+    // Skip the event streams, whose replies never end. http/channels.test.ts checks the permissions for channels.
+    if (url === '/v1/events' || url.startsWith('/v1/channels')) continue
     const scopes = ['none', 'read', 'write', 'admin']
     const insufficient = `403 Bearer error="insufficient_scope", scope="${need.scope}"`
     for (const scope of scopes.slice(0, scopes.indexOf(need.scope)))

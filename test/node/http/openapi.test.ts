@@ -123,6 +123,11 @@ const rows: readonly Row[] = [
   [`POST ${cache}/tags/a,b/invalidate`, 204],
   [`DELETE ${cache}/keys`, 204],
   ['GET /v1/events', 200, { 'last-event-id': 'a-1' }],
+  ['GET /v1/channels/news', 200, { 'last-event-id': '1' }],
+  ['GET /v1/channels?channel=a&channel=b&pattern=c*', 200],
+  ['GET /v1/channels', 400],
+  ['POST /v1/channels/news', 200, { 'content-type': 'text/plain' }, 'Hello'],
+  ['POST /v1/channels/news', 403, { authorization: 'Bearer token-none' }],
   ['GET /v1/stream', 101, { connection: 'upgrade', upgrade: upgradeProtocol }],
   ['POST /v1/commands', 200, { 'content-type': framesContentType }],
   ['GET /v1/stats', 401, { authorization: 'Bearer unknown' }],
@@ -210,7 +215,7 @@ function ask({ clientUrl }: CacheNode, [request, , fields, body]: Row): Promise<
   }
   return new Promise((resolve, reject) => {
     const onReply = async (reply: IncomingMessage) => {
-      const isEndless = reply.statusCode === 101 || path === '/v1/events'
+      const isEndless = reply.statusCode === 101 || reply.headers['content-type']?.startsWith('text/event-stream')
       const body = isEndless ? Buffer.alloc(0) : await buffer(reply)
       if (isEndless) reply.on('error', () => {}).socket.destroy()
       resolve({ status: reply.statusCode as number, headers: reply.headers, body })

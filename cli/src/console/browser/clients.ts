@@ -25,6 +25,7 @@ export function clients(live: Live): QuestionView {
       textColumn('Access token', ({ accessToken = '–' }) => accessToken),
       textColumn('Node', ({ node }) => node, 'slim'),
       numberColumn('Commands/s', ({ commandsPerSecond }) => commandsPerSecond),
+      numberColumn('Subscriptions', ({ subscriptions = 0 }) => subscriptions),
       numberColumn('Unread', ({ unreadBytes }) => unreadBytes, bytesText, 'slim'),
       numberColumn('Age', ({ ageMs }) => ageMs, timeText, 'slimmest'),
       numberColumn('Idle', ({ idleMs }) => idleMs, timeText, 'slimmest'),

@@ -1,4 +1,4 @@
-/** The Overview view: fleet-wide statistics, the member list, the hot keys and the refused Redis commands. */
+/** The Overview view: fleet-wide statistics, the member list, hot keys, subscribers and refused Redis commands. */
 
 import type { HotKey } from '../../fleet/hot-keys.ts'
 import type { RefusedCommand } from '../../fleet/refused-commands.ts'
@@ -83,6 +83,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
   const nodes = nodeTable(live)
   const hotKeys = hotKeyTable(live)
   const hot = el('div', { class: 'part' }, el('h2', {}, 'Hot keys'), hotKeys.element)
+  const messages = pubSubTable()
   const refused = refusedTable()
   let drawn: unknown
   return {
@@ -95,6 +96,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
       el('div', { class: 'charts' }, ...charts.map(({ chart }) => chart.element)),
       nodes.element,
       hot,
+      messages.element,
     ),
     update: (fleet) => {
       for (const { of, large, small } of cells) {
@@ -105,6 +107,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
       nodes.update(presentOf(fleet))
       hotKeys.update(fleet.hotKeys)
       hot.hidden = fleet.hotKeys.length === 0
+      messages.update(presentOf(fleet))
       refused.update(fleet)
       if (drawn === live.samples) return
       drawn = live.samples
@@ -137,6 +140,33 @@ function hotKeyTable(live: Live): Table<HotKey> {
       numberColumn('Operations per second', ({ perSecond }) => perSecond),
     ],
   })
+}
+
+/** Returns the table of subscribers and messages, which is hidden until the fleet has had one of them. */
+function pubSubTable(): Component<readonly NodeSnapshot[]> {
+  const list = new Table<NodeSnapshot>({
+    label: 'Publish and subscribe',
+    class: 'stacked small',
+    keyOf: ({ name }) => name,
+    columns: [
+      textColumn('Node', ({ name }) => name),
+      numberColumn('Channels', ({ figures }) => figures?.pubsub?.channels),
+      numberColumn('Patterns', ({ figures }) => figures?.pubsub?.patterns),
+      numberColumn('Subscribers', ({ figures }) => figures?.pubsub?.subscribers),
+      numberColumn('Published/s', ({ figures }) => figures?.pubsub && figures.published),
+      numberColumn('Delivered/s', ({ figures }) => figures?.pubsub && figures.delivered),
+      numberColumn('Gaps', ({ figures }) => figures?.pubsub?.gaps),
+      numberColumn('Closed as slow', ({ figures }) => figures?.pubsub?.closedSubscribers),
+    ],
+  })
+  const element = el('div', { class: 'part' }, el('h2', {}, 'Publish and subscribe'), list.element)
+  return {
+    element,
+    update: (nodes) => {
+      element.hidden = !nodes.some(({ figures }) => Object.values(figures?.pubsub ?? {}).some((count) => count > 0))
+      if (!element.hidden) list.update(nodes)
+    },
+  }
 }
 
 function refusedTable(): Component<FleetSnapshot> {

@@ -87,7 +87,7 @@ export class Admission {
     // A pipelined response gets the socket when all earlier ones have been sent.
     const isPipelined = response.socket === null
     if (isPipelined) this.#startQueuedOf(request.socket)
-    if (isPipelined || !request.url?.startsWith('/v1/caches/')) handler.start(response)
+    if (isPipelined || !isCommand(request)) handler.start(response)
     else if (!this.#isNewestNext || this.#started >= this.#startsAllowed) this.#add(response, handler)
     else {
       this.#schedule()
@@ -190,6 +190,11 @@ export class Admission {
       this.#release((this.isOverloaded ? queue.pop() : queue.shift()) as QueuedRequest, 'start')
     }
   }
+}
+
+/** Returns whether a request uses a cache or publishes a message. Others, such as subscriptions, always start at once. */
+function isCommand({ method, url = '' }: IncomingMessage): boolean {
+  return url.startsWith('/v1/caches/') || (method === 'POST' && url.startsWith('/v1/channels/'))
 }
 
 /** Returns an estimate of the memory that a request occupies while it is queued. */

@@ -91,6 +91,8 @@ export function codedError(raised: Error, url: string): RingholdError {
         detail: 'the Content-Type header is not a valid media type, such as text/plain',
       })
     case 'FST_ERR_BAD_URL':
+      if (url.startsWith('/v1/channels/'))
+        return new RingholdError('RINGHOLD_BAD_CHANNEL', { detail: 'the channel is not valid percent-encoded UTF-8' })
       return hasKey(url)
         ? new RingholdError('RINGHOLD_BAD_KEY', { detail: 'the key is not valid percent-encoded UTF-8' })
         : new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'the path is not valid percent-encoded UTF-8' })

@@ -1,4 +1,4 @@
-/** GET /metrics exposes the statistics of GET /v1/stats in the Prometheus text format. Keys never appear in labels. */
+/** GET /metrics exposes the statistics of GET /v1/stats in the Prometheus text format. Labels name no key or channel. */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import type { Certificates } from '../../config/certificates.ts'
 import { type CacheReads, missesOf, readsOf } from '../../observability/cache-reads.ts'
@@ -77,7 +77,9 @@ function textOf({
     lines.push(`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`)
     for (const [value, labels] of samples) lines.push(`${name}${labelsOf(labels ?? {})} ${value}`)
   }
-  addNode(add, stats(), members())
+  const node = stats()
+  addNode(add, node, members())
+  addPubSub(add, node)
   addCacheReads(add, cacheReads)
   if (certificates !== undefined) addTls(add, certificates)
   add('ringhold_http_shed_requests_total', 'counter', 'HTTP requests refused because the node was overloaded.', [
@@ -245,6 +247,23 @@ function addCacheReads(add: Add, { counts }: CacheReads): void {
       [missesOf(total), { cache, result: 'miss' }],
     ]),
   )
+}
+
+function addPubSub(add: Add, { pubsub }: NodeStats): void {
+  if (pubsub === undefined) return
+  const gauge = (name: string, help: string, value: number) => add(`ringhold_pubsub_${name}`, 'gauge', help, [value])
+  const counter = (name: string, help: string, value: number) =>
+    add(`ringhold_pubsub_${name}_total`, 'counter', help, [value])
+  gauge('channels', 'Channels that have a subscriber on this node.', pubsub.channels)
+  gauge('patterns', 'Patterns that have a subscriber on this node.', pubsub.patterns)
+  gauge('subscribers', 'Connections that have a subscription.', pubsub.subscribers)
+  gauge('subscriptions', 'Subscriptions to channels and patterns.', pubsub.subscriptions)
+  gauge('held_bytes', 'Memory of the messages that subscribers have not read yet, in bytes.', pubsub.heldBytes)
+  counter('published', 'Messages that clients have published through this node.', pubsub.published)
+  counter('delivered', 'Messages delivered to the subscribers of this node.', pubsub.delivered)
+  counter('forwarded', 'Messages sent to other nodes.', pubsub.forwarded)
+  counter('gaps', 'Times that a subscriber may have missed a message.', pubsub.gaps)
+  counter('closed_subscribers', 'Subscribers disconnected because they read too slowly.', pubsub.closedSubscribers)
 }
 
 function addTls(add: Add, { facts: { validToMs, caValidToMs }, files }: Certificates): void {

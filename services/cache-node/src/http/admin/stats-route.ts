@@ -99,6 +99,22 @@ const LatencyStats = Type.Object(
   },
 )
 
+const PubSubStats = Type.Object(
+  {
+    channels: count('Channels that have a subscriber on this node.'),
+    patterns: count('Patterns that have a subscriber on this node.'),
+    subscribers: count('Connections that have a subscription.'),
+    subscriptions: Count,
+    published: count('Messages that clients have published through this node.'),
+    delivered: count('Messages delivered to the subscribers of this node, once for each matching subscription.'),
+    forwarded: count('Messages sent to other nodes.'),
+    gaps: count('Times that a subscriber was told or disconnected because it may have missed a message.'),
+    closedSubscribers: count('Subscribers that were disconnected because they read too slowly.'),
+    heldBytes: count('Memory of the messages that subscribers have not read yet.'),
+  },
+  { description: 'Publish and subscribe. Absent on a node of version 0.3.0 or earlier.' },
+)
+
 const NodeStats = Type.Object({
   node: Type.String(),
   fleet: Type.String(),
@@ -158,6 +174,7 @@ const NodeStats = Type.Object({
       description: 'Redis `EXPIRE NX` commands that probably failed because the key had the default TTL, by cache.',
     }),
   ),
+  pubsub: Type.Optional(PubSubStats),
   store: StoreStats,
   copies: CopiesStats,
   gossip: GossipStats,

@@ -1,0 +1,67 @@
+/**
+ * Formats the server-sent events of a subscription. The data of an event is always one line of JSON, so no message can
+ * end its event or start another.
+ *
+ *      id: 1
+ *      event: subscribed
+ *      data: {"channels":["news"],"patterns":[]}
+ *
+ *      data: {"channel":"news","contentType":"text/plain","text":"Hello"}
+ *
+ *      event: gap
+ *      data: {}
+ *
+ * Names and events are binary strings, with one character per byte.
+ */
+import { isUtf8 } from 'node:buffer'
+import type { Publication } from '../../pubsub/message.ts'
+
+/** The names that one request subscribes to. */
+export interface Names {
+  readonly channels: readonly string[]
+  readonly patterns: readonly string[]
+}
+
+export const gapEvent = 'event: gap\ndata: {}\n\n'
+export const heartbeat = ':\n\n'
+
+/** Messages cannot be replayed, so the ID is constant. It makes a reconnecting client send Last-Event-ID. */
+const reconnectFields = 'retry: 1000\nid: 1\n'
+
+export function subscribedEvent({ channels, patterns }: Names): string {
+  const names = { channels: channels.map(textOf), patterns: patterns.map(textOf) }
+  return `${reconnectFields}event: subscribed\n${dataOf(names)}`
+}
+
+/** Returns a complete stream without events, after which an EventSource reconnects. */
+export function retryLater(reason: string): string {
+  return `${reconnectFields}: ${reason.replace(/[\r\n]/g, ' ')}\n\n`
+}
+
+/** Matches the control characters that mark a message as binary. In JSON, each of them would take six bytes. */
+const binaryMark = /[^\P{Cc}\t\n\r]/u
+
+export function messageEvent({ channel, payload, contentType }: Publication, pattern: string | undefined): string {
+  const [name, bytes] = [Buffer.from(channel, 'latin1'), Buffer.from(payload, 'latin1')]
+  const text = isUtf8(bytes) ? bytes.toString() : undefined
+  return dataOf({
+    channel: name.toString(),
+    channelBase64: isUtf8(name) ? undefined : name.toString('base64'),
+    pattern: pattern === undefined ? undefined : textOf(pattern),
+    contentType: contentType || undefined,
+    ...(text === undefined || binaryMark.test(text) ? { base64: bytes.toString('base64') } : { text }),
+  })
+}
+
+function textOf(name: string): string {
+  return Buffer.from(name, 'latin1').toString()
+}
+
+/** Also escapes the characters that JSON allows, but that terminals execute or that some clients take for line breaks. */
+function dataOf(value: object): string {
+  const json = JSON.stringify(value).replace(
+    /[\x7f-\x9f\u2028\u2029]/g,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
+  return Buffer.from(`data: ${json}\n\n`).toString('latin1')
+}
