@@ -1,11 +1,13 @@
 /** The client of a fleet. */
 import { Cache } from './cache.ts'
-import { type CacheOptions, checkTimeoutMs } from './call-options.ts'
+import { type CacheOptions, checkTimeoutMs, noOptions } from './call-options.ts'
 import { storedKeyOf } from './commands.ts'
 import { type ClientStats, Engine } from './engine.ts'
 import type { ClientStatus, RingholdEvents } from './events.ts'
 import { plaintextWarningOf, type RingholdOptions, settingsOf } from './options.ts'
 import type { Topology } from './protocol/index.ts'
+import type { PublishOptions } from './pubsub/arguments.ts'
+import type { ChannelOrPattern, MessageHandler, SubscribeOptions, Subscription } from './pubsub/subscription.ts'
 import type { Ring } from './ring/index.ts'
 
 /** How long `close()` waits for calls in flight by default. */
@@ -17,7 +19,8 @@ export const closeTimeoutMs = 5000
  *       await using cache = await Ringhold.connect({ nodes: ['http://127.0.0.1:7001'] })
  *
  * The client learns the ring from any seed, sends each key directly to its owner, and follows topology changes. One
- * client is enough for a process. An idle client does not keep the process alive, but a call in flight does.
+ * client is enough for a process. An idle client does not keep the process alive, but a call in flight or a
+ * subscription does.
  */
 export class Ringhold extends Cache {
   readonly #engine: Engine
@@ -62,6 +65,35 @@ export class Ringhold extends Cache {
    */
   cache<Value = unknown>(name: string, options?: CacheOptions): Cache<Value> {
     return new Cache(this.#engine, name, options)
+  }
+
+  /**
+   * Sends a message to the subscribers of a channel on all nodes, and resolves to the number of receivers. The value is
+   * encoded as in `set`. A client's messages arrive in the order of the calls, and at most once.
+   */
+  publish(channel: string, value: unknown, options: PublishOptions = noOptions): Promise<number> {
+    return this.#engine.pubsub.publish(channel, value, options)
+  }
+
+  /**
+   * Subscribes to a channel or to `{ pattern }`. Once it has resolved, the subscription gets every message that is
+   * published, or reports a gap. Without a handler, read the messages with `for await`.
+   */
+  subscribe<Value = unknown>(to: ChannelOrPattern, options?: SubscribeOptions): Promise<Subscription<Value>>
+  subscribe<Value = unknown>(
+    to: ChannelOrPattern,
+    handler: MessageHandler<Value>,
+    options?: SubscribeOptions,
+  ): Promise<Subscription<Value>>
+  subscribe(
+    to: ChannelOrPattern,
+    second?: MessageHandler | SubscribeOptions,
+    third?: SubscribeOptions,
+  ): Promise<Subscription> {
+    const { pubsub } = this.#engine
+    if (typeof second === 'function' || third !== undefined)
+      return pubsub.subscribe(to, second as MessageHandler | undefined, third ?? noOptions)
+    return pubsub.subscribe(to, undefined, second ?? noOptions)
   }
 
   get status(): ClientStatus {
@@ -112,7 +144,8 @@ export class Ringhold extends Cache {
   }
 
   /**
-   * Rejects new calls, waits up to `timeoutMs` (default: 5,000) for the calls in flight, and closes all connections.
+   * Rejects new calls, ends all subscriptions, waits up to `timeoutMs` (default: 5,000) for the calls in flight, and
+   * closes all connections.
    */
   async close({ timeoutMs = closeTimeoutMs }: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     checkTimeoutMs(timeoutMs)

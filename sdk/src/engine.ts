@@ -31,6 +31,7 @@ import {
   type Limits,
   RingholdError,
 } from './protocol/index.ts'
+import { PubSub, type PubSubStats } from './pubsub/pubsub.ts'
 import { hash32 } from './ring/index.ts'
 import { Deadlines } from './time/deadlines.ts'
 import { now } from './time/timers.ts'
@@ -58,6 +59,7 @@ export interface ClientStats extends Readonly<Counters> {
   readonly lateDeletes: number
   /** The counters of the near caches. Near cache hits are not counted in `requests`. */
   readonly nearCache: NearCacheStats
+  readonly pubsub: PubSubStats
   /** Statistics for each node, keyed by node name. */
   readonly nodes: Readonly<Record<string, NodeStats>>
 }
@@ -92,6 +94,7 @@ export class Engine implements CallDependencies {
   readonly loads = new Loads()
   readonly near: NearCaches
   readonly updateMutex = new KeyedMutex()
+  readonly pubsub: PubSub
   readonly #refresher: TopologyRefresher
   /** A random client ID, which lets a node recognize that several connections belong to the same client. */
   readonly #clientId = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
@@ -131,6 +134,17 @@ export class Engine implements CallDependencies {
     this.hedging = new Hedging({ afterMs: settings.hedgeAfterMs, fleet, counters, lateDeletes, route })
     const awakeMs = availableParallelism() > 1 ? awakeUs / 1_000 : 0
     this.busyWait = new BusyWait({ awakeMs, inFlight: this.admission, now })
+    this.pubsub = new PubSub({
+      settings,
+      fleet,
+      refresher: this.#refresher,
+      credentials: this.#credentials,
+      deadlines: this.deadlines,
+      events: this.events,
+      clientId: this.#clientId,
+      begin: () => this.begin(),
+      failOpen: (error, { failOpen }) => this.failOpen(error, undefined, { ack: 'all', failOpen }),
+    })
   }
 
   get status(): ClientStatus {
@@ -218,6 +232,7 @@ export class Engine implements CallDependencies {
       failedOpen: this.#failedOpen,
       lateDeletes: this.lateDeletes.size,
       nearCache: this.near.stats(),
+      pubsub: this.pubsub.stats(),
       nodes: this.fleet.stats(),
     }
   }
@@ -226,6 +241,7 @@ export class Engine implements CallDependencies {
   close(timeoutMs: number): Promise<void> {
     if (this.#isClosingOrClosed()) return this.#closing ?? Promise.resolve()
     this.#setStatus('closing')
+    this.pubsub.endSubscriptions()
     this.#closing = this.#drain(timeoutMs)
     return this.#closing
   }
@@ -236,6 +252,7 @@ export class Engine implements CallDependencies {
     this.#setStatus('closed')
     this.#refresher.stop()
     this.lateDeletes.giveUp()
+    this.pubsub.destroy()
     this.deadlines.expireAll()
     await this.fleet.destroy()
     this.events.emit('close')
@@ -251,7 +268,7 @@ export class Engine implements CallDependencies {
 
   async #drain(timeoutMs: number): Promise<void> {
     const endMs = now() + timeoutMs
-    for (const inFlight of [this.admission, this.plainCalls]) {
+    for (const inFlight of [this.admission, this.plainCalls, this.pubsub.publisher.admission]) {
       while (inFlight.calls > 0 && now() < endMs) await inFlight.whenIdle(endMs - now())
     }
     await this.destroy()
@@ -285,6 +302,7 @@ export class Engine implements CallDependencies {
       this.#setStatus('ready')
       this.events.emit('ready')
     }
+    this.pubsub.ringChanged()
     const names = members.map(({ name }) => name)
     const namesBefore = before?.ring.members.map(({ name }) => name) ?? []
     const joined = names.filter((name) => !namesBefore.includes(name))

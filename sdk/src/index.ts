@@ -31,6 +31,15 @@ export {
   type TopologyMember,
   type Version,
 } from './protocol/index.ts'
+export type { PublishOptions } from './pubsub/arguments.ts'
+export type { PubSubStats } from './pubsub/pubsub.ts'
+export type {
+  ChannelOrPattern,
+  Message,
+  MessageHandler,
+  SubscribeOptions,
+  Subscription,
+} from './pubsub/subscription.ts'
 export type { Count, Entry, ExportedEntry, Lookup, SetResult } from './results.ts'
 export { RingholdPartialError } from './results.ts'
 export type { Token } from './transport/credentials.ts'

@@ -28,6 +28,7 @@ export const schedule: Schedule = {
     'integration/keys',
     'integration/large-values',
     'integration/loads',
+    'integration/sdk-pubsub-moves',
     'integration/secrets',
     'integration/tls',
     'integration/ttls',

@@ -131,7 +131,7 @@ export function checkCodec(codec: unknown): asserts codec is Codec | undefined {
 }
 
 /** A stored value: the range of `bytes` from `at` to `end`, and its content type. */
-interface Stored {
+export interface Stored {
   readonly bytes: Uint8Array
   readonly at: number
   readonly end: number
@@ -157,6 +157,12 @@ export function decodeShared(hit: Hit): unknown {
 /** Converts stored bytes back into a value. Throws RINGHOLD_BAD_REPLY if the bytes do not match their content type. */
 export function decode(bytes: Uint8Array, contentType: string, codec?: Codec): unknown {
   return decodeStored({ bytes, at: 0, end: bytes.length, contentType }, codec)
+}
+
+/** Decodes a message. One from a Redis client has no content type, and is text if it is valid UTF-8. */
+export function decodeMessage(message: Stored, codec: Codec | undefined): unknown {
+  if (message.contentType !== '') return decodeStored(message, codec)
+  return isUtf8(message.bytes, message.at, message.end) ? textOf(message) : copyOf(viewOf(message))
 }
 
 function decodeStored(stored: Stored, codec: Codec | undefined): unknown {

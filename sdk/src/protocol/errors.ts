@@ -216,6 +216,16 @@ export const errorTable = {
     'The value was returned, and the next call loads it again.',
     true,
   ),
+  RINGHOLD_MESSAGES_MISSED: entry(
+    undefined,
+    'A subscription may have missed messages',
+    'The subscription continues. Pass `onGap` to `subscribe`, and reload there what the messages keep up to date.',
+  ),
+  RINGHOLD_HANDLER_FAILED: entry(
+    undefined,
+    'A handler of a subscription failed',
+    'The subscription continues; `cause` contains the error that the handler threw.',
+  ),
   RINGHOLD_DEADLOCK: entry(
     undefined,
     'A call waits for its own result',

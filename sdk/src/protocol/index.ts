@@ -17,6 +17,17 @@ export {
 } from './answer-frame.ts'
 export { allCapabilities, capabilities, capabilityOf } from './capabilities.ts'
 export {
+  channelFrameTypes,
+  channelProtocol,
+  type Opening,
+  type Publishing,
+  patternFlag,
+  type TopicName,
+  writeOpen,
+  writePublish,
+  writeTopic,
+} from './channel-frames.ts'
+export {
   type CollectionType,
   collectionTypeOf,
   collectionTypes,
@@ -71,11 +82,13 @@ export {
   RingholdError,
   withUnknownOutcome,
 } from './errors.ts'
+export { contentTypeNumber, readContentType } from './frame-content-type.ts'
 export {
   frameFlags,
   frameOverheadBytesMax,
   framesContentType,
   frameTypes,
+  namedContentType,
   protocolRelease,
   upgradeProtocol,
 } from './frame-layout.ts'

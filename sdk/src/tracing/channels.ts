@@ -6,6 +6,9 @@
  *       ringhold:retry         a command is retried                                          RetryTrace
  *       ringhold:ring          the ring changed                                              as in the `ring` event
  *       ringhold:near-cache    a near cache served a value                                   KeyTrace
+ *       ringhold:publish       a tracing channel, for each call of `publish`                 { channel }
+ *       ringhold:message       a tracing channel, for each call of a subscription's handler  { channel }
+ *       ringhold:gap           a subscription reports a gap                                  { channel } or { pattern }
  */
 import { channel, tracingChannel } from 'node:diagnostics_channel'
 import type { Command } from '../protocol/index.ts'
@@ -53,14 +56,34 @@ export function traceparentOf(command: object): string | undefined {
 }
 
 const commands = tracingChannel('ringhold:command')
-const { start, end, asyncStart, asyncEnd, error } = commands
+const publishes = tracingChannel('ringhold:publish')
+const deliveries = tracingChannel('ringhold:message')
 
 export const retryChannel = channel('ringhold:retry')
 export const ringChannel = channel('ringhold:ring')
 export const nearCacheChannel = channel('ringhold:near-cache')
+export const gapChannel = channel('ringhold:gap')
 
 /** Returns whether the `ringhold:command` channel has subscribers. */
 export function isTraced(): boolean {
+  return hasSubscribers(commands)
+}
+
+/** Runs a call of `publish`, and publishes it if the `ringhold:publish` channel has subscribers. */
+export function tracedPublish(channel: string, run: () => Promise<number>): Promise<number> {
+  return hasSubscribers(publishes) ? (publishes.tracePromise(run, { channel }) as unknown as Promise<number>) : run()
+}
+
+/** Returns a message handler, wrapped in a trace if the `ringhold:message` channel has subscribers. */
+export function tracedDelivery<M extends { readonly channel: string }>(
+  handler: (message: M) => unknown,
+): (message: M) => unknown {
+  if (!hasSubscribers(deliveries)) return handler
+  // Drop the handler's result, which could contain the message.
+  return (message) => deliveries.tracePromise(async () => void (await handler(message)), { channel: message.channel })
+}
+
+function hasSubscribers({ start, end, asyncStart, asyncEnd, error }: typeof commands): boolean {
   return (
     start.hasSubscribers ||
     end.hasSubscribers ||

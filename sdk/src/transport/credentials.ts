@@ -1,5 +1,5 @@
 /** Client authentication: supplies the Authorization header for HTTP requests, including those that open streams. */
-import { errorOf, type HttpReply, RingholdError } from '../protocol/index.ts'
+import { type ErrorFacts, errorOf, type HttpReply, RingholdError } from '../protocol/index.ts'
 import { now } from '../time/timers.ts'
 
 /** An access token, or a function that returns the current one. */
@@ -90,12 +90,16 @@ export interface NodeReply extends HttpReply {
 /** Returns the error of a node's reply. A node explains a failed authentication in HTTP's terms, so this rewords it. */
 export function replyErrorOf(reply: NodeReply): RingholdError {
   const error = errorOf(reply)
-  if (error.code !== 'RINGHOLD_UNAUTHORIZED') return error
-  const detail = reply.isAnonymous
+  return error.code === 'RINGHOLD_UNAUTHORIZED' ? unauthorized(reply.isAnonymous === true, error.facts) : error
+}
+
+/** Returns the error for a client that a node has not authenticated. */
+export function unauthorized(isAnonymous: boolean, facts?: ErrorFacts): RingholdError {
+  const detail = isAnonymous
     ? 'the client has no access token, but the node requires one'
     : "the node does not accept the client's access token"
   const advice = 'Set the `token` option to an access token that `ringhold token` has created for this fleet.'
-  return new RingholdError(error.code, { ...error.facts, detail, advice })
+  return new RingholdError('RINGHOLD_UNAUTHORIZED', { ...facts, detail, advice })
 }
 
 function headersOf(token: string): TokenHeaders {

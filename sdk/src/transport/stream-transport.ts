@@ -10,12 +10,17 @@ import { now, soon } from '../time/timers.ts'
 import type { Attempt, AttemptFailure, Transport, TransportOptions } from './attempt.ts'
 import { connectionFailure } from './attempt.ts'
 import { Stream } from './stream.ts'
-import { type Opened, type Upgraded, upgrade } from './upgrade.ts'
+import { type Opened, type Upgraded, upgradeWith } from './upgrade.ts'
 
 const backoffBaseMs = 25
 const backoffMaxMs = 400
 const closed = new Error('the connection is closed')
 const leaving = new Error('the node is not accepting new connections')
+
+/** Returns how long to wait before connecting again after some consecutive failures. */
+export function backoffMs(failures: number): number {
+  return Math.random() * Math.min(backoffMaxMs, backoffBaseMs * 2 ** failures)
+}
 
 export interface StreamTransportOptions extends TransportOptions {
   /** Number of streams to keep open to the node. */
@@ -118,25 +123,14 @@ export class StreamTransport implements Transport {
     }
   }
 
-  async #upgrade(): Promise<Upgraded> {
+  #upgrade(): Promise<Upgraded> {
     const { url, connectTimeoutMs, credentials, tls } = this.#options
-    try {
-      const options = { connectTimeoutMs, signal: this.#abort.signal, reusesChunks: true, tls }
-      const headers = (await credentials?.fresh()) ?? {}
-      const upgraded = await upgrade(url, { ...options, headers })
-      if (upgraded.type !== 'declined' || upgraded.status !== 401) return upgraded
-      // The node rejected the access token, which may have been rotated in the meantime. Try once more if the `token`
-      // function has a new one.
-      const renewed = await credentials?.renewed(headers)
-      return renewed === undefined ? upgraded : await upgrade(url, { ...options, headers: renewed })
-    } catch (error) {
-      return { type: 'failed', error: error as Error }
-    }
+    return upgradeWith(credentials, url, { connectTimeoutMs, signal: this.#abort.signal, reusesChunks: true, tls })
   }
 
   #failed(error: Error): void {
     this.#lastError = error
-    this.#retryMs = now() + Math.random() * Math.min(backoffMaxMs, backoffBaseMs * 2 ** ++this.#failures)
+    this.#retryMs = now() + backoffMs(++this.#failures)
   }
 
   #open(opened: Opened, roundTripMs: number): void {

@@ -12,6 +12,7 @@ import {
   type Receive,
   ReusedBufferSocket,
 } from '../tuning/reused-buffer-socket.ts'
+import type { Credentials } from './credentials.ts'
 
 /** An upgraded connection. `head` contains any bytes that arrived right after the upgrade response. */
 export interface Opened {
@@ -65,6 +66,25 @@ class ConnectTimeout extends Error {
 
   constructor(timeoutMs: number) {
     super(`no response within ${timeoutMs} ms`)
+  }
+}
+
+/** Works like `upgrade`, and sends the client's access token. */
+export async function upgradeWith(
+  credentials: Credentials | undefined,
+  url: string,
+  options: UpgradeOptions,
+): Promise<Upgraded> {
+  try {
+    const headers = (await credentials?.fresh()) ?? {}
+    const upgraded = await upgrade(url, { ...options, headers })
+    if (upgraded.type !== 'declined' || upgraded.status !== 401) return upgraded
+    // The node rejected the access token, which may have been rotated in the meantime. Try once more if the `token`
+    // function has a new one.
+    const renewed = await credentials?.renewed(headers)
+    return renewed === undefined ? upgraded : await upgrade(url, { ...options, headers: renewed })
+  } catch (error) {
+    return { type: 'failed', error: error as Error }
   }
 }
 

@@ -59,7 +59,7 @@ import type { Scans } from './scans/scans.ts'
 import { commandsRoute } from './session/commands-route.ts'
 import type { SessionHandler } from './session/handler.ts'
 import { Streams } from './session/streams.ts'
-import { commandsOffer, streamRoute, upgradeTo } from './session/upgrade.ts'
+import { channelsOffer, commandsOffer, streamRoute, upgradeTo } from './session/upgrade.ts'
 import {
   explanationOf,
   type FleetSource,
@@ -116,6 +116,7 @@ interface ClientPortParts extends CommandParts, HealthParts, FleetSource {
   readonly replicator: Pick<Replicator, 'reportSilent'>
   readonly durations: Durations
   readonly isBehind: boolean
+  readonly pubsub: PubSub
 }
 
 /** The parts of a node that the peer port uses. */
@@ -136,14 +137,21 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   const streams = new Streams()
   const httpClients = new HttpClients(node)
   const handlerFor = sessionHandlerFactory(node, logger, streams)
+  const recordOf = (request: IncomingMessage) => Object.assign(httpClients.identify(request), { interface: 'sdk' })
   const handlerOf = (request: IncomingMessage): SessionHandler => {
-    httpClients.identify(request).interface = 'sdk'
+    recordOf(request)
     return handlerFor(request)
   }
   const connectionLimit = new ConnectionLimit({ port: 'client', openFiles: node.openFiles, logger })
   const refusal = authorizer.refusal.bind(authorizer)
   const upgradeRefusal = (request: IncomingMessage) => connectionLimit.refuse(request.socket) ?? refusal(request)
-  const offers = [commandsOffer({ streams, refusal: upgradeRefusal, handlerOf })]
+  const isServing = () => node.readiness(node.clock.now()) === 'yes' && !node.pubsub.isLeaving
+  const onFault = (error: unknown) => logger.error({ err: error }, 'a pub/sub request failed')
+  const host = { pubsub: node.pubsub, authorizer, accounts, isServing, onFault }
+  const offers = [
+    commandsOffer({ streams, refusal: upgradeRefusal, handlerOf }),
+    channelsOffer({ streams, refusal: upgradeRefusal, host, recordOf }),
+  ]
   const backlog = new AcceptBacklog(() => performance.now())
   const admission = new Admission({ backlog, now: () => performance.now() })
   const withRetryLimit = (command: ByteCommand, { socket }: IncomingMessage): ByteCommand => {

@@ -14,6 +14,7 @@ import type { CacheNode } from '#node/index.js'
 import { commands } from '#node/resp/commands/table.js'
 import { sha1Of } from '#node/resp/lua/script.js'
 import { watchedCachesMax } from '#node/watches/watches.js'
+import { Ringhold } from '#sdk/index.js'
 import {
   type ByteCommand,
   defaultLimits,
@@ -31,7 +32,7 @@ import {
   writeCommand,
   writeHello,
 } from '#sdk/protocol/index.js'
-import { until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
 import { stateFolder } from '../../cli/ringhold.ts'
 import { addNode, agree, settle } from '../../integration/in-process-fleet.ts'
 import { send } from '../http/wire.ts'
@@ -223,6 +224,13 @@ const invalidations: Row = async ({ t, fleet, viewer, cache }) => {
   return received().sort((a, b) => a.id - b.id)
 }
 
+/** Publishes and subscribes on a channel that is named like the cache, and on a pattern for all channels. */
+const channelFrames: Row = async ({ fleet, viewer, cache }) => {
+  await using client = new Ringhold({ nodes: fleet.nodes[0].clientUrl, token: viewer, timeoutMs: patienceMs })
+  const subscribed = [cache, { pattern: '*' }].map((to) => client.subscribe(to).then(() => 'subscribed', String))
+  return [await Promise.all(subscribed), await client.publish(cache, 'hello').then(() => 'published', String)]
+}
+
 const key = '/v1/caches/:cache/keys/text'
 const ttl = { json: { ttlMs: 3_600_000 } }
 const pages = ['', 'prefix=secret', 'prefix=nothing', 'limit=1', 'limit=3&cursor=8000', 'cursor=16000&stale=true']
@@ -266,7 +274,7 @@ const routes: Readonly<Record<string, Row>> = {
   [`DELETE ${keyRoute}`]: http(`DELETE ${key}`),
   'POST /v1/caches/:cache/batch': http('POST /v1/caches/:cache/batch', { json: { commands: batch } }),
   'POST /v1/commands': commandFrames,
-  'GET /v1/stream': invalidations,
+  'GET /v1/stream': async (visit) => [await invalidations(visit), await channelFrames(visit)],
   'POST /v1/caches/:cache/tags/:tags/invalidate': http('POST /v1/caches/:cache/tags/tag/invalidate'),
   'DELETE /v1/caches/:cache/keys': http('DELETE /v1/caches/:cache/keys', { queries: ['prefix=secret', ''] }),
 }

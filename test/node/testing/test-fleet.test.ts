@@ -29,6 +29,21 @@ test('a test fleet keeps serving when a node is killed, restarted or frozen', {
   t.equal((await asked).status, 200)
 })
 
+test('a stopped node hands over its entries and subscribers', { timeout: 5 * patienceMs }, async (t) => {
+  await using fleet = await createTestFleet({ nodes: 2, env: { RINGHOLD_COPIES: '1' } })
+  await using client = await Ringhold.connect({ nodes: fleet.nodes['node-1'] as string, timeoutMs: patienceMs })
+  const keys = Array.from({ length: 20 }, (_, at) => `key-${at}`)
+  await client.setMany(keys.map((key) => [key, key]))
+  const seen: unknown[] = []
+  await client.subscribe('news', ({ value }) => seen.push(value), { onGap: () => seen.push('gap') })
+  await fleet.stop('node-1')
+  t.strictSame(Object.keys(fleet.nodes), ['node-2'])
+  t.strictSame(await client.getMany(keys), keys)
+  await client.publish('news', 1)
+  await until(() => seen.includes(1), 'the message has arrived')
+  t.strictSame(seen, [1])
+})
+
 test('closing a fleet terminates all threads, including frozen ones', { timeout: 5 * patienceMs }, async (t) => {
   const fleet = await createTestFleet({ nodes: 2, env: { RINGHOLD_COPIES: '1' } })
   const { urls } = fleet

@@ -59,6 +59,11 @@ export class PubSub {
     })
   }
 
+  /** Whether a planned stop has begun. */
+  get isLeaving(): boolean {
+    return this.#isLeaving
+  }
+
   start(timer: Pick<SharedTimer, 'every'>): void {
     this.#stopTicks = [
       timer.every(tickMs, () => {

@@ -133,4 +133,16 @@ export class CommandStream extends SocketTransport {
     this.session.sendHello()
     if (head.length > 0) this.session.receive(head)
   }
+
+  get hasHandshake(): boolean {
+    return this.session.client !== undefined
+  }
+
+  notifyRingChange(ring: string): void {
+    this.session.notifyRingChange(ring)
+  }
+
+  sendGoodbye(): void {
+    this.session.sendGoodbye()
+  }
 }

@@ -262,7 +262,7 @@ class AwaitedReply implements CommandCallback {
  * Returns an error that is safe to send to a client. An error without a code is a bug: it is reported to `onFault` and
  * replaced with RINGHOLD_INTERNAL.
  */
-export function codedError(error: unknown, { onFault }: SessionHandler): RingholdError {
+export function codedError(error: unknown, { onFault }: Pick<SessionHandler, 'onFault'>): RingholdError {
   if (error instanceof RingholdError) return error
   onFault(error)
   return new RingholdError('RINGHOLD_INTERNAL')

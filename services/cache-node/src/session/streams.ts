@@ -1,9 +1,10 @@
 /**
- * Tracks one listener's open streams, which are client connections upgraded to the binary protocol. Once per second it
- * closes those that have gone silent (idle clients send pings), or have not completed the handshake.
+ * Tracks one listener's open streams, which are client connections upgraded for commands or pub/sub. Once per second
+ * it closes those that have gone silent (idle clients send pings), or have not completed the handshake.
  */
 import type { Duplex } from 'node:stream'
 import { LoopCounter } from '../net/time-slice.ts'
+import { ChannelStream, type ChannelStreamOptions } from './channel-stream.ts'
 import { CommandStream } from './command-stream.ts'
 import type { SessionHandler } from './handler.ts'
 
@@ -36,7 +37,7 @@ export class Streams {
   readonly #timeouts: StreamTimeouts
   readonly #now: () => number
   readonly #loop = new LoopCounter()
-  readonly #open = new Set<CommandStream>()
+  readonly #open = new Set<CommandStream | ChannelStream>()
   #checkTimer: NodeJS.Timeout | undefined
   #isClosing = false
 
@@ -59,7 +60,17 @@ export class Streams {
 
   /** Starts a stream on an upgraded socket. `head` holds any bytes that arrived after the upgrade request. */
   add(socket: Duplex, head: Uint8Array, handler: SessionHandler): void {
-    const stream = new CommandStream({ socket, handler, loop: this.#loop, now: this.#now }, head)
+    this.#track(socket, new CommandStream({ socket, handler, loop: this.#loop, now: this.#now }, head))
+  }
+
+  /** Starts a pub/sub connection like `add`. Returns a function that closes it after a grace period for the move. */
+  addChannels(options: Omit<ChannelStreamOptions, 'loop' | 'now'>, head: Uint8Array): () => void {
+    const stream = new ChannelStream({ ...options, loop: this.#loop, now: this.#now }, head)
+    this.#track(options.socket, stream)
+    return () => this.#closeGracefully([stream])
+  }
+
+  #track(socket: Duplex, stream: CommandStream | ChannelStream): void {
     this.#open.add(stream)
     this.#checkTimer ??= setInterval(() => this.#checkTimeouts(), this.#timeouts.checkMs).unref()
     socket.on('close', () => {
@@ -68,28 +79,32 @@ export class Streams {
       clearInterval(this.#checkTimer)
       this.#checkTimer = undefined
     })
-    if (this.#isClosing) stream.session.sendGoodbye()
+    if (this.#isClosing) stream.sendGoodbye()
   }
 
   /** Notifies all connected clients that the ring has changed. */
   notifyRingChange(ring: string): void {
-    for (const { session } of this.#open) session.notifyRingChange(ring)
+    for (const stream of this.#open) stream.notifyRingChange(ring)
   }
 
   /** Closes all streams that use `handler`, after a grace period for commands in flight, and then calls `onClosed`. */
   closeAllOf(handler: SessionHandler, onClosed: () => void): void {
-    const ending = [...this.#open].filter((stream) => stream.handler === handler)
-    for (const { session } of ending) session.sendGoodbye()
+    const ending = [...this.#open].filter((stream) => stream instanceof CommandStream && stream.handler === handler)
+    this.#closeGracefully(ending, onClosed)
+  }
+
+  #closeGracefully(ending: readonly (CommandStream | ChannelStream)[], onClosed?: () => void): void {
+    for (const stream of ending) stream.sendGoodbye()
     setTimeout(() => {
       for (const stream of ending) stream.destroy()
-      onClosed()
+      onClosed?.()
     }, closeGraceMs).unref()
   }
 
   /** Asks all clients to stop sending commands and to disconnect once they have their replies. */
   sendGoodbye(): void {
     this.#isClosing = true
-    for (const { session } of this.#open) session.sendGoodbye()
+    for (const stream of this.#open) stream.sendGoodbye()
   }
 
   /** Closes all open streams immediately. */
@@ -101,7 +116,7 @@ export class Streams {
     const now = this.#now()
     const { handshakeMs, silenceMs } = this.#timeouts
     for (const stream of this.#open) {
-      const isHandshakeOverdue = stream.session.client === undefined && now - stream.openedMs > handshakeMs
+      const isHandshakeOverdue = !stream.hasHandshake && now - stream.openedMs > handshakeMs
       if (isHandshakeOverdue || stream.silentMs(now) > silenceMs) stream.destroy()
     }
   }

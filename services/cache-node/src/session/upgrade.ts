@@ -1,6 +1,6 @@
 /**
- * Upgrades HTTP/1.1 connections to a binary protocol: the command protocol on the client listener, and the peer
- * protocol on the peer listener.
+ * Upgrades HTTP/1.1 connections to a binary protocol: the command and pub/sub protocols on the client listener, and
+ * the peer protocol on the peer listener.
  *
  *      GET /v1/stream HTTP/1.1                      HTTP/1.1 101 Switching Protocols
  *      Connection: Upgrade                  ─►      Connection: Upgrade
@@ -11,12 +11,14 @@
  */
 import { type IncomingMessage, type Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { RingholdError, upgradeProtocol } from '@ringhold/sdk/protocol'
+import { channelProtocol, RingholdError, upgradeProtocol } from '@ringhold/sdk/protocol'
 import type { FastifyPluginCallback } from 'fastify'
 import * as Type from 'typebox'
 import { repliesSent } from '../net/connection-end.ts'
 import { rawProblem } from '../net/problems.ts'
 import { serve } from '../net/tls-server.ts'
+import type { ClientRecord } from '../observability/client-list.ts'
+import type { ChannelHost } from './channel-stream.ts'
 import type { SessionHandler } from './handler.ts'
 import type { Streams } from './streams.ts'
 
@@ -60,6 +62,27 @@ export function commandsOffer({ streams, refusal, handlerOf }: CommandsOfferOpti
     return { open: (socket, head) => streams.add(socket, head, handler) }
   }
   return { protocol: upgradeProtocol, path: '/v1/stream', accept }
+}
+
+export interface ChannelsOfferOptions extends Pick<CommandsOfferOptions, 'streams' | 'refusal'> {
+  readonly host: ChannelHost
+  /** Returns the entry of a request's connection in the client list. */
+  readonly recordOf: (request: IncomingMessage) => ClientRecord
+}
+
+/** Returns the handler that upgrades a client's GET /v1/stream to the pub/sub protocol. */
+export function channelsOffer({ streams, refusal, host, recordOf }: ChannelsOfferOptions): UpgradeOffer {
+  const accept: UpgradeOffer['accept'] = (request) => {
+    const error = refusal(request) ?? (host.isServing() ? undefined : new RingholdError('RINGHOLD_NOT_READY'))
+    if (error !== undefined) return error
+    const open: AcceptedUpgrade['open'] = (socket, head) => {
+      const principal = host.authorizer.principalOf(request)
+      const close = streams.addChannels({ host, socket, principal, record: recordOf(request) }, head)
+      socket.on('close', host.authorizer.whenRevoked(request, close))
+    }
+    return { open }
+  }
+  return { protocol: channelProtocol, path: '/v1/stream', accept }
 }
 
 /** Makes a server handle upgrade requests for the offered protocols. `self` is the node's name, for error replies. */

@@ -126,6 +126,17 @@ export class TestFleet {
     await worker.terminate()
   }
 
+  /** Stops a node gracefully, like SIGTERM. Its entries and its subscribers move to the other nodes first. */
+  async stop(name: string): Promise<void> {
+    const { worker } = this.#thread(name)
+    this.thaw(name)
+    const exited = once(worker, 'exit')
+    worker.ref()
+    worker.postMessage('stop')
+    await exited
+    this.#threads.delete(name)
+  }
+
   /** Pauses a node until `thaw` is called, like SIGSTOP. It still accepts connections, but does not answer. */
   async freeze(name: string): Promise<void> {
     const thread = this.#thread(name)

@@ -1,7 +1,8 @@
-/** The worker thread of a test fleet node. It runs the production program, and blocks on request to imitate SIGSTOP. */
+/** The worker thread of a test fleet node. It runs the production program, and imitates SIGSTOP and SIGTERM. */
 import { parentPort } from 'node:worker_threads'
 
-parentPort?.on('message', (latch: Int32Array) => {
+parentPort?.on('message', (latch: Int32Array | 'stop') => {
+  if (latch === 'stop') return void process.emit('SIGTERM', 'SIGTERM')
   parentPort?.postMessage('frozen')
   Atomics.wait(latch, 0, 0)
 })

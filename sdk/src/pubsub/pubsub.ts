@@ -1,0 +1,293 @@
+/**
+ * A client's publishing and subscribing. Both use one connection to one node, which is opened on first use and replaced
+ * when the node says goodbye, falls silent or leaves the ring.
+ */
+import { type CallSettings, givenSettings, noOptions, timeoutMsMax } from '../call-options.ts'
+import type { Events } from '../events.ts'
+import { badOption, type Fleet } from '../fleet/fleet.ts'
+import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
+import type { Settings } from '../options.ts'
+import { RingholdError } from '../protocol/index.ts'
+import { offAbort, onAbort } from '../time/aborts.ts'
+import { Alarm, type Deadlines } from '../time/deadlines.ts'
+import { clearInterval, now, setInterval, Waiters } from '../time/timers.ts'
+import { tracedPublish } from '../tracing/channels.ts'
+import type { Credentials } from '../transport/credentials.ts'
+import { backoffMs } from '../transport/stream-transport.ts'
+import type { Opened } from '../transport/upgrade.ts'
+import {
+  checkChannel,
+  checkPublishOptions,
+  checkSubscribeOptions,
+  encodeMessage,
+  type PublishOptions,
+} from './arguments.ts'
+import { dial } from './dial.ts'
+import { Link, type LinkEvents } from './link.ts'
+import { Publisher } from './publisher.ts'
+import {
+  bufferMax,
+  type ChannelOrPattern,
+  type MessageHandler,
+  type SubscribeOptions,
+  Subscriber,
+  type Subscription,
+} from './subscription.ts'
+import { Topics } from './topics.ts'
+
+/** The state of a client's pub/sub connection, and its counters. */
+export interface PubSubStats {
+  /** The URL of the node that the client is connected to, or undefined if there is none. */
+  readonly url: string | undefined
+  readonly subscriptions: number
+  readonly published: number
+  readonly received: number
+  readonly gaps: number
+}
+
+/** The parts of a client that pub/sub uses. */
+export interface PubSubParts {
+  readonly settings: Settings
+  readonly fleet: Fleet
+  readonly refresher: TopologyRefresher
+  readonly credentials: Credentials
+  readonly deadlines: Deadlines
+  readonly events: Events
+  readonly clientId: number
+  /** Throws RINGHOLD_CLOSED if the client accepts no more calls. */
+  begin(): void
+  /** Returns if `failOpen` suppresses the error, and otherwise throws it. */
+  failOpen(error: unknown, settings: CallSettings): void
+}
+
+/** A connection that has lasted this long is replaced without a backoff. */
+const stableMs = 1_000
+
+export class PubSub {
+  readonly publisher: Publisher
+  readonly #parts: PubSubParts
+  readonly #defaults: CallSettings
+  readonly #topics: Topics
+  readonly #abort = new AbortController()
+  readonly #backoff = new Waiters()
+  /** All open connections, including those that the client is moving away from. */
+  readonly #links = new Set<Link>()
+  #link: Link | undefined
+  #previousUrl: string | undefined
+  #openedMs = 0
+  /** Whether the connection was opened to a member's address, and not to a seed such as a load balancer. */
+  #wasMember = false
+  #term = 0
+  #attempts = 0
+  #isConnecting = false
+  /** Why the latest attempt to connect has failed, if it has. */
+  #lastError: RingholdError | undefined
+  #subscriptions = 0
+  #gaps = 0
+  /** Keeps the process alive while there are subscriptions. */
+  #keepAlive: NodeJS.Timeout | undefined
+
+  constructor(parts: PubSubParts) {
+    const { settings, deadlines, failOpen } = parts
+    this.#parts = parts
+    this.#defaults = { timeoutMs: settings.timeoutMs, failOpen: settings.failOpen, signal: undefined }
+    this.#topics = new Topics(settings.inFlightBytesMax, () => this.#moveIfLeaving())
+    const link = () => {
+      if (this.#link === undefined) this.#connect()
+      return this.#link
+    }
+    const timeout = this.#timeout.bind(this)
+    this.publisher = new Publisher({ deadlines, failOpen, link, timeout }, settings)
+  }
+
+  publish(channel: string, value: unknown, options: PublishOptions): Promise<number> {
+    try {
+      checkChannel(channel)
+      if (options !== noOptions) checkPublishOptions(options)
+      const settings = options === noOptions ? this.#defaults : givenSettings(options, this.#defaults)
+      const encoded = encodeMessage(value, options.codec ?? this.#parts.settings.codec, options.contentType)
+      this.#parts.begin()
+      return tracedPublish(channel, () => this.publisher.publish(channel, encoded, settings))
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  async subscribe(
+    to: ChannelOrPattern,
+    handler: MessageHandler | undefined,
+    options: SubscribeOptions,
+  ): Promise<Subscription> {
+    const isPattern = typeof to === 'object' && to !== null && 'pattern' in to
+    const name = isPattern ? to.pattern : to
+    checkChannel(name)
+    if (handler !== undefined && typeof handler !== 'function') throw badOption('the handler must be a function')
+    checkSubscribeOptions(options)
+    const settings = givenSettings(options, this.#defaults)
+    const { signal } = settings
+    signal?.throwIfAborted()
+    this.#parts.begin()
+    const close = () => subscriber.close()
+    const subscriber: Subscriber = new Subscriber({
+      name,
+      isPattern,
+      handler,
+      onGap: options.onGap,
+      onError: options.onError,
+      codec: options.codec ?? this.#parts.settings.codec,
+      bufferMax: options.bufferMax ?? bufferMax,
+      bufferBytesMax: this.#parts.settings.inFlightBytesMax,
+      report: (error) => this.#parts.events.report(error),
+      countGap: () => this.#gaps++,
+      onEnd: () => {
+        if (signal !== undefined) offAbort(signal, close)
+        if (--this.#subscriptions === 0) clearInterval(this.#keepAlive)
+        remove()
+      },
+    })
+    const remove = this.#topics.add(isPattern, name, subscriber)
+    if (this.#subscriptions++ === 0) this.#keepAlive = setInterval(() => undefined, timeoutMsMax)
+    if (signal !== undefined) onAbort(signal, close)
+    this.#connect()
+    await this.#untilStarted(subscriber, settings)
+    return subscriber
+  }
+
+  /** Moves away from a node that the fleet no longer has on its ring, such as one that is cut off from the others. */
+  ringChanged(): void {
+    const link = this.#link
+    if (link !== undefined && this.#wasMember && !this.#isMember(link.url)) this.#events.onGoodbye(link)
+  }
+
+  stats(): PubSubStats {
+    const [{ published }, { received }] = [this.publisher, this.#topics]
+    return { url: this.#link?.url, subscriptions: this.#subscriptions, published, received, gaps: this.#gaps }
+  }
+
+  endSubscriptions(): void {
+    for (const receiver of this.#topics.receivers()) receiver.end(undefined)
+  }
+
+  destroy(): void {
+    this.#abort.abort()
+    this.#backoff.notify()
+    this.endSubscriptions()
+    const closed = new RingholdError('RINGHOLD_CLOSED')
+    for (const link of this.#links) link.fail(closed)
+  }
+
+  /** Waits until a node has confirmed a subscription. Throws, and ends the subscription, if it does not. */
+  async #untilStarted(subscriber: Subscriber, settings: CallSettings): Promise<void> {
+    const { deadlines } = this.#parts
+    await new Promise<void>((resolve) => {
+      const alarm = new Alarm(resolve)
+      deadlines.add(alarm, settings.timeoutMs, now())
+      void subscriber.started.then(() => {
+        deadlines.remove(alarm)
+        resolve()
+      })
+    })
+    if (!subscriber.isPending) return
+    try {
+      settings.signal?.throwIfAborted()
+      if (subscriber.isEnded) throw subscriber.error ?? new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
+      this.#parts.failOpen(this.#timeout(settings.timeoutMs, 'no'), settings)
+      subscriber.failOpen()
+    } catch (error) {
+      subscriber.close()
+      throw error
+    }
+  }
+
+  #timeout(timeoutMs: number, executed: 'no' | 'unknown'): RingholdError {
+    if (this.#abort.signal.aborted) return new RingholdError('RINGHOLD_CLOSED', { executed })
+    if (executed === 'no' && this.#lastError !== undefined) return this.#lastError
+    const detail = `no node responded within ${timeoutMs} ms`
+    return new RingholdError('RINGHOLD_TIMEOUT', { detail, executed, ...(this.#link && { node: this.#link.url }) })
+  }
+
+  #connect(): void {
+    if (this.#isConnecting || this.#link !== undefined) return
+    this.#isConnecting = true
+    void this.#connectWhileNeeded()
+  }
+
+  async #connectWhileNeeded(): Promise<void> {
+    const { fleet, refresher, settings, credentials } = this.#parts
+    const { signal } = this.#abort
+    // This always yields, so that the call that needs the connection can first enter its queue.
+    await (fleet.routes === undefined && !signal.aborted ? refresher.refresh() : undefined)
+    while (this.#link === undefined && !signal.aborted && (this.#topics.size > 0 || this.publisher.isWaiting)) {
+      if (this.#attempts++ > 0) await this.#backoff.wait(backoffMs(this.#attempts - 1))
+      const onOpen = (url: string, opened: Opened) => this.#open(url, opened)
+      const error = await dial({ fleet, settings, credentials, signal, previous: this.#previousUrl, onOpen })
+      if (error !== undefined && !signal.aborted) this.#failed(error)
+    }
+    this.#isConnecting = false
+  }
+
+  #open(url: string, opened: Opened): void {
+    if (this.#abort.signal.aborted) {
+      opened.socket.destroy()
+      return
+    }
+    const { clientId: publisher, settings } = this.#parts
+    const link = new Link(url, opened, { publisher, term: this.#term++, name: settings.clientName ?? '' }, this.#events)
+    this.#links.add(link)
+    this.#link = link
+    this.#openedMs = now()
+    this.#wasMember = this.#isMember(url)
+    this.#lastError = undefined
+    this.#topics.open(link)
+    link.receive(opened.head)
+    this.publisher.resume()
+  }
+
+  /**
+   * Handles a failure to connect to any node. Calls wait for their deadline if it is temporary. Subscriptions end only
+   * if the nodes refuse the client's access token, and not if the `token` function fails.
+   */
+  #failed(error: RingholdError): void {
+    this.#lastError = error
+    void this.#parts.refresher.refresh()
+    const isRefused = error.code === 'RINGHOLD_UNAUTHORIZED' && error.cause === undefined
+    if (!error.retryable) {
+      this.publisher.failWaiting(error)
+      for (const receiver of this.#topics.receivers()) if (isRefused || receiver.isPending) receiver.end(error)
+    }
+    if (this.#topics.receivers().some(({ isPending }) => !isPending)) this.#parts.events.report(error)
+  }
+
+  /** Begins a planned move. One that is requested during another move waits until that has ended. */
+  #moveIfLeaving(): void {
+    if (!this.#link?.isLeaving || this.#topics.isMoving) return
+    this.#replace(this.#link)
+    this.#topics.leave()
+  }
+
+  #isMember(url: string): boolean {
+    return [...this.#parts.fleet.urls.values()].includes(url)
+  }
+
+  #replace(link: Link): void {
+    this.#link = undefined
+    this.#previousUrl = link.url
+    if (now() - this.#openedMs > stableMs) this.#attempts = 0
+    this.#connect()
+  }
+
+  readonly #events: LinkEvents = {
+    onMessage: (link, frame) => this.#topics.receive(link, frame),
+    onGap: (link) => this.#topics.gap(link),
+    onRing: (link, ring) => this.#parts.refresher.noteRing(ring, link.url),
+    onGoodbye: (link) => {
+      link.isLeaving = true
+      this.#moveIfLeaving()
+    },
+    onClose: (link) => {
+      this.#links.delete(link)
+      if (link === this.#link) this.#replace(link)
+      this.#topics.closed(link)
+    },
+  }
+}

@@ -1,0 +1,211 @@
+/** Drives a client's topics and its publisher through changes of connection, with scripted connections. */
+import { type Test, test } from 'tap'
+import { messageFrame } from '#node/session/channel-frames.js'
+import { settingsOf } from '#sdk/options.js'
+import { FrameReader, type Publishing, RingholdError, type TopicName } from '#sdk/protocol/index.js'
+import type { Link, Request } from '#sdk/pubsub/link.js'
+import { Publisher } from '#sdk/pubsub/publisher.js'
+import { Topics } from '#sdk/pubsub/topics.js'
+import { Deadlines } from '#sdk/time/deadlines.js'
+import { patienceMs, until } from '#support/until.js'
+
+class ScriptedLink {
+  isLeaving = false
+  isRetired = false
+  readonly sent: string[] = []
+  readonly #requests: Request[] = []
+  readonly link = this as unknown as Link
+
+  publish(request: Request & Publishing): void {
+    this.#send(String(request.value), request)
+  }
+  subscribe({ bytes }: TopicName, request: Request): void {
+    this.#send(`subscribe ${bytes}`, request)
+  }
+  unsubscribe({ bytes }: TopicName): void {
+    this.sent.push(`unsubscribe ${bytes}`)
+  }
+  flush(request: Request): void {
+    this.#send('flush', request)
+  }
+  retire(): void {
+    this.isRetired = true
+  }
+  /** Answers the oldest open request. */
+  answer(result: number | RingholdError = 0): void {
+    ;(this.#requests.shift() as Request).complete(result)
+  }
+  #send(text: string, request: Request): void {
+    this.sent.push(text)
+    this.#requests.push(request)
+  }
+}
+
+/** Returns topics with one confirmed subscription, whose node has said goodbye, and a new connection. */
+function moving(heldBytesMax = 1_000_000) {
+  const topics = new Topics(heldBytesMax, () => undefined)
+  const seen: string[] = []
+  const subscribe = (name: string) =>
+    topics.add(false, name, {
+      isPending: false,
+      confirm: () => undefined,
+      receive: ({ origin, sequence }) => seen.push(`${origin}.${sequence}`),
+      gap: () => seen.push('gap'),
+      end: (error) => seen.push(String(error?.code)),
+    })
+  const deliver = ({ link }: ScriptedLink, ids: string, channel = 'news') => {
+    for (const [origin = 0, sequence = 0] of ids.split(' ').map((id) => id.split('.').map(Number))) {
+      const message = { channel, payload: '', contentType: '', isSharded: false, publisher: 0, term: 0 }
+      const frame = new FrameReader({ frameBytesMax: 1_000, fault: 'RINGHOLD_BAD_REPLY' })
+      frame.feed(Buffer.from(messageFrame({ ...message, origin, sequence }), 'latin1'))
+      frame.next()
+      topics.receive(link, frame)
+    }
+  }
+  const [old, next] = [new ScriptedLink(), new ScriptedLink()]
+  subscribe('news')
+  topics.open(old.link)
+  old.answer()
+  topics.leave()
+  topics.open(next.link)
+  return { topics, old, next, deliver, subscribe, seen: () => seen.join(' ') }
+}
+
+test('a planned move delivers the old connection up to its flush, and then what only the new one has', async (t) => {
+  const { old, next, deliver, seen } = moving()
+  deliver(old, '1.1 2.1')
+  t.strictSame(old.sent, ['subscribe news'], 'no flush before the confirmation')
+  next.answer()
+  deliver(next, '1.3 1.4')
+  deliver(old, '1.2 1.3 2.2')
+  t.notOk(old.isRetired)
+  old.answer(1)
+  deliver(old, '1.9')
+  deliver(next, '2.2 2.3')
+  t.equal(seen(), '1.1 2.1 1.2 1.3 2.2 1.4 2.3')
+  t.ok(old.isRetired)
+})
+
+test('a move is a gap if the flush is incomplete, the new node reports one, or too much is held', async (t) => {
+  const incomplete = moving()
+  incomplete.next.answer()
+  incomplete.deliver(incomplete.next, '1.5')
+  incomplete.old.answer(0)
+  t.equal(incomplete.seen(), 'gap 1.5')
+
+  const reported = moving()
+  reported.next.answer()
+  reported.topics.gap(reported.next.link)
+  t.equal(reported.seen(), '')
+  reported.old.answer(1)
+  t.equal(reported.seen(), 'gap')
+
+  const overflowing = moving(600)
+  overflowing.next.answer()
+  overflowing.deliver(overflowing.next, '1.5 1.6 1.7')
+  t.equal(overflowing.seen(), 'gap 1.5 1.6 1.7')
+})
+
+test('a lost connection is a gap once the next one is confirmed, and repeats are still dropped', async (t) => {
+  const { topics, old, next, deliver, seen } = moving()
+  deliver(old, '1.1 1.2')
+  topics.closed(old.link)
+  t.equal(seen(), '1.1 1.2')
+  next.answer()
+  deliver(next, '1.2 1.4')
+  t.equal(seen(), '1.1 1.2 gap 1.4')
+})
+
+test('a move starts again if the new connection is lost, and ignores the earlier flush', async (t) => {
+  const { topics, old, next, deliver, seen } = moving()
+  const third = new ScriptedLink()
+  next.answer()
+  deliver(next, '1.2')
+  topics.closed(next.link)
+  topics.open(third.link)
+  old.answer(1)
+  deliver(old, '1.1 1.2')
+  third.answer()
+  deliver(third, '1.4')
+  deliver(old, '1.3')
+  old.answer(1)
+  t.equal(seen(), '1.1 1.2 1.3 1.4')
+})
+
+test('a subscription that begins or ends during a move concerns only the new connection', async (t) => {
+  const { old, next, deliver, subscribe, seen } = moving()
+  subscribe('late')
+  subscribe('brief')()
+  for (const _ of next.sent.slice()) next.answer()
+  t.equal(next.sent.at(-1), 'unsubscribe brief')
+  deliver(next, '1.1 1.2', 'late')
+  deliver(old, '1.2', 'late')
+  old.answer(1)
+  t.equal(seen(), '1.1 1.2')
+})
+
+test('a subscription that a node refuses for the moment is repeated', async (t) => {
+  const { old, next, seen } = moving()
+  next.answer(new RingholdError('RINGHOLD_QUOTA_EXCEEDED'))
+  await until(() => next.sent.length === 2, 'the subscription is repeated')
+  next.answer()
+  old.answer(1)
+  t.strictSame([seen(), old.isRetired], ['', true])
+})
+
+function publishing(t: Test, inFlightMax?: number) {
+  const [old, next] = [new ScriptedLink(), new ScriptedLink()]
+  const deadlines = new Deadlines()
+  t.teardown(() => deadlines.expireAll())
+  let current = old
+  const publisher = new Publisher(
+    {
+      deadlines,
+      link: () => current.link,
+      timeout: (_ms, executed) => new RingholdError('RINGHOLD_TIMEOUT', { executed }),
+      failOpen: (error) => {
+        throw error
+      },
+    },
+    settingsOf({ nodes: 'http://a', inFlightMax }),
+  )
+  const publish = (value: string, timeoutMs = patienceMs, signal?: AbortSignal) =>
+    publisher
+      .publish('news', { value, contentType: 'text/plain' }, { timeoutMs, signal, failOpen: false })
+      .catch((error: RingholdError) => (error instanceof RingholdError ? `${error.code} ${error.executed}` : error))
+  const move = () => {
+    old.isLeaving = true
+    current = next
+    publisher.resume()
+  }
+  return { old, next, publish, move }
+}
+
+test('messages wait for the replies of the old connection, and only refused ones are sent again', async (t) => {
+  const { old, next, publish, move } = publishing(t)
+  const results = ['a', 'b', 'c'].map((value) => publish(value))
+  move()
+  results.push(publish('d'))
+  old.answer(new RingholdError('RINGHOLD_CONNECTION_LOST'))
+  old.answer(new RingholdError('RINGHOLD_NOT_READY'))
+  t.strictSame(next.sent, [])
+  old.answer(new RingholdError('RINGHOLD_NOT_READY'))
+  t.strictSame(next.sent, ['b', 'c', 'd'])
+  for (const receivers of [1, 2, 3]) next.answer(receivers)
+  t.strictSame(await Promise.all(results), ['RINGHOLD_CONNECTION_LOST unknown', 1, 2, 3])
+})
+
+test('a message that has timed out or was aborted is not sent later, and counts until its reply', async (t) => {
+  const { old, next, publish, move } = publishing(t, 2)
+  t.equal(await publish('a', 1), 'RINGHOLD_TIMEOUT unknown')
+  move()
+  t.equal(await publish('b', 1), 'RINGHOLD_TIMEOUT no')
+  const abort = new AbortController()
+  const aborted = publish('c', patienceMs, abort.signal)
+  t.equal(await publish('d'), 'RINGHOLD_QUEUE_FULL no')
+  abort.abort('enough')
+  t.equal(await aborted, 'enough')
+  void publish('e')
+  old.answer(new RingholdError('RINGHOLD_NOT_READY'))
+  t.strictSame(next.sent, ['e'])
+})
