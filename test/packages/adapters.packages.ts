@@ -4,7 +4,7 @@ import { test } from 'tap'
 import { FreshFolder } from './fresh-folder.ts'
 
 test("the adapters pass the libraries' own test suites, and the documented snippets compile", async (t) => {
-  const folder = await FreshFolder.with(t, 'test/packages/adapters')
+  const folder = await FreshFolder.with(t, 'test/packages/adapters', '@ringhold/cache-node')
   for (const suite of ['vitest run --testTimeout=60000 --no-file-parallelism', 'node bentocache.js']) {
     const output = await folder.run(suite)
     t.match(output, /passed/i, suite)

@@ -7,6 +7,8 @@
 import type { Cache } from '../cache.ts'
 import { replaceCached } from './writes.ts'
 
+export { BentoBus, type BentoBusOptions, ringholdBus } from './bentocache-bus.ts'
+
 export interface BentoOptions {
   readonly cache: Cache
   /**

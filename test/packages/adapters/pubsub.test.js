@@ -1,0 +1,95 @@
+/** Runs Socket.IO and BentoCache's bus in three processes, each of which is connected to a different node. */
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { createTestFleet } from '@ringhold/cache-node/testing'
+import { io as connect } from 'socket.io-client'
+import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+
+const patience = { timeout: 50_000, interval: 10 }
+const names = ['node-1', 'node-2', 'node-3']
+const children = []
+let fleet
+/** For each process, a function that runs one of its calls. */
+let apps
+let browsers
+
+async function start(url) {
+  const child = fork('pubsub-process.js', [url], { serialization: 'advanced', execArgv: [] })
+  children.push(child)
+  await once(child, 'message')
+  return async (...call) => {
+    child.send(call)
+    const [[result]] = await once(child, 'message')
+    return result
+  }
+}
+
+async function browserOf(app, name, room) {
+  const { port } = await app('state')
+  const socket = connect(`http://127.0.0.1:${port}`, { transports: ['websocket'], auth: { name, room } })
+  const news = []
+  socket.on('news', (...values) => news.push(values))
+  socket.on('question', (answer) => answer(name))
+  await once(socket, 'connect')
+  return { socket, news }
+}
+
+const all = (...call) => Promise.all(apps.map((app) => app(...call)))
+
+beforeAll(async () => {
+  fleet = await createTestFleet({ nodes: 3 })
+  apps = await Promise.all(names.map((name) => start(fleet.nodes[name])))
+  const ready = names.map((name) => ({ url: fleet.nodes[name], servers: 3, subscriptions: 3 }))
+  await vi.waitFor(async () => expect(await all('state')).toMatchObject(ready), patience)
+  browsers = await Promise.all(apps.map((app, at) => browserOf(app, 'abc'[at], at === 1 ? 'blue' : 'red')))
+}, 120_000)
+
+afterAll(async () => {
+  for (const { socket } of browsers ?? []) socket.close()
+  for (const child of children) child.kill()
+  await fleet?.close()
+})
+
+test('Socket.IO broadcasts reach all sockets, or those in a room, in order and with their binary values', async () => {
+  const bytes = Buffer.from([0, 255, 10])
+  await apps[1]('emit', 'red', 'only red')
+  await apps[1]('emit', undefined, { at: new Date(0), files: [{ bytes }] }, bytes)
+  const last = [{ at: '1970-01-01T00:00:00.000Z', files: [{ bytes }] }, bytes]
+  await expect
+    .poll(() => browsers.map(({ news }) => news), patience)
+    .toEqual([[['only red'], last], [last], [['only red'], last]])
+})
+
+test('Socket.IO requests are answered by all servers', async () => {
+  expect(await apps[1]('names', 'red')).toEqual(['a', 'c'])
+  await apps[0]('join', 'blue', 'red')
+  expect(await apps[0]('names', 'red')).toEqual(['a', 'b', 'c'])
+  expect((await apps[2]('ask')).sort()).toEqual(['a', 'b', 'c'])
+  expect((await apps[0]('whoami')).sort()).toEqual([children[1].pid, children[2].pid].sort())
+})
+
+test("BentoCache's bus invalidates the memory of the other processes", async () => {
+  const everywhere = (value) => expect.poll(() => all('get', 'price'), patience).toEqual([value, value, value])
+  for (const [writer, call, value] of [
+    [0, ['set', 'price', 2], 2],
+    [1, ['delete', 'price'], undefined],
+    [2, ['clear'], undefined],
+  ]) {
+    await apps[0]('set', 'price', 1)
+    await everywhere(1)
+    await apps[writer](...call)
+    await everywhere(value)
+  }
+})
+
+test("after a gap, BentoCache's memory is cleared and Socket.IO continues", async () => {
+  await apps[0]('set', 'stock', 1, true)
+  expect(await all('get', 'stock')).toEqual([1, 1, 1])
+  await apps[0]('set', 'stock', 2, true)
+  expect(await apps[2]('get', 'stock')).toBe(1)
+  await fleet.kill('node-3')
+  await expect.poll(() => apps[2]('get', 'stock'), patience).toBe(2)
+  await expect.poll(async () => (await apps[2]('state')).gaps, patience).toBeGreaterThanOrEqual(3)
+  await apps[0]('emit', undefined, 'after the crash')
+  await expect.poll(() => browsers[2].news.at(-1), patience).toEqual(['after the crash'])
+})
