@@ -291,7 +291,8 @@ function withoutFormat(name, value) {
 
 function tableOf(titles, rows) {
   if (rows.length === 0) return ''
-  const line = (cells, tag) => `<tr>${cells.map((cell) => `<${tag}>${textOf(cell)}</${tag}>`).join('')}</tr>`
+  // HTML allows omitting the end tags of rows and cells, which keeps the page small.
+  const line = (cells, tag) => `<tr>${cells.map((cell) => `<${tag}>${textOf(cell)}`).join('')}`
   return `<table>${line(titles, 'th')}${rows.map((row) => line(row, 'td')).join('')}</table>`
 }
 
