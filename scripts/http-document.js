@@ -240,7 +240,7 @@ td, th { text-align: left; vertical-align: top; padding: .2rem 1rem .2rem 0 }
 </style>
 <h1>${textOf(info.title)} HTTP API</h1>
 <p>${textOf(info.description)} Machine-readable version: <a href="/openapi.json">openapi.json</a>, OpenAPI 3.1.</p>
-<p>Every route accepts a traceparent header, and HEAD works wherever GET does, except for the event streams.</p>
+<p>Every route accepts a traceparent header, and HEAD works wherever GET does, except for the event streams. Replies have a cache-control header.</p>
 ${operations.join('\n')}
 <h2>Response headers</h2>
 ${tableOf(['header', ''], headers)}
@@ -262,7 +262,8 @@ function operationOf(method, path, { summary, description = '', parameters = [],
   const replies = Object.entries(responses)
     .filter(([status]) => status < 400 || ['404', '409', '412', '426'].includes(status))
     .map(([status, { description, headers, content = {} }]) => {
-      return [status, Object.keys(content).join(', '), Object.keys(headers).join(', '), description]
+      const names = Object.keys(headers).filter((name) => name !== 'cache-control')
+      return [status, Object.keys(content).join(', '), names.join(', '), description]
     })
   return `<details><summary><b>${method}</b> <code>${textOf(path)}</code> ${textOf(summary)}</summary>
 <p>${textOf(description)}</p>${tableOf(['parameter', 'in', ''], inputs)}${bodyOf('Body', requestBody?.content)}${tableOf(['status', 'body', 'headers', ''], replies)}${bodyOf('Reply', responses[200]?.content)}</details>`

@@ -21,6 +21,7 @@ import { addMembers } from './commands/members.ts'
 import { addMisses } from './commands/misses.ts'
 import { addOwner } from './commands/owner.ts'
 import { addPing } from './commands/ping.ts'
+import { addPublish } from './commands/publish.ts'
 import { addRestart } from './commands/restart.ts'
 import { addRestore } from './commands/restore.ts'
 import { addRing } from './commands/ring.ts'
@@ -28,6 +29,7 @@ import { addSet } from './commands/set.ts'
 import { addSlowlog } from './commands/slowlog.ts'
 import { addAdd, addStart } from './commands/start.ts'
 import { addStats } from './commands/stats.ts'
+import { addSubscribe } from './commands/subscribe.ts'
 import { addToken } from './commands/token.ts'
 import { addTop } from './commands/top.ts'
 import { addTouch } from './commands/touch.ts'
@@ -120,6 +122,7 @@ function programFor(shell: Shell, terminal: Terminal): Command {
   addGroup(program, 'Fleet:', fleetCommands, shell)
   addGroup(program, 'Keys:', keyCommands, shell)
   addGroup(program, 'Caches:', cacheCommands, shell)
+  addGroup(program, 'Channels:', [addPublish, addSubscribe], shell)
   addGroup(program, 'Access:', accessCommands, shell)
   return program
 }

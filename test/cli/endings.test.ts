@@ -34,7 +34,7 @@ test('a closed stream changes neither the work nor the exit code', async (t) => 
   })
 })
 
-test('a signal ends a command that waits for a node, and only top calls that success', async (t) => {
+test('a signal ends a command that waits for a node, and top calls that success', async (t) => {
   await checkSignal(t, 'backup', 'SIGTERM')
   await checkSignal(t, 'top', 'SIGINT')
 })

@@ -79,6 +79,8 @@ const table: Readonly<Record<string, Row>> = {
   backup: { words: 'FILE', before: ['set k NAME'], proof: ['restore FILE --overwrite', /Restored [1-9]/] },
   restore: { words: 'FILE', before: ['set k NAME', 'backup FILE', 'del k'], proof: ['get k', /^NAME$/] },
   dump: { before: ['fill 50'], prints: /"key:50"/ },
+  publish: { words: 'NAME m', prints: /receiver/ },
+  subscribe: { words: 'NAME --count 1', prints: /^m\n$/ },
   token: { words: 'shop read --file FILE', prints: /^rh_/, writes: 'file', failing: 'shop fly', needsStdout: true },
   certs: { words: 'FILE', writes: 'file/localhost.pem', failing: '/dev/null/tls' },
 }
@@ -105,6 +107,10 @@ export async function checkClosed(t: Test, fleet: FleetUnderTest, command: strin
   if (command === 'up' || command === 'console') {
     await until(() => scene.isServing(command), `${command} serves`)
     run.child.kill('SIGINT')
+  }
+  if (command === 'subscribe') {
+    const publish = () => fleet.call(scene.words('publish NAME m --timeout 2m'))
+    await until(async () => (await publish()) && run.child.exitCode !== null, 'subscribe has received a message')
   }
   const { code, stdout, stderr } = await run.ended
   const title = `${command} with ${closed} closed`
@@ -155,7 +161,9 @@ export async function checkSignal(t: Test, command: string, signal: Signal, isPr
     await until(() => run.child.exitCode !== null || !process.kill(target, 'SIGINT'), 'restart has exited')
   }
   const { code, stderr } = await run.ended
-  const expected = isEndless ? 0 : ({ top: 0, backup: 1, restart: 4 }[command] ?? 128 + constants.signals[signal])
+  const expected = isEndless
+    ? 0
+    : ({ top: 0, subscribe: 0, backup: 1, restart: 4 }[command] ?? 128 + constants.signals[signal])
   t.equal(code, expected, `${command} with ${signal}${isProcess1 ? ' as process 1' : ''}`, { stderr })
   const files = readdirSync(scene.folder).filter((name) => name.startsWith('file'))
   if (command === 'up') t.strictSame(files, ['file'], 'up has saved its entries')

@@ -1,19 +1,11 @@
 /** `ringhold set` stores a value, either an argument as text or stdin as bytes. */
-import {
-  checkCacheName,
-  checkKey,
-  checkTtlMs,
-  defaultContentType,
-  highestLimits,
-  RingholdError,
-  ttlMsMax,
-} from '@ringhold/sdk/protocol'
+import { checkCacheName, checkKey, checkTtlMs, highestLimits, ttlMsMax } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import { DurationOption, examples, repeated } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
 import type { Report } from '../output/report.ts'
-import { readableStdin } from '../stdin.ts'
+import { contentOfArgument, contentTypeHelp } from '../stdin.ts'
 
 interface SetOptions {
   readonly cache: string
@@ -24,8 +16,6 @@ interface SetOptions {
 
 /** Limits the memory used for reading stdin. The nodes enforce the actual limit on value size. */
 const stdinBytesMax = highestLimits.valueBytesMax
-/** Default content type of a value that is passed as an argument. */
-const textType = 'text/plain; charset=utf-8'
 
 export function addSet(program: Command, shell: Shell): void {
   program
@@ -37,7 +27,7 @@ export function addSet(program: Command, shell: Shell): void {
     .option('--cache <name>', 'cache name', 'default')
     .option('--ttl-ms <ms>', "TTL in milliseconds (default: the cache's default TTL, or no expiry)", Number)
     .addOption(new DurationOption('ttl', { maxMs: ttlMsMax }))
-    .option('--content-type <type>', `content type (default: ${textType}, or ${defaultContentType} for stdin)`)
+    .option('--content-type <type>', contentTypeHelp)
     .option('--tag <tag>', 'tag for `ringhold invalidate`; repeat the option for several tags', repeated)
     .addHelpText(
       'before',
@@ -61,31 +51,13 @@ export async function setValue(
   checkKey(key)
   checkCacheName(cache)
   if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
-  const value = request.value === '-' ? await readStdin() : Buffer.from(request.value)
-  const contentType = request.contentType ?? (request.value === '-' ? defaultContentType : textType)
+  const content = await contentOfArgument(request.value, stdinBytesMax, 'RINGHOLD_VALUE_TOO_LARGE')
+  const { value } = content
+  const { contentType = content.contentType } = request
   const options = { contentType, ...(ttlMs !== undefined && { ttlMs }), ...(request.tag && { tags: request.tag }) }
   const result = await withCache(context, cache, (target) => target.set(key, value, options))
   return {
     document: { cache, key, bytes: value.length, contentType, ttlMs, tags: request.tag, ...result },
     note: `${result.stored && result.created ? 'created' : 'replaced'} ${JSON.stringify(key)} in cache "${cache}" (${value.length} bytes)`,
   }
-}
-
-/**
- * Reads all of stdin. Stops and throws RINGHOLD_VALUE_TOO_LARGE as soon as the input exceeds the largest possible
- * value.
- */
-async function readStdin(): Promise<Uint8Array> {
-  const chunks: Buffer[] = []
-  let bytes = 0
-  for await (const chunk of readableStdin() as AsyncIterable<Buffer>) {
-    chunks.push(chunk)
-    bytes += chunk.length
-    if (bytes > stdinBytesMax) {
-      throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', {
-        detail: `stdin is larger than the limit of ${stdinBytesMax} bytes`,
-      })
-    }
-  }
-  return Buffer.concat(chunks)
 }

@@ -11,9 +11,13 @@ import { printable } from '../output/terminal.ts'
 
 /** Returns an entry's value and metadata as a JSON document. */
 export function documentOf({ value, contentType, version, ttlMs, tags }: Entry<Uint8Array>) {
+  return { ...contentFieldOf(value), bytes: value.length, contentType, version, ttlMs, tags }
+}
+
+/** Returns bytes as the field `text` if they are UTF-8, and otherwise as `base64`. */
+export function contentFieldOf(value: Uint8Array) {
   const text = asText(value)
-  const content = text === undefined ? { base64: Buffer.from(value).toString('base64') } : { text }
-  return { ...content, bytes: value.length, contentType, version, ttlMs, tags }
+  return text === undefined ? { base64: Buffer.from(value).toString('base64') } : { text }
 }
 
 /**

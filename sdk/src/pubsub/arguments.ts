@@ -22,7 +22,7 @@ export interface PublishOptions extends CallOptions {
 
 const callNames = ['timeoutMs', 'signal', 'failOpen', 'codec']
 const publishNames = new Set([...callNames, 'contentType'])
-const subscribeNames = new Set([...callNames, 'onGap', 'onError', 'bufferMax'])
+const subscribeNames = new Set([...callNames, 'raw', 'onGap', 'onError', 'bufferMax'])
 const limits = { ...defaultLimits, valueBytesMax: messageBytesMax }
 
 /** Throws RINGHOLD_BAD_CHANNEL unless a channel or pattern is a string of 1 to `channelBytesMax` bytes of UTF-8. */
@@ -45,7 +45,8 @@ export function checkSubscribeOptions(options: SubscribeOptions): void {
   for (const name of ['onGap', 'onError'] as const)
     if (options[name] !== undefined && typeof options[name] !== 'function')
       throw badOption(`\`${name}\` must be a function`)
-  const { bufferMax } = options
+  const { raw, bufferMax } = options
+  if (raw !== undefined && typeof raw !== 'boolean') throw badOption(`\`raw\` must be a boolean, not ${typeof raw}`)
   if (bufferMax !== undefined && !(Number.isSafeInteger(bufferMax) && bufferMax > 0))
     throw badOption(`\`bufferMax\` must be a positive integer, not ${String(bufferMax)}`)
 }

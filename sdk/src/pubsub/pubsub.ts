@@ -132,6 +132,7 @@ export class PubSub {
       name,
       isPattern,
       handler,
+      raw: options.raw,
       onGap: options.onGap,
       onError: options.onError,
       codec: options.codec ?? this.#parts.settings.codec,

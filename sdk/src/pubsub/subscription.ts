@@ -1,6 +1,6 @@
 /** A subscription as the application sees it: it decodes messages, and passes them to a handler or an iterator. */
 import type { CallOptions } from '../call-options.ts'
-import { type Codec, decodeMessage } from '../codecs/codec.ts'
+import { type Codec, copyOf, decodeMessage } from '../codecs/codec.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { Waiters } from '../time/timers.ts'
 import { gapChannel, tracedDelivery } from '../tracing/channels.ts'
@@ -11,6 +11,8 @@ import { messageOverheadBytes } from './topics.ts'
 export interface Message<Value = unknown> {
   readonly channel: string
   readonly value: Value
+  /** The publisher's content type, if the subscription is `raw`. Messages of Redis clients have none. */
+  readonly contentType?: string | undefined
 }
 
 /** A function that receives messages. The next message does not wait for a promise that it returns. */
@@ -29,6 +31,8 @@ export interface SubscribeOptions extends CallOptions {
   readonly failOpen?: boolean | undefined
   /** Default: `codec` of the client. */
   readonly codec?: Codec | undefined
+  /** Whether each message has its exact bytes as `value`, and its `contentType`. Default: false. */
+  readonly raw?: boolean | undefined
   /**
    * Called when messages may have been lost, once new ones arrive again. Default: RINGHOLD_MESSAGES_MISSED is reported
    * like an error.
@@ -55,7 +59,7 @@ export interface Subscription<Value = unknown> extends AsyncIterable<Message<Val
 
 export const bufferMax = 10_000
 
-export interface SubscriberSettings extends Pick<SubscribeOptions, 'codec' | 'onGap' | 'onError'> {
+export interface SubscriberSettings extends Pick<SubscribeOptions, 'codec' | 'raw' | 'onGap' | 'onError'> {
   readonly name: string
   readonly isPattern: boolean
   readonly handler: MessageHandler | undefined
@@ -120,11 +124,11 @@ export class Subscriber implements Subscription, Receiver {
 
   receive(received: Received): void {
     if (this.isEnded || !this.#isConfirmed) return
-    const { handler, codec, bufferMax, bufferBytesMax } = this.#settings
+    const { handler, codec, raw, bufferMax, bufferBytesMax } = this.#settings
     const { channel } = received
     let message: Message
     try {
-      message = { channel, value: decodeMessage(received, codec) }
+      message = raw ? rawMessageOf(received) : { channel, value: decodeMessage(received, codec) }
     } catch (error) {
       const detail = `a message on channel ${JSON.stringify(channel)} cannot be decoded as ${received.contentType}`
       const advice = 'Check the content type and codec of the client that published it.'
@@ -233,4 +237,8 @@ export class Subscriber implements Subscription, Receiver {
     const detail = `a handler of the subscription to ${JSON.stringify(this.#settings.name)} failed${reason}`
     return new RingholdError('RINGHOLD_HANDLER_FAILED', { detail, cause })
   }
+}
+
+function rawMessageOf({ channel, bytes, at, end, contentType }: Received): Message<Uint8Array> {
+  return { channel, value: copyOf(bytes.subarray(at, end)), contentType: contentType || undefined }
 }
