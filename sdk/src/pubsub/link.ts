@@ -127,7 +127,9 @@ export class Link {
     this.#silentTicks = 0
     try {
       reader.feed(chunk)
-      while (!this.isClosed && reader.next()) this.#takeFrame(reader)
+      // One report covers the gaps that arrive together. A node that wakes up can cause thousands.
+      for (let previous = 0; !this.isClosed && reader.next(); previous = reader.type)
+        if (reader.type !== channelFrameTypes.gap || previous !== reader.type) this.#takeFrame(reader)
     } catch (error) {
       this.close(error as Error)
     }
