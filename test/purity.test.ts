@@ -24,7 +24,7 @@ const pure = [
     (name) => `services/cache-node/src/pubsub/${name}.ts`,
   ),
   'services/cache-node/src/replication',
-  'services/cache-node/src/resp/commands/glob.ts',
+  'services/cache-node/src/scans/glob.ts',
   'services/cache-node/src/scans/scan.ts',
   'services/cache-node/src/store',
   'services/cache-node/src/watches',

@@ -139,10 +139,10 @@ test('publishing, handlers and gaps are traced, without values', async (t) => {
   client.on('error', ({ code }) => errors.push(code))
   await client.subscribe({ pattern: 'trace*' }, ({ value }) => value)
   await client.publish('traced', 'secret')
-  // A message of an earlier term is dropped, which is a gap. Gaps that arrive together are reported once.
+  // A message of an earlier term is dropped, which is a gap.
   const publication = { channel: 'traces', payload: '', contentType: '', isSharded: false, publisher: 7 }
   node?.pubsub.broker.publish({ ...publication, channel: 'unheard', term: 1 }, nothing)
-  for (let at = 0; at < 3; at++) node?.pubsub.broker.publish({ ...publication, term: 0 }, nothing)
+  node?.pubsub.broker.publish({ ...publication, term: 0 }, nothing)
   await until(() => errors.length > 0, 'the gap is reported')
   t.strictSame(errors, ['RINGHOLD_MESSAGES_MISSED'])
   t.strictSame(traces.sort(), ['{"channel":"traced","result":1}', '{"channel":"traced"}', '{"pattern":"trace*"}'])

@@ -85,6 +85,11 @@ for (const [libraries, ...program] of [
   })
 }
 
+test("Socket.IO's Redis adapter and BentoCache's Redis bus connect three processes on different nodes", async (t) => {
+  const urls = nodes.map(({ port }) => `redis://127.0.0.1:${port}`)
+  t.equal(await run(process.execPath, 'pubsub.js', ...urls), '@socket.io/redis-adapter\nBentoCache\n')
+})
+
 test('no library has hidden a refused command, and their probes while connecting are not counted', async (t) => {
   for (const { url } of nodes) {
     const { refusedCommands } = (await (await fetch(`${url}/v1/stats`)).json()) as { refusedCommands: object }

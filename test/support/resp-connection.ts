@@ -130,7 +130,7 @@ function bulkOf(word: string): string {
 }
 
 /** Parses the reply that begins at `start`. If it is incomplete, returns the least length that the input needs. */
-function parse(
+export function parse(
   input: string,
   start: number,
   progress?: Progress,
@@ -140,7 +140,7 @@ function parse(
   const type = input.charAt(start)
   const size = Number(input.slice(start + 1, lineEnd))
   let end = lineEnd + 2
-  if (!'$=*~%'.includes(type)) return { reply: input.slice(start, lineEnd), end }
+  if (!'$=*~%>'.includes(type)) return { reply: input.slice(start, lineEnd), end }
   if (size === -1) return { reply: `null${type}`, end }
   if ('$='.includes(type))
     return input.length < end + size + 2

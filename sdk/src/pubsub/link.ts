@@ -127,9 +127,7 @@ export class Link {
     this.#silentTicks = 0
     try {
       reader.feed(chunk)
-      // One report covers the gaps that arrive together. A node that wakes up can cause thousands.
-      for (let previous = 0; !this.isClosed && reader.next(); previous = reader.type)
-        if (reader.type !== channelFrameTypes.gap || previous !== reader.type) this.#takeFrame(reader)
+      while (!this.isClosed && reader.next()) this.#takeFrame(reader)
     } catch (error) {
       this.close(error as Error)
     }

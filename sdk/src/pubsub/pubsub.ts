@@ -220,7 +220,6 @@ export class PubSub {
     await (fleet.routes === undefined && !signal.aborted ? refresher.refresh() : undefined)
     while (this.#link === undefined && !signal.aborted && (this.#topics.size > 0 || this.publisher.isWaiting)) {
       if (this.#attempts++ > 0) await this.#backoff.wait(backoffMs(this.#attempts - 1))
-      if (signal.aborted) break
       const onOpen = (url: string, opened: Opened) => this.#open(url, opened)
       const error = await dial({ fleet, settings, credentials, signal, previous: this.#previousUrl, onOpen })
       if (error !== undefined && !signal.aborted) this.#failed(error)

@@ -105,6 +105,7 @@ interface CommandParts extends PortParts, StatsSource {
   readonly scans: Scans
   readonly scripts: ScriptHost
   readonly accounts: Accounts
+  readonly pubsub: PubSub
 }
 
 /** The parts of a node that the client port uses. */
@@ -307,6 +308,7 @@ export function respListener(
       scans: node.scans,
       slowLog: node.slowLog,
       clients: node.clients,
+      pubsub: node.pubsub,
       begin: (command, sink, receivedAt, sender) => executor.begin(command, 'plain', sink, receivedAt, sender),
       tokenOf: (key) => node.ring.tokenOfRange(key),
       operate: (program, entry, time) => operate(program, entry, time, node.scripts),

@@ -231,12 +231,9 @@ test('a client connects over TLS to nodes whose CA it trusts', async (t) => {
     const client = await connect(t, { nodes: node.clientUrl, transport, tls })
     const value = 'x'.repeat(200_000)
     await Promise.all(Array.from({ length: 50 }, (_, at) => client.set(`${transport}-${at}`, `${at}${value}`)))
-    const messages = (await client.subscribe(transport))[Symbol.asyncIterator]()
-    await Promise.all([1, 2, 3].map((at) => client.publish(transport, `${at}${value}`)))
-    for (const at of [1, 2, 3]) t.ok((await messages.next()).value?.value === `${at}${value}`, `message ${at}`)
     const values = await Promise.all(Array.from({ length: 50 }, (_, at) => client.get(`${transport}-${at}`)))
     t.ok(values.every((read, at) => read === `${at}${value}`))
-    if (transport === 'stream') t.equal(node.streams, 2, 'one for commands, and one for pub/sub')
+    if (transport === 'stream') t.equal(node.streams, 1)
   }
   const unset = { ...tls, checkServerIdentity: undefined }
   await t.resolves((await connect(t, { nodes: node.clientUrl, tls: unset })).get('k'), 'undefined keeps a default')

@@ -14,8 +14,11 @@ import { encoded, listenerOn, RedisClient } from './redis-client.ts'
 const scopes = ['none', 'read', 'write', 'admin'] as const
 /** One use of every command that needs authentication, by the scope that it needs. */
 const uses = {
-  none: 'PING,ECHO a,SELECT 0,TIME,SLOWLOG LEN,INFO,CLIENT ID,COMMAND COUNT,CONFIG GET save,MULTI,DISCARD,EXEC,SCRIPT HELP',
+  none:
+    'PING,ECHO a,SELECT 0,TIME,SLOWLOG LEN,INFO,CLIENT ID,COMMAND COUNT,CONFIG GET save,MULTI,DISCARD,EXEC,SCRIPT HELP,' +
+    'PUBSUB NUMPAT,UNSUBSCRIBE,PUNSUBSCRIBE,SUNSUBSCRIBE',
   read:
+    'SUBSCRIBE c,PSUBSCRIBE c,SSUBSCRIBE c,' +
     'EVAL return 0,EVALSHA 0 0,EVAL_RO return 0,EVALSHA_RO 0 0,MEMORY USAGE k,' +
     'HGET h f,HMGET h f,HGETALL h,HEXISTS h f,HLEN h,HSTRLEN h f,HKEYS h,HVALS h,HSCAN h 0,GETRANGE k 0 1,' +
     'SMEMBERS s,SISMEMBER s a,SMISMEMBER s a,SCARD s,SRANDMEMBER s,SSCAN s 0,SINTER s,SUNION s,SDIFF s,' +
@@ -23,6 +26,7 @@ const uses = {
     'ZREVRANGE z 0 1,ZRANGEBYSCORE z 0 1,ZREVRANGEBYSCORE z 1 0,ZRANGEBYLEX z - +,ZREVRANGEBYLEX z + -,' +
     'GET k,MGET k,STRLEN k,EXISTS k,TOUCH k,TYPE k,TTL k,PTTL k,EXPIRETIME k,PEXPIRETIME k,SCAN 0,KEYS *,DBSIZE',
   write:
+    'PUBLISH p 1,SPUBLISH p 1,' +
     'HSET h f 1,HSETNX h g 1,HMSET h f 2,HDEL h f,HINCRBY h f 1,HINCRBYFLOAT h f 1,RENAME k r,' +
     'SADD s a,SREM s b,SPOP s 9,ZADD z 1 a,ZINCRBY z 1 a,ZREM z b,ZPOPMIN z,ZPOPMAX z,' +
     'ZREMRANGEBYRANK z 0 1,ZREMRANGEBYSCORE z 0 1,ZREMRANGEBYLEX z - +,' +
@@ -51,6 +55,8 @@ test('every command needs an access token with its scope, and a refused command 
   const admin = await clientOf('admin')
   for (const [rank, holder] of [undefined, ...scopes].entries()) {
     const client = holder === undefined ? new RedisClient(t, node.respPort) : await clientOf(holder)
+    // In RESP3, a subscriber can run all other commands.
+    await client.one('HELLO 3')
     for (const [at, scope] of scopes.entries()) {
       await admin.all('FLUSHDB', 'SET k 1 EXAT 9000000000')
       const replies = (await client.all(...uses[scope].split(','))).map(String)

@@ -32,6 +32,7 @@ const backend: Backend = {
   tokenOf: (key) => node.ring.tokenOfRange(key),
   operate,
   scripts: node.scripts,
+  pubsub: node.pubsub,
   version: () => node.executor.version,
   now: () => node.clock.now(),
   onFault: (error) => tap.error(error),

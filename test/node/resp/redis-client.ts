@@ -46,6 +46,14 @@ export class RedisClient {
     return (await this.all(command))[0] as Value
   }
 
+  /** Resolves with the next message of a subscription, or with any other reply that has not been requested. */
+  next(): Promise<Value> {
+    const value = new Promise<Value>((got) => this.#waiting.push(got))
+    this.#receive('')
+    if (this.socket.closed) this.#waiting.shift()?.('closed')
+    return value
+  }
+
   raw(text: string, replies = 1): Promise<Value[]> {
     if (this.socket.destroyed) return Promise.resolve(new Array(replies).fill('closed'))
     this.socket.write(text, 'latin1')
@@ -69,7 +77,7 @@ export class RedisClient {
     const line = this.unread.slice(this.#at, end)
     const [type, number] = [line[0], Number(line.slice(1))]
     this.#at = end + 2
-    if (type === '+' || type === '-' || type === '_') return line
+    if (type === '+' || type === '-' || type === '_' || type === ',') return line
     if (type === ':') return number
     if (number < 0) return null
     if (type === '$' || type === '=') {

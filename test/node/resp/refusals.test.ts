@@ -29,14 +29,14 @@ test('refused commands appear by name in the statistics, the metrics and the CLI
   const get = async (path: string): Promise<string> => (await fetch(node.clientUrl + path)).text()
   const counts = async (): Promise<unknown> => JSON.parse(await get('/v1/stats')).refusedCommands
 
-  const probes = ['CLIENT MAINT_NOTIFICATIONS ON', 'CLUSTER NODES', 'SUBSCRIBE __Booksleeve_MasterChanged']
+  const probes = ['CLIENT MAINT_NOTIFICATIONS ON', 'CLUSTER NODES']
   for (const reply of await client.all(...probes, 'GET', 'INCRBY k x')) t.match(reply, /^-ERR /)
   t.strictSame(await counts(), {}, 'probes and ordinary errors do not count')
 
   t.match(await client.one('LPUSH k a'), /^-ERR unknown command 'LPUSH'/)
-  await client.all('MULTI', 'lPush k a', 'EXEC', 'CONFIG SET save 1', 'SUBSCRIBE news')
+  await client.all('MULTI', 'lPush k a', 'EXEC', 'CONFIG SET save 1', 'XADD news')
   await client.all('__proto__', 'CLIENT x', ...Array.from({ length: 998 }, (_, at) => `made-up-${at}`))
-  t.strictSame(await counts(), { lpush: 2, 'config|set': 1, subscribe: 1, other: 1_000 })
+  t.strictSame(await counts(), { lpush: 2, 'config|set': 1, xadd: 1, other: 1_000 })
   t.match(await get('/metrics'), '\nringhold_resp_refused_commands_total{command="lpush"} 2\n')
   const { stdout } = await called(['stats', '--seeds', node.clientUrl], {})
   t.match(stdout, /REFUSED REDIS COMMAND +COUNT\nother +1,000\nlpush +2\n/)

@@ -28,6 +28,7 @@ export interface RedisState {
   readonly queuedCommands: number
   readonly libraryName: string
   readonly libraryVersion: string
+  readonly subscriptions: { countOf(kind: 'channel' | 'pattern' | 'shard'): number }
 }
 
 export class ClientRecord implements ClientIdentity, Sender {

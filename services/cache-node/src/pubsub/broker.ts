@@ -165,6 +165,10 @@ export class Broker {
     return [...this.#subscriptions.namesOf(subscriber, kind)]
   }
 
+  has(subscriber: Subscriber, kind: Kind, name: string): boolean {
+    return this.#subscriptions.namesOf(subscriber, kind).has(name)
+  }
+
   countOf(subscriber: Subscriber, kind: Kind): number {
     return this.#subscriptions.namesOf(subscriber, kind).size
   }

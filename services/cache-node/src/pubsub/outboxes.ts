@@ -116,7 +116,7 @@ export class Outboxes {
     this.#flush()
     while (this.heldBytes > this.#bytesMax) {
       let slowest: Outbox | undefined
-      for (const outbox of this.#open) if (outbox.unsentBytes >= (slowest?.unsentBytes ?? 0)) slowest = outbox
+      for (const outbox of this.#open) if (outbox.backlogBytes >= (slowest?.backlogBytes ?? 0)) slowest = outbox
       ;(slowest as Outbox).drop()
     }
   }
@@ -158,6 +158,9 @@ export class Outbox {
   #pendingWrites = 0
   #isEnding = false
   #onEmpty: (() => void)[] = []
+  /** The messages that wait for `release`, and their size. */
+  #held: Chunk[] | undefined
+  #heldBytes = 0
 
   constructor(all: Outboxes, socket: Writable, onSlow: (() => void) | undefined) {
     this.#all = all
@@ -165,23 +168,29 @@ export class Outbox {
     this.#onSlow = onSlow
   }
 
+  /** The unsent bytes, including those of held messages. */
+  get backlogBytes(): number {
+    return this.unsentBytes + this.#heldBytes
+  }
+
   push(chunk: Chunk): void {
-    const all = this.#all
-    if (this.#state === 'closed' || this.#isEnding || chunk.text.length === 0) return
-    if (this.unsentBytes === 0) this.progressTick = all.ticks
-    this.#queue.push(chunk)
-    this.unsentBytes += chunk.text.length
-    all.heldBytes += referenceBytes + (chunk.references++ === 0 ? chunkBytes + chunk.text.length : 0)
-    if (this.#state === 'idle') {
-      this.#state = 'scheduled'
-      all.schedule(this)
-    } else all.settleSoon()
-    all.limit()
+    this.#add(chunk, this.#held)
   }
 
   /** Queues a binary string for this connection alone. */
   write(text: string): void {
-    this.push({ text, references: 0 })
+    this.#add({ text, references: 0 }, undefined)
+  }
+
+  /** Keeps further messages back until `release`, while a reply is written in parts. `write` is not affected. */
+  hold(): void {
+    this.#held ??= []
+  }
+
+  release(): void {
+    for (const chunk of this.#held ?? []) this.#enqueue(chunk)
+    this.#held = undefined
+    this.#heldBytes = 0
   }
 
   /** Calls `callback` when everything has been passed to the socket, or the connection has closed. */
@@ -225,6 +234,7 @@ export class Outbox {
   close(): void {
     if (this.#state === 'closed') return
     this.#state = 'closed'
+    this.release()
     while (this.#head < this.#queue.length) this.#shift()
     this.unsentBytes = 0
     this.#all.forget(this)
@@ -237,6 +247,28 @@ export class Outbox {
     if (this.#state !== 'blocked' || this.#pendingWrites > 0) return
     this.#state = this.unsentBytes > 0 ? 'scheduled' : 'idle'
     if (this.unsentBytes > 0) this.#all.schedule(this)
+  }
+
+  #add(chunk: Chunk, held: Chunk[] | undefined): void {
+    const all = this.#all
+    if (this.#state === 'closed' || this.#isEnding || chunk.text.length === 0) return
+    all.heldBytes += referenceBytes + (chunk.references++ === 0 ? chunkBytes + chunk.text.length : 0)
+    if (held === undefined) this.#enqueue(chunk)
+    else {
+      held.push(chunk)
+      this.#heldBytes += chunk.text.length
+    }
+    all.settleSoon()
+    all.limit()
+  }
+
+  #enqueue(chunk: Chunk): void {
+    if (this.unsentBytes === 0) this.progressTick = this.#all.ticks
+    this.#queue.push(chunk)
+    this.unsentBytes += chunk.text.length
+    if (this.#state !== 'idle') return
+    this.#state = 'scheduled'
+    this.#all.schedule(this)
   }
 
   #notifyIfEmpty(): void {

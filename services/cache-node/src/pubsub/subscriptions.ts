@@ -3,7 +3,7 @@
  * only once it is confirmed, so that no message precedes the confirmation.
  */
 import { channelBytesMax, RingholdError } from '@ringhold/sdk/protocol'
-import { Glob } from '../resp/commands/glob.ts'
+import { Glob } from '../scans/glob.ts'
 import { slotOf } from './interest.ts'
 import { checkName, type Kind, kinds, type Message, type Subscriber } from './message.ts'
 
@@ -127,7 +127,8 @@ export class Subscriptions {
     for (const [pattern, topic] of patterns) {
       const glob = topic.glob as Glob
       glob.steps = 0
-      const isMatch = glob.matches(bytes, patternStepsMax)
+      // As in Redis, not even `*` matches the empty channel.
+      const isMatch = channel === '' ? pattern === '' : glob.matches(bytes, patternStepsMax)
       const isUndecided = glob.steps > patternStepsMax
       this.work += 1 + (glob.steps >>> 4)
       if (isMatch || isUndecided) count += this.#deliverTo(topic, message, pattern, isLate || isUndecided)

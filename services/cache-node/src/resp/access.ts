@@ -3,6 +3,7 @@
 import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Authorizer } from '../auth/authorizer.ts'
+import { mayUseChannel } from '../auth/channels.ts'
 import { type AccessRequest, allowed, type Principal, unrestricted } from '../auth/principal.ts'
 import { accessTokenNameOf, checkAdmin, visibleEntries } from '../auth/visibility.ts'
 import type { SlowEntry } from '../observability/slow-log.ts'
@@ -18,6 +19,14 @@ export interface AccessEvents {
   readonly onAccessToken: (name: string | undefined) => void
 }
 
+/** The permissions and the rate limit for the messages of a script, as they were when the client called it. */
+export interface Publisher {
+  /** Throws RINGHOLD_FORBIDDEN unless the caller may publish to a channel. */
+  check(channel: string): void
+  /** Counts messages against the rate limit, and calls `admitted` when they may be sent. */
+  pace(count: number, admitted: () => void): void
+}
+
 export class Access {
   readonly #pacer: Pacer
   readonly #authorizer: Authorizer
@@ -26,6 +35,7 @@ export class Access {
   readonly #onRevoked: () => void
   /** The principal of the client's access token or of anonymous clients, or undefined if there is neither. */
   #principal: Principal | undefined
+  #publisher: Publisher | undefined
   #stopWatching = (): void => {}
 
   constructor(authorizer: Authorizer, socket: Socket, { onRevoked, onAdmitted, onAccessToken }: AccessEvents) {
@@ -48,6 +58,11 @@ export class Access {
   /** Whether a command is waiting for the rate limit. */
   get isThrottled(): boolean {
     return this.#pacer.isWaiting
+  }
+
+  get publisher(): Publisher {
+    this.#publisher ??= publisherOf(this.#authorizer, this.#principal as Principal)
+    return this.#publisher
   }
 
   authenticate(token: string): boolean {
@@ -79,6 +94,15 @@ export class Access {
   /** Throws RINGHOLD_FORBIDDEN unless the client has the permission for an operation. */
   check(access: AccessRequest): void {
     this.#authorizer.checkPermission(this.#principal as Principal, access)
+  }
+
+  mayUseChannel(use: 'publish' | 'subscribe', channel: string): boolean {
+    return mayUseChannel(this.#principal as Principal, use, channel)
+  }
+
+  /** Throws RINGHOLD_FORBIDDEN unless the client has the permission for a channel. A pattern is given as undefined. */
+  checkChannel(use: 'publish' | 'subscribe', channel: string | undefined): void {
+    this.#authorizer.checkChannel(this.#principal as Principal, use, channel)
   }
 
   checkAdmin(action: string): void {
@@ -118,9 +142,19 @@ export class Access {
       if (error instanceof RingholdError) return false
       throw error
     }
+    this.#publisher = undefined
     this.#stopWatching()
     this.#stopWatching = this.#authorizer.whenRevoked(credentials, this.#onRevoked)
     this.#onAccessToken(accessTokenNameOf(this.#principal))
     return true
+  }
+}
+
+function publisherOf(authorizer: Authorizer, principal: Principal): Publisher {
+  return {
+    check: (channel) => authorizer.checkChannel(principal, 'publish', channel),
+    pace: (count, admitted) => {
+      if (new Pacer(authorizer.rateLimits, admitted).admits(principal, count)) admitted()
+    },
   }
 }

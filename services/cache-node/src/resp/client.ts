@@ -7,6 +7,7 @@ import type { Access } from './access.ts'
 import { Call, type ClientState, type Command, type Transaction } from './commands/command.ts'
 import { cachesOf, databases } from './commands/databases.ts'
 import { workOf } from './commands/each-key.ts'
+import { checkChannels, checkMode } from './commands/pubsub.ts'
 import { distinctArguments, withoutRepeatedOptions } from './commands/repeated-options.ts'
 import { type Sliced, sliced } from './commands/sliced.ts'
 import { checkArity, commandOf } from './commands/table.ts'
@@ -19,7 +20,7 @@ import type { Protocol } from './wire/reply.ts'
 import type { Request } from './wire/request.ts'
 
 export interface ClientOptions
-  extends Pick<ClientState, 'record' | 'backend' | 'facts' | 'unreadiness' | 'workingMemory'> {
+  extends Pick<ClientState, 'record' | 'backend' | 'facts' | 'unreadiness' | 'workingMemory' | 'subscriptions'> {
   readonly access: Access
 }
 
@@ -30,6 +31,7 @@ export class Client implements ClientState {
   readonly facts: ClientState['facts']
   readonly unreadiness: ClientState['unreadiness']
   readonly workingMemory: ClientState['workingMemory']
+  readonly subscriptions: ClientState['subscriptions']
   readonly buffers = new RequestBuffers()
   cache = databases[0] as string
   libraryName = ''
@@ -39,7 +41,7 @@ export class Client implements ClientState {
   isQuitting = false
   hasUsedCache = false
 
-  constructor({ record, backend, access, facts, unreadiness, workingMemory }: ClientOptions) {
+  constructor({ record, backend, access, facts, unreadiness, workingMemory, subscriptions }: ClientOptions) {
     this.record = record
     record.redis = this
     this.backend = backend
@@ -47,6 +49,11 @@ export class Client implements ClientState {
     this.facts = facts
     this.unreadiness = unreadiness
     this.workingMemory = workingMemory
+    this.subscriptions = subscriptions
+  }
+
+  get isInSubscriberMode(): boolean {
+    return this.subscriptions.count > 0 && this.protocol === 2
   }
 
   get queuedCommands(): number {
@@ -65,6 +72,7 @@ export class Client implements ClientState {
       this.record.lastCommand = command.name
       checkArity(command, request)
       if (!command.isOpen) this.access.checkAuthenticated()
+      if (command.pubsub !== undefined || this.isInSubscriberMode) checkMode(command, this)
       const call = new Call(command, request, this, transaction?.cache ?? this.cache)
       if (!this.#admits(call)) return undefined
       return request.count > distinctArguments && command.keys === 'first' && !command.isVariadic
@@ -109,8 +117,9 @@ export class Client implements ClientState {
   #admits(call: Call): boolean {
     const { command, request, keyStep } = call
     const { access: type } = command
-    if (type === undefined) return true
+    if (type === undefined && command.pubsub === undefined) return true
     this.hasUsedCache = true
+    if (type === undefined) return this.access.isUnrestricted || this.access.admits(checkChannels(call))
     if (keyStep > 0 && request.memoryBytes > longKeyBytesMax) checkKeyLengths(call)
     if (this.access.isUnrestricted) return true
     if (keyStep > 0) {

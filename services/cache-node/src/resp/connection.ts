@@ -24,6 +24,7 @@ import type { FairShare } from './fair-share.ts'
 import { Input } from './input.ts'
 import type { Refusals } from './refusals.ts'
 import { Requests } from './requests.ts'
+import { Subscriptions } from './subscriptions.ts'
 import type { RespTimeouts } from './timeouts.ts'
 import { abortSocket } from './tls.ts'
 import { type CommandError, HttpRequestError } from './wire/errors.ts'
@@ -100,8 +101,16 @@ export class Connection implements Caller, Watched {
     // Other clients may read their replies only after this one's turn has ended, so it must not wait for them.
     const mayWait = () => !input.balance.hasTurn
     const buffers = new OutputBuffers(accounts, { ...holder, progress: () => this.#outputProgress() }, mayWait)
-    const client = new Client({ record, backend, access, facts, unreadiness, workingMemory: input })
-    const output = new Output({ transport, buffers, onError: (error) => this.#countError(error) })
+    const output = new Output({ transport, buffers, onError: (error) => this.#countError(error), onEmpty: workSoon })
+    const subscriptions = new Subscriptions({
+      pubsub: backend.pubsub,
+      socket,
+      output,
+      access,
+      record,
+      close: holder.close,
+    })
+    const client = new Client({ record, backend, access, facts, unreadiness, workingMemory: input, subscriptions })
     const presence = new Presence(arrivals, this, now)
     const pipeline = new Pipeline({ output, presence, record, share, backend, caller: this, onChange: workSoon })
     const slice = new TimeSlice({ loop, now })
@@ -230,6 +239,7 @@ export class Connection implements Caller, Watched {
 
   /** Lets the commands in flight finish briefly, and then discards everything that the client has not received. */
   #revoke(): void {
+    this.#client.subscriptions.clear()
     this.quit()
     this.#isAbandoned = true
     setTimeout(() => abortSocket(this.#socket), this.#shared.timeouts.revokedMs).unref()
@@ -355,7 +365,10 @@ export class Connection implements Caller, Watched {
     this.#output.flush()
     this.#close()
     this.#input.setPaused(false)
-    this.#socket.end(() => this.#linger(this.#shared.backend.now()))
+    const end = (): void => void this.#socket.end(() => this.#linger(this.#shared.backend.now()))
+    const { outbox } = this.#output
+    if (outbox === undefined) end()
+    else outbox.whenEmpty(end)
   }
 
   /**
@@ -378,6 +391,7 @@ export class Connection implements Caller, Watched {
   #close(): void {
     this.#isClosed = true
     clearTimeout(this.#finishTimer)
+    this.#client.subscriptions.clear()
     this.#requests.close()
     this.#pipeline.close()
     this.#output.close()

@@ -22,8 +22,10 @@ import { Refusals } from './refusals.ts'
 import { defaultRespTimeouts, type RespTimeouts } from './timeouts.ts'
 import { tlsAcceptor } from './tls.ts'
 
+type PubSubInfo = Pick<ServerInfo, 'channels' | 'patterns' | 'subscribers' | 'closedSubscribers'>
+
 /** The statistics for the `INFO` command that come from the node. The listener adds those about connections. */
-export type NodeInfo = Omit<ServerInfo, keyof RespStats | 'runId' | 'port' | 'connectionsMax'>
+export type NodeInfo = Omit<ServerInfo, keyof RespStats | keyof PubSubInfo | 'runId' | 'port' | 'connectionsMax'>
 
 export interface RespListenerOptions {
   readonly backend: Backend
@@ -97,6 +99,8 @@ export class RespListener {
       refusals: new Refusals(options.logger, options.oversizedWrites),
       unreadiness: options.unreadiness,
       facts: () => ({
+        ...backend.pubsub.broker.stats,
+        closedSubscribers: backend.pubsub.outboxes.closedSubscribers,
         ...options.facts(),
         ...this.stats,
         runId,

@@ -3,6 +3,7 @@
  * commands see the same time, so a key cannot expire between two of them.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
+import type { Publication } from '../pubsub/message.ts'
 import type { OperationEntry, OperationResult, OperationTime } from '../replication/commands/operation.ts'
 import { KeyState } from './commands/key-state.ts'
 import { usageOperation } from './commands/memory.ts'
@@ -11,6 +12,7 @@ import { checkArity, commandOf } from './commands/table.ts'
 import { operationBytes } from './execution/operating.ts'
 import { scriptWorkMax } from './lua/limits.ts'
 import type { ScriptHost } from './scripts/script-host.ts'
+import { ScriptMessages } from './scripts/script-messages.ts'
 import { CommandError, commandErrorOf } from './wire/errors.ts'
 import { type FlatReply, flatten } from './wire/flat-reply.ts'
 import { encodeResult, Program, resultBytes, Unexecuted } from './wire/program.ts'
@@ -31,16 +33,18 @@ export function operate(
 ): OperationResult {
   const program = new Program(bytes)
   const state = new KeyState(stored, program, time)
-  const replies: FlatReply[] = []
+  const replies: (FlatReply | Publication)[] = []
+  const messages = new ScriptMessages(program.sendsMessages)
   let { entry, isWritten, hits, misses } = state
   let replyBytes = 0
   const admitsSlow = scripts?.admitsSlow(program) === true
   while (state.work < scriptWorkMax) {
-    const reply = applyNext(program, state, scripts, admitsSlow)
+    const reply = applyNext(program, state, scripts, admitsSlow, messages)
     if (reply === undefined) break
     if (reply instanceof Unexecuted) return unchanged(stored, reply)
-    const total = replyBytes + resultBytes(reply)
+    const total = replyBytes + resultBytes(reply) + messages.bytes
     if (total > operationBytes && replies.length > 0) break
+    if (messages.bytes > 0) replies.push(...messages.take())
     replies.push(reply)
     replyBytes = total
     ;({ entry, isWritten, hits, misses } = state)
@@ -62,14 +66,15 @@ function unchanged(entry: OperationEntry | undefined, reason: Unexecuted): Opera
 }
 
 /**
- * Runs the next command of a batch, and returns its reply or its error. A command that throws changes nothing. Returns
- * undefined after the last command.
+ * Runs the next command of a batch, and returns its reply or its error. A command that throws changes and publishes
+ * nothing. Returns undefined after the last command.
  */
 function applyNext(
   program: Program,
   state: KeyState,
   scripts: ScriptHost | undefined,
   admitsSlow: boolean,
+  messages: ScriptMessages,
 ): FlatReply | Unexecuted | undefined {
   const { entry, isWritten } = state
   try {
@@ -80,14 +85,18 @@ function applyNext(
     checkArity(command, request)
     if (!command.isPeek) state.isPeek = false
     if (command.script !== undefined && scripts !== undefined) {
-      const reply = scripts.run(request, state, program, admitsSlow)
-      return reply instanceof Unexecuted ? reply : flatten(reply, program.protocol, state)
+      const reply = scripts.run(request, state, program, admitsSlow, messages)
+      if (reply instanceof Unexecuted) return reply
+      const flat = flatten(reply, program.protocol, state)
+      if (messages.bytes > 0) messages.checkSize(resultBytes(flat))
+      return flat
     }
     if (command.apply === undefined) throw new CommandError(`ERR '${command.name}' is not a command on one key`)
     return flatten(command.apply(state, { command, request }), program.protocol, state)
   } catch (error) {
     state.entry = entry
     state.isWritten = isWritten
+    messages.take()
     // Charge the error to the CPU budget, because capturing its stack trace takes as long as many commands.
     state.work += 10_000
     if (error instanceof CommandError) return error

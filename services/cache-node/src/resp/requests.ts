@@ -140,8 +140,8 @@ export class Requests {
         this.#execEnd = this.parsedBytes
       }
       if (client.transaction?.calls === undefined) client.buffers.neededUntil(this.parsedBytes)
-      if (work instanceof Sequence) this.#parts = work.parts
-      else pipeline.add(work, this.#position)
+      if (!(work instanceof Sequence)) pipeline.add(work, this.#position)
+      else this.#parts = client.subscriptions.count > 0 ? client.subscriptions.uninterrupted(work.parts) : work.parts
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error
       client.isQuitting = true

@@ -10,7 +10,7 @@ import { databases } from './databases.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 
 /** The client types of Redis that a node never has. */
-const absentTypes = ['master', 'replica', 'slave', 'pubsub']
+const absentTypes = ['master', 'replica', 'slave']
 
 export const clientListCommands: readonly Command[] = [
   {
@@ -31,13 +31,17 @@ export function fieldOf(text = ''): string {
 function* list({ request, client }: Call): Sliced<Work> {
   client.access.checkAdmin('list the clients')
   const { clients } = client.backend
-  let ids: Set<number> | undefined
+  let isListed = (_: ClientRecord): boolean => true
   if (request.count === 4 && request.is(2, 'type')) {
     if (absentTypes.some((type) => request.is(3, type))) return new Verbatim('')
-    if (!request.is(3, 'normal')) throw new CommandError(`ERR Unknown client type '${request.text(3)}'`)
+    const wantsSubscribers = request.is(3, 'pubsub')
+    if (!wantsSubscribers && !request.is(3, 'normal'))
+      throw new CommandError(`ERR Unknown client type '${request.text(3)}'`)
+    isListed = ({ subscriptions }) => subscriptions > 0 === wantsSubscribers
   } else if (request.count > 3 && request.is(2, 'id')) {
     const open = new Set(Array.from(clients.values(), ({ id }) => id))
-    ids = new Set()
+    const ids = new Set<number>()
+    isListed = ({ id }) => ids.has(id)
     for (let index = 3; index < request.count; index++) {
       const id = request.integer(index)
       if (id === undefined) throw new CommandError('ERR Invalid client ID')
@@ -49,7 +53,7 @@ function* list({ request, client }: Call): Sliced<Work> {
   const reply = new BuiltReply(client, 'use CLIENT LIST ID, or ringhold clients')
   return reply.steps(async ({ caller }) => {
     await reply.reserve(2 * chunkBytes)
-    for (const chunk of chunksOf(client, ids)) {
+    for (const chunk of chunksOf(client, isListed)) {
       reply.add(chunk)
       await reply.reserve(2 * chunkBytes)
       await nextIteration()
@@ -59,14 +63,14 @@ function* list({ request, client }: Call): Sliced<Work> {
   }, new Raw('\r\n'))
 }
 
-function* chunksOf(viewer: ClientState, ids: ReadonlySet<number> | undefined): Generator<string> {
+function* chunksOf(viewer: ClientState, isListed: (record: ClientRecord) => boolean): Generator<string> {
   const { clients } = viewer.backend
   const { lastId } = clients
   const lines: string[] = []
   let bytes = 0
   for (const record of clients.values()) {
     if (record.id > lastId) break
-    if (ids?.has(record.id) === false) continue
+    if (!isListed(record)) continue
     const line = `${redisFieldsOf(record, viewer)} ${addedFieldsOf(record, viewer)}\n`
     lines.push(line)
     bytes += line.length
@@ -83,10 +87,15 @@ function redisFieldsOf(record: ClientRecord, viewer: ClientState): string {
   const { protocol = 2, queuedCommands = -1, libraryName = '', libraryVersion = '' } = redis ?? {}
   const now = viewer.backend.now()
   const shownCache = shownCacheOf(record, viewer)
+  const flags = (record.subscriptions > 0 ? 'P' : '') + (queuedCommands < 0 ? '' : 'x') || 'N'
+  const patterns = redis?.subscriptions.countOf('pattern') ?? 0
+  const shardChannels = redis?.subscriptions.countOf('shard') ?? 0
+  const channels = redis?.subscriptions.countOf('channel') ?? record.subscriptions
   return (
     `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${fieldOf(name)} ` +
     `age=${Math.floor((now - record.openedAt) / 1_000)} idle=${Math.floor(record.idleMs(now) / 1_000)} ` +
-    `flags=${queuedCommands < 0 ? 'N' : 'x'} db=${Math.max(0, databases.indexOf(shownCache))} sub=0 psub=0 ssub=0 ` +
+    `flags=${flags} db=${Math.max(0, databases.indexOf(shownCache))} ` +
+    `sub=${channels} psub=${patterns} ssub=${shardChannels} ` +
     `multi=${queuedCommands} qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=${unreadBytes} ` +
     `tot-mem=${unreadBytes} events=${unreadBytes > 0 ? 'rw' : 'r'} cmd=${lastCommand} user=${accessToken} redir=-1 ` +
     `resp=${protocol} lib-name=${libraryName} lib-ver=${libraryVersion}`

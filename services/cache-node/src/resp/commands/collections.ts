@@ -1,5 +1,6 @@
 /** The parts that the commands on hashes, sets and sorted sets share: their properties, limits and scans. */
 import { type CollectionType, hashFieldsMax, highestLimits } from '@ringhold/sdk/protocol'
+import { Glob } from '../../scans/glob.ts'
 import { scriptWorkMax } from '../lua/limits.ts'
 import { CommandError, notAnInteger, syntaxError } from '../wire/errors.ts'
 import type { Reply } from '../wire/reply.ts'
@@ -7,7 +8,6 @@ import type { Request } from '../wire/request.ts'
 import type { Slices } from '../wire/slices.ts'
 import type { Arguments, Command } from './command.ts'
 import { cursorOf } from './databases.ts'
-import { Glob } from './glob.ts'
 import type { KeyState } from './key-state.ts'
 import { type StoredCollection, tooManyElements } from './stored-collection.ts'
 

@@ -4,9 +4,11 @@ import type { AccessRequest } from '../../auth/principal.ts'
 import type { Unreadiness } from '../../http/admin/health-routes.ts'
 import type { ClientRecord } from '../../observability/client-list.ts'
 import type { SlowEntry } from '../../observability/slow-log.ts'
+import type { Access } from '../access.ts'
 import type { Backend } from '../execution/backend.ts'
 import { Key } from '../execution/key.ts'
 import type { Step, Work } from '../execution/steps.ts'
+import type { Subscriptions } from '../subscriptions.ts'
 import { notAnInteger } from '../wire/errors.ts'
 import type { Protocol, Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
@@ -25,6 +27,8 @@ export interface Command {
    * command.
    */
   readonly access?: AccessRequest['type']
+  /** What the command does with channels, which decides on the permission that it needs. */
+  readonly pubsub?: 'publish' | 'subscribe' | 'psubscribe' | 'unsubscribe' | 'inspect'
   /** Which arguments are keys: the first one, all of them, or every other one. Default: none. */
   readonly keys?: 'first' | 'all' | 'pairs'
   /** Whether a client may run the command before it has authenticated. */
@@ -83,6 +87,10 @@ export interface ServerInfo {
   readonly bytesMax: number
   readonly evictions: number
   readonly expirations: number
+  readonly channels: number
+  readonly patterns: number
+  readonly subscribers: number
+  readonly closedSubscribers: number
   readonly caches: ReadonlyMap<string, { readonly entries: number; readonly replicas: number }>
 }
 
@@ -98,11 +106,14 @@ export interface ClientState {
   protocol: Protocol
   /** The commands that have been queued since `MULTI`, or undefined outside of it. */
   transaction: Transaction | undefined
+  readonly subscriptions: Subscriptions
+  /** Whether the connection has subscriptions in RESP2, which leaves it only a few commands. */
+  readonly isInSubscriberMode: boolean
   /** Frees a buffer from `allocateManual` once the current request or transaction has been answered. */
   readonly buffers: { add(bytes: Uint8Array): void }
   /** Whether the connection closes once the commands so far have been answered. */
   isQuitting: boolean
-  readonly access: {
+  readonly access: Pick<Access, 'mayUseChannel' | 'checkChannel' | 'publisher'> & {
     readonly isAuthenticated: boolean
     /** Whether the node has authentication turned off. */
     readonly isUnrestricted: boolean
@@ -124,7 +135,7 @@ export interface ClientState {
   }
   readonly facts: () => ServerInfo
   readonly unreadiness: () => Unreadiness
-  /** Whether the client has read or changed a cache. This tells applications from health checkers. */
+  /** Whether the client has used a cache or a channel. This tells applications from health checkers. */
   readonly hasUsedCache: boolean
   /** Sets the memory that a command such as `KEYS` holds. `grow` resolves when the input account allows that much. */
   readonly workingMemory: { grow(bytes: number, need?: 'request'): Promise<void>; shrink(bytes: number): void }

@@ -52,6 +52,7 @@ export const connectionCommands: readonly Command[] = [
       client.cache = databases[0] as string
       client.record.name = undefined
       client.transaction = undefined
+      client.subscriptions.clear()
       client.access.reset()
       return inProtocol(client, 2, status('RESET'))
     },
@@ -80,11 +81,12 @@ export const connectionCommands: readonly Command[] = [
 
 function ping({ request, client }: Call): Work {
   if (request.count > 2) throw wrongArity('ping')
+  const argument = request.count === 2 ? request.view(1) : undefined
+  const reply = client.isInSubscriberMode ? ['pong', argument ?? ''] : (argument ?? pong)
   return withUnreadiness(client, (unreadiness) => {
     // While the node shuts down, fail `PING` for health checkers, but not for clients that already use it, whose
     // connection pools also send `PING`.
-    if (unreadiness === undefined || (unreadiness === 'leaving' && client.hasUsedCache))
-      return request.count === 2 ? request.view(1) : pong
+    if (unreadiness === undefined || (unreadiness === 'leaving' && client.hasUsedCache)) return reply
     return new CommandError(
       `ERR RINGHOLD_NOT_READY: this node is ${unreadiness}. Use another node, or try again later.`,
     )
@@ -147,9 +149,10 @@ function auth({ request, client }: Call): Reply {
 }
 
 /** Authenticates with the password, which is an access token. The user name is ignored. */
-function authenticate({ access }: ClientState, request: Request, tokenAt: number): void {
+function authenticate({ access, subscriptions }: ClientState, request: Request, tokenAt: number): void {
   if (!access.authenticate(request.text(tokenAt, tokenBytes)))
     throw new CommandError('WRONGPASS invalid username-password pair or user is disabled.')
+  subscriptions.checkAccess()
 }
 
 /** Returns a connection's name, or undefined for the empty name. */

@@ -4,11 +4,13 @@
  *      SET a 0 NX · INCR a │ MSET b 1 c 2 │ GET d
  *      one operation       │ two steps    │ one step         each stage starts when the one before it has ended
  *
- * Neighbouring commands on one key become one operation, which is atomic and isolated.
+ * Neighbouring commands on one key become one operation, which is atomic and isolated. A `PUBLISH` among them is sent
+ * after that operation.
  */
 import type { Key } from '../execution/key.ts'
 import { listElements } from '../execution/list-elements.ts'
 import { Operating } from '../execution/operating.ts'
+import { Publishing } from '../execution/publishing.ts'
 import { DeferredReply, errorReplyOf, type Part, Sequence, Stage, Step, Total, type Work } from '../execution/steps.ts'
 import { CommandError } from '../wire/errors.ts'
 import { arrayOf, noReply } from '../wire/reply.ts'
@@ -31,13 +33,15 @@ export function* execParts(calls: QueuedCalls): Generator<Part> {
   yield* folds.find()
   yield* fetchScripts(calls)
   yield arrayOf(calls.length)
+  const exec = calls.countOf(({ pubsub }) => pubsub === 'publish') > 0 ? { hasFailedWrite: false } : undefined
   let before: Stage | undefined
   for (let index = 0; index < calls.length; ) {
     const stage = calls.length <= orderedCommandsMax ? new Stage(before) : undefined
-    const key = index + 1 < calls.length ? onlyKeyOf(calls.callAt(index)) : undefined
+    const key = index + 1 < calls.length ? onlyKeyOf(calls.callAt(leaderOf(calls, index))) : undefined
     const end = yield* endOfRun(calls, index, key)
     const parts = end - index > 1 ? runParts(calls, folds, key as Key, index, end) : callParts(calls, folds, index)
     for (const part of parts) {
+      if (part instanceof Step) part.exec = exec
       if (part instanceof Operating) part.isTransaction = true
       if (stage !== undefined && part instanceof Step && part.token >= 0) {
         part.stage = stage
@@ -47,6 +51,17 @@ export function* execParts(calls: QueuedCalls): Generator<Part> {
     }
     index = end
   }
+}
+
+/**
+ * Returns the index of the command whose key a group at `first` uses. In an ordered transaction, a `PUBLISH` joins the
+ * commands that follow it, so that subscribers see their writes too.
+ */
+function leaderOf(calls: QueuedCalls, first: number): number {
+  if (calls.length > orderedCommandsMax) return first
+  let index = first
+  while (index + 1 < calls.length && calls.commandAt(index).pubsub === 'publish') index++
+  return index
 }
 
 /**
@@ -107,7 +122,8 @@ function* runParts(calls: QueuedCalls, folds: Folds, key: Key, first: number, en
     else if (call.keyStep > 0) addCall(step, call, (keyAt) => folds.take(index, keyAt))
     else if (call.command.script === undefined || !addScript(step, call, key)) {
       const work = workOf(call)
-      if (work instanceof Step || work instanceof Sequence) {
+      if (work instanceof Publishing) step.addMessage(work.publication)
+      else if (work instanceof Step || work instanceof Sequence) {
         yield step
         yield* partsOf(work)
         step = new Operating(key)

@@ -2,6 +2,7 @@
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { defaultLimits } from '@ringhold/sdk/protocol'
 import { sliceMs } from '../../net/time-slice.ts'
+import type { Glob } from '../../scans/glob.ts'
 import { withRetries } from '../execution/attempts.ts'
 import { redisKeyOf } from '../execution/key.ts'
 import type { Barrier, Sequence } from '../execution/steps.ts'
@@ -9,7 +10,6 @@ import { arrayOf, framingBytes, Replies } from '../wire/reply.ts'
 import { latin1Of } from '../wire/request.ts'
 import { type Build, BuiltReply, chunkBytes } from './built-reply.ts'
 import type { Call } from './command.ts'
-import type { Glob } from './glob.ts'
 import { type KeyType, keysOfType } from './key-types.ts'
 
 /** The time slice is checked after this many keys. Matching one key takes less than a millisecond. */

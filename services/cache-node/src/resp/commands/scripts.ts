@@ -130,6 +130,7 @@ function plan(call: Call): PlannedScript {
     protocol,
     total: undefined,
     script: { script, keyAt, writes },
+    publisher: isReadOnly ? undefined : access.publisher,
     key,
   }
 }

@@ -3,12 +3,12 @@
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import type { Unreadiness } from '../../http/admin/health-routes.ts'
 import { slowEntriesMax } from '../../observability/slow-log.ts'
+import { Glob } from '../../scans/glob.ts'
 import type { Work } from '../execution/steps.ts'
 import { type Reply, Verbatim } from '../wire/reply.ts'
 import { redisVersion } from '../wire/version.ts'
 import type { Call, Command, ServerInfo } from './command.ts'
 import { databases } from './databases.ts'
-import { Glob } from './glob.ts'
 import { withUnreadiness } from './health.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 import { slowLogCommand } from './slow-log.ts'
@@ -51,10 +51,11 @@ const sections: Readonly<Record<string, (facts: ServerInfo, node: string, unread
     uptime_in_seconds: Math.floor(uptimeMs / 1_000),
     uptime_in_days: Math.floor(uptimeMs / 86_400_000),
   }),
-  Clients: ({ connections, connectionsMax }) => ({
+  Clients: ({ connections, connectionsMax, subscribers }) => ({
     connected_clients: connections,
     maxclients: connectionsMax,
     blocked_clients: 0,
+    pubsub_clients: subscribers,
   }),
   Memory: ({ bytes, bytesMax }) => ({
     used_memory: bytes,
@@ -82,7 +83,10 @@ const sections: Readonly<Record<string, (facts: ServerInfo, node: string, unread
     evicted_keys: facts.evictions,
     keyspace_hits: facts.hits,
     keyspace_misses: facts.misses,
+    pubsub_channels: facts.channels,
+    pubsub_patterns: facts.patterns,
     total_error_replies: facts.errors,
+    client_output_buffer_limit_disconnections: facts.closedSubscribers,
   }),
   Replication: () => ({ role: 'master', connected_slaves: 0 }),
   CPU: () => {

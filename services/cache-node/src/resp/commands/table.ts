@@ -9,6 +9,7 @@ import { databaseCommands } from './databases.ts'
 import { hashCommands } from './hashes.ts'
 import { keyCommands } from './keys.ts'
 import { memoryCommand } from './memory.ts'
+import { pubsubCommands } from './pubsub.ts'
 import { scriptCommands } from './scripts.ts'
 import { serverCommands } from './server.ts'
 import { setAlgebraCommands } from './set-algebra.ts'
@@ -22,8 +23,6 @@ import { refusalOfCommand } from './unsupported.ts'
 
 /** The most characters of arguments that the "unknown command" error quotes. */
 const quotedChars = 128
-/** StackExchange.Redis subscribes to this channel whenever it connects, and works without it. */
-const probeChannel = '__Booksleeve_MasterChanged'
 
 const commandCommand: Command = withSubcommands(
   { name: 'command', summary: 'Describes the supported commands.', run: () => commands.map(infoOf) },
@@ -54,6 +53,7 @@ const groups: Readonly<Record<string, readonly Command[]>> = {
   generic: [...keyCommands, ...databaseCommands],
   transactions: transactionCommands,
   scripting: scriptCommands,
+  pubsub: pubsubCommands,
   connection: connectionCommands,
   server: [...serverCommands, memoryCommand, commandCommand],
 }
@@ -104,8 +104,7 @@ function unknownCommand(request: Request): Error {
     quoted += `'${request.text(index, quotedChars - quoted.length)}' `
   const message = `ERR unknown command '${request.text(0)}', with args beginning with: ${quoted}`
   if (request.is(0, 'cluster') || request.is(0, 'sentinel')) return topologyError(request, message)
-  const refusal = request.count > 1 && request.text(1) === probeChannel ? undefined : refusalOfCommand(request.text(0))
-  return new CommandError(message, refusal)
+  return new CommandError(message, refusalOfCommand(request.text(0)))
 }
 
 /** Looks up the commands listed after `COMMAND INFO` or `COMMAND DOCS`. Returns all commands if none is listed. */
@@ -115,9 +114,10 @@ function namedIn(request: Request): readonly (Command | undefined)[] {
   return Array.from({ length: request.count - 2 }, (_, at) => byName.get(request.text(at + 2).toLowerCase()))
 }
 
-function infoOf({ name, arity, access, keys, isOpen, script, subcommands = [] }: Command): Reply {
+function infoOf({ name, arity, access, keys, isOpen, pubsub, script, subcommands = [] }: Command): Reply {
   const isRead = script?.isReadOnly ?? (access === 'get' || access === 'keys' || access === 'count')
-  const flags = access === undefined ? (isOpen ? ['no_auth'] : []) : [isRead ? 'readonly' : 'write']
+  const flags =
+    access === undefined ? (isOpen ? ['no_auth'] : pubsub ? ['pubsub'] : []) : [isRead ? 'readonly' : 'write']
   const lastKey = keys === 'first' ? 1 : Math.max(-1, arity - 1)
   const positions = keys === undefined ? [0, 0, 0] : [1, lastKey, keys === 'pairs' ? 2 : 1]
   const none = new Set<Reply>()

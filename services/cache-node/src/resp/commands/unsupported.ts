@@ -28,8 +28,6 @@ export const unsupportedNames: ReadonlySet<string> = namesOf(`
 
   xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim
 
-  psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe
-
   hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl
 
   bitcount bitfield bitfield_ro bitop bitpos getbit setbit pfadd pfcount pfmerge geoadd geodist geohash geopos

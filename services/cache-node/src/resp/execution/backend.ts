@@ -2,6 +2,8 @@ import type { CommandView, Version } from '@ringhold/sdk/protocol'
 import type { Caches } from '../../config/caches.ts'
 import type { ClientList } from '../../observability/client-list.ts'
 import type { Sender, SlowLog } from '../../observability/slow-log.ts'
+import type { Broker } from '../../pubsub/broker.ts'
+import type { Outboxes } from '../../pubsub/outboxes.ts'
 import type { CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
 import type { Operate } from '../../replication/commands/operation.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
@@ -39,6 +41,7 @@ export interface Backend {
   /** Runs an encoded batch of Redis commands on a given entry locally, as the key's coordinator would. */
   readonly operate: Operate
   readonly scripts: Scripts
+  readonly pubsub: { readonly broker: Broker; readonly outboxes: Outboxes }
   readonly slowLog: SlowLog
   readonly clients: ClientList
   /** Returns a version that is at least as high as that of every write that this node has seen. */

@@ -142,6 +142,7 @@ export abstract class GuardedStep extends KeyStep {
 
   protected noteRefusal(): void {
     const { presence } = this.host
+    this.noteFailure()
     presence.refusedTokens ??= new Set()
     presence.refusedTokens.add(this.token)
   }

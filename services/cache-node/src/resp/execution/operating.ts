@@ -7,12 +7,15 @@
  */
 import { type Hit, highestLimits, type Outcome } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
+import type { Publication } from '../../pubsub/message.ts'
+import type { Publisher } from '../access.ts'
 import { CommandError } from '../wire/errors.ts'
 import {
   commandBytes,
   decodeResult,
   encodeProgram,
   type KeyArguments,
+  type ScriptMessage,
   scriptFlags,
   transactionFlag,
   type Unexecuted,
@@ -22,6 +25,7 @@ import { noReply, type Protocol, Replies, type Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 import type { Key } from './key.ts'
 import { GuardedStep, overtaken } from './key-steps.ts'
+import { OperationMessages } from './operation-messages.ts'
 import { errorReplyOf, Total } from './steps.ts'
 
 /**
@@ -41,6 +45,9 @@ const replyBytesPerCommand = 16
 const largeReplyBytes = 65_536
 /** A reply of more bytes may have taken long to compute, so the node serves other clients before computing it again. */
 const costlyReplyBytes = 524_288
+/** The errors of an older coordinator for a command that it lacks, and for a script that publishes. */
+const unknownCommand = /^ERR unknown command '(\w+)'/
+const unknownPublish = /^ERR Unknown Redis command called from script: '(s?publish)'/i
 
 /** A Redis command narrowed to one of its keys, such as one key-value pair of an `MSET`. */
 export interface KeyCommand extends KeyArguments {
@@ -50,6 +57,8 @@ export interface KeyCommand extends KeyArguments {
   readonly protocol: Protocol
   /** Collects the per-key replies of a command such as `DEL a b`. If undefined, the reply is sent directly. */
   readonly total: Total | undefined
+  /** The caller of a script that may publish. */
+  readonly publisher?: Publisher | undefined
 }
 
 /** A locally produced reply, such as that of `PING` in `MULTI`, to insert between the coordinator's replies. */
@@ -57,6 +66,8 @@ interface Insertion {
   /** The number of commands that precede it. */
   readonly after: number
   readonly reply: Reply | Total
+  /** The message of a `PUBLISH`, whose outcome replaces the reply. */
+  readonly publication?: Publication
 }
 
 export class Operating extends GuardedStep {
@@ -74,6 +85,8 @@ export class Operating extends GuardedStep {
   /** The reply size that the coordinator last reported as too large. */
   #neededBytes = 0
   #scriptFlags = 0
+  /** The messages of the commands that have been answered. They are sent before the step continues. */
+  #messages: OperationMessages | undefined
   /** Lets the next postponed script run. It is set while this batch is first in the queue of slow scripts. */
   #leaveQueue: (() => void) | undefined
 
@@ -93,6 +106,7 @@ export class Operating extends GuardedStep {
     this.#commands.push(command)
     this.sentBytes += commandBytes(command)
     if (command.script !== undefined) this.#scriptFlags |= scriptFlags.hasScripts
+    this.mayPublish ||= command.publisher !== undefined
     this.isWrite ||= command.effect !== 'reads'
     this.mayAdd ||= command.effect === 'adds'
     this.mayOverwrite ||= command.effect === 'overwrites'
@@ -104,11 +118,19 @@ export class Operating extends GuardedStep {
     this.#insertions.push({ after: this.#commands.length, reply })
   }
 
+  /** Adds a `PUBLISH` of a transaction. Its message is sent once the commands have taken effect. */
+  addMessage(publication: Publication): void {
+    this.mayPublish = true
+    this.sentBytes += publication.payload.length
+    this.#insertions ??= []
+    this.#insertions.push({ after: this.#commands.length, reply: 0, publication })
+  }
+
   /** Appends the command of `next` to this batch if both are small and have the same key. Returns whether it did. */
   merge(next: Operating): boolean {
     const isSmall = this.#commands.length < mergedCommandsMax && this.sentBytes + next.sentBytes <= mergedBytesMax
     if (!isSmall || next.#commands.length > 1 || next.#insertions || next.stage !== this.stage) return false
-    if (this.isTransaction !== next.isTransaction) return false
+    if (this.isTransaction !== next.isTransaction || this.exec !== next.exec) return false
     if (this.#key === undefined || !next.#key?.equals(this.#key)) return false
     for (const command of next.#commands) this.add(command)
     return true
@@ -186,6 +208,7 @@ export class Operating extends GuardedStep {
   }
 
   override reject(error: unknown): void {
+    this.noteFailure()
     this.#fail(errorReplyOf(error, this.host.backend))
   }
 
@@ -195,8 +218,12 @@ export class Operating extends GuardedStep {
   }
 
   #receive(result: Uint8Array, unexecuted: Unexecuted | undefined): void {
-    if (unexecuted === undefined) this.#deliver(decodeResult(result))
-    else this.#sendAgain(unexecuted)
+    if (unexecuted !== undefined) this.#sendAgain(unexecuted)
+    else if (!this.mayPublish) this.#deliver(decodeResult(result))
+    else {
+      const messages: ScriptMessage[] = []
+      this.#deliver(decodeResult(result, messages), messages)
+    }
   }
 
   #sendAgain({ type, neededBytes }: Unexecuted): void {
@@ -223,16 +250,35 @@ export class Operating extends GuardedStep {
   }
 
   /** Records a batch of results. If the coordinator stopped before the last command, schedules the rest. */
-  #deliver(results: readonly Reply[]): void {
+  #deliver(results: readonly Reply[], published?: readonly ScriptMessage[]): void {
     const replies = this.#replies
+    const first = this.#answered
+    let next = 0
     this.#release()
     for (const result of results) {
       this.#insert()
-      const { total, script } = this.#commands[this.#answered++] as KeyCommand
-      if (total === undefined) replies.push(script === undefined ? explainedIfUnknown(result) : result)
+      const at = this.#answered++
+      const { total, script, publisher } = this.#commands[at] as KeyCommand
+      for (; published?.[next]?.replyAt === at - first; next++)
+        this.#outgoing().addOfScript((published[next] as ScriptMessage).publication, publisher as Publisher)
+      if (total === undefined)
+        replies.push(explainedIfUnknown(result, script === undefined ? unknownCommand : unknownPublish))
       else total.add(result)
     }
     this.#insert()
+    const messages = this.#messages
+    this.#messages = undefined
+    if (messages === undefined) this.#continue()
+    else messages.send(this.#answered === this.#commands.length, () => this.#continue())
+  }
+
+  #outgoing(): OperationMessages {
+    this.#messages ??= new OperationMessages(this, this.#replies)
+    return this.#messages
+  }
+
+  #continue(): void {
+    const replies = this.#replies
     if (this.#answered < this.#commands.length) this.#deferLater()
     else this.finish(replies.length > 1 ? new Replies(replies) : replies.length === 0 ? noReply : (replies[0] as Reply))
   }
@@ -240,6 +286,7 @@ export class Operating extends GuardedStep {
   /** Appends the locally produced replies (see `addReply`) that belong directly after the last answered command. */
   #insert(): void {
     for (let next = this.#insertions?.[this.#inserted]; next?.after === this.#answered; ) {
+      if (next.publication !== undefined) this.#outgoing().addOfTransaction(next.publication)
       this.#replies.push(next.reply instanceof Total ? next.reply.reply : next.reply)
       next = this.#insertions?.[++this.#inserted]
     }
@@ -258,8 +305,8 @@ export class Operating extends GuardedStep {
 }
 
 /** Rewords the error of a coordinator that lacks a command. This node has the command, so that coordinator is older. */
-function explainedIfUnknown(reply: Reply): Reply {
-  const name = reply instanceof CommandError ? /^ERR unknown command '(\w+)'/.exec(reply.message)?.[1] : undefined
+function explainedIfUnknown(reply: Reply, error: RegExp): Reply {
+  const name = reply instanceof CommandError ? error.exec(reply.message)?.[1] : undefined
   if (name === undefined) return reply
   return new CommandError(
     `ERR RINGHOLD_UNSUPPORTED: the key's coordinator is older and does not support ${name.toUpperCase()}; upgrade every node before using it`,

@@ -2,23 +2,30 @@
 import { collectionTypeOf, FrameWriter } from '@ringhold/sdk/protocol'
 import { allowanceBytes, type Balance } from '../../memory/account.ts'
 import type { OutputBuffers } from '../../memory/accounts.ts'
+import type { Outbox } from '../../pubsub/outboxes.ts'
 import { HitSink } from '../../replication/hit-sink.ts'
 import type { SessionTransport } from '../../session/session.ts'
 import { nowhere } from '../../store/store.ts'
 import { CommandError } from '../wire/errors.ts'
 import { bytesOf, encode, framingBytes, type Protocol, Replies, type Reply, writeBulkFrame } from '../wire/reply.ts'
+import { latin1Of } from '../wire/request.ts'
 
 export interface OutputOptions {
   readonly transport: SessionTransport
   readonly buffers: OutputBuffers
   /** Called for each error reply. */
   readonly onError: (error: CommandError) => void
+  /** Called when an outbox that has held up the replies is empty. */
+  readonly onEmpty: () => void
 }
 
 export class Output extends HitSink {
   protocol: Protocol = 2
   /** The connection's memory in the output account. */
   readonly balance: Balance
+  /** The messages of a connection that has subscribed. Replies queue behind those that are unsent. */
+  outbox: Outbox | undefined = undefined
+  #awaitsOutbox = false
   readonly #options: OutputOptions
   readonly #writer: FrameWriter
   /** Caches a positive result of `hasCapacity()` until the next write to the socket. */
@@ -42,7 +49,7 @@ export class Output extends HitSink {
     const { transport, buffers } = this.#options
     const bytes = buffers.highWaterMark
     if (this.#writer.length >= bytes) this.flush()
-    this.#isKeepingUp = !transport.isFull(bytes)
+    this.#isKeepingUp = !transport.isFull(bytes) && !this.#isOutboxFull(bytes)
     return this.#isKeepingUp
   }
 
@@ -92,12 +99,26 @@ export class Output extends HitSink {
     if (this.#writer.length === 0) return
     this.#isKeepingUp = false
     this.target = nowhere
-    this.#options.buffers.send(this.#writer, this.#options.transport)
+    if (this.outbox?.unsentBytes) {
+      this.outbox.write(latin1Of(this.#writer.bytes))
+      this.#writer.clear()
+    } else this.#options.buffers.send(this.#writer, this.#options.transport)
   }
 
   /** Discards the unsent replies and releases their buffer. */
   close(): void {
     this.#writer.clear()
     this.balance.cancel()
+  }
+
+  #isOutboxFull(bytes: number): boolean {
+    if (this.outbox === undefined || this.outbox.unsentBytes <= bytes) return false
+    if (this.#awaitsOutbox) return true
+    this.#awaitsOutbox = true
+    this.outbox.whenEmpty(() => {
+      this.#awaitsOutbox = false
+      this.#options.onEmpty()
+    })
+    return true
   }
 }

@@ -4,6 +4,7 @@
  *      SET a ───────► GET a ─►        a step waits for earlier steps on its key, unless all of them only read
  *      GET b ─►                       a step on another key starts at once, but its reply waits for its turn
  *      INCR c · INCR c ─►             neighbouring operations on one key are merged
+ *      SET d ───────► PUBLISH ─►      a message waits for all earlier writes, and for earlier messages to be sent
  *
  * A read that gets its result before an earlier read of its key is repeated if that one sees another version.
  *
@@ -16,6 +17,7 @@ import { free } from '../../runtime/tuning/free.ts'
 import type { FairShare } from '../fair-share.ts'
 import { bytesOf, noReply, type Reply } from '../wire/reply.ts'
 import { Operating } from './operating.ts'
+import { type Messages, Publishing } from './publishing.ts'
 import { Barrier, DeferredReply, ListHeader, type Part, type ReadingStep, Step, type StepHost } from './steps.ts'
 
 /**
@@ -64,6 +66,9 @@ export class Pipeline implements StepHost {
   #writes = 0
   readonly #unfinished = new Uint16Array(buckets)
   #sentBytes = 0
+  /** The number of steps with unsent messages, and of leading steps that are known to hold no message back. */
+  #publishers = 0
+  #cleared = 0
   /** Whether a step has finished since the waiting steps were last checked. */
   #hasFinished = false
   /** Whether `add` or `advance` is running. `onChange` is not called during that time, because it is not needed. */
@@ -115,6 +120,7 @@ export class Pipeline implements StepHost {
     this.#scheduleOpen()
     for (;;) {
       if (this.#hasFinished && this.#waiting > 0) this.#startWaiting()
+      if (this.#publishers > 0) this.#sendMessages()
       const { first } = this
       if (first === undefined || first.state === 'running' || !this.output.hasCapacity()) break
       if (first.state === 'deferred' && !this.#reserveFor(first)) break
@@ -162,6 +168,12 @@ export class Pipeline implements StepHost {
     if (length > answerBytesMax) free(new Uint8Array(value.buffer))
   }
 
+  publish(step: Step, messages: Messages): void {
+    step.unsent = messages
+    this.#publishers++
+    this.#sendMessages()
+  }
+
   expect(bytes: number): void {
     this.expectedBytes = Math.max(bytes, Math.floor(this.expectedBytes * valueSizeDecay))
   }
@@ -171,6 +183,7 @@ export class Pipeline implements StepHost {
     this.#count(-this.#steps.length)
     this.#hold(-this.heldBytes)
     this.#isClosed = true
+    this.#sendMessages()
   }
 
   changed(step: Step): void {
@@ -236,7 +249,8 @@ export class Pipeline implements StepHost {
   /** Starts the newest step unless it must wait. If it finishes at once and is first in the queue, writes its reply. */
   #schedule(step: Step): void {
     const at = this.#steps.length - 1
-    const mayStart = step.token >= 0 ? this.#mayStart(step, at) : at === 0 && step.state === 'deferred'
+    const mayStart =
+      step.token >= 0 ? this.#mayStart(step, at) : step instanceof Publishing || (at === 0 && step.state === 'deferred')
     if (step.isWrite) this.#writes++
     this.#sentBytes += step.sentBytes
     if (mayStart) this.#start(step)
@@ -272,6 +286,24 @@ export class Pipeline implements StepHost {
     }
     // One pass is enough: a step that finished during the loop can only unblock later ones, which the loop visited.
     this.#hasFinished = false
+  }
+
+  /** Sends the messages that no earlier step holds back. After a close none does, because it may never finish. */
+  #sendMessages(): void {
+    const steps = this.#steps
+    for (let at = this.#isClosed ? 0 : this.#cleared; at < steps.length && this.#publishers > 0; at++) {
+      const step = steps[at] as Step
+      const { unsent } = step
+      if (unsent !== undefined) {
+        step.unsent = undefined
+        this.#publishers--
+        unsent.send()
+      }
+      const holdsBack = step.state !== 'done' && !step.hasPublished && (step.isWrite || step.mayPublish)
+      if (holdsBack && !this.#isClosed) return
+      // The open batch can still gain a write.
+      if (step !== this.#open) this.#cleared = at + 1
+    }
   }
 
   /**
@@ -326,6 +358,7 @@ export class Pipeline implements StepHost {
   #writeFirst(): void {
     const { reply, list } = this.#steps.shift() as Step
     this.#count(-1)
+    if (this.#cleared > 0) this.#cleared--
     if (reply === noReply) return
     this.#hold(-bytesOf(reply))
     if (!list?.hasFailed) this.output.write(reply)

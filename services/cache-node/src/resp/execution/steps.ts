@@ -10,6 +10,7 @@ import { arrayOf, noReply, type Reply } from '../wire/reply.ts'
 import type { Backend, Caller } from './backend.ts'
 import type { Output } from './output.ts'
 import type { Presence } from './presence.ts'
+import type { Messages } from './publishing.ts'
 
 /** The parts of a connection's pipeline that a step uses to execute its command and to deliver the reply. */
 export interface StepHost {
@@ -32,6 +33,8 @@ export interface StepHost {
    * the value afterwards.
    */
   deliver(step: Step, value: Uint8Array): void
+  /** Sends a step's messages as soon as the earlier steps have made their writes and sent their messages. */
+  publish(step: Step, messages: Messages): void
   /** Records the size of a value, to predict that of later ones. */
   expect(bytes: number): void
   /** The size that the connection's next values are expected to have. */
@@ -55,6 +58,11 @@ export abstract class Step {
   list: ListHeader | undefined = undefined
   /** The step's group within a strictly ordered `MULTI`, if any. The groups run one after another. */
   stage: Stage | undefined = undefined
+  /** Whether the step can publish, and whether it has sent its last message. */
+  mayPublish = false
+  hasPublished = false
+  /** The state that the steps of one `EXEC` share, if it has a `PUBLISH`. */
+  exec: { hasFailedWrite: boolean } | undefined = undefined
   /** The pipeline sets the remaining fields when it accepts the step. */
   host!: StepHost
   acceptedAt = 0
@@ -66,6 +74,8 @@ export abstract class Step {
   position = 0
   /** The earlier step on the same ring token that this one is waiting for. It is cached to avoid searching again. */
   blocker: Step | undefined = undefined
+  /** The messages that wait for earlier steps. */
+  unsent: Messages | undefined = undefined
   /** The output buffer size that the step is waiting for. */
   awaitedBytes = 0
   /** The version that a read has seen, which is 0 for a miss. */
@@ -96,6 +106,7 @@ export abstract class Step {
   }
 
   reject(error: unknown): void {
+    this.noteFailure()
     this.finish(errorReplyOf(error, this.host.backend))
   }
 
@@ -103,6 +114,11 @@ export abstract class Step {
   defer(): void {
     this.state = 'deferred'
     this.host.changed(this)
+  }
+
+  /** Records that the step was not executed, or may not have been, so that its transaction publishes nothing more. */
+  protected noteFailure(): void {
+    if (this.isWrite && this.exec !== undefined) this.exec.hasFailedWrite = true
   }
 
   /** Adds a step without a key to the slow log, if it has been running for long. */

@@ -10,11 +10,15 @@ import { CommandError, commandErrorOf, wrongArity } from '../wire/errors.ts'
 import { type Reply, status } from '../wire/reply.ts'
 import { Request } from '../wire/request.ts'
 import type { ScriptCall } from '../wire/script-call.ts'
+import type { ScriptMessages } from './script-messages.ts'
 
 /** The estimated CPU cost per key of a multi-key command, in nanoseconds. */
 const keyWork = 1_000
 
 const keyless: Readonly<Record<string, (request: Request, time: () => Reply) => Reply>> = {
+  // The number of receivers is unknown, because messages are sent only after the script has taken effect.
+  publish: () => 0,
+  spublish: () => 0,
   time: (_, time) => time(),
   echo: (request) => request.view(1),
   ping: (request) => (request.count > 2 ? wrongArity('ping') : request.count === 2 ? request.view(1) : status('PONG')),
@@ -38,7 +42,7 @@ export function innerCommandOf(request: Request): Command {
   return command
 }
 
-/** Runs a keyless command (`TIME`, `ECHO` or `PING`) and returns its reply. Returns undefined for any other command. */
+/** Returns the reply of a keyless command, such as `TIME`, or undefined for any other command. */
 export function keylessReplyOf({ name, apply }: Command, request: Request, time: () => Reply): Reply | undefined {
   return apply === undefined ? keyless[name]?.(request, time) : undefined
 }
@@ -59,12 +63,18 @@ export interface ScriptRun {
   readonly call: ScriptCall
   /** Returns the reply of `TIME`. */
   readonly time: () => Reply
+  readonly messages: ScriptMessages
 }
 
 /** Runs one `redis.call` of a script. A command that throws changes nothing. */
-export function callInner(request: Request, state: KeyState, { outer, call, time }: ScriptRun): Reply {
+export function callInner(request: Request, state: KeyState, { outer, call, time, messages }: ScriptRun): Reply {
   const { keyAt, writes } = call
   const command = innerCommandOf(request)
+  if (command.pubsub === 'publish') {
+    if (writes === 'read-only') throw writeError(writes, state.settings.cache)
+    state.work += request.lengthOf(2)
+    messages.add(request, command.name === 'spublish')
+  }
   const reply = keylessReplyOf(command, request, time)
   if (reply !== undefined) return reply
   const keyStep = command.keys === 'all' ? 1 : command.keys === 'pairs' ? 2 : request.count - 1

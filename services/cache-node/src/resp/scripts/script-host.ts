@@ -14,6 +14,7 @@ import type { ScriptSharing } from './cache/sharing.ts'
 import { PostponedScripts, quickWork, SlowBudget } from './fairness.ts'
 import { callInner, innerCommandOf, isSameArgument, keylessReplyOf } from './inner-commands.ts'
 import type { ScriptLog } from './script-log.ts'
+import type { ScriptMessages } from './script-messages.ts'
 
 /** The CPU budget for the dry run that finds which of its `KEYS` a script uses. If exceeded, `KEYS[1]` is assumed. */
 export const keySearchWorkMax = 1_000_000
@@ -54,14 +55,20 @@ export class ScriptHost implements Scripts {
   }
 
   /** Runs one script call from a batch of commands. If it throws, the caller must undo the changes to the key. */
-  run(request: Request, state: KeyState, program: Program, admitsSlow: boolean): Reply | Unexecuted {
+  run(
+    request: Request,
+    state: KeyState,
+    program: Program,
+    admitsSlow: boolean,
+    messages: ScriptMessages,
+  ): Reply | Unexecuted {
     this.checkEnabled()
     const hasSource = (program.scriptFlags & scriptFlags.hasSources) !== 0
     const script = hasSource ? scriptOf(sourceIn(request)) : this.sharing.cache.use(shaIn(request))
     if (script === undefined) return Unexecuted.unknownScript
     const budget = this.#budgetOf(program)
     if (!admitsSlow && budget.isSlow(script.sha, state.work)) return Unexecuted.postponed
-    const run = { outer: request, call: readScriptCall(request, script), time: frozenTime() }
+    const run = { outer: request, call: readScriptCall(request, script), time: frozenTime(), messages }
     const withheld = admitsSlow ? 0 : scriptWorkMax - quickWork
     const work = { used: withheld }
     const workBefore = state.work

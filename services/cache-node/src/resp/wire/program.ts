@@ -8,16 +8,21 @@
  *      result     (tag u8 · payload) …                          one per command that was executed
  *
  * The payload of a text or of bytes starts with its length (u32). An error with a refusal code is preceded by that
- * code, with the tag `refusal`, but only if the program has `refusalsFlag`.
+ * code, with the tag `refusal`, but only if the program has `refusalsFlag`. The reply of a script is preceded by its
+ * messages, which it can publish only if the program has `messagesFlag`:
+ *
+ *      message    tag u8 · is sharded u8 · bytes u32 · channel · bytes u32 · payload
  *
  * A result can instead be the one tag `tooLarge`, with the number of bytes that the replies need, or the tag
  * of another reason why nothing was executed.
  */
 import { FrameWriter } from '@ringhold/sdk/protocol'
+import type { Publication } from '../../pubsub/message.ts'
 import { copy } from './copy.ts'
 import { CommandError } from './errors.ts'
 import type { FlatReply } from './flat-reply.ts'
 import { integerArray } from './integer-array.ts'
+import { redisPublication } from './push.ts'
 import { Encoded, ok, type Protocol, Raw, type Reply } from './reply.ts'
 import { latin1Of, Request } from './request.ts'
 import { type ScriptCall, scriptCallBytes, writeScriptCall } from './script-call.ts'
@@ -51,6 +56,8 @@ export const scriptFlags = { hasScripts: 1, hasSources: 2, wasPostponed: 4 } as 
 export const transactionFlag = 8
 /** The flag of a node that decodes refusal codes. Nodes of version 0.3.0 neither set nor read it. */
 const refusalsFlag = 128
+/** The flag of a node that sends the messages of scripts. Nodes of version 0.3.0 neither set nor read it. */
+const messagesFlag = 64
 
 const settingsBytes = 19
 const tags = {
@@ -66,6 +73,7 @@ const tags = {
   unknownScript: 9,
   postponed: 10,
   refusal: 11,
+  message: 12,
 } as const
 /** Batches of commands up to this size are encoded in one shared buffer, instead of allocating one each. */
 const smallProgramBytes = 2_048
@@ -108,7 +116,7 @@ export function encodeProgram(settings: ProgramSettings, commands: readonly KeyA
   writer.u32(settings.valueBytesMax)
   writer.u53(settings.defaultTtlMs ?? 0)
   writer.u8(settings.protocol)
-  writer.u8(flags | refusalsFlag)
+  writer.u8(flags | refusalsFlag | messagesFlag)
   writer.u8(cache.length)
   writer.latin1(cache)
   for (const { request, from, to, script } of commands) {
@@ -162,6 +170,8 @@ export class Program implements ProgramSettings {
   readonly isTransaction: boolean
   /** Whether the client's node can decode refusal codes in the result. */
   readonly readsRefusals: boolean
+  /** Whether the client's node sends the messages in the result. */
+  readonly sendsMessages: boolean
   readonly #bytes: Uint8Array
   #at: number
 
@@ -171,9 +181,10 @@ export class Program implements ProgramSettings {
     this.defaultTtlMs = u32At(bytes, 8) + u32At(bytes, 12) * 2 ** 32 || undefined
     this.protocol = bytes[16] === 3 ? 3 : 2
     const flags = bytes[settingsBytes - 2] as number
-    this.scriptFlags = flags & ~(transactionFlag | refusalsFlag)
+    this.scriptFlags = flags & ~(transactionFlag | refusalsFlag | messagesFlag)
     this.isTransaction = (flags & transactionFlag) !== 0
     this.readsRefusals = (flags & refusalsFlag) !== 0
+    this.sendsMessages = (flags & messagesFlag) !== 0
     this.#bytes = bytes
     this.#at = settingsBytes + (bytes[settingsBytes - 1] as number)
   }
@@ -202,12 +213,28 @@ export function resultBytes(reply: FlatReply): number {
   return 5 + payloadOf(reply).length + (refusal === undefined ? 0 : 5 + refusal.length)
 }
 
-/** Encodes the replies of an operation, which take at most `bytes` bytes together. */
-export function encodeResult(replies: readonly FlatReply[], bytes: number, hasRefusals: boolean): Uint8Array {
+/** A message that a script has published. `replyAt` is the index of that script's reply in the result. */
+export interface ScriptMessage {
+  readonly publication: Publication
+  readonly replyAt: number
+}
+
+/** Returns the bytes that `encodeResult` needs for a message. */
+export function messageBytes({ channel, payload }: Publication): number {
+  return 10 + channel.length + payload.length
+}
+
+/** Encodes the replies and messages of an operation, which take at most `bytes` bytes together. */
+export function encodeResult(
+  replies: readonly (FlatReply | Publication)[],
+  bytes: number,
+  hasRefusals: boolean,
+): Uint8Array {
   const writer = new FrameWriter(bytes)
   for (const reply of replies) {
     if (reply === null || reply === ok) writer.u8(reply === null ? tags.null : tags.ok)
     else if (typeof reply === 'number' || typeof reply === 'bigint') writeInteger(writer, reply)
+    else if ('channel' in reply) writeMessage(writer, reply)
     else {
       if (hasRefusals && reply instanceof CommandError && reply.refusal !== undefined) {
         writer.u8(tags.refusal)
@@ -232,8 +259,8 @@ export function unexecutedIn(bytes: Uint8Array): Unexecuted | undefined {
   return bytes[0] === tags.postponed ? Unexecuted.postponed : undefined
 }
 
-/** Returns the replies in the result of an executed batch of commands. */
-export function decodeResult(bytes: Uint8Array): Reply[] {
+/** Returns the replies in the result of an executed batch of commands, and adds its messages to `messages`. */
+export function decodeResult(bytes: Uint8Array, messages?: ScriptMessage[]): Reply[] {
   const replies: Reply[] = []
   let refusal: string | undefined
   for (let at = 0; at < bytes.length; ) {
@@ -244,6 +271,11 @@ export function decodeResult(bytes: Uint8Array): Reply[] {
       const [low, high] = [u32At(bytes, at), u32At(bytes, at + 4) | 0]
       replies.push(Math.abs(high) < 2 ** 20 ? high * 2 ** 32 + low : (BigInt(high) << 32n) + BigInt(low))
       at += 8
+    } else if (tag === tags.message) {
+      const channel = textAt(bytes, at + 1)
+      const publication = redisPublication(channel, textAt(bytes, at + 5 + channel.length), bytes[at] === 1)
+      messages?.push({ publication, replyAt: replies.length })
+      at += messageBytes(publication) - 1
     } else {
       const payload = bytes.subarray(at + 4, at + 4 + u32At(bytes, at))
       at += 4 + payload.length
@@ -255,6 +287,19 @@ export function decodeResult(bytes: Uint8Array): Reply[] {
     }
   }
   return replies
+}
+
+function writeMessage(writer: FrameWriter, { channel, payload, isSharded }: Publication): void {
+  writer.u8(tags.message)
+  writer.u8(Number(isSharded))
+  for (const text of [channel, payload]) {
+    writer.u32(text.length)
+    writer.latin1(text)
+  }
+}
+
+function textAt(bytes: Uint8Array, at: number): string {
+  return latin1Of(bytes.subarray(at + 4, at + 4 + u32At(bytes, at)))
 }
 
 function writeInteger(writer: FrameWriter, integer: number | bigint): void {
