@@ -92,7 +92,9 @@ test('a late message of an earlier term is a gap, as long as the node remembers 
   const world = newWorld()
   const recorder = world.subscribe('a', 'channel', 'news')
   world.publish('b', 'news', 'second', { publisher: 7, term: 1 })
-  t.equal(world.publish('c', 'news', 'first', { publisher: 7, term: 0 }), 0)
+  for (const payload of numbered(100))
+    world.node('c').broker.publish(publication('news', payload, { publisher: 7, term: 0 }), () => {})
+  world.fleet.run(200)
   t.strictSame([recorder.payloads, recorder.gapsAt.length], [['second'], 1])
   for (let at = 0; at < publishersMax; at++)
     world.node('a').broker.publish(publication('other', '', { publisher: 10 + at, term: 1 }), () => {})
@@ -139,6 +141,7 @@ test('a pattern that needs too many steps for a channel gets a gap instead of th
   const world = newWorld()
   const [slow, plain] = [`*${'a'.repeat(100)}b`, '*a*b'].map((pattern) => world.subscribe('a', 'pattern', pattern))
   t.equal(world.publish('b', `${'a'.repeat(1_000)}b`, ''), 1)
+  world.fleet.run(200)
   t.strictSame([slow?.gapsAt.length, plain?.messages.length], [1, 1])
 })
 

@@ -204,10 +204,13 @@ export class Broker {
 
   /**
    * Calls `done` when every message that any node has published so far is delivered here, or reported as a gap. Its
-   * argument is false if a peer did not answer.
+   * argument is false if a peer did not answer, or this node is stopping.
    */
   flush(done: (isComplete: boolean) => void): void {
-    const operation = new Operation(({ isComplete }) => done(isComplete))
+    const operation = new Operation(({ isComplete }) => {
+      this.#subscriptions.reportWithheld()
+      done(isComplete && !this.#isStopping)
+    })
     for (const peer of this.#peers.values()) peer.confirm(operation, true)
     this.#begin(operation)
   }
@@ -233,6 +236,7 @@ export class Broker {
 
   /** Must be called every `tickMs`, and followed by `takeRequests`. */
   tick(): void {
+    this.#subscriptions.reportWithheld()
     for (const peer of this.#peers.values()) peer.tick()
   }
 

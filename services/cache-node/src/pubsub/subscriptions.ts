@@ -48,6 +48,8 @@ export class Subscriptions {
   gaps = 0
   readonly #topics: Record<Kind, Map<string, Topic>> = { channel: new Map(), pattern: new Map(), shard: new Map() }
   readonly #subscribers = new Map<Subscriber, SubscriberState>()
+  /** The subscribers that have not been told yet that a message was withheld. */
+  readonly #withheldFrom = new Set<Subscriber>()
   readonly #onSlotChanged: (slot: number) => void
   readonly #channelBytes = new Uint8Array(channelBytesMax)
   #bytes = 0
@@ -114,7 +116,7 @@ export class Subscriptions {
 
   /**
    * Delivers a message, and returns the number of deliveries. If the message is too late to be delivered in order, its
-   * subscribers are told of a gap instead.
+   * subscribers get a gap from the next `reportWithheld` instead.
    */
   deliver(message: Message, isLate: boolean): number {
     const { channel, isSharded } = message
@@ -141,12 +143,20 @@ export class Subscriptions {
     for (const [subscriber, { confirmation }] of [...this.#subscribers]) if (confirmation >= from) this.#gap(subscriber)
   }
 
+  /** Reports one gap for all messages that were withheld from a subscriber. A node that wakes up can send thousands. */
+  reportWithheld(): void {
+    for (const subscriber of this.#withheldFrom) {
+      this.#withheldFrom.delete(subscriber)
+      if (this.#subscribers.has(subscriber)) this.#gap(subscriber)
+    }
+  }
+
   #deliverTo({ confirmed }: Topic, message: Message, pattern: string | undefined, isGap: boolean): number {
     let count = 0
     this.work += confirmed.size
     for (const subscriber of confirmed) {
       if (pattern !== undefined && !subscriber.mayReceive(message.channel)) continue
-      if (isGap) this.#gap(subscriber)
+      if (isGap) this.#withheldFrom.add(subscriber)
       else {
         subscriber.deliver(message, pattern)
         count++
