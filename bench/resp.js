@@ -26,6 +26,14 @@ const limiter = `
   local used = redis.call('INCR', KEYS[1])
   if used == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
   return {used, redis.call('PTTL', KEYS[1])}`
+/** A sliding-window rate limiter whose window holds the last 100 calls. Every call rewrites the sorted set. */
+const slidingLimiter = `
+  local time = redis.call('TIME')
+  local now = time[1] * 1000000 + time[2]
+  redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', now - ARGV[1] * 1000)
+  if redis.call('ZCARD', KEYS[1]) >= 100 then redis.call('ZPOPMIN', KEYS[1]) end
+  redis.call('ZADD', KEYS[1], now, time[1] .. time[2])
+  return redis.call('PEXPIRE', KEYS[1], ARGV[1])`
 
 const servers = {
   standalone: () => startRedis({ hasReplica: false }),
@@ -41,6 +49,7 @@ const rows = {
   'set-pipelined': benchmarkRow({ command: 'SET', clients: 50, pipeline: 16 }),
   incr: benchmarkRow({ command: 'INCR', clients: 1, pipeline: 100 }),
   script: benchmarkRow({ command: 'EVALSHA', clients: 50, pipeline: 1 }),
+  'sliding-window': benchmarkRow({ command: 'SLIDING', clients: 50, pipeline: 1 }),
   ioredis: {
     title: `ioredis with auto-pipelining on one connection, 80% reads, concurrency ${ioredisConcurrency}`,
     servers: ['standalone', 'node', 'fleet'],
@@ -138,7 +147,11 @@ function benchmarkRow({ command, clients, pipeline }) {
     if (!(rate > 0)) throw new Error(`${benchmarkProgram} reported no rate for ${name}: ${stdout}${stderr}`)
     return { count, rate }
   }
-  const subjects = { INCR: 'INCR of one key, on a node that does not own it', EVALSHA: 'a rate-limit script' }
+  const subjects = {
+    INCR: 'INCR of one key, on a node that does not own it',
+    EVALSHA: 'a rate-limit script',
+    SLIDING: 'a sliding-window script with 100 members per key',
+  }
   const title = `${subjects[command] ?? command}, redis-benchmark ${flags.join(' ')}`
   return { title, servers: ['replicated', 'fleet'], needsBenchmark: true, load }
 }
@@ -146,8 +159,28 @@ function benchmarkRow({ command, clients, pipeline }) {
 /** Returns the arguments that make redis-benchmark send a command. */
 async function testOf(command, { client, counter }) {
   if (command === 'INCR') return ['INCR', counter]
+  if (command === 'SLIDING') {
+    await fillWindows(client)
+    return [
+      '-r',
+      `${keyCount}`,
+      'EVALSHA',
+      await client.script('LOAD', slidingLimiter),
+      '1',
+      'window:__rand_int__',
+      '3600000',
+    ]
+  }
   if (command !== 'EVALSHA') return ['-r', `${keyCount}`, '-d', `${value.length}`, '-t', command]
   return ['-r', `${keyCount}`, 'EVALSHA', await client.script('LOAD', limiter), '1', 'limit:__rand_int__', '60000']
+}
+
+async function fillWindows(client) {
+  const windows = keys.map((key) => key.replace('key', 'window'))
+  if (await client.exists(windows.at(-1))) return
+  const members = Array.from({ length: 100 }, (_, at) => 1_000 * Date.now() - at).flatMap((us) => [us, us])
+  for (let at = 0; at < keyCount; at += ioredisConcurrency)
+    await Promise.all(windows.slice(at, at + ioredisConcurrency).map((key) => client.zadd(key, ...members)))
 }
 
 async function ioredisLoad({ name, client }) {

@@ -18,6 +18,7 @@ const benchmarks = {
   commands: ['bench/commands.js'],
   connections: ['bench/connections/main.js', '--connections', '100', '--rounds', '5'],
   memory: ['bench/memory/main.js', '--seconds', '1', '--memory', '64MiB', '--case', 'over 4 streams'],
+  pubsub: ['bench/pubsub.js', '--rounds', '1', '--seconds', '0.05', '--subscribers', '300'],
   ring: ['bench/ring.js'],
   scripts: ['bench/scripts.js'],
   store: ['--expose-gc', 'bench/dist/store/main.js', '--quick', '--only=flood'],
