@@ -8,6 +8,7 @@ import { freeze } from './freeze.ts'
 import { fullMemory } from './full-memory.ts'
 import { killEach, killOne, killTwoOfThree } from './kills.ts'
 import { loss } from './loss.ts'
+import { messagesThroughFaults, messagesThroughRestarts } from './messages.ts'
 import { killMidSync } from './mid-sync.ts'
 import { overload, redisOverload, sdkOverload } from './overload.ts'
 import { join, rollingRestart } from './planned.ts'
@@ -29,6 +30,8 @@ export const scenarios: readonly Scenario[] = [
     redisOverload,
     cost,
     syncRate,
+    messagesThroughRestarts,
+    messagesThroughFaults,
   ],
 ]
 

@@ -12,7 +12,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { allocatorEnv } from '@ringhold/cache-node/settings'
 import { Ringhold } from '@ringhold/sdk'
 import { freePorts } from '#support/free-ports.js'
+import { until } from '#support/until.js'
 import { Fleet } from '../fleet.ts'
+import { type Listener, type Published, type Publishing, publishNumbers, sdkListener } from '../numbered-messages.ts'
 import { Findings } from './findings.ts'
 import { Pacer } from './pacer.ts'
 import { coresOf, growthMiB, Resources } from './resources.ts'
@@ -35,6 +37,8 @@ export interface SoakResult {
   /** Number of keys that went through the Redis port under load. */
   redisKeys: number
   evictions: number
+  /** The number of published messages, and of those that a subscriber got twice, out of order, or lost without a gap. */
+  messages: { readonly published: number; readonly wrong: number }
   readonly restartsMs: { readonly loaded: number[]; readonly idle: number[]; readonly killed: number[] }
   /** The peak RSS of each node, across all its restarts. */
   readonly peakMiB: Map<string, number>
@@ -45,6 +49,7 @@ export interface SoakResult {
 }
 
 const nodeCount = 3
+const messagesPerSecond = 200
 const warmUpMs = 15_000
 const warmUpShare = 0.3
 const progressEveryMs = 15_000
@@ -74,11 +79,13 @@ export class SoakRun {
     loadMs: 0,
     redisKeys: 0,
     evictions: 0,
+    messages: { published: 0, wrong: 0 },
     restartsMs: { loaded: [], idle: [], killed: [] },
     peakMiB: new Map(),
     steady: [],
     logs: [],
   }
+  #publishing: Publishing | undefined
   #load: { readonly pacer: Pacer; readonly beganMs: number } | undefined
 
   /**
@@ -116,6 +123,8 @@ export class SoakRun {
     const workload = new Workload(this.#options, clients, findings)
     await workload.fill()
     await this.#warmUp(workload)
+    const listeners = await Promise.all([...plain, clients.near].map((client) => sdkListener('SDK', client)))
+    this.#publishing = publishNumbers(plain, messagesPerSecond * this.#options.load)
     this.#log('the fleet is filled and warm, and the load begins')
     const beganMs = performance.now()
     findings.redisKeys = 0
@@ -127,8 +136,10 @@ export class SoakRun {
     restartsMs.loaded.push(await this.#restart(1, 'SIGTERM'))
     await reach(0.22)
     findings.isNodeKilled = true
+    const killedAtMs = performance.now()
     restartsMs.killed.push(await this.#restart(2, 'SIGKILL'))
     findings.isNodeKilled = false
+    const recoveredAtMs = performance.now()
     await reach(0.34)
     restartsMs.loaded.push(await this.#restart(1, 'SIGTERM'))
     await reach(0.5)
@@ -142,10 +153,26 @@ export class SoakRun {
     restartsMs.loaded.push(await this.#restart(0, 'SIGTERM'))
 
     await this.#stopLoad()
+    const published = await this.#publishing.stop()
+    // A message that is in flight to a node when that is killed has an unknown outcome.
+    for (const { code, failedAtMs = 0 } of published)
+      if (code !== undefined && (failedAtMs < killedAtMs || failedAtMs > recoveredAtMs))
+        findings.addFailure('publish', Object.assign(new Error(code), { code }))
+    await this.#checkMessages(listeners, published)
     this.#log('the load has ended')
     await workload.verify()
     for (const index of this.#fleet.nodes.keys()) restartsMs.idle.push(await this.#restart(index, 'SIGTERM'))
     await workload.verify()
+  }
+
+  async #checkMessages(listeners: readonly Listener[], published: readonly Published[]): Promise<void> {
+    const countWrong = (): number => {
+      const seen = new Set(listeners.flatMap(({ texts }) => texts))
+      const verdicts = listeners.map((listener) => listener.verdict(published, seen))
+      return verdicts.reduce((sum, { misordered, silent }) => sum + misordered + silent, 0)
+    }
+    await until(() => countWrong() === 0, 'the last messages have arrived', { everyMs: 500 }).catch(() => undefined)
+    this.#result.messages = { published: published.length, wrong: countWrong() }
   }
 
   /** New processes are several times slower until V8 has compiled their code, so the load begins at a lower rate. */
@@ -228,7 +255,7 @@ export class SoakRun {
     this.#resources.stop()
     result.crashes = this.#fleet.unexpectedExits.length
     result.findings.close()
-    const stopped = this.#stopLoad()
+    const stopped = Promise.all([this.#stopLoad(), this.#publishing?.stop()])
     for (const client of this.#clients) client.destroy()
     await this.#fleet.end()
     await stopped

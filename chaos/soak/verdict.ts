@@ -75,6 +75,8 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     none('resurrected or expired values', resurrected + expired),
     none('foreign or corrupt values', foreign + corrupt),
     none('wrong counts', miscounted),
+    some('messages published', result.messages.published),
+    none('reordered or silently lost messages', result.messages.wrong),
     none('misses of reserved entries', lost),
     {
       name: 'peak RSS by node, MiB',

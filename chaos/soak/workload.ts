@@ -11,7 +11,7 @@
  * everything but deletes and tags are low, so that the clients and three nodes fit on two cores; `load` raises them.
  *
  * A third of the load goes through the Redis port, on the same keys as the rest. Some of it uses scripts. Only
- * the hashes have keys of their own, in `sessions`.
+ * the hashes, sets and sorted sets have keys of their own, in `sessions`.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Ringhold } from '@ringhold/sdk'
@@ -24,7 +24,7 @@ import type { Activity } from './pacer.ts'
 import { Random } from './random.ts'
 import { RedisCache, withoutErrors } from './redis-cache.ts'
 import { RedisClient, type RedisNode, type Send } from './redis-client.ts'
-import { RedisHashes } from './redis-hashes.ts'
+import { collectionTypes, RedisCollections } from './redis-collections.ts'
 import { scriptLoads } from './redis-scripts.ts'
 import { valueBytesMax } from './values.ts'
 
@@ -81,7 +81,7 @@ const hotPages = 500
 const fileCount = 12
 const scratchCount = 1_000
 const counterCount = 16
-const hashCount = 400
+const collectionCount = 400
 /**
  * Deletes and tag invalidations are sent at this multiple of their required rates. The margin makes up for slower calls
  * while a node restarts.
@@ -108,8 +108,8 @@ export class Workload {
   readonly #scratch: CheckedCache
   readonly #counters: CheckedCache
   readonly #sessions: CheckedCache
-  readonly #hashes: CheckedCache
-  readonly #hashCallers: readonly AnyCaller[]
+  readonly #collections: CheckedCache
+  readonly #collectionCallers: readonly AnyCaller[]
   readonly #callers = new Map<CheckedCache, Callers>()
   readonly #pageCount: number
   readonly #sessionCount: number
@@ -149,21 +149,21 @@ export class Workload {
     this.#scratch = open('scratch')
     this.#counters = open('counters')
     this.#sessions = open('sessions')
-    this.#hashes = new CheckedCache('sessions', findings, { isEvictable: false })
-    this.#hashCallers = times(3, (at) => ({
-      name: `Redis client ${at + 1} for hashes`,
-      cache: new RedisHashes({ send: this.#redisClient('sessions').send, random, findings }),
+    this.#collections = new CheckedCache('sessions', findings, { isEvictable: false })
+    this.#collectionCallers = times(3, (at) => ({
+      name: `Redis client ${at + 1} for collections`,
+      cache: new RedisCollections({ send: this.#redisClient('sessions').send, random, findings }),
       lagMs: 0,
     }))
   }
 
-  /** Loads the scripts, and writes every hash and session once, and then enough pages to fill the memory. */
+  /** Loads the scripts, and writes every collection and session once, and then enough pages to fill the memory. */
   async fill(): Promise<void> {
     const loader = this.#redisClient('sessions')
     withoutErrors(await loader.send(scriptLoads))
     loader.close()
-    const hashes = times(hashCount, (index) => this.#hash(index))
-    for (const batch of batchesOf(hashes, 50)) await this.#hashes.set(this.#hashCaller(), batch)
+    const collections = times(collectionCount, (index) => this.#collection(index))
+    for (const batch of batchesOf(collections, 50)) await this.#collections.set(this.#collectionCaller(), batch)
     const sessions = times(this.#sessionCount, (index) => this.#session(index))
     const pages = times(Math.floor(this.#pageCount / 3), (index) => this.#page(index))
     for (const batch of batchesOf(sessions)) await this.#sessions.set(this.#caller(this.#sessions), batch)
@@ -172,7 +172,7 @@ export class Workload {
 
   /** Reads every key that was ever written. */
   async verify(): Promise<void> {
-    await this.#hashes.get(this.#hashCaller(), this.#hashes.keys())
+    await this.#collections.get(this.#collectionCaller(), this.#collections.keys())
     for (const cache of this.#callers.keys()) {
       for (const keys of batchesOf(cache.keys(), cache === this.#files ? 1 : undefined)) {
         await cache.get(this.#caller(cache), keys)
@@ -181,7 +181,7 @@ export class Workload {
   }
 
   activities(): Activity[] {
-    const scaled = [this.#writes(), this.#reads(), this.#counting(), this.#hashing(), this.#unruly(), this.#others()]
+    const scaled = [this.#writes(), this.#reads(), this.#counting(), this.#collecting(), this.#unruly(), this.#others()]
       .flat()
       .map((activity) => ({
         ...activity,
@@ -303,18 +303,23 @@ export class Workload {
     ]
   }
 
-  /** Returns the activities on hashes. Half of the hashes never change, and must survive the whole run. */
-  #hashing(): Activity[] {
-    const [random, hashes] = [this.#random, this.#hashes]
-    const changing = (): Write => this.#hash(random.skewed(hashCount / 2))
-    const keys = (batch: number): string[] => times(batch, () => hashKeyOf(random.skewed(hashCount)))
+  /** Returns the activities on collections. Half of them never change, and must survive the whole run. */
+  #collecting(): Activity[] {
+    const [random, collections] = [this.#random, this.#collections]
+    const changing = (): Write => this.#collection(random.skewed(collectionCount / 2))
+    const keys = (batch: number): string[] => times(batch, () => collectionKeyOf(random.skewed(collectionCount)))
     const counter = (): string => `hash-${counterKeyOf(random.below(counterCount))}`
-    const name = 'hash calls'
+    const name = 'collection calls'
     return [
-      { name, perSecond: 15, batch: 5, run: (batch) => hashes.set(this.#hashCaller(), times(batch, changing)) },
-      { name, perSecond: 40, batch: 20, run: (batch) => hashes.get(this.#hashCaller(), keys(batch)) },
-      { name, perSecond: 6, batch: 3, run: () => hashes.increment(this.#hashCallers, counter()) },
-      { name, perSecond: 1, run: () => hashes.take(this.#hashCaller(), changing().key) },
+      {
+        name,
+        perSecond: 15,
+        batch: 5,
+        run: (batch) => collections.set(this.#collectionCaller(), times(batch, changing)),
+      },
+      { name, perSecond: 40, batch: 20, run: (batch) => collections.get(this.#collectionCaller(), keys(batch)) },
+      { name, perSecond: 6, batch: 3, run: () => collections.increment(this.#collectionCallers, counter()) },
+      { name, perSecond: 1, run: () => collections.take(this.#collectionCaller(), changing().key) },
     ]
   }
 
@@ -409,8 +414,8 @@ export class Workload {
     return { key: keyOf(random.below(fileCount)), bytes: random.between(least, most) }
   }
 
-  #hash(index: number): Write {
-    return { key: hashKeyOf(index), bytes: this.#random.between(40, 300) }
+  #collection(index: number): Write {
+    return { key: collectionKeyOf(index), bytes: this.#random.between(40, 300) }
   }
 
   #session(index: number): Write {
@@ -440,8 +445,8 @@ export class Workload {
     return this.#random.chance(redisShare) ? this.#random.pick(this.#callersOf(cache).redis) : this.#caller(cache)
   }
 
-  #hashCaller(): AnyCaller {
-    return this.#random.pick(this.#hashCallers)
+  #collectionCaller(): AnyCaller {
+    return this.#random.pick(this.#collectionCallers)
   }
 
   #redisClient(cache: string): RedisClient {
@@ -462,8 +467,8 @@ function counterKeyOf(index: number): string {
   return `counter:${index}`
 }
 
-function hashKeyOf(index: number): string {
-  return `hash:${index}`
+function collectionKeyOf(index: number): string {
+  return `${collectionTypes[index % collectionTypes.length]}:${index}`
 }
 
 function keyOf(index: number): string {

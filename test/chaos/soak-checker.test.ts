@@ -244,6 +244,7 @@ test('wrong results fail every run, and slowness fails only a strict one', async
   const failedRows = (changes: Partial<SoakResult>): number[] => {
     const result: SoakResult = {
       ...{ findings: new Findings(), abortedBy: undefined, crashes: 0, evictions: 1, redisKeys: 3, logs: [] },
+      messages: { published: 1, wrong: 0 },
       ...{ completed: new Map([['deletes', 10]]), loadMs: 1_000, peakMiB: new Map([['node-1', 200]]) },
       ...{ restartsMs: { loaded: [2], idle: [1], killed: [1] }, steady: [{ growthMiB: 0, cores: 1 }] },
       ...changes,
