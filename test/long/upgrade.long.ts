@@ -6,6 +6,7 @@ import { startProcess } from '#support/node-process.js'
 import { patienceMs, until } from '#support/until.js'
 import { Application, type Client } from '../end-to-end/application.ts'
 import { RollingFleet } from '../end-to-end/rolling-fleet.ts'
+import { RedisClient } from '../node/resp/redis-client.ts'
 import { releasedNode, releasedSdk, releases } from './released-build.ts'
 
 const entries = Array.from({ length: 3_000 }, (_, at) => [`key-${at}`, { at, text: 'x'.repeat(at % 300) }] as const)
@@ -41,6 +42,40 @@ test('a node refuses a peer of version 0.2.0, and logs what to do', async (t) =>
   startProcess(t, { program, env: { RINGHOLD_NAME: 'old', RINGHOLD_SEEDS: `http://127.0.0.1:${peerPort}` } })
   await until(() => current.output.includes('the peer is older'), 'the node has logged the old peer', { everyMs: 100 })
   t.match(current.output, /the peer is older than version 0\.3\.0; stop that node/)
+})
+
+test('a script that publishes fails without effect if a node of version 0.3.0 takes part', async (t) => {
+  const program = await releasedNode(releases.previous)
+  const old = startProcess(t, { program, env: { RINGHOLD_NAME: 'old', RINGHOLD_RESP_PORT: '0' } })
+  const seeds = (await old.ready()).peer
+  const current = startProcess(t, { env: { RINGHOLD_NAME: 'current', RINGHOLD_RESP_PORT: '0', RINGHOLD_SEEDS: seeds } })
+  const [viaOld, viaCurrent] = [new RedisClient(t, await old.respPort()), new RedisClient(t, await current.respPort())]
+  await using sdk = await Ringhold.connect({ nodes: [(await current.ready()).client], timeoutMs })
+  const keyOn = (name: string): Promise<string> =>
+    until(() => [...'abcdefghijklmnop'].find((key) => sdk.ring?.coordinator(sdk.ring.token(key)) === name), name)
+  const [onCurrent, onOld] = [await keyOn('current'), await keyOn('old')]
+  const script = "redis.call('PUBLISH', 'news', redis.call('INCR', KEYS[1])) return 'done'"
+  const call = (client: RedisClient, key: string) => client.one(['EVAL', script, '1', key])
+  const subscriber = new RedisClient(t, await current.respPort())
+  await subscriber.one('SUBSCRIBE news')
+  t.match(await call(viaCurrent, onOld), /^-ERR RINGHOLD_UNSUPPORTED: the key's coordinator is older/)
+  await until(
+    async () => /is older and cannot publish/.test(`${await call(viaOld, onCurrent)}`),
+    'the call is forwarded',
+  )
+  t.strictSame(await viaCurrent.one(`MGET ${onOld} ${onCurrent}`), [null, null])
+  t.equal(await call(viaCurrent, onCurrent), 'done')
+  t.strictSame(
+    (await viaCurrent.all('MULTI', `INCR ${onOld}`, 'PUBLISH news 2', `INCR ${onOld}`, 'EXEC')).at(-1),
+    [1, 1, 2],
+  )
+  t.strictSame(
+    [await subscriber.next(), await subscriber.next()],
+    [
+      ['message', 'news', '1'],
+      ['message', 'news', '2'],
+    ],
+  )
 })
 
 test('a rolling upgrade from the oldest supported version loses no data and fails no call', {

@@ -11,6 +11,7 @@ await replicated(nodes)
 const script = `
   local used = (redis.call('GET', KEYS[1]) or 0) + 1
   if used == 1 then redis.call('SET', KEYS[1], used, 'PX', ARGV[1]) else redis.call('SET', KEYS[1], used, 'KEEPTTL') end
+  redis.call('PUBLISH', 'counts', used)
   return {used, redis.call('PTTL', KEYS[1])}`
 /** No client loads the script again, so the fleet has to keep it. */
 const sha = await new RedisClient(t, nodes[0]?.port).one(['SCRIPT', 'LOAD', script])
@@ -54,7 +55,7 @@ async function countThrough(t: Test, key: string, disturb: (progress: () => Prom
     'no count was lost',
   )
   t.ok(unanswered <= failures.length, `${unanswered} calls counted without a reply`)
-  return { unanswered, errors }
+  return { answered: counts.length, unanswered, errors }
 }
 
 test('a rolling restart keeps the script, and counts each call once', async (subtest) => {
@@ -74,7 +75,7 @@ test('a rolling restart keeps the script, and counts each call once', async (sub
   subtest.ok(unanswered <= errors.length, 'a connection that a stopping node closes has no executed call')
 })
 
-test('a crash of the coordinator loses no count, and doubles none', async (t) => {
+test('a crash of the coordinator loses no count or message, and doubles none', async (t) => {
   const sdk = await Ringhold.connect({ nodes: nodes.map(({ url }) => url) })
   const coordinator = sdk.ring?.coordinator(sdk.ring.token('crashed'))
   await sdk.close()
@@ -83,8 +84,16 @@ test('a crash of the coordinator loses no count, and doubles none', async (t) =>
     nodes.findIndex(({ process }) => process.name === coordinator),
     1,
   )
-  await countThrough(t, 'crashed', async (progress) => {
+  const published = async (): Promise<number> => {
+    let sum = 0
+    for (const { url } of nodes)
+      sum += ((await (await fetch(`${url}/v1/stats`)).json()) as { pubsub: { published: number } }).pubsub.published
+    return sum
+  }
+  const before = await published()
+  const { answered } = await countThrough(t, 'crashed', async (progress) => {
     await (crashing as RespNode).process.end('SIGKILL')
     await progress()
   })
+  t.equal((await published()) - before, answered, 'each answered call has published one message')
 })
