@@ -72,6 +72,8 @@ export const schedule: Schedule = {
     'long/slow-clients',
     // This is a longer version of a test in end-to-end/changes.
     'long/cpu-load',
+    // This needs more than 10,000 open files in each of two processes.
+    'long/event-streams',
   ],
   exclusive: ['chaos/under-load', 'end-to-end/changes'],
   tolerant: ['contract', 'long/benchmarks', 'long/interfaces', 'long/secret', 'long/upgrade', 'monitoring', 'redis'],
