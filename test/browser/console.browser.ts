@@ -218,7 +218,8 @@ test('the console shows a live fleet', async (t) => {
         t.equal(await page.locator('main tbody tr').count(), 2)
         await openView(page, 'experiment')
         await tabTo('Start node-2')
-        await page.locator('#condition', { hasText: 'Healthy' }).waitFor()
+        // For five minutes, a healthy fleet shows the notice about the refused command instead.
+        await page.locator('#condition:is([data-level=good], [data-level=notice])').waitFor()
       }
       await withPage(t, browser, { use })
     },
