@@ -19,6 +19,12 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/hedging/replica-reads#hedgedValueBytesMax',
     ],
   },
+  'node/resp/commands/groups': {
+    'a group has the limits of one value, and each key gets the default TTL': ['protocol/limits#hashFieldsMax'],
+    'a command on very many keys of a group is stopped, or runs key by key': [
+      'resp/execution/operating#mergedCommandsMax',
+    ],
+  },
   'node/resp/commands/hashes': {
     'the fields of a hash and of a command are limited': ['protocol/limits#hashFieldsMax'],
     'HSCAN refuses a long or slow pattern, and HMGET a huge reply': ['resp/lua/limits#scriptWorkMax'],
@@ -578,7 +584,7 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'replication/commands/routing': ['behindMax'],
   'replication/commands/waiting': ['backoffMsMax'],
   'resp/connection': ['readsToEndMax'],
-  'resp/execution/operating': ['mergedBytesMax', 'mergedCommandsMax'],
+  'resp/execution/operating': ['mergedBytesMax'],
   'observability/hot-keys': ['countersMax', 'samplesPerTickMax'],
   'session/command-stream': ['copiedBytesMax'],
   'store/content-types': ['inlineTypeCharsMax'],

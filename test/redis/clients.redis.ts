@@ -35,7 +35,7 @@ await Promise.all([
   makeCertificates(folder, [['node']]),
   writeFile(tokens, lineOf('shop', token, ['admin'])),
 ])
-const nodes = await startNodes(t, 3)
+const nodes = await startNodes(t, 3, { RINGHOLD_CACHES: '{"db9":{"groupByHashTag":true}}' })
 await replicated(nodes)
 const [first, second, third] = nodes.map(({ port }) => port)
 
@@ -88,6 +88,15 @@ for (const [libraries, ...program] of [
 test("Socket.IO's Redis adapter and BentoCache's Redis bus connect three processes on different nodes", async (t) => {
   const urls = nodes.map(({ port }) => `redis://127.0.0.1:${port}`)
   t.equal(await run(process.execPath, 'pubsub.js', ...urls), '@socket.io/redis-adapter\nBentoCache\n')
+})
+
+test("NestJS' throttler on three nodes gives the same responses as on Redis", async (t) => {
+  const { port } = await startRedis(t)
+  const responsesOn = async (...ports: (number | undefined)[]): Promise<string[]> =>
+    JSON.parse(await run(process.execPath, 'nest-throttler.js', ...ports.map((each) => `redis://127.0.0.1:${each}/9`)))
+  const [found, wanted] = await Promise.all([responsesOn(first, second, third), responsesOn(port, port, port)])
+  t.equal(wanted.filter((response) => response.startsWith('200')).length, 25)
+  t.strictSame(found, wanted)
 })
 
 test('no library has hidden a refused command, and their probes while connecting are not counted', async (t) => {

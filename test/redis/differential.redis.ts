@@ -5,24 +5,28 @@
 import fc from 'fast-check'
 import t, { type Test, test } from 'tap'
 import { type Command, Connection, itemsOf } from '#support/resp-connection.js'
+import { until } from '#support/until.js'
 import { Comparison } from './comparison.ts'
 import {
   batch,
   comparableOf,
   type Draft,
   denseTransaction,
+  groupBatch,
   hashBatch,
   resolved,
   scanOptions,
   setBatch,
+  taggedKey,
 } from './random-commands.ts'
 import { replicated, startNodes, startRedis } from './servers.ts'
 
 const runs = Number(process.env.RESP_RUNS ?? 25)
 const seed = Number(process.env.RESP_SEED ?? 1)
 const shrinkMs = 30_000
+const caches = JSON.stringify({ db2: { groupByHashTag: true } })
 
-const [redis, nodes] = await Promise.all([startRedis(t), startNodes(t, 3)])
+const [redis, nodes] = await Promise.all([startRedis(t), startNodes(t, 3, { RINGHOLD_CACHES: caches })])
 await replicated(nodes)
 
 /** Each step sends a batch of commands through one of the nodes, and may then scan through it. */
@@ -54,9 +58,21 @@ const sets: fc.Arbitrary<Step[]> = fc.array(
   { minLength: 1, maxLength: 3, size: 'max' },
 )
 
+const groups: fc.Arbitrary<Step[]> = fc.array(
+  fc.record({
+    node: fc.nat(nodes.length - 1),
+    drafts: groupBatch.map((drafts) => [['SELECT', '2'], ...drafts]),
+    expiring: fc.option(taggedKey, { nil: undefined }),
+    scan: fc.constantFrom([], ['TYPE', 'string'], ['TYPE', 'set'], ['MATCH', '{t}?']),
+  }),
+  { minLength: 1, maxLength: 3, size: 'max' },
+)
+
 interface Step {
   readonly node: number
   readonly drafts: readonly Draft[]
+  /** A key that expires after the commands. */
+  readonly expiring?: string | undefined
   readonly scan: Draft | null
 }
 
@@ -68,7 +84,7 @@ async function compare(steps: readonly Step[], protocol: string, isPipelined: bo
   try {
     await first.check([['FLUSHALL']])
     let position = 0
-    for (const { node, drafts, scan } of steps) {
+    for (const { node, drafts, expiring, scan } of steps) {
       const comparison = comparisons[node] as Comparison
       const commands: Command[] = [
         ['HELLO', protocol],
@@ -76,6 +92,8 @@ async function compare(steps: readonly Step[], protocol: string, isPipelined: bo
       ]
       if (isPipelined) await comparison.check(commands)
       else for (const command of commands) await comparison.check([command])
+      if (expiring !== undefined)
+        await Promise.all(pairs[node]?.map((connection) => expire(connection, expiring)) ?? [])
       if (scan !== null) await comparison.checkScan(resolved(scan, position))
     }
     await compareContents(first)
@@ -84,9 +102,14 @@ async function compare(steps: readonly Step[], protocol: string, isPipelined: bo
   }
 }
 
+async function expire(connection: Connection, key: string): Promise<void> {
+  await connection.send('PEXPIRE', key, '10')
+  await until(async () => (await connection.send('EXISTS', key)) === ':0', 'the key expires')
+}
+
 /** Compares the keys, values and expiry times of all databases that the sequences use. */
 async function compareContents(comparison: Comparison): Promise<void> {
-  for (const database of ['0', '1', '15']) {
+  for (const database of ['0', '1', '2', '15']) {
     const [, listed] = await comparison.check([['SELECT', database], ['KEYS', '*'], ['DBSIZE']])
     const keys = itemsOf(listed).map((key) => `${key}`.slice(1))
     await comparison.check(
@@ -125,6 +148,11 @@ for (const protocol of ['2', '3']) {
 
   test(`commands on hashes in RESP${protocol} get the replies of Redis`, async (t) => {
     const property = fc.asyncProperty(hashes, (steps) => compare(steps, protocol, true))
+    await checkSequences(t, property, 2 * seed + Number(protocol))
+  })
+
+  test(`commands on keys that are grouped by hash tag in RESP${protocol} get the replies of Redis`, async (t) => {
+    const property = fc.asyncProperty(groups, (steps) => compare(steps, protocol, true))
     await checkSequences(t, property, 2 * seed + Number(protocol))
   })
 

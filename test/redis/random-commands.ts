@@ -410,6 +410,27 @@ function batchOf(command: fc.Arbitrary<Draft>, maxLength: number): fc.Arbitrary<
 export const hashBatch: fc.Arbitrary<Draft[]> = batchOf(onHashes, 40)
 export const setBatch: fc.Arbitrary<Draft[]> = batchOf(onSets, 120)
 
+const sameTag = oneOf('{t}a', '{t}b', 'c{t}', '{t}')
+/** Mostly the keys of one hash tag, and also those of other tags or of none. */
+export const taggedKey: fc.Arbitrary<string> = mostly(
+  sameTag,
+  oneOf('{u}a', '{u}b', 'a', '{}{t}', '{t', '{{t}}', '{t}{u}', '{\xff}\xfe', `${'k'.repeat(600)}{t}`),
+)
+const acrossKeys = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
+  words('RENAME', key, key),
+  words('MSETNX', some(words(sameTag, value), 1, 3)),
+  words(oneOf('MGET', 'EXISTS', 'DEL'), some(key, 1, 3)),
+]
+const onGroups = fc.oneof(
+  { arbitrary: mutated(fc.oneof(...writesOn(taggedKey), ...readsOn(taggedKey), ...readsOn(taggedKey))), weight: 10 },
+  { arbitrary: fc.oneof(...acrossKeys(taggedKey)), weight: 3 },
+  { arbitrary: scripted(fc.oneof(...acrossKeys(sameTag), ...writesOn(sameTag))), weight: 3 },
+  { arbitrary: fc.oneof(...setWritesOn(taggedKey)), weight: 2 },
+  { arbitrary: words(oneOf('SINTER', 'SUNION', 'SDIFF'), some(taggedKey, 1, 3)), weight: 2 },
+  fc.oneof(words('DBSIZE'), words('KEYS', oneOf('*', '{t}*', 'c*', '*{u}*'))),
+)
+export const groupBatch: fc.Arbitrary<Draft[]> = batchOf(onGroups, 60)
+
 /** The options of a scan that is followed to its end. */
 export const scanOptions: fc.Arbitrary<Draft> = some(scanOption, 0, 3)
 

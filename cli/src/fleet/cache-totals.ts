@@ -54,11 +54,13 @@ export function cacheTotalsOf(nodes: readonly CacheStats[]): CacheTotals {
 }
 
 /** Describes a cache's settings, as in "TTL 30m, max value 64.0 KiB, memory share 20.0 %". */
-export function settingsText({ settings: { ttlMs, valueBytesMax, memoryShare }, settingsDiffer }: CacheTotal): string {
+export function settingsText({ settings, settingsDiffer }: CacheTotal): string {
+  const { ttlMs, valueBytesMax, memoryShare, groupByHashTag } = settings
   const parts = [
     ...(ttlMs === undefined ? [] : [`TTL ${durationText(ttlMs)}`]),
     ...(valueBytesMax === undefined ? [] : [`max value ${bytesText(valueBytesMax)}`]),
     ...(memoryShare === undefined ? [] : [`memory share ${percentText(memoryShare)}`]),
+    ...(groupByHashTag ? ['grouped by hash tag'] : []),
   ]
   return `${parts.join(', ') || 'defaults'}${settingsDiffer ? ' (differs between nodes)' : ''}`
 }

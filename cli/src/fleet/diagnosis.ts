@@ -264,7 +264,11 @@ function refusals({ stats }: Evidence): Finding[] {
   const text = `unsupported Redis commands or scripts were refused since the nodes started: ${counts.join(', ')}`
   const advice =
     'A library may hide these errors, and then fail to cache, invalidate or limit. To find the client, search the logs of the nodes for "refused a Redis command".'
-  return [notice('commands-refused', namesOf(refusing), text, advice)]
+  const needsGroups = refusing.some(([, each]) => each.refusedCommands?.['script:hash-tag'])
+  const setting = needsGroups
+    ? ' To allow scripts on keys with one hash tag, set groupByHashTag for their cache in RINGHOLD_CACHES.'
+    : ''
+  return [notice('commands-refused', namesOf(refusing), text, advice + setting)]
 }
 
 function scriptLimits({ stats }: Evidence): Finding[] {

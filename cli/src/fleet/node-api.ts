@@ -62,6 +62,7 @@ export interface CacheSettings {
   readonly ttlMs?: number
   readonly valueBytesMax?: number
   readonly memoryShare?: number
+  readonly groupByHashTag?: boolean
 }
 
 /** The number of commands in each latency bucket. The last bucket, above all bounds, has no upper bound. */

@@ -59,7 +59,10 @@ export const capabilities = {
    * delayed write whose key has changed meanwhile, and fill a joining node before it enters the ring.
    */
   operations: 32_768,
-  /** A node has the Redis commands on sets and sorted sets, and does not take such a value for a string. */
+  /**
+   * A node has the Redis commands on sets and sorted sets, and does not take such a value for a string. It also runs
+   * commands on groups of keys with one hash tag.
+   */
   sets: 65_536,
 } as const
 

@@ -16,7 +16,7 @@ import { seedOfFleet } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
 import { Authorizer } from './auth/authorizer.ts'
 import { AdvertisedNames, advertisedUrl, isLoopback } from './config/addresses.ts'
-import { sharesOf } from './config/caches.ts'
+import { groupingCachesOf, sharesOf } from './config/caches.ts'
 import { CachesFile } from './config/caches-file.ts'
 import { Certificates } from './config/certificates.ts'
 import { type NodeConfig, slowMsDefault } from './config/config.ts'
@@ -34,6 +34,7 @@ import {
   peerListener,
   respListener,
 } from './listeners.ts'
+import { groupingOf } from './membership/grouping.ts'
 import { type DetectorCounts, Membership, type PeerMessage } from './membership/membership.ts'
 import { RingOfView } from './membership/ring-of-view.ts'
 import type { MembershipSettings } from './membership/settings.ts'
@@ -431,7 +432,7 @@ export class CacheNode {
     const { name, zone, weight, fleet, copies, joinTimeoutMs } = config
     this.#membership = new Membership({
       self: { name, urls, zone, weight, instance: this.#instance },
-      fleet: { name: fleet, copies },
+      fleet: { name: fleet, copies, grouping: groupingOf(groupingCachesOf(this.config.caches)) },
       seeds: config.seeds.filter((seed) => seed !== urls.peer),
       joinTimeoutMs,
       defersEntry: true,

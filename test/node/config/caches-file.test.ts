@@ -33,6 +33,14 @@ test('a node reloads its caches file', async (t) => {
     script: (value) => redis.one(['EVAL', "return redis.call('SET', KEYS[1], ARGV[1])", '1', 'k', value]),
   }
 
+  await t.test('a file that changes groupByHashTag is refused', async (t) => {
+    await change({ default: { groupByHashTag: true } })
+    t.match((await stats()).cachesFile.refusal, /default\.groupByHashTag cannot change while the fleet runs/)
+    t.equal(node.config.caches.size, 0)
+    await change({ default: { groupByHashTag: false } })
+    t.equal((await stats()).cachesFile.refusal, undefined)
+  })
+
   await t.test('open connections of every interface follow a TTL and a size limit, up and down', async (t) => {
     for (const [name, write] of Object.entries(writers)) {
       await change({})

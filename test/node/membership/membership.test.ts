@@ -46,6 +46,17 @@ function answerOf(effects: readonly MembershipEffect[]): Gossip {
   return only(effects, 'reply')[0]?.message as Gossip
 }
 
+test('a node that groups by hash tag keeps an older member that it has joined, but admits no other', async (t) => {
+  const membership = membershipOf({ fleet: { name: 'test', copies: 2, grouping: 5 } })
+  const old = memberOf('old')
+  const answerTo = (gossip: Gossip) => answerOf(membership.receive(1, gossip, 0))
+  membership.start(0)
+  t.match(answerTo(gossipFrom(memberOf('new'), { grouping: 5, rumours: [{ member: old }] })), { grouping: 5 })
+  t.equal(answerTo(gossipFrom(old)).type, 'gossip')
+  for (const gossip of [gossipFrom({ ...old, instance: 'restarted' }), gossipFrom(old, { grouping: 6 })])
+    t.match(answerTo(gossip), { type: 'refusal', code: 'RINGHOLD_WRONG_FLEET' })
+})
+
 test('gossip with another fleet name or replication factor is rejected and changes nothing', async (t) => {
   const membership = runningWith()
   for (const other of [{ fleet: 'other' }, { copies: 3 }]) {

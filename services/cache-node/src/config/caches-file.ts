@@ -1,5 +1,5 @@
 /** Reloads the per-cache settings when the file in RINGHOLD_CACHES changes. A file applies as a whole or not at all. */
-import { type CacheSettings, type Caches, readCaches } from './caches.ts'
+import { type CacheSettings, type Caches, checkSameGrouping, readCaches } from './caches.ts'
 import { WatchedFiles } from './watched-files.ts'
 
 /** The longest reason for a refusal in a node's statistics. A reason can quote a value of any length from the file. */
@@ -14,10 +14,13 @@ export class CachesFile {
    * unreadable or invalid.
    */
   constructor(path: string, onApplied: (caches: Caches) => void) {
+    let isReload = false
     this.files = new WatchedFiles({
       paths: { RINGHOLD_CACHES: path },
       use: ({ RINGHOLD_CACHES: text = '' }) => {
         const caches = readCaches(text, Date.now())
+        if (isReload) checkSameGrouping(this.#caches, caches)
+        isReload = true
         this.#caches.clear()
         for (const [name, settings] of caches) this.#caches.set(name, settings)
         onApplied(caches)

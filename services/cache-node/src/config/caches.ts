@@ -25,6 +25,8 @@ export interface CacheSettings {
   readonly valueBytesMax?: number
   /** The fraction of the node's memory that is protected from eviction by other caches. */
   readonly memoryShare?: number
+  /** Whether the Redis port stores all keys of one hash tag in one entry. It is fixed for the life of a fleet. */
+  readonly groupByHashTag?: boolean
 }
 
 export type Caches = ReadonlyMap<string, CacheSettings>
@@ -52,6 +54,7 @@ const fields: Readonly<
     isValid: (value) => typeof value === 'number' && value > 0 && value <= memoryShareMax,
     expected: `a number greater than 0 and at most ${memoryShareMax}`,
   },
+  groupByHashTag: { isValid: (value) => typeof value === 'boolean', expected: 'true or false' },
 }
 
 /** The names under which users may try to put a node's settings among those of the caches, and why that cannot work. */
@@ -135,6 +138,24 @@ export function sharesOf(caches: Caches): ReadonlyMap<string, number> {
 /** Returns the maximum value size of a cache, in bytes. */
 export function valueBytesMaxOf(caches: Caches, cache: string): number {
   return caches.get(cache)?.valueBytesMax ?? defaultLimits.valueBytesMax
+}
+
+export function groupsByHashTag(caches: Caches, cache: string): boolean {
+  return caches.size > 0 && caches.get(cache)?.groupByHashTag === true
+}
+
+/** Returns the names of the caches that have `groupByHashTag`, in alphabetical order. */
+export function groupingCachesOf(caches: Caches): string[] {
+  return [...caches.keys()].filter((name) => groupsByHashTag(caches, name)).sort()
+}
+
+/** Throws RINGHOLD_BAD_CONFIG if a reload would change `groupByHashTag`. */
+export function checkSameGrouping(before: Caches, after: Caches): void {
+  for (const name of [...before.keys(), ...after.keys()])
+    if (groupsByHashTag(before, name) !== groupsByHashTag(after, name))
+      throw invalidCaches(
+        `${name}.groupByHashTag cannot change while the fleet runs; undo the change, or stop all nodes and then start them`,
+      )
 }
 
 /** Returns the protocol limits, with the largest value size that any cache accepts. */

@@ -83,7 +83,7 @@ export const variables = Type.Object({
   RINGHOLD_CACHES: Type.String({
     default: '',
     description:
-      'Per-cache settings (ttlMs, valueBytesMax, memoryShare), as JSON or as the path of a JSON file. Reloaded when the file changes',
+      'Per-cache settings (ttlMs, valueBytesMax, memoryShare, groupByHashTag), as JSON or as the path of a JSON file. Reloaded when the file changes',
   }),
   RINGHOLD_TLS_CERT: Type.Optional(
     Type.String({

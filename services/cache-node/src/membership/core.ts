@@ -29,14 +29,14 @@ export interface DetectorCounts {
 
 export interface MembershipCoreOptions {
   readonly self: Member
-  readonly fleet: { readonly name: string; readonly copies: number }
+  readonly fleet: { readonly name: string; readonly copies: number; readonly grouping?: number | undefined }
   readonly settings: MembershipSettings
   readonly random: () => number
 }
 
 export class MembershipCore {
   readonly settings: MembershipSettings
-  readonly fleet: { readonly name: string; readonly copies: number }
+  readonly fleet: MembershipCoreOptions['fleet']
   readonly random: () => number
   readonly memberList: MemberList
   readonly heartbeats: Heartbeats

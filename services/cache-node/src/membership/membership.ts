@@ -33,6 +33,7 @@ import { Disseminator } from './dissemination.ts'
 import type { ExchangeResult, MembershipEffect } from './effect.ts'
 import { outcomeOf } from './exchanges.ts'
 import { Fence } from './fence.ts'
+import { groupingMismatch } from './grouping.ts'
 import { MessageBuilder } from './message-builder.ts'
 import { MessageHandler } from './message-handler.ts'
 import type { Gossip, PeerMessage } from './messages/message.ts'
@@ -59,8 +60,8 @@ const awakeTickIntervals = 2
 
 export interface MembershipOptions {
   readonly self: Pick<Member, 'name' | 'urls' | 'zone' | 'weight' | 'instance'>
-  /** The fleet name and the replication factor. Both must be the same on every node. */
-  readonly fleet: { readonly name: string; readonly copies: number }
+  /** The fleet name, the replication factor and the result of `groupingOf`. They must be the same on every node. */
+  readonly fleet: { readonly name: string; readonly copies: number; readonly grouping?: number | undefined }
   /** Peer URLs of the seed nodes. A host name may resolve to many addresses, and the list may include this node. */
   readonly seeds: readonly string[]
   /** How long the node looks for other nodes before it starts a fleet by itself, in milliseconds. Default: 15,000. */
@@ -245,7 +246,8 @@ export class Membership {
     if (message.type !== 'gossip' && message.type !== 'probe') {
       return [refusal(requestId, 'RINGHOLD_BAD_REQUEST', 'A membership request must be of type gossip or probe')]
     }
-    const mismatch = this.#fleetMismatch(message)
+    const mismatch =
+      this.#fleetMismatch(message) ?? groupingMismatch(this.#core.fleet.grouping, message, () => this.view)
     if (mismatch) return [refusal(requestId, 'RINGHOLD_WRONG_FLEET', mismatch)]
     return this.#handle(now, () => {
       const outdated = this.#messages.merge(message)

@@ -38,7 +38,8 @@ export class MessageBuilder {
 
   envelope(): GossipEnvelope {
     const { fleet, self, heartbeat } = this.#core
-    return { fleet: fleet.name, copies: fleet.copies, from: self, heartbeat }
+    const { name, copies, grouping } = fleet
+    return { fleet: name, copies, ...(grouping !== undefined && { grouping }), from: self, heartbeat }
   }
 
   /** Builds the request that asks another node to probe a member. */
@@ -128,7 +129,8 @@ export class MessageBuilder {
 
   #emptyBytes(): number {
     const { fleet, self } = this.#core
-    return emptyBytes + jsonBytes(fleet.name) + memberBytes(self)
+    const groupingBytes = fleet.grouping === undefined ? 0 : jsonBytes({ grouping: fleet.grouping })
+    return emptyBytes + groupingBytes + jsonBytes(fleet.name) + memberBytes(self)
   }
 
   #addRecord(draft: MessageDraft, name: string, reserve: number): boolean {

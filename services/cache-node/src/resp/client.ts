@@ -7,6 +7,7 @@ import type { Access } from './access.ts'
 import { Call, type ClientState, type Command, type Transaction } from './commands/command.ts'
 import { cachesOf, databases } from './commands/databases.ts'
 import { workOf } from './commands/each-key.ts'
+import { asOneCall } from './commands/group-commands.ts'
 import { checkChannels, checkMode } from './commands/pubsub.ts'
 import { distinctArguments, withoutRepeatedOptions } from './commands/repeated-options.ts'
 import { type Sliced, sliced } from './commands/sliced.ts'
@@ -88,8 +89,9 @@ export class Client implements ClientState {
     }
   }
 
-  #start(call: Call): Work {
+  #start(given: Call): Work {
     const { transaction } = this
+    const call = asOneCall(given)
     return transaction === undefined || call.command.isImmediate ? workOf(call) : enqueue(transaction, call)
   }
 

@@ -5,6 +5,9 @@
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Publication } from '../pubsub/message.ts'
 import type { OperationEntry, OperationResult, OperationTime } from '../replication/commands/operation.ts'
+import type { Command } from './commands/command.ts'
+import { Group, unlessEmptyGroup } from './commands/group.ts'
+import { applyFromProgram, memberOperationOf } from './commands/group-commands.ts'
 import { KeyState } from './commands/key-state.ts'
 import { usageOperation } from './commands/memory.ts'
 import { takeOperation } from './commands/rename.ts'
@@ -16,6 +19,7 @@ import { ScriptMessages } from './scripts/script-messages.ts'
 import { CommandError, commandErrorOf } from './wire/errors.ts'
 import { type FlatReply, flatten } from './wire/flat-reply.ts'
 import { encodeResult, Program, resultBytes, Unexecuted } from './wire/program.ts'
+import type { Request } from './wire/request.ts'
 
 /** The commands that run at the coordinator in another form than the one that clients send. */
 const internalOperations = [usageOperation, takeOperation]
@@ -32,7 +36,7 @@ export function operate(
   scripts?: ScriptHost,
 ): OperationResult {
   const program = new Program(bytes)
-  const state = new KeyState(stored, program, time)
+  const state = new KeyState(program.isGroup ? Group.open(stored, time.now) : stored, program, time)
   const replies: (FlatReply | Publication)[] = []
   const messages = new ScriptMessages(program.sendsMessages)
   let { entry, isWritten, hits, misses } = state
@@ -52,13 +56,17 @@ export function operate(
   if (replyBytes > program.replyBytesMax) return unchanged(stored, new Unexecuted('tooLarge', replyBytes))
   return {
     isWritten,
-    entry,
+    entry: unlessEmptyGroup(entry),
     reply: encodeResult(replies, replyBytes, program.readsRefusals),
     hits,
     misses,
     isPeek: state.isPeek,
     keptDefaultTtlIn: state.hasKeptDefaultTtl ? program.cache : undefined,
   }
+}
+
+function internalOperationOf(request: Request): Command | undefined {
+  return internalOperations.find(({ name }) => request.is(0, name))
 }
 
 function unchanged(entry: OperationEntry | undefined, reason: Unexecuted): OperationResult {
@@ -80,7 +88,7 @@ function applyNext(
   try {
     const request = program.next()
     if (request === undefined) return undefined
-    const command = internalOperations.find(({ name }) => request.is(0, name)) ?? commandOf(request)
+    const command = (program.isGroup ? memberOperationOf(request) : internalOperationOf(request)) ?? commandOf(request)
     if (!program.isTransaction) state.beginUnit()
     checkArity(command, request)
     if (!command.isPeek) state.isPeek = false
@@ -91,6 +99,7 @@ function applyNext(
       if (messages.bytes > 0) messages.checkSize(resultBytes(flat))
       return flat
     }
+    if (program.isGroup) return flatten(applyFromProgram(state, command, request), program.protocol, state)
     if (command.apply === undefined) throw new CommandError(`ERR '${command.name}' is not a command on one key`)
     return flatten(command.apply(state, { command, request }), program.protocol, state)
   } catch (error) {

@@ -19,7 +19,12 @@ const CacheStats = Type.Object({
   bytes: Count,
   settings: Type.Optional(
     Type.Object(
-      { ttlMs: Type.Optional(Count), valueBytesMax: Type.Optional(Count), memoryShare: Type.Optional(Type.Number()) },
+      {
+        ttlMs: Type.Optional(Count),
+        valueBytesMax: Type.Optional(Count),
+        memoryShare: Type.Optional(Type.Number()),
+        groupByHashTag: Type.Optional(Type.Boolean()),
+      },
       { description: 'The settings for this cache from RINGHOLD_CACHES.' },
     ),
   ),

@@ -43,6 +43,8 @@ export interface GossipEnvelope {
   readonly fleet: string
   /** The replication factor. All nodes must agree on it, because the ring depends on it. */
   readonly copies: number
+  /** Identifies the caches that have `groupByHashTag`, if any. All nodes must agree on them. */
+  readonly grouping?: number
   readonly from: Member
   readonly heartbeat: number
 }

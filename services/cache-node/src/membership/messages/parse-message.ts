@@ -90,7 +90,13 @@ function message(body: Plain): PeerMessage {
 function envelope(body: Plain): GossipEnvelope {
   const fleet = text(body.fleet, fleetBytesMax)
   if (jsonBytes(fleet) > fleetBytesMax) throw new Malformed()
-  return { fleet, copies: integer(body.copies, 1, 100), from: member(body.from), heartbeat: count(body.heartbeat) }
+  return {
+    fleet,
+    copies: integer(body.copies, 1, 100),
+    ...(body.grouping !== undefined && { grouping: integer(body.grouping, 0, 0xffffffff) }),
+    from: member(body.from),
+    heartbeat: count(body.heartbeat),
+  }
 }
 
 function member(value: unknown): Member {

@@ -23,6 +23,8 @@ import type { Counters } from './local-execution.ts'
  */
 export interface OperationEntry extends Omit<Entry, 'version'> {
   readonly valueBytes: number
+  /** For an entry that the commands have not written: its version. */
+  readonly version?: Version
   /** For an entry that the commands have written: their combined effect on the stored value. */
   readonly effect?: WriteEffect
 }
@@ -188,8 +190,8 @@ class StoredEntry implements OperationEntry {
   }
 }
 
-function entryOf({ value, contentType, expiresAt, tags }: Entry): OperationEntry {
-  return { value, valueBytes: value.length, contentType, expiresAt, tags }
+function entryOf({ value, contentType, version, expiresAt, tags }: Entry): OperationEntry {
+  return { value, valueBytes: value.length, contentType, version, expiresAt, tags }
 }
 
 function outcomeOf(reply: Uint8Array, version: Version): Outcome {

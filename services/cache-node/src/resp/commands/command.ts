@@ -1,6 +1,7 @@
 /** The definition of a Redis command, and the client state and arguments that it runs with. */
 
 import type { AccessRequest } from '../../auth/principal.ts'
+import { groupsByHashTag } from '../../config/caches.ts'
 import type { Unreadiness } from '../../http/admin/health-routes.ts'
 import type { ClientRecord } from '../../observability/client-list.ts'
 import type { SlowEntry } from '../../observability/slow-log.ts'
@@ -12,6 +13,7 @@ import type { Subscriptions } from '../subscriptions.ts'
 import { notAnInteger } from '../wire/errors.ts'
 import type { Protocol, Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
+import { groupKeyOf } from './hash-tag.ts'
 import type { KeyState } from './key-state.ts'
 import type { QueuedCalls } from './queued-calls.ts'
 
@@ -174,12 +176,16 @@ export class Call {
     return keys === undefined ? 0 : keys === 'first' ? this.request.count : keys === 'all' ? 1 : 2
   }
 
+  /** Returns the stored key for an argument. For a member of a group, that is the key of the group. */
   key(index = 1): Key {
-    const { request } = this
-    const key = request.isTransient
-      ? new Key(this.cache, request.view(index), 0, request.lengthOf(index))
-      : new Key(this.cache, request.bytes, request.from(index), request.to(index))
-    key.token = this.client.backend.tokenOf(key)
+    const { request, cache } = this
+    const { backend } = this.client
+    const key =
+      (groupsByHashTag(backend.caches, cache) ? groupKeyOf(cache, request.view(index)) : undefined) ??
+      (request.isTransient
+        ? new Key(cache, request.view(index), 0, request.lengthOf(index))
+        : new Key(cache, request.bytes, request.from(index), request.to(index)))
+    key.token = backend.tokenOf(key)
     return key
   }
 

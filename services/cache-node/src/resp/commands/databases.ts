@@ -1,6 +1,7 @@
 /** Redis' numbered databases, which are caches, and the commands that work on a whole cache across the fleet. */
 import { checkCacheName } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
+import { groupsByHashTag } from '../../config/caches.ts'
 import { Glob } from '../../scans/glob.ts'
 import { withRetries } from '../execution/attempts.ts'
 import { Barrier, type Work } from '../execution/steps.ts'
@@ -8,6 +9,7 @@ import { CommandError, notAnInteger, syntaxError } from '../wire/errors.ts'
 import { noReply, ok, Raw } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 import type { Call, Command } from './command.ts'
+import { countKeys } from './group-listing.ts'
 import { keyTypes } from './key-types.ts'
 import { Listing } from './listing.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
@@ -40,8 +42,7 @@ export const databaseCommands: readonly Command[] = [
     arity: 1,
     access: 'count',
     summary: 'Counts the keys of the selected cache.',
-    run: ({ client: { backend }, cache }) =>
-      new Barrier((step) => withRetries(backend, step, () => backend.scans.count({ cache }, step.caller))),
+    run: size,
   },
   { name: 'flushdb', arity: -1, access: 'clear', summary: 'Clears the selected cache.', run: flush },
   { name: 'flushall', arity: -1, access: 'clear', summary: 'Clears all numbered databases.', run: flush },
@@ -69,6 +70,13 @@ export function selectedCacheOf(request: Request): string {
   }
   if (/^\d+$/.test(name)) throw notAnInteger()
   return name
+}
+
+function size(call: Call): Work {
+  const { cache, client } = call
+  const { backend } = client
+  if (groupsByHashTag(backend.caches, cache)) return new Barrier((step) => countKeys(step, call))
+  return new Barrier((step) => withRetries(backend, step, () => backend.scans.count({ cache }, step.caller)))
 }
 
 function flush(call: Call): Work {

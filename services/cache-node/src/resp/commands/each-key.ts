@@ -42,7 +42,7 @@ export function keyCommandOf({ command, request, client }: Call, keyAt: number, 
 function stepOf(call: Call, keyAt: number, total: Total | undefined, foldOf: FoldOf | undefined): Step {
   const key = call.key(keyAt)
   const fold = foldOf?.(key, keyAt)
-  const plain = fold === undefined ? call.command.plain?.(call, key, keyAt) : undefined
+  const plain = fold === undefined && key.member === undefined ? call.command.plain?.(call, key, keyAt) : undefined
   if (plain !== undefined) {
     plain.total = total
     return plain

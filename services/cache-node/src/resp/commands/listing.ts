@@ -1,6 +1,7 @@
 /** Collects the keys for the reply of `KEYS` or `SCAN`. */
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { defaultLimits } from '@ringhold/sdk/protocol'
+import { groupsByHashTag } from '../../config/caches.ts'
 import { sliceMs } from '../../net/time-slice.ts'
 import type { Glob } from '../../scans/glob.ts'
 import { withRetries } from '../execution/attempts.ts'
@@ -10,12 +11,15 @@ import { arrayOf, framingBytes, Replies } from '../wire/reply.ts'
 import { latin1Of } from '../wire/request.ts'
 import { type Build, BuiltReply, chunkBytes } from './built-reply.ts'
 import type { Call } from './command.ts'
+import { memberNames, splitKeys } from './group-listing.ts'
 import { type KeyType, keysOfType } from './key-types.ts'
 
 /** The time slice is checked after this many keys. Matching one key takes less than a millisecond. */
 const keysBetweenChecks = 8
 /** The keys of a page are matched, and checked for their type, in batches of this many. */
 const batchKeys = 128
+/** The comparisons that suffice for any stored key. A longer name in a group gets two more per byte. */
+const matchSteps = 4 * defaultLimits.keyBytesMax ** 2
 
 export interface PageOptions {
   readonly cursor: string
@@ -51,16 +55,22 @@ export class Listing {
     const { cache, client } = this.#call
     const { backend } = client
     await this.#reply.reserve(limit * (defaultLimits.keyBytesMax + framingBytes))
-    const request = { cache, prefix: this.#glob.prefix, cursor, limit }
+    const hasGroups = groupsByHashTag(backend.caches, cache)
+    // The keys in a group can have any prefix.
+    const request = { cache, prefix: hasGroups ? '' : this.#glob.prefix, cursor, limit }
     const attempt = { caller: step.caller, acceptedAt: backend.now() }
     const page = await withRetries(backend, attempt, () => backend.scans.keys(request, step.caller))
-    for await (const keys of this.#matching(select?.(page.keys, page.cursor) ?? page.keys))
+    const selected = select?.(page.keys, page.cursor) ?? page.keys
+    const { plain, groups } = hasGroups ? splitKeys(this.#call, selected) : { plain: selected, groups: [] }
+    for await (const keys of this.#matching(plain))
       this.#add(type === undefined ? keys : await keysOfType(step, cache, keys, type))
+    for await (const names of memberNames(step, groups, type, (bytes) => this.#reply.reserve(bytes)))
+      for await (const keys of this.#matching(names)) this.#add(keys)
     return page.cursor
   }
 
-  /** Returns the Redis keys that match the pattern, in batches. */
-  async *#matching(storedKeys: readonly string[]): AsyncGenerator<Uint8Array[]> {
+  /** Returns the Redis keys that match the pattern, in batches. It takes stored keys, or the names in a group. */
+  async *#matching(storedKeys: readonly (string | Uint8Array)[]): AsyncGenerator<Uint8Array[]> {
     const { now } = this.#call.client.backend
     let sliceEndsAt = now() + sliceMs
     const batch: Uint8Array[] = []
@@ -69,8 +79,9 @@ export class Listing {
         await nextIteration()
         sliceEndsAt = now() + sliceMs
       }
-      const key = redisKeyOf(stored)
-      if (this.#glob.matches(key) && batch.push(key) === batchKeys) yield batch.splice(0)
+      const key = typeof stored === 'string' ? redisKeyOf(stored) : stored
+      const stepsMax = this.#glob.steps + matchSteps + 2 * key.length
+      if (this.#glob.matches(key, stepsMax) && batch.push(key) === batchKeys) yield batch.splice(0)
     }
     yield batch
   }

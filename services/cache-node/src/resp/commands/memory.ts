@@ -4,14 +4,13 @@ import { tagsHeadBytes } from '../../store/content-types.ts'
 import { headerBytes } from '../../store/memory/entry.ts'
 import { Operating } from '../execution/operating.ts'
 import { syntaxError } from '../wire/errors.ts'
-import { Request } from '../wire/request.ts'
 import type { Arguments, Call, Command } from './command.ts'
+import { memberCommandOf } from './group-access.ts'
 import type { KeyState } from './key-state.ts'
 import { withSubcommands } from './subcommands.ts'
 
 const keyAt = 2
 const summary = 'Returns the bytes that one copy of a key takes, with its header, tags and value.'
-const encoder = new TextEncoder()
 
 export const memoryCommand: Command = withSubcommands({ name: 'memory', summary: 'Reports the use of memory.' }, [
   { name: 'usage', arity: -3, access: 'get', summary, run: startUsage },
@@ -34,10 +33,9 @@ function startUsage(call: Call): Operating {
   }
   const key = call.key(keyAt)
   const { name } = usageOperation
-  const words = encoder.encode(`${name}${key.to - key.from}`)
-  const sent = new Request(words, 0, [0, name.length, name.length, words.length])
+  const sent = memberCommandOf([name, ...(key.member === undefined ? ['', `${key.to - key.from}`] : [key.member])])
   const step = new Operating(key)
-  step.add({ request: sent, from: 1, to: 2, effect: 'reads', protocol: client.protocol, total: undefined })
+  step.add({ ...sent, effect: 'reads', protocol: client.protocol, total: undefined })
   return step
 }
 

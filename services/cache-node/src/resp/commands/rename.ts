@@ -14,20 +14,15 @@
 import {
   type CommandView,
   type Condition,
-  FrameReader,
-  FrameWriter,
   freshOf,
   type Hit,
   type Miss,
   type Outcome,
-  readAnswer,
   type Version,
-  writeOutcome,
 } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import { isConflict } from '../../replication/commands/routing.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
-import { outcomeOf } from '../execution/awaited.ts'
 import type { Backend } from '../execution/backend.ts'
 import type { Key } from '../execution/key.ts'
 import { Barrier, errorReplyOf } from '../execution/steps.ts'
@@ -36,13 +31,14 @@ import { decodeResult, encodeProgram } from '../wire/program.ts'
 import { ok, type Reply } from '../wire/reply.ts'
 import { Request } from '../wire/request.ts'
 import type { Command } from './command.ts'
-import type { KeyState } from './key-state.ts'
+import { outcomeOnKey } from './group-access.ts'
+import { hitIn, takeAsHitFrame } from './hit-frame.ts'
 
 /** The most attempts while other clients keep changing one of the keys. The last attempt overrides their changes. */
 export const renameAttemptsMax = 16
 
 const summary = 'Copies an entry to another key, and then deletes it.'
-const noSuchKey = new CommandError('ERR no such key')
+export const noSuchKey = new CommandError('ERR no such key')
 const takeRequest = new Request(new TextEncoder().encode('rename'), 0, [0, 'rename'.length])
 const noBytes = new Uint8Array(0)
 const queues = new WeakMap<Backend, RenameQueue>()
@@ -72,7 +68,7 @@ export const renameCommand: Command = {
  * The part of `RENAME` that runs at the coordinator of the source. It deletes the entry and returns it as a hit frame,
  * because the reply to Ringhold's own `take` has no tags.
  */
-export const takeOperation: Command = { name: 'rename', arity: 2, summary, apply: takeWhole }
+export const takeOperation: Command = { name: 'rename', arity: 2, summary, apply: takeAsHitFrame }
 
 /** A copy at the destination. */
 interface Copy {
@@ -139,7 +135,8 @@ export class Rename {
       this.#damage = 'Both keys may exist now.'
       expected = atVersion(version)
       holds(entry.value.length + (replaced?.value.length ?? 0))
-      if (!isConflict(await this.#execute(entryCommand(this.#source, undefined, atVersion(entry.version))))) return ok
+      const removal = entryCommand(this.#source, undefined, atVersion(entry.version))
+      if (!isConflict(await this.#execute(this.#source, removal))) return ok
       if (isLast) return this.#takeAndCorrect(entry)
     }
   }
@@ -149,7 +146,7 @@ export class Rename {
     const taken = await this.#take(copied)
     if (taken === undefined) return this.#undo()
     // Write even an equal value again, because an opposite rename may have moved the copy back to the source.
-    await outcomeOf(this.#step, entryCommand(this.#destination, taken), 'corrects')
+    await outcomeOnKey(this.#step, this.#destination, entryCommand(this.#destination, taken), 'corrects')
     return ok
   }
 
@@ -158,7 +155,8 @@ export class Rename {
     if (this.#copy === undefined) return noSuchKey
     const { version, expiresAt, replaced } = this.#copy
     this.#damage = 'The old key was gone, but the new key may have a copy of it.'
-    const undo = await outcomeOf(this.#step, entryCommand(this.#destination, replaced, atVersion(version)), 'corrects')
+    const restoring = entryCommand(this.#destination, replaced, atVersion(version))
+    const undo = await outcomeOnKey(this.#step, this.#destination, restoring, 'corrects')
     // If the copy has expired like its source, the old destination is gone too, as after a rename just in time.
     const hasExpired = isConflict(undo) && this.#step.host.backend.now() >= expiresAt
     return hasExpired && replaced !== undefined ? ok : noSuchKey
@@ -167,51 +165,42 @@ export class Rename {
   async #read(key: Key): Promise<Hit | undefined> {
     const command = key.command('get')
     command.isWhole = true
-    const found = freshOf((await this.#execute(command)) as Hit | Miss)
+    const found = freshOf((await this.#execute(key, command)) as Hit | Miss)
     return found.type === 'hit' ? found : undefined
   }
 
   /** Copies an entry to the destination. Returns the version of the copy, or undefined if the condition has failed. */
   async #write(entry: Hit, condition?: Condition): Promise<Version | undefined> {
-    const written = await this.#execute(entryCommand(this.#destination, entry, condition))
+    const written = await this.#execute(this.#destination, entryCommand(this.#destination, entry, condition))
     return written.type === 'created' || written.type === 'replaced' ? written.version : undefined
   }
 
   /** Deletes the source and returns its entry, or undefined if it does not exist. */
   async #take(copied: Hit): Promise<Hit | undefined> {
-    const { cache } = this.#source
+    const { cache, member } = this.#source
+    if (member !== undefined) return this.#takeValue(copied)
     const command = this.#source.command('set')
     const valueBytesMax = valueBytesMaxOf(this.#step.host.backend.caches, cache)
     const settings = { replyBytesMax: messageBytesMax, valueBytesMax, defaultTtlMs: undefined, cache }
     command.operation = encodeProgram({ ...settings, protocol: 2 }, [{ request: takeRequest, from: 1, to: 1 }])
     command.contentType = 'application/octet-stream'
     command.valueBytesMax = messageBytesMax
-    const [reply] = decodeResult(((await this.#execute(command)) as Hit).value)
+    const [reply] = decodeResult(((await this.#execute(this.#source, command)) as Hit).value)
     if (reply === null) return undefined
-    if (reply instanceof Uint8Array) {
-      const reader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_INTERNAL' })
-      reader.feed(reply)
-      reader.next()
-      return readAnswer(reader) as Hit
-    }
+    if (reply instanceof Uint8Array) return hitIn(reply)
     // The coordinator is of version 0.3.0, and has refused the operation. Assume that the tags have not changed.
-    const found = (await this.#execute(this.#source.command('take'))) as Hit | Miss
+    return this.#takeValue(copied)
+  }
+
+  /** Deletes the source and returns its value, with the tags of the earlier copy. */
+  async #takeValue(copied: Hit): Promise<Hit | undefined> {
+    const found = (await this.#execute(this.#source, this.#source.command('take'))) as Hit | Miss
     return found.type === 'hit' ? { ...copied, ...found, ttlMs: found.ttlMs } : undefined
   }
 
-  #execute(command: CommandView): Promise<Outcome> {
-    return outcomeOf(this.#step, command, this.#copy === undefined ? 'begins' : 'continues')
+  #execute(key: Key, command: CommandView): Promise<Outcome> {
+    return outcomeOnKey(this.#step, key, command, this.#copy === undefined ? 'begins' : 'continues')
   }
-}
-
-function takeWhole(key: KeyState): Uint8Array | null {
-  const { entry, ttlMs } = key
-  if (entry === undefined) return null
-  const { value, contentType, tags } = entry
-  const writer = new FrameWriter(0)
-  writeOutcome(writer, 0, { type: 'hit', value, contentType, version: 0, ttlMs, ...(tags && { tags }) })
-  key.delete()
-  return writer.bytes
 }
 
 /** Returns a command that stores an entry under a key, or deletes the key if there is no entry. */

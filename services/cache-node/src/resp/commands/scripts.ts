@@ -1,5 +1,6 @@
 /** `EVAL` and `SCRIPT` on the client's node, which finds the script and its key. The key's coordinator runs it. */
 import { longKeyBytesMax, RingholdError } from '@ringhold/sdk/protocol'
+import { groupsByHashTag } from '../../config/caches.ts'
 import type { Key } from '../execution/key.ts'
 import { type KeyCommand, Operating, operationBytes } from '../execution/operating.ts'
 import { Barrier, errorReplyOf, type Part, Sequence, type Work } from '../execution/steps.ts'
@@ -14,6 +15,7 @@ import { noReply, ok } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 import { firstKeyAt, keysEndOf, shaChars } from '../wire/script-call.ts'
 import type { Call, Command } from './command.ts'
+import { hashTagOf, hasTag } from './hash-tag.ts'
 import type { QueuedCalls } from './queued-calls.ts'
 import { withSubcommands } from './subcommands.ts'
 
@@ -119,7 +121,8 @@ function plan(call: Call): PlannedScript {
   const isReadOnly = command.script?.isReadOnly || script.isReadOnly
   const writes = isReadOnly ? 'read-only' : access.allows({ type: 'set', cache }) ? 'allowed' : 'forbidden'
   const keys = keysEnd - firstKeyAt
-  const keyAt = keys === 0 ? 0 : keys === 1 ? firstKeyAt : backend.scripts.findKey(script, request)
+  const keyAt =
+    keys === 0 ? 0 : keys === 1 || isOneGroup(call, keysEnd) ? firstKeyAt : backend.scripts.findKey(script, request)
   const key = keys === 0 ? undefined : call.key(keyAt)
   const effect = writes === 'allowed' && keys > 0 ? 'overwrites' : 'reads'
   return {
@@ -133,6 +136,13 @@ function plan(call: Call): PlannedScript {
     publisher: isReadOnly ? undefined : access.publisher,
     key,
   }
+}
+
+/** Returns whether all `KEYS` of a call are in one group. */
+function isOneGroup({ request, client, cache }: Call, keysEnd: number): boolean {
+  const tag = groupsByHashTag(client.backend.caches, cache) ? hashTagOf(request.borrow(firstKeyAt)) : undefined
+  for (let at = firstKeyAt + 1; at < keysEnd; at++) if (!hasTag(request, at, tag)) return false
+  return true
 }
 
 function checkSizes(request: Request, keysEnd: number): void {

@@ -17,16 +17,19 @@ import {
 } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import { sliceMs } from '../../net/time-slice.ts'
-import { outcomeOf } from '../execution/awaited.ts'
 import type { Key } from '../execution/key.ts'
 import type { Barrier, Sequence } from '../execution/steps.ts'
 import { copy } from '../wire/copy.ts'
 import { CommandError, wrongType } from '../wire/errors.ts'
 import { Raw } from '../wire/reply.ts'
-import { latin1Of } from '../wire/request.ts'
+import { latin1Of, type Request } from '../wire/request.ts'
+import { Slices } from '../wire/slices.ts'
 import { BuiltReply, chunkBytes } from './built-reply.ts'
 import type { Call, Command } from './command.ts'
-import { corrupt } from './stored-collection.ts'
+import { withMember } from './group.ts'
+import { outcomeOnKey } from './group-access.ts'
+import type { KeyState } from './key-state.ts'
+import { corrupt, namedWork } from './stored-collection.ts'
 import { compareRanges } from './stored-members.ts'
 
 /** Which members a merge keeps: those only in the result so far, those only in the next set, and those in both. */
@@ -40,14 +43,37 @@ const type = collectionTypes.set
 const empty = new Uint8Array(0)
 const advice = 'combine fewer sets'
 
+const keptBy: Readonly<Record<string, Kept>> = {
+  sinter: { first: false, next: false, both: true },
+  sunion: { first: true, next: true, both: true },
+  sdiff: { first: true, next: false, both: false },
+}
+/** The estimated CPU cost of merging one byte, in nanoseconds. */
+const byteWork = 4
+
 export const setAlgebraCommands: readonly Command[] = [
-  commandOf('sinter', 'Lists the members that all sets have.', { first: false, next: false, both: true }),
-  commandOf('sunion', 'Lists the members of all sets.', { first: true, next: true, both: true }),
-  commandOf('sdiff', 'Lists the members that only the first set has.', { first: true, next: false, both: false }),
+  commandOf('sinter', 'Lists the members that all sets have.'),
+  commandOf('sunion', 'Lists the members of all sets.'),
+  commandOf('sdiff', 'Lists the members that only the first set has.'),
 ]
 
-function commandOf(name: string, summary: string, kept: Kept): Command {
-  return { name, arity: -2, access: 'get', keys: 'all', summary, run: (call) => combine(call, kept) }
+function commandOf(name: string, summary: string): Command {
+  return { name, arity: -2, access: 'get', keys: 'all', summary, run: (call) => combine(call, keptBy[name] as Kept) }
+}
+
+/** Runs one of the commands atomically at the coordinator, if all of its keys are in the group that `state` holds. */
+export function combineInGroup(state: KeyState, request: Request): Slices {
+  const kept = keptBy[request.text(0).toLowerCase()] as Kept
+  let result: Uint8Array = empty
+  for (let index = 1; index < request.count; index++) {
+    const next = withMember(state, request.borrow(index), () => setIn(state.read()))
+    state.work += byteWork * (result.length + next.length)
+    result = index === 1 ? next : merged(result, next, kept)
+  }
+  const reply = new Slices(result, countElements(type, result) ?? 0, 'set')
+  for (let at = 0; at < result.length; at = hashItemEnd(result, at)) reply.add(at + headBytes, hashItemEnd(result, at))
+  state.work += namedWork * reply.length
+  return reply
 }
 
 function combine(call: Call, kept: Kept): Sequence {
@@ -72,8 +98,12 @@ function combine(call: Call, kept: Kept): Sequence {
 
 /** Returns the stored bytes of a set, which are empty for a missing key. */
 async function read(step: Barrier, key: Key): Promise<Uint8Array> {
-  const found = freshOf((await outcomeOf(step, key.command('get'))) as Hit | Miss)
-  if (found.type === 'miss') return empty
+  const found = freshOf((await outcomeOnKey(step, key, key.command('get'))) as Hit | Miss)
+  return setIn(found.type === 'miss' ? undefined : found)
+}
+
+function setIn(found: Pick<Hit, 'value' | 'contentType'> | undefined): Uint8Array {
+  if (found === undefined) return empty
   if (found.contentType !== type.contentType) throw wrongType
   if (countElements(type, found.value) === undefined) throw corrupt(type)
   return found.value

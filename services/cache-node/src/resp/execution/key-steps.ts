@@ -140,6 +140,11 @@ export abstract class GuardedStep extends KeyStep {
     this.reject(overtaken)
   }
 
+  /** The condition that keeps the step's commands from creating their key. */
+  protected get unlessCreating(): Condition {
+    return present
+  }
+
   protected noteRefusal(): void {
     const { presence } = this.host
     this.noteFailure()
@@ -155,7 +160,8 @@ export abstract class GuardedStep extends KeyStep {
       if (!this.mayOverwrite) command.guard = undefined
       else command.guard = decision === 'overtaken' ? unlessOverwriting : decision
       // After a refused `SET key 0 EX 60 NX`, an `INCR` must not create the counter, because it would never expire.
-      if (this.#isOvertaken && this.mayAdd && presence.refusedTokens?.has(this.token)) command.condition = present
+      if (this.#isOvertaken && this.mayAdd && presence.refusedTokens?.has(this.token))
+        command.condition = this.unlessCreating
       this.submit(command)
     })
   }

@@ -32,6 +32,8 @@ export class Key {
   readonly to: number
   /** The key's ring token, which the creator of the key sets. */
   token = -1
+  /** If this is the key of a group: the Redis key in it that a command names (see commands/hash-tag.ts). */
+  member: Uint8Array | undefined = undefined
 
   /** Creates the stored key for the Redis key in the given range. */
   constructor(cache: string, bytes: Uint8Array, from: number, to: number) {

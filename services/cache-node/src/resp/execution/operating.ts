@@ -5,7 +5,7 @@
  * and the batch is sent again once earlier replies are written and memory is free. The reply of an executed write
  * therefore never has to be dropped.
  */
-import { type Hit, highestLimits, type Outcome } from '@ringhold/sdk/protocol'
+import { type Condition, type Hit, highestLimits, type Outcome } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import type { Publication } from '../../pubsub/message.ts'
 import type { Publisher } from '../access.ts'
@@ -14,6 +14,7 @@ import {
   commandBytes,
   decodeResult,
   encodeProgram,
+  groupFlag,
   type KeyArguments,
   type ScriptMessage,
   scriptFlags,
@@ -23,6 +24,7 @@ import {
 } from '../wire/program.ts'
 import { noReply, type Protocol, Replies, type Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
+import { unsupportedError } from './group-support.ts'
 import type { Key } from './key.ts'
 import { GuardedStep, overtaken } from './key-steps.ts'
 import { OperationMessages } from './operation-messages.ts'
@@ -36,7 +38,7 @@ export const operationBytes = highestLimits.valueBytesMax
 /** The least size with which the commands of a batch count on average, because each takes time however short it is. */
 export const leastCommandBytes = 512
 /** Consecutive pipelined commands on one key are sent as one batch, up to this number and size. */
-const mergedCommandsMax = 256
+export const mergedCommandsMax = 256
 const mergedBytesMax = 65_536
 /** The reply size that a batch of commands is always allowed: a fixed base, plus a few bytes per command. */
 const smallReplyBytes = 4_096
@@ -97,6 +99,10 @@ export class Operating extends GuardedStep {
     if (key === undefined) this.state = 'deferred'
   }
 
+  get #isGroup(): boolean {
+    return this.#key?.member !== undefined
+  }
+
   hasCapacityFor({ memoryBytes }: Request): boolean {
     const { length } = this.#commands
     return length === 0 || Math.max(this.sentBytes + memoryBytes, (length + 1) * leastCommandBytes) <= operationBytes
@@ -104,7 +110,7 @@ export class Operating extends GuardedStep {
 
   add(command: KeyCommand): void {
     this.#commands.push(command)
-    this.sentBytes += commandBytes(command)
+    this.sentBytes += commandBytes(command, true, this.#isGroup)
     if (command.script !== undefined) this.#scriptFlags |= scriptFlags.hasScripts
     this.mayPublish ||= command.publisher !== undefined
     this.isWrite ||= command.effect !== 'reads'
@@ -131,6 +137,8 @@ export class Operating extends GuardedStep {
     const isSmall = this.#commands.length < mergedCommandsMax && this.sentBytes + next.sentBytes <= mergedBytesMax
     if (!isSmall || next.#commands.length > 1 || next.#insertions || next.stage !== this.stage) return false
     if (this.isTransaction !== next.isTransaction || this.exec !== next.exec) return false
+    // Each element of an `MGET` needs a step of its own.
+    if (this.list !== undefined || next.list !== undefined) return false
     if (this.#key === undefined || !next.#key?.equals(this.#key)) return false
     for (const command of next.#commands) this.add(command)
     return true
@@ -156,7 +164,10 @@ export class Operating extends GuardedStep {
     if (this.#replies.length > 0) output.write(new Replies(this.#replies.splice(0)))
     // Allow an eighth more than the reported reply size, because other clients may be appending to the value.
     const neededBytes = Math.ceil(this.#neededBytes * 1.125)
+    const unsupported = this.#isGroup ? unsupportedError(this.host.backend) : undefined
     if (this.#commands.length === 0) this.#deliver([])
+    else if (unsupported !== undefined) this.reject(unsupported)
+    else if (this.list?.hasFailed) this.finish(null)
     else if (neededBytes <= largeReplyBytes) this.#submit(neededBytes)
     else if (output.reserveAlone(neededBytes)) this.#submit(neededBytes)
     else {
@@ -178,7 +189,8 @@ export class Operating extends GuardedStep {
     // `HELLO` always ends a batch, so all of these commands use the same RESP version.
     const { protocol } = commands[0] as KeyCommand
     const settings = { replyBytesMax, valueBytesMax, defaultTtlMs: backend.caches.get(cache)?.ttlMs, protocol, cache }
-    const program = encodeProgram(settings, commands, this.#scriptFlags | (this.isTransaction ? transactionFlag : 0))
+    const flags = this.#scriptFlags | (this.isTransaction ? transactionFlag : 0) | (this.#isGroup ? groupFlag : 0)
+    const program = encodeProgram(settings, commands, flags)
     if (this.#key === undefined) {
       this.#runHere(program)
       return
@@ -235,6 +247,11 @@ export class Operating extends GuardedStep {
     // Request the retry asynchronously, because the pipeline would miss it while it is still inside `start()`.
     if (this.#neededBytes <= costlyReplyBytes) queueMicrotask(() => this.defer())
     else this.#deferLater()
+  }
+
+  /** A group may exist without the member that a command would create, so the command must not run at all. */
+  protected override get unlessCreating(): Condition {
+    return this.#isGroup ? { type: 'version', versions: [0] } : super.unlessCreating
   }
 
   protected override refuse(): void {

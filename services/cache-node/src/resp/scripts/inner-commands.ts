@@ -1,19 +1,19 @@
 /** The commands that a script runs with `redis.call`. They are the ordinary commands on one key, and a few without keys. */
 import { RingholdError } from '@ringhold/sdk/protocol'
+import { applyToEachKey } from '../commands/apply-to-each-key.ts'
 import type { Command } from '../commands/command.ts'
+import { Group } from '../commands/group.ts'
+import { applyInGroup, keyOutside, runsInGroup } from '../commands/group-commands.ts'
+import { hashTagOf, hasTag } from '../commands/hash-tag.ts'
 import type { KeyState } from '../commands/key-state.ts'
 import { commandOf } from '../commands/table.ts'
 import { unsupportedNames } from '../commands/unsupported.ts'
-import { Total } from '../execution/steps.ts'
 import { ScriptAbort } from '../lua/limits.ts'
 import { CommandError, commandErrorOf, wrongArity } from '../wire/errors.ts'
 import { type Reply, status } from '../wire/reply.ts'
-import { Request } from '../wire/request.ts'
+import type { Request } from '../wire/request.ts'
 import type { ScriptCall } from '../wire/script-call.ts'
 import type { ScriptMessages } from './script-messages.ts'
-
-/** The estimated CPU cost per key of a multi-key command, in nanoseconds. */
-const keyWork = 1_000
 
 const keyless: Readonly<Record<string, (request: Request, time: () => Reply) => Reply>> = {
   // The number of receivers is unknown, because messages are sent only after the script has taken effect.
@@ -25,7 +25,7 @@ const keyless: Readonly<Record<string, (request: Request, time: () => Reply) => 
 }
 
 /** Returns the command that a script calls. Throws if there is none, or if scripts cannot use it. */
-export function innerCommandOf(request: Request): Command {
+export function innerCommandOf(request: Request, isInGroup = false): Command {
   let command: Command
   try {
     command = commandOf(request)
@@ -37,7 +37,7 @@ export function innerCommandOf(request: Request): Command {
   const { name, arity, apply } = command
   if (arity > 0 ? request.count !== arity : request.count < -arity)
     throw new CommandError('ERR Wrong number of args calling Redis command from script')
-  if (apply === undefined && keyless[name] === undefined)
+  if (apply === undefined && keyless[name] === undefined && !(isInGroup && runsInGroup(command)))
     throw new CommandError(`ERR This Redis command is not allowed from script: '${name}'`, 'script:command')
   return command
 }
@@ -69,7 +69,8 @@ export interface ScriptRun {
 /** Runs one `redis.call` of a script. A command that throws changes nothing. */
 export function callInner(request: Request, state: KeyState, { outer, call, time, messages }: ScriptRun): Reply {
   const { keyAt, writes } = call
-  const command = innerCommandOf(request)
+  const isInGroup = state.entry instanceof Group
+  const command = innerCommandOf(request, isInGroup)
   if (command.pubsub === 'publish') {
     if (writes === 'read-only') throw writeError(writes, state.settings.cache)
     state.work += request.lengthOf(2)
@@ -79,12 +80,14 @@ export function callInner(request: Request, state: KeyState, { outer, call, time
   if (reply !== undefined) return reply
   const keyStep = command.keys === 'all' ? 1 : command.keys === 'pairs' ? 2 : request.count - 1
   if ((request.count - 1) % keyStep !== 0) throw wrongArity(command.name)
-  for (let at = 1; at < request.count; at += keyStep)
-    if (keyAt === 0 || !isSameArgument(request, at, outer, keyAt)) throw otherKeyError(request.text(at), outer, keyAt)
+  if (isInGroup) checkGroup(command, request, outer, keyAt)
+  else
+    for (let at = 1; at < request.count; at += keyStep)
+      if (keyAt === 0 || !isSameArgument(request, at, outer, keyAt)) throw otherKeyError(request, at, outer, keyAt)
   if (command.access !== 'get' && writes !== 'allowed') throw writeError(writes, state.settings.cache)
   const { entry, isWritten } = state
   try {
-    return applyToEachKey(command, request, keyStep, state)
+    return isInGroup ? applyInGroup(state, command, request) : applyToEachKey(command, request, keyStep, state)
   } catch (error) {
     state.entry = entry
     state.isWritten = isWritten
@@ -92,30 +95,27 @@ export function callInner(request: Request, state: KeyState, { outer, call, time
   }
 }
 
-/** Runs a command once per key argument, as in `DEL k k`, and combines the replies. All of them are the same key. */
-function applyToEachKey(command: Command, request: Request, keyStep: number, state: KeyState): Reply {
-  const apply = command.apply as NonNullable<Command['apply']>
-  if (request.count === 1 + keyStep && !command.isList) return apply(state, { command, request })
-  const replies: Reply[] = []
-  for (let at = 1; at < request.count; at += keyStep) {
-    const offsets = [request.from(0), request.to(0), request.from(at), request.to(at)]
-    if (keyStep === 2) offsets.push(request.from(at + 1), request.to(at + 1))
-    state.work += keyWork
-    replies.push(apply(state, { command, request: new Request(request.bytes, 0, offsets) }))
-  }
-  if (command.isList) return replies
-  const total = new Total(false)
-  for (const reply of replies) total.add(reply)
-  return total.reply
-}
-
-function otherKeyError(accessed: string, outer: Request, keyAt: number): ScriptAbort {
-  const own = keyAt === 0 ? 'has no keys' : `runs on '${outer.text(keyAt)}'`
-  return new ScriptAbort(
-    'ERR a script may access only one key, which must be passed in KEYS, because keys are stored on different nodes. ' +
-      `This call ${own} and tried to access '${accessed}', so it has changed nothing.`,
+/** Ends the script unless all keys of a command are in the group on which it runs. */
+function checkGroup(command: Command, request: Request, outer: Request, keyAt: number): void {
+  const at = keyOutside(command, request, keyAt === 0 ? undefined : hashTagOf(outer.borrow(keyAt)))
+  if (at === undefined) return
+  if (keyAt === 0) throw otherKeyError(request, at, outer, keyAt)
+  throw new ScriptAbort(
+    'ERR a script may access only keys with one hash tag, because other keys are stored on different nodes. ' +
+      `This call runs on '${outer.text(keyAt)}' and tried to access '${request.text(at)}', so it has changed nothing.`,
     'script:keys',
   )
+}
+
+function otherKeyError(request: Request, at: number, outer: Request, keyAt: number): ScriptAbort {
+  const own = keyAt === 0 ? 'has no keys' : `runs on '${outer.text(keyAt)}'`
+  const message =
+    'ERR a script may access only one key, which must be passed in KEYS, because keys are stored on different nodes. ' +
+    `This call ${own} and tried to access '${request.text(at)}', so it has changed nothing.`
+  if (keyAt === 0 || !hasTag(request, at, hashTagOf(outer.borrow(keyAt))))
+    return new ScriptAbort(message, 'script:keys')
+  const advice = 'Both keys have one hash tag: to allow this, set groupByHashTag for the cache in RINGHOLD_CACHES.'
+  return new ScriptAbort(`${message} ${advice}`, 'script:hash-tag')
 }
 
 function writeError(writes: ScriptCall['writes'], cache: string): CommandError {

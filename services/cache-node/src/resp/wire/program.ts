@@ -7,6 +7,9 @@
  *      command    count u32 · (bytes u32 · argument) …          the key is left empty; for a script, see script-call.ts
  *      result     (tag u8 · payload) …                          one per command that was executed
  *
+ * The program of a group (see commands/group.ts) keeps the keys, and has 0xffffffff before its first command. A node of version
+ * 0.3.0 takes that for a truncated command, and so runs nothing on the group's entry.
+ *
  * The payload of a text or of bytes starts with its length (u32). An error with a refusal code is preceded by that
  * code, with the tag `refusal`, but only if the program has `refusalsFlag`. The reply of a script is preceded by its
  * messages, which it can publish only if the program has `messagesFlag`:
@@ -54,6 +57,8 @@ export interface KeyArguments {
 export const scriptFlags = { hasScripts: 1, hasSources: 2, wasPostponed: 4 } as const
 /** The flag of a batch whose commands belong to one `MULTI`. Nodes of version 0.3.0 ignore it. */
 export const transactionFlag = 8
+/** The flag of a batch whose commands are on the members of a group. */
+export const groupFlag = 32
 /** The flag of a node that decodes refusal codes. Nodes of version 0.3.0 neither set nor read it. */
 const refusalsFlag = 128
 /** The flag of a node that sends the messages of scripts. Nodes of version 0.3.0 neither set nor read it. */
@@ -100,8 +105,9 @@ export class Unexecuted {
 }
 
 /** Returns the encoded size of a command, in bytes. */
-export function commandBytes({ request, from, to, script }: KeyArguments, hasSource = true): number {
+export function commandBytes({ request, from, to, script }: KeyArguments, hasSource = true, hasKey = false): number {
   let bytes = 12 + request.lengthOf(0) + (script === undefined ? 0 : scriptCallBytes(script, hasSource))
+  if (hasKey && script === undefined) bytes += request.lengthOf(from - 1)
   for (let index = from; index < to; index++) bytes += 4 + request.lengthOf(index)
   return bytes
 }
@@ -109,8 +115,9 @@ export function commandBytes({ request, from, to, script }: KeyArguments, hasSou
 export function encodeProgram(settings: ProgramSettings, commands: readonly KeyArguments[], flags = 0): Uint8Array {
   const hasSources = (flags & scriptFlags.hasSources) !== 0
   const { cache } = settings
-  let bytes = settingsBytes + cache.length
-  for (const command of commands) bytes += commandBytes(command, hasSources)
+  const isGroup = (flags & groupFlag) !== 0
+  let bytes = settingsBytes + cache.length + (isGroup ? 4 : 0)
+  for (const command of commands) bytes += commandBytes(command, hasSources, isGroup)
   const writer = bytes <= smallProgramBytes ? shared : new FrameWriter(bytes)
   writer.u32(settings.replyBytesMax)
   writer.u32(settings.valueBytesMax)
@@ -119,11 +126,13 @@ export function encodeProgram(settings: ProgramSettings, commands: readonly KeyA
   writer.u8(flags | refusalsFlag | messagesFlag)
   writer.u8(cache.length)
   writer.latin1(cache)
+  if (isGroup) writer.u32(0xffff_ffff)
   for (const { request, from, to, script } of commands) {
     writer.u32(2 + to - from)
     writeArgument(writer, request, 0)
-    if (script === undefined) writer.u32(0)
-    else writeScriptCall(writer, script, hasSources)
+    if (script !== undefined) writeScriptCall(writer, script, hasSources)
+    else if (isGroup) writeArgument(writer, request, from - 1)
+    else writer.u32(0)
     for (let index = from; index < to; index++) writeArgument(writer, request, index)
   }
   return writer === shared ? writer.take() : writer.bytes
@@ -168,6 +177,7 @@ export class Program implements ProgramSettings {
   readonly protocol: Protocol
   readonly scriptFlags: number
   readonly isTransaction: boolean
+  readonly isGroup: boolean
   /** Whether the client's node can decode refusal codes in the result. */
   readonly readsRefusals: boolean
   /** Whether the client's node sends the messages in the result. */
@@ -181,12 +191,13 @@ export class Program implements ProgramSettings {
     this.defaultTtlMs = u32At(bytes, 8) + u32At(bytes, 12) * 2 ** 32 || undefined
     this.protocol = bytes[16] === 3 ? 3 : 2
     const flags = bytes[settingsBytes - 2] as number
-    this.scriptFlags = flags & ~(transactionFlag | refusalsFlag | messagesFlag)
+    this.scriptFlags = flags & ~(transactionFlag | groupFlag | refusalsFlag | messagesFlag)
     this.isTransaction = (flags & transactionFlag) !== 0
     this.readsRefusals = (flags & refusalsFlag) !== 0
     this.sendsMessages = (flags & messagesFlag) !== 0
+    this.isGroup = (flags & groupFlag) !== 0
     this.#bytes = bytes
-    this.#at = settingsBytes + (bytes[settingsBytes - 1] as number)
+    this.#at = settingsBytes + (bytes[settingsBytes - 1] as number) + (this.isGroup ? 4 : 0)
   }
 
   get cache(): string {

@@ -1,0 +1,81 @@
+/** Lists and counts the Redis keys of a cache that has groups, for `SCAN`, `KEYS` and `DBSIZE`. */
+import { hashItemEnd, hashItemHeadBytes, highestLimits } from '@ringhold/sdk/protocol'
+import { withRetries } from '../execution/attempts.ts'
+import { type Key, redisKeyOf } from '../execution/key.ts'
+import type { Barrier } from '../execution/steps.ts'
+import type { Call } from './command.ts'
+import { operateOnGroup } from './group-access.ts'
+import { hashTagOf, listedGroupOf } from './hash-tag.ts'
+import { type KeyType, keyTypes } from './key-types.ts'
+
+/** This many groups are opened at once. A group whose list of names is larger than `smallListBytes` is opened alone. */
+const concurrentGroups = 64
+const smallListBytes = 4_096
+
+/**
+ * Separates stored keys into groups and ordinary keys. It leaves out the keys with a hash tag that the SDK or HTTP have
+ * written, because Redis clients cannot reach them.
+ */
+export function splitKeys({ cache, client }: Call, storedKeys: readonly string[]): { plain: string[]; groups: Key[] } {
+  const groups = storedKeys.flatMap((stored) => listedGroupOf(cache, stored) ?? [])
+  for (const key of groups) key.token = client.backend.tokenOf(key)
+  return { plain: storedKeys.filter((stored) => hashTagOf(redisKeyOf(stored)) === undefined), groups }
+}
+
+/**
+ * Yields the names of the members of groups that have a type, or any type, one group at a time. `reserve` must resolve
+ * when the connection may hold that many further bytes.
+ */
+export async function* memberNames(
+  step: Barrier,
+  groups: readonly Key[],
+  type: KeyType | undefined,
+  reserve: (bytes: number) => Promise<void>,
+): AsyncGenerator<Uint8Array[]> {
+  const listOf = async (key: Key, replyBytesMax?: number) =>
+    (await operateOnGroup(step, key, ['group:list', ''], replyBytesMax ? { replyBytesMax } : {})).reply
+  const batchBytes = concurrentGroups * smallListBytes
+  for (const batch of batchesOf(groups)) {
+    await reserve(batchBytes)
+    const lists = await Promise.all(batch.map((key) => listOf(key, smallListBytes)))
+    for (const [at, list] of lists.entries()) {
+      if (list === undefined) await reserve(batchBytes + highestLimits.valueBytesMax)
+      yield namesIn((list ?? (await listOf(batch[at] as Key))) as Uint8Array, type)
+    }
+  }
+}
+
+/** Counts the ordinary keys and the members of all groups. */
+export async function countKeys(step: Barrier, call: Call): Promise<number> {
+  const { backend } = call.client
+  const { caller } = step
+  let count = 0
+  for (let cursor: string | undefined = '0'; cursor !== undefined; ) {
+    const request = { cache: call.cache, cursor }
+    const attempt = { caller, acceptedAt: backend.now() }
+    const page: Awaited<ReturnType<typeof backend.scans.keys>> = await withRetries(backend, attempt, () =>
+      backend.scans.keys(request, caller),
+    )
+    const { plain, groups } = splitKeys(call, page.keys)
+    count += plain.length
+    for (const batch of batchesOf(groups)) {
+      const options = { replyBytesMax: smallListBytes }
+      const sizes = await Promise.all(batch.map((key) => operateOnGroup(step, key, ['group:count', ''], options)))
+      for (const { reply } of sizes) count += reply as number
+    }
+    cursor = page.cursor
+  }
+  return count
+}
+
+function* batchesOf(groups: readonly Key[]): Generator<readonly Key[]> {
+  for (let at = 0; at < groups.length; at += concurrentGroups) yield groups.slice(at, at + concurrentGroups)
+}
+
+function namesIn(list: Uint8Array, type: KeyType | undefined): Uint8Array[] {
+  const names: Uint8Array[] = []
+  for (let at = 0; at < list.length; at = hashItemEnd(list, at + 1))
+    if (type === undefined || keyTypes[list[at] as number] === type)
+      names.push(list.subarray(at + 1 + hashItemHeadBytes, hashItemEnd(list, at + 1)))
+  return names
+}
