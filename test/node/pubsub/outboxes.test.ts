@@ -2,7 +2,8 @@ import { Writable } from 'node:stream'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { test } from 'tap'
 import { Account, Balance, stalledMs, tickMs } from '#node/memory/account.js'
-import { Outboxes, unreadShareMax } from '#node/pubsub/outboxes.js'
+import { Outboxes, SharedEncoding, unreadShareMax } from '#node/pubsub/outboxes.js'
+import { publication } from '../../sim/pubsub/world.ts'
 
 const accountBytes = 1_048_576
 
@@ -31,6 +32,23 @@ test('subscribers share one copy of a message, and get all bytes in order', asyn
   for (const { outbox } of clients) outbox.end()
   await Promise.all(clients.map(({ socket }) => new Promise((resolve) => socket.on('close', resolve))))
   t.ok(clients.every(({ received }) => received.join('') === `${texts.join('')}last`))
+  t.match(outboxes, { heldBytes: 0, closedSubscribers: 0 })
+})
+
+test('the subscribers of different patterns share one encoding of a large payload', async (t) => {
+  const outboxes = new Outboxes(new Account(accountBytes, accountBytes))
+  const clients = Array.from({ length: 20 }, () => connect(outboxes, 'late'))
+  let bodies = 0
+  const encoding = new SharedEncoding({
+    head: (_, pattern) => `${pattern} `,
+    body: ({ payload }) => `${payload} ${++bodies}`,
+  })
+  const payload = 'x'.repeat(500_000)
+  const message = { ...publication('news', payload), origin: 1, sequence: 1 }
+  for (const [at, { outbox }] of clients.entries()) encoding.push(outbox, message, `${at}`)
+  for (const { outbox } of clients) outbox.end()
+  await Promise.all(clients.map(({ socket }) => new Promise((resolve) => socket.on('close', resolve))))
+  t.ok(clients.every(({ received }, at) => received.join('') === `${at} ${payload} 1`))
   t.match(outboxes, { heldBytes: 0, closedSubscribers: 0 })
 })
 

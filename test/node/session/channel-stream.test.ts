@@ -8,6 +8,7 @@ import { type Test, test } from 'tap'
 import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/index.js'
 import { outputBytes } from '#node/memory/accounts.js'
+import { sliceMs } from '#node/net/time-slice.js'
 import {
   channelFrameTypes,
   channelProtocol,
@@ -105,6 +106,26 @@ test('a node stops reading from a client that does not read its replies, and con
   socket.resume()
   await until(() => replies.length === sent + 5_000, 'all requests are answered')
   t.equal(node.pubsub.outboxes.closedSubscribers, 0)
+})
+
+test('other clients run between messages that have very many subscribers', async (t) => {
+  const node = await addNode(t, [], 'n1')
+  const events: string[] = []
+  for (let at = 0; at < 2_000; at++) {
+    const deliver = () => {
+      if (at > 0) return
+      events.push('message')
+      setImmediate(() => events.push('others'))
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, sliceMs + 1)
+    }
+    node.pubsub.broker.subscribe({ mayReceive: () => true, gap() {}, deliver }, 'channel', ['news'], () => {})
+  }
+  const { replies } = await send(t, node, (writer) => {
+    open(writer)
+    for (let id = 1; id <= 10; id++) writePublish(writer, id, message)
+  })
+  await until(() => replies.length === 10, 'all messages are answered')
+  t.ok(events.indexOf('others') < events.lastIndexOf('message'))
 })
 
 test('the upgrade checks the origin, the host and the access token, and requests count against its rate', async (t) => {

@@ -1,6 +1,6 @@
 /** Drives a client's topics and its publisher through changes of connection, with scripted connections. */
 import { type Test, test } from 'tap'
-import { messageFrame } from '#node/session/channel-frames.js'
+import { messageFormat } from '#node/session/channel-frames.js'
 import { settingsOf } from '#sdk/options.js'
 import { FrameReader, type Publishing, RingholdError, type TopicName } from '#sdk/protocol/index.js'
 import type { Link, Request } from '#sdk/pubsub/link.js'
@@ -57,7 +57,7 @@ function moving(heldBytesMax = 1_000_000) {
     for (const [origin = 0, sequence = 0] of ids.split(' ').map((id) => id.split('.').map(Number))) {
       const message = { channel, payload: '', contentType: '', isSharded: false, publisher: 0, term: 0 }
       const frame = new FrameReader({ frameBytesMax: 1_000, fault: 'RINGHOLD_BAD_REPLY' })
-      frame.feed(Buffer.from(messageFrame({ ...message, origin, sequence }), 'latin1'))
+      frame.feed(Buffer.from(messageFormat.head({ ...message, origin, sequence }, undefined), 'latin1'))
       frame.next()
       topics.receive(link, frame)
     }

@@ -157,3 +157,16 @@ test('a batch for very many subscribers is delivered in several requests, comple
   world.until(() => counts.length === 100)
   t.strictSame([new Set(counts), recorders.at(-1)?.payloads], [new Set([2_000]), numbered(100)])
 })
+
+test('a peer is counted again after a query to it has failed', async (t) => {
+  const world = newWorld()
+  world.subscribe('b', 'channel', 'news')
+  const count = () => world.result<number[]>((done) => world.node('a').broker.count('channel', ['news'], done))
+  t.strictSame(count(), [1])
+  world.fleet.cut(['a'], ['b'])
+  t.strictSame(count(), [0])
+  world.fleet.run(7_000)
+  world.fleet.heal()
+  world.fleet.run(5_000)
+  t.strictSame([count(), world.publish('a', 'news', '')], [[1], 1])
+})

@@ -34,8 +34,8 @@ import { Subscriptions } from './subscriptions.ts'
 
 /** How many publishing nodes, and how many SDK clients that changed their connection, a node remembers. */
 export const publishersMax = 16_384
-/** A node handles a peer's messages until they have cost about this many deliveries, and then serves others. */
-const workPerRequest = 50_000
+/** A node handles the messages of one peer or connection until they have cost this much work, and then serves others. */
+export const workPerTurn = 50_000
 
 export interface BrokerOptions {
   /** This node's name, and the instance id of its process. */
@@ -90,6 +90,11 @@ export class Broker {
 
   constructor(options: BrokerOptions) {
     this.#options = options
+  }
+
+  /** A running total of the cost of deliveries and pattern matching, in units of about one delivery. */
+  get work(): number {
+    return this.#subscriptions.work
   }
 
   get stats(): BrokerStats {
@@ -273,7 +278,8 @@ export class Broker {
     peer.hasContact = true
     peer.interest.apply(request.interest)
     peer.received(this.#received.get(request.origin) ?? 0, request)
-    if (request.lacksInterest) {
+    // Calls wait for the peer again only after it has answered a request.
+    if (request.lacksInterest || !peer.isAwaited) {
       peer.isDue = true
       onWork()
     }
@@ -284,7 +290,7 @@ export class Broker {
 
   #handle({ origin, items }: ExchangeRequest): Pick<ExchangeReply, 'counts' | 'names'> {
     const subscriptions = this.#subscriptions
-    const workEnd = subscriptions.work + workPerRequest
+    const workEnd = subscriptions.work + workPerTurn
     const counts: number[] = []
     let names: string[] = []
     let received = this.#received.get(origin) ?? 0

@@ -14,6 +14,8 @@ export const unreadShareMax = 3 / 4
 /** The memory of a chunk besides its text, and of its place in one queue. */
 const chunkBytes = 96
 const referenceBytes = 16
+/** A body of up to this size is copied for each pattern, so that the message takes only one place in a queue. */
+const joinedBodyBytes = 1_024
 /** The size of one socket write. It is larger while there are few subscribers, which together get `sharedPieceBytes`. */
 const pieceBytesMin = 32_768
 const sharedPieceBytes = 2_097_152
@@ -25,25 +27,37 @@ export interface Chunk {
   references: number
 }
 
+/** A wire format, in which a message is a head and a body. Only the head depends on the subscriber's pattern. */
+export interface MessageFormat {
+  head(message: Message, pattern: string | undefined): string
+  body(message: Message): string
+}
+
 /** Encodes a message once for all of its subscribers that use one wire format. */
 export class SharedEncoding {
-  readonly #encode: (message: Message, pattern: string | undefined) => string
+  readonly #format: MessageFormat
   #message: Message | undefined
   #pattern: string | undefined
-  #chunk: Chunk = { text: '', references: 0 }
+  #head: Chunk = { text: '', references: 0 }
+  #body: Chunk = { text: '', references: 0 }
 
-  constructor(encode: (message: Message, pattern: string | undefined) => string) {
-    this.#encode = encode
+  constructor(format: MessageFormat) {
+    this.#format = format
   }
 
-  /** Only the last chunk is cached, because the broker delivers a message to one channel or pattern after the other. */
-  of(message: Message, pattern: string | undefined): Chunk {
-    if (message !== this.#message || pattern !== this.#pattern) {
-      this.#chunk = { text: this.#encode(message, pattern), references: 0 }
+  /** Only the last head is cached, because the broker delivers a message to one channel or pattern after the other. */
+  push(outbox: Outbox, message: Message, pattern: string | undefined): void {
+    const isNew = message !== this.#message
+    if (isNew) this.#body = { text: this.#format.body(message), references: 0 }
+    const body = this.#body
+    const isJoined = body.text.length <= joinedBodyBytes
+    if (isNew || pattern !== this.#pattern) {
+      this.#head = { text: this.#format.head(message, pattern) + (isJoined ? body.text : ''), references: 0 }
       this.#message = message
       this.#pattern = pattern
     }
-    return this.#chunk
+    outbox.push(this.#head)
+    if (!isJoined) outbox.push(body)
   }
 }
 

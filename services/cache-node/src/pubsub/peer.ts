@@ -214,8 +214,9 @@ export class Peer {
 
   /** Records that all of the peer's messages up to a sequence number are delivered, or reported as a gap. */
   received(through: number, { isFinal, skippedThrough }: Progress): void {
-    const finished = this.#flushes.filter((flush) => isFinal || flush.through <= through)
-    if (finished.length > 0) this.#flushes = this.#flushes.filter((flush) => !finished.includes(flush))
+    const isFinished = (flush: { readonly through: number }): boolean => isFinal || flush.through <= through
+    const finished = this.#flushes.filter(isFinished)
+    if (finished.length > 0) this.#flushes = this.#flushes.filter((flush) => !isFinished(flush))
     for (const { operation } of finished) operation.finishPart()
     if (!isFinal || this.#hasLeft) return
     this.#hasLeft = true

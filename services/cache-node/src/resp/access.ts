@@ -23,8 +23,8 @@ export interface AccessEvents {
 export interface Publisher {
   /** Throws RINGHOLD_FORBIDDEN unless the caller may publish to a channel. */
   check(channel: string): void
-  /** Counts messages against the rate limit, and calls `admitted` when they may be sent. */
-  pace(count: number, admitted: () => void): void
+  /** Counts messages against the rate limit. `done` gets false if the connection closes before they may be sent. */
+  pace(count: number, done: (isAdmitted: boolean) => void): void
 }
 
 export class Access {
@@ -37,6 +37,9 @@ export class Access {
   #principal: Principal | undefined
   #publisher: Publisher | undefined
   #stopWatching = (): void => {}
+  /** Cancels each wait of a script's messages for the rate limit. */
+  readonly #messageWaits = new Set<() => void>()
+  #isClosed = false
 
   constructor(authorizer: Authorizer, socket: Socket, { onRevoked, onAdmitted, onAccessToken }: AccessEvents) {
     this.#pacer = new Pacer(authorizer.rateLimits, onAdmitted)
@@ -61,7 +64,7 @@ export class Access {
   }
 
   get publisher(): Publisher {
-    this.#publisher ??= publisherOf(this.#authorizer, this.#principal as Principal)
+    this.#publisher ??= this.#publisherOf(this.#principal as Principal)
     return this.#publisher
   }
 
@@ -130,8 +133,26 @@ export class Access {
 
   /** Cancels any wait for the rate limit, and stops watching for the access token to be revoked. */
   close(): void {
+    this.#isClosed = true
     this.#pacer.close()
     this.#stopWatching()
+    for (const cancel of this.#messageWaits) cancel()
+  }
+
+  #publisherOf(principal: Principal): Publisher {
+    const pace: Publisher['pace'] = (count, done) => {
+      const end = (isAdmitted: boolean): void => {
+        this.#messageWaits.delete(cancel)
+        pacer.close()
+        done(isAdmitted)
+      }
+      const cancel = (): void => end(false)
+      const pacer = new Pacer(this.#authorizer.rateLimits, () => end(true))
+      if (pacer.admits(principal, count)) done(true)
+      else if (this.#isClosed) cancel()
+      else this.#messageWaits.add(cancel)
+    }
+    return { check: (channel) => this.#authorizer.checkChannel(principal, 'publish', channel), pace }
   }
 
   #use(authorization: string | undefined): boolean {
@@ -147,14 +168,5 @@ export class Access {
     this.#stopWatching = this.#authorizer.whenRevoked(credentials, this.#onRevoked)
     this.#onAccessToken(accessTokenNameOf(this.#principal))
     return true
-  }
-}
-
-function publisherOf(authorizer: Authorizer, principal: Principal): Publisher {
-  return {
-    check: (channel) => authorizer.checkChannel(principal, 'publish', channel),
-    pace: (count, admitted) => {
-      if (new Pacer(authorizer.rateLimits, admitted).admits(principal, count)) admitted()
-    },
   }
 }

@@ -10,13 +10,10 @@ import type { Access } from './access.ts'
 import type { Backend } from './execution/backend.ts'
 import type { Output } from './execution/output.ts'
 import { DeferredReply, type Part } from './execution/steps.ts'
-import { encodeConfirmation, encodeMessage } from './wire/push.ts'
+import { encodeConfirmation, messageFormatOf } from './wire/push.ts'
 import { noReply, Raw } from './wire/reply.ts'
 
-const encodings = {
-  2: new SharedEncoding((message, pattern) => encodeMessage(message, pattern, 2)),
-  3: new SharedEncoding((message, pattern) => encodeMessage(message, pattern, 3)),
-}
+const encodings = { 2: new SharedEncoding(messageFormatOf(2)), 3: new SharedEncoding(messageFormatOf(3)) }
 
 export interface SubscriptionsOptions {
   readonly pubsub: Backend['pubsub']
@@ -110,7 +107,7 @@ export class Subscriptions implements Subscriber {
   deliver(message: Message, pattern: string | undefined): void {
     const { output } = this.#options
     output.flush()
-    output.outbox?.push(encodings[output.protocol].of(message, pattern))
+    encodings[output.protocol].push(output.outbox as Outbox, message, pattern)
   }
 
   /** Closes the connection, because Redis clients assume that an open connection has missed nothing. */

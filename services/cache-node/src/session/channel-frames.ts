@@ -1,6 +1,6 @@
 /** Encodes the frames that a node sends on a pub/sub connection, as the binary strings that an outbox takes. */
 import { channelFrameTypes, contentTypeNumber, FrameWriter, namedContentType } from '@ringhold/sdk/protocol'
-import type { Message } from '../pubsub/message.ts'
+import type { MessageFormat } from '../pubsub/outboxes.ts'
 
 const { fromCharCode } = String
 const two32 = 4_294_967_296
@@ -20,11 +20,14 @@ export function doneFrame(id: number, result: number): string {
   return frameOf(channelFrameTypes.done, id, 0, u32(result))
 }
 
-export function messageFrame({ origin, sequence, channel, contentType, payload }: Message, pattern = ''): string {
-  const type = contentTypeNumber(contentType)
-  const named = type === namedContentType ? fromCharCode(contentType.length) + contentType : ''
-  const head = u53(origin) + u53(sequence) + u32(channel.length | (pattern.length << 16))
-  return frameOf(channelFrameTypes.message, 0, type, head + channel + pattern + named + payload)
+export const messageFormat: MessageFormat = {
+  head({ origin, sequence, channel, contentType, payload }, pattern = '') {
+    const type = contentTypeNumber(contentType)
+    const named = type === namedContentType ? fromCharCode(contentType.length) + contentType : ''
+    const fixed = u53(origin) + u53(sequence) + u32(channel.length | (pattern.length << 16))
+    return frameOf(channelFrameTypes.message, 0, type, fixed + channel + pattern + named, payload.length)
+  },
+  body: ({ payload }) => payload,
 }
 
 const { latin1Slice } = Buffer.prototype as { latin1Slice(this: Uint8Array, from: number, to: number): string }
@@ -34,8 +37,9 @@ export function binaryOf(bytes: Uint8Array, from: number, to: number): string {
   return latin1Slice.call(bytes, from, to)
 }
 
-function frameOf(type: number, id: number, flags: number, body: string): string {
-  return u32(6 + body.length) + u32(id) + fromCharCode(type, flags) + body
+/** Returns a frame, without its last `restBytes`. */
+function frameOf(type: number, id: number, flags: number, body: string, restBytes = 0): string {
+  return u32(6 + body.length + restBytes) + u32(id) + fromCharCode(type, flags) + body
 }
 
 function u32(value: number): string {

@@ -26,10 +26,10 @@ import { type Accounts, InputBuffers, outputBytes } from '../memory/accounts.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
 import type { ClientRecord } from '../observability/client-list.ts'
-import type { Broker } from '../pubsub/broker.ts'
+import { type Broker, workPerTurn } from '../pubsub/broker.ts'
 import type { Kind, Message, Subscriber } from '../pubsub/message.ts'
 import { type Outbox, type Outboxes, SharedEncoding } from '../pubsub/outboxes.ts'
-import { binaryOf, doneFrame, framesOf, gapFrame, messageFrame } from './channel-frames.ts'
+import { binaryOf, doneFrame, framesOf, gapFrame, messageFormat } from './channel-frames.ts'
 import { SocketTransport } from './command-stream.ts'
 import { FrameBuffer } from './frame-buffer.ts'
 import { codedError } from './responder.ts'
@@ -59,7 +59,7 @@ export interface ChannelStreamOptions {
 }
 
 const framesBetweenChecks = 32
-const encoding = new SharedEncoding(messageFrame)
+const encoding = new SharedEncoding(messageFormat)
 const channelNames = new Names()
 const pongFrame = framesOf((writer) => writeSignal(writer, 'pong'))
 const goodbyeFrame = framesOf((writer) => writeSignal(writer, 'goodbye'))
@@ -115,7 +115,7 @@ export class ChannelStream extends SocketTransport implements Subscriber {
   }
 
   deliver(message: Message, pattern: string | undefined): void {
-    this.#outbox.push(encoding.of(message, pattern))
+    encoding.push(this.#outbox, message, pattern)
   }
 
   gap(): void {
@@ -186,9 +186,11 @@ export class ChannelStream extends SocketTransport implements Subscriber {
     let checkedAt = now()
     for (let frames = 1; this.#mayContinue() && this.#frameBuffer.next(); frames++) {
       const isLarge = this.#reader.end - this.#reader.at > outputBytes / framesBetweenChecks
+      const workBefore = this.#broker.work
       this.#takeFrame()
       this.#reader.release()
-      if (frames % framesBetweenChecks !== 0 && !isLarge) continue
+      const isCostly = this.#broker.work - workBefore > workPerTurn / framesBetweenChecks
+      if (frames % framesBetweenChecks !== 0 && !isLarge && !isCostly) continue
       if (this.#slice.isExhausted(checkedAt)) {
         this.#workSoon()
         return

@@ -149,6 +149,28 @@ test("a script's message is sent even if its client disconnects while the messag
   t.strictSame([await next(client), await received()], [['message', 'news', 'sent'], []])
 })
 
+test('other clients run between costly messages, which keep their order even if their client disconnects', async (t) => {
+  const channel = 'a'.repeat(channelBytesMax)
+  const costly = new RedisClient(t, node.respPort)
+  await costly.all(...Array.from({ length: 400 }, (_, at) => `PSUBSCRIBE *aab${at}`))
+  const publisher = new RedisClient(t, node.respPort)
+  const events: string[] = []
+  onPublish(t, node, (publish) => (publication, done) => {
+    events.push(publication.payload)
+    setImmediate(() => events.push('others'))
+    publish(publication, done)
+  })
+  const port = new Interceptor(t, node, (key) => (key === 'never' ? 'hold' : undefined))
+  const script = (from: number) =>
+    evalOf(`for at = ${from}, ${from + 1} do redis.call('PUBLISH', '${channel}', at) end`, `costly${from}`)
+  void publisher.all('SET never 1', script(1), script(3))
+  await until(() => port.results.length === 2, 'the scripts have run')
+  publisher.socket.resetAndDestroy()
+  await until(() => events.length === 8, 'all messages are sent')
+  t.equal(events.join(), '1,others,2,others,3,others,4,others')
+  await costly.one('RESET')
+})
+
 test('a message never interrupts a reply that is written in parts', async (t) => {
   const client = new RedisClient(t, node.respPort)
   await client.all('HELLO 3', 'SUBSCRIBE news')
@@ -246,6 +268,17 @@ test('channel permissions, rate limits and revocation apply', async (t) => {
   const startedAt = performance.now()
   await slow.all(...new Array(12).fill('PUBLISH a 1'), evalOf("for at = 1, 12 do redis.call('PUBLISH', 'a', at) end"))
   t.ok(performance.now() - startedAt > 200, 'both kinds of message count against the rate limit')
+
+  const gone = await clientOf('slow')
+  const flood = "for at = 1, 30 do redis.call('PUBLISH', 'a', at) end return redis.call('INCR', KEYS[1])"
+  void gone.one(evalOf(flood, 'flood'))
+  await until(async () => (await all.one('GET flood')) === '1', 'the script has run')
+  const connections = [...guarded.clients.values()].length
+  gone.socket.resetAndDestroy()
+  await until(() => [...guarded.clients.values()].length < connections, 'the node has seen the disconnect')
+  const { published } = guarded.pubsub.broker.stats
+  await slow.one(evalOf(flood, 'flood'))
+  t.equal(guarded.pubsub.broker.stats.published, published + 30, 'throttled messages end with their connection')
 
   writeFileSync(tokens, lines[0] as string)
   await guarded.authorizer.files?.reload(pino({ level: 'silent' }))

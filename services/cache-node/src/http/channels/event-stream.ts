@@ -7,7 +7,7 @@ import type { ClientRecord } from '../../observability/client-list.ts'
 import type { Message, Subscriber } from '../../pubsub/message.ts'
 import { type Outbox, SharedEncoding } from '../../pubsub/outboxes.ts'
 import type { PubSub } from '../../pubsub/pubsub.ts'
-import { gapEvent, heartbeat, messageEvent, type Names, subscribedEvent } from './events.ts'
+import { gapEvent, heartbeat, messageFormat, type Names, subscribedEvent } from './events.ts'
 
 export const streamHeaders = {
   'content-type': 'text/event-stream; charset=utf-8',
@@ -16,7 +16,7 @@ export const streamHeaders = {
   connection: 'close',
 }
 
-const encoding = new SharedEncoding(messageEvent)
+const encoding = new SharedEncoding(messageFormat)
 
 export interface EventStreamOptions {
   readonly pubsub: Pick<PubSub, 'broker' | 'outboxes'>
@@ -59,7 +59,7 @@ export class EventStream implements Subscriber {
   }
 
   deliver(message: Message, pattern: string | undefined): void {
-    this.#outbox?.push(encoding.of(message, pattern))
+    if (this.#outbox !== undefined) encoding.push(this.#outbox, message, pattern)
   }
 
   gap(): void {

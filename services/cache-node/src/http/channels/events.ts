@@ -14,7 +14,7 @@
  * Names and events are binary strings, with one character per byte.
  */
 import { isUtf8 } from 'node:buffer'
-import type { Publication } from '../../pubsub/message.ts'
+import type { MessageFormat } from '../../pubsub/outboxes.ts'
 
 /** The names that one request subscribes to. */
 export interface Names {
@@ -30,7 +30,7 @@ const reconnectFields = 'retry: 1000\nid: 1\n'
 
 export function subscribedEvent({ channels, patterns }: Names): string {
   const names = { channels: channels.map(textOf), patterns: patterns.map(textOf) }
-  return `${reconnectFields}event: subscribed\n${dataOf(names)}`
+  return `${reconnectFields}event: subscribed\ndata: ${jsonOf(names)}\n\n`
 }
 
 /** Returns a complete stream without events, after which an EventSource reconnects. */
@@ -41,16 +41,24 @@ export function retryLater(reason: string): string {
 /** Matches the control characters that mark a message as binary. In JSON, each of them would take six bytes. */
 const binaryMark = /[^\P{Cc}\t\n\r]/u
 
-export function messageEvent({ channel, payload, contentType }: Publication, pattern: string | undefined): string {
-  const [name, bytes] = [Buffer.from(channel, 'latin1'), Buffer.from(payload, 'latin1')]
-  const text = isUtf8(bytes) ? bytes.toString() : undefined
-  return dataOf({
-    channel: name.toString(),
-    channelBase64: isUtf8(name) ? undefined : name.toString('base64'),
-    pattern: pattern === undefined ? undefined : textOf(pattern),
-    contentType: contentType || undefined,
-    ...(text === undefined || binaryMark.test(text) ? { base64: bytes.toString('base64') } : { text }),
-  })
+/** The head opens the event's JSON object, and the body closes it. */
+export const messageFormat: MessageFormat = {
+  head({ channel, contentType }, pattern) {
+    const name = Buffer.from(channel, 'latin1')
+    const fields = jsonOf({
+      channel: name.toString(),
+      channelBase64: isUtf8(name) ? undefined : name.toString('base64'),
+      pattern: pattern === undefined ? undefined : textOf(pattern),
+      contentType: contentType || undefined,
+    })
+    return `data: ${fields.slice(0, -1)},`
+  },
+  body({ payload }) {
+    const bytes = Buffer.from(payload, 'latin1')
+    const text = isUtf8(bytes) ? bytes.toString() : undefined
+    const content = text === undefined || binaryMark.test(text) ? { base64: bytes.toString('base64') } : { text }
+    return `${jsonOf(content).slice(1)}\n\n`
+  },
 }
 
 function textOf(name: string): string {
@@ -58,10 +66,10 @@ function textOf(name: string): string {
 }
 
 /** Also escapes the characters that JSON allows, but that terminals execute or that some clients take for line breaks. */
-function dataOf(value: object): string {
+function jsonOf(value: object): string {
   const json = JSON.stringify(value).replace(
     /[\x7f-\x9f\u2028\u2029]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
-  return Buffer.from(`data: ${json}\n\n`).toString('latin1')
+  return Buffer.from(json).toString('latin1')
 }

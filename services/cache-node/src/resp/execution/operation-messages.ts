@@ -57,9 +57,11 @@ export class OperationMessages {
       return true
     })
     const unpaced = [...counts]
-    const proceed = (): void => {
+    const proceed = (isAdmitted = true): void => {
       const [publisher, count = 0] = unpaced.pop() ?? []
-      if (publisher !== undefined) publisher.pace(count, proceed)
+      // A closed connection has no memory for messages that wait for the rate limit, so they are dropped.
+      if (!isAdmitted) done()
+      else if (publisher !== undefined) publisher.pace(count, proceed)
       else if (permitted.length > 0) step.host.publish(step, new Messages(step, permitted, isLast, done))
       else done()
     }

@@ -55,6 +55,7 @@ export class Pipeline implements StepHost {
   expectedBytes = 0
   /** Set when an operation starts. Its request may be small, but on a large value it takes milliseconds. */
   hasOperated = false
+  publishingWork = 0
   readonly #share: FairShare
   readonly #onChange: () => void
   /** The unanswered steps, oldest first. */
@@ -69,6 +70,7 @@ export class Pipeline implements StepHost {
   /** The number of steps with unsent messages, and of leading steps that are known to hold no message back. */
   #publishers = 0
   #cleared = 0
+  #isPublishingPaused = false
   /** Whether a step has finished since the waiting steps were last checked. */
   #hasFinished = false
   /** Whether `add` or `advance` is running. `onChange` is not called during that time, because it is not needed. */
@@ -172,6 +174,15 @@ export class Pipeline implements StepHost {
     step.unsent = messages
     this.#publishers++
     this.#sendMessages()
+  }
+
+  publishAfter(resumed: Promise<void>, step: Step, messages: Messages): void {
+    this.#isPublishingPaused = true
+    this.publishingWork = 0
+    void resumed.then(() => {
+      this.#isPublishingPaused = false
+      this.publish(step, messages)
+    })
   }
 
   expect(bytes: number): void {
@@ -292,6 +303,7 @@ export class Pipeline implements StepHost {
   #sendMessages(): void {
     const steps = this.#steps
     for (let at = this.#isClosed ? 0 : this.#cleared; at < steps.length && this.#publishers > 0; at++) {
+      if (this.#isPublishingPaused) return
       const step = steps[at] as Step
       const { unsent } = step
       if (unsent !== undefined) {

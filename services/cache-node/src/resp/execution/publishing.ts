@@ -1,5 +1,7 @@
 /** Publishes a connection's messages in the order of its commands, each after the writes that precede it. */
+import { setImmediate as nextIteration, setTimeout as pause } from 'node:timers/promises'
 import { RingholdError } from '@ringhold/sdk/protocol'
+import { workPerTurn } from '../../pubsub/broker.ts'
 import type { Publication } from '../../pubsub/message.ts'
 import { CommandError } from '../wire/errors.ts'
 import { retryWindowMs } from './attempts.ts'
@@ -41,12 +43,20 @@ export class Messages {
 
   send(): void {
     const step = this.#step
-    const { backend } = step.host
+    const { host } = step
+    const { backend } = host
+    const { broker } = backend.pubsub
     for (; this.#sent < this.#list.length; this.#sent++) {
+      if (host.publishingWork > workPerTurn) {
+        host.publishAfter(nextIteration(), step, this)
+        return
+      }
       const outgoing = this.#list[this.#sent] as Outgoing
       try {
         if (!outgoing.isCommitted && (step.exec?.hasFailedWrite || step.caller.destroyed)) throw afterFailedWrite
-        backend.pubsub.broker.publish(outgoing.publication, (receivers) => this.#answer(outgoing, receivers))
+        const workBefore = broker.work
+        broker.publish(outgoing.publication, (receivers) => this.#answer(outgoing, receivers))
+        host.publishingWork += broker.work - workBefore
       } catch (error) {
         if (this.#retries(error)) return
         this.#answer(outgoing, errorReplyOf(error, backend))
@@ -61,7 +71,7 @@ export class Messages {
     const now = host.backend.now()
     this.#retryUntil ??= now + retryWindowMs
     if (!(error instanceof RingholdError && error.retryable) || now >= this.#retryUntil) return false
-    setTimeout(() => host.publish(this.#step, this), backoffMs).unref()
+    host.publishAfter(pause(backoffMs, undefined, { ref: false }), this.#step, this)
     return true
   }
 

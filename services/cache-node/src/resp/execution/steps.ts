@@ -35,6 +35,10 @@ export interface StepHost {
   deliver(step: Step, value: Uint8Array): void
   /** Sends a step's messages as soon as the earlier steps have made their writes and sent their messages. */
   publish(step: Step, messages: Messages): void
+  /** Works like `publish`, but the connection sends no message until `resumed` resolves. */
+  publishAfter(resumed: Promise<void>, step: Step, messages: Messages): void
+  /** The broker's work for the connection's messages since it last let other clients run. */
+  publishingWork: number
   /** Records the size of a value, to predict that of later ones. */
   expect(bytes: number): void
   /** The size that the connection's next values are expected to have. */

@@ -1,5 +1,6 @@
 /** Messages in RESP. A subscriber gets them and its confirmations as arrays in RESP2, and as push messages in RESP3. */
 import { checkPublication, type Publication } from '../../pubsub/message.ts'
+import type { MessageFormat } from '../../pubsub/outboxes.ts'
 import type { Protocol } from './reply.ts'
 import { latin1Of, type Request } from './request.ts'
 
@@ -14,17 +15,14 @@ export function redisPublication(channel: string, payload: string, isSharded: bo
   return { channel, payload, contentType: '', isSharded, publisher: 0, term: 0 }
 }
 
-/** Encodes a message, for a subscription to its channel or to `pattern`. */
-export function encodeMessage(
-  { channel, payload, isSharded }: Publication,
-  pattern: string | undefined,
-  protocol: Protocol,
-): string {
-  const head =
-    pattern === undefined
-      ? headOf(3, isSharded ? 'smessage' : 'message', protocol)
-      : headOf(4, 'pmessage', protocol) + bulkOf(pattern)
-  return head + bulkOf(channel) + bulkOf(payload)
+export function messageFormatOf(protocol: Protocol): MessageFormat {
+  return {
+    head: ({ channel, isSharded }, pattern) =>
+      pattern === undefined
+        ? headOf(3, isSharded ? 'smessage' : 'message', protocol) + bulkOf(channel)
+        : headOf(4, 'pmessage', protocol) + bulkOf(pattern) + bulkOf(channel),
+    body: ({ payload }) => bulkOf(payload),
+  }
 }
 
 /** Encodes the reply of a command such as `SUBSCRIBE` for one name. `count` is the number of subscriptions after it. */
