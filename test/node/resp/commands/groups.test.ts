@@ -51,6 +51,15 @@ test('each key expires at its own time, however often the group is rewritten', a
   }
 })
 
+test('deleting a missing key writes its group, so that no late write or old replica can bring the key back', async (t) => {
+  t.match(operateAt(0, undefined, ['DEL a']), { isWritten: true, entry: undefined })
+  const { entry } = operateAt(0, undefined, ['SET b 1 PX 1000'])
+  const deleted = operateAt(1, entry, ['DEL a'])
+  t.match(deleted, { isWritten: true, replies: [0] })
+  t.strictSame(operateAt(1, deleted.entry, ['PTTL b']).replies, [999])
+  t.equal(operateAt(1, entry, ['EXISTS a', 'SREM a m', 'EXPIRE a 1']).isWritten, false)
+})
+
 test('a group is stored as the manual specifies', async (t) => {
   const { entry } = operateAt(0, undefined, ['SADD b m', 'PEXPIRE b 1300', 'SET a 7 PX 1000'])
   t.match(entry, { contentType: groupType, expiresAt: 1_300 })
@@ -122,6 +131,21 @@ test('listings show the keys of many and of large groups, and no entry that Redi
   } while (cursor !== '0')
   t.strictSame(scanned.toSorted(), keys.filter((key) => key.startsWith('b')).toSorted())
   t.strictSame(await redis.all('MEMORY USAGE {1}a', 'MEMORY USAGE {1}none'), [23, null])
+})
+
+test('a node serves other clients while it lists the groups that it coordinates', async (t) => {
+  const node = await addNode(t, [], 'alone', { respPort: 0, caches })
+  const client = new RedisClient(t, node.respPort)
+  await client.one(['MSET', ...range(300).flatMap((at) => [`{${at}}`, 'v'])])
+  const change = node.store.change.bind(node.store)
+  let [opened, most] = [0, 0]
+  node.store.change = (...parameters) => {
+    if (opened++ === 0) setImmediate(() => (opened = 0))
+    most = Math.max(most, opened)
+    return change(...parameters)
+  }
+  t.strictSame(await client.all('DBSIZE', 'KEYS none*', 'SCAN 0 COUNT 1000 TYPE hash'), [300, [], ['0', []]])
+  t.ok(most > 0 && most <= 2 * 64, `${most} groups were opened in one iteration of the event loop`)
 })
 
 test('MGET reads large values from several groups', async (t) => {

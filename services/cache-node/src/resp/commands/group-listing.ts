@@ -1,8 +1,12 @@
 /** Lists and counts the Redis keys of a cache that has groups, for `SCAN`, `KEYS` and `DBSIZE`. */
+import { setImmediate as nextIteration } from 'node:timers/promises'
 import { hashItemEnd, hashItemHeadBytes, highestLimits } from '@ringhold/sdk/protocol'
+import { sliceMs } from '../../net/time-slice.ts'
+import { messageBytesMax } from '../../replication/wire/layout.ts'
 import { withRetries } from '../execution/attempts.ts'
 import { type Key, redisKeyOf } from '../execution/key.ts'
 import type { Barrier } from '../execution/steps.ts'
+import type { Reply } from '../wire/reply.ts'
 import type { Call } from './command.ts'
 import { operateOnGroup } from './group-access.ts'
 import { hashTagOf, listedGroupOf } from './hash-tag.ts'
@@ -32,15 +36,14 @@ export async function* memberNames(
   type: KeyType | undefined,
   reserve: (bytes: number) => Promise<void>,
 ): AsyncGenerator<Uint8Array[]> {
-  const listOf = async (key: Key, replyBytesMax?: number) =>
-    (await operateOnGroup(step, key, ['group:list', ''], replyBytesMax ? { replyBytesMax } : {})).reply
   const batchBytes = concurrentGroups * smallListBytes
   for (const batch of batchesOf(groups)) {
     await reserve(batchBytes)
-    const lists = await Promise.all(batch.map((key) => listOf(key, smallListBytes)))
+    const lists = await repliesOf(step, batch, 'group:list', smallListBytes)
     for (const [at, list] of lists.entries()) {
       if (list === undefined) await reserve(batchBytes + highestLimits.valueBytesMax)
-      yield namesIn((list ?? (await listOf(batch[at] as Key))) as Uint8Array, type)
+      const whole = list ?? (await repliesOf(step, [batch[at] as Key], 'group:list', messageBytesMax))[0]
+      yield namesIn(whole as Uint8Array, type)
     }
   }
 }
@@ -58,14 +61,37 @@ export async function countKeys(step: Barrier, call: Call): Promise<number> {
     )
     const { plain, groups } = splitKeys(call, page.keys)
     count += plain.length
-    for (const batch of batchesOf(groups)) {
-      const options = { replyBytesMax: smallListBytes }
-      const sizes = await Promise.all(batch.map((key) => operateOnGroup(step, key, ['group:count', ''], options)))
-      for (const { reply } of sizes) count += reply as number
-    }
+    for (const batch of batchesOf(groups))
+      for (const size of await repliesOf(step, batch, 'group:count', smallListBytes)) count += size as number
     cursor = page.cursor
   }
   return count
+}
+
+/**
+ * Runs an operation on several groups concurrently. A group that this node coordinates replies without any I/O, so the
+ * node serves other clients before the first group, and after each time slice.
+ */
+async function repliesOf(
+  step: Barrier,
+  groups: readonly Key[],
+  operation: string,
+  replyBytesMax: number,
+): Promise<(Reply | undefined)[]> {
+  const { now } = step.host.backend
+  const results: ReturnType<typeof operateOnGroup>[] = []
+  let sliceEndsAt = Number.NEGATIVE_INFINITY
+  for (const key of groups) {
+    if (now() > sliceEndsAt) {
+      await nextIteration()
+      sliceEndsAt = now() + sliceMs
+    }
+    const result = operateOnGroup(step, key, [operation, ''], { replyBytesMax })
+    // A failure during a pause must not count as an unhandled rejection. `Promise.all` reports it.
+    result.catch(() => {})
+    results.push(result)
+  }
+  return (await Promise.all(results)).map(({ reply }) => reply)
 }
 
 function* batchesOf(groups: readonly Key[]): Generator<readonly Key[]> {

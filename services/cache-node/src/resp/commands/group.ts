@@ -111,7 +111,6 @@ export function withMember<Result>(state: KeyState, name: Uint8Array, use: () =>
   // An operation starts no command beyond `scriptWorkMax`, so every command may use at least that much.
   if (state.work > 2 * scriptWorkMax) throw tooSlow
   const group = state.entry as Group
-  const { isWritten } = state
   const slot = group.slotOf(name, state)
   state.entry = slot.entry
   const result = use()
@@ -119,7 +118,6 @@ export function withMember<Result>(state: KeyState, name: Uint8Array, use: () =>
   const next = isChanged ? group.with(slot, state.entry) : group
   if (next.valueBytes > group.valueBytes) checkLimits(next, state)
   state.entry = next
-  state.isWritten = isWritten || isChanged
   return result
 }
 
