@@ -2,7 +2,7 @@
 import { get } from 'node:http'
 import { createInterface } from 'node:readline'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Ringhold } from '@ringhold/sdk'
+import type { Ringhold, RingholdError } from '@ringhold/sdk'
 import { Redis } from 'ioredis'
 
 const channel = 'numbers'
@@ -12,9 +12,7 @@ export interface Published {
   /** The index of the publisher and the message's number, such as `1:204`. */
   readonly text: string
   readonly atMs: number
-  /** The error code and the time of a failed publish. */
-  code?: string
-  failedAtMs?: number
+  failure?: { readonly error: RingholdError; readonly atMs: number }
 }
 
 export interface Publishing {
@@ -59,7 +57,9 @@ export class Listener {
       else newest.set(publisher, number)
     }
     const received = new Set(this.texts)
-    const lost = published.filter(({ text, code }) => (code === undefined || seen.has(text)) && !received.has(text))
+    const lost = published.filter(
+      ({ text, failure }) => (failure === undefined || seen.has(text)) && !received.has(text),
+    )
     const silent = lost.filter(({ atMs }) => atMs > (this.gapsAtMs.at(-1) ?? 0))
     return { misordered, lost: lost.length, silent: silent.length, gaps: this.gapsAtMs.length }
   }
@@ -130,9 +130,7 @@ export function publishNumbers(clients: readonly Ringhold[], perSecond: number):
         const message: Published = { text: `${index}:${published.length}`, atMs: performance.now() }
         published.push(message)
         const call = (clients[index] as Ringhold).publish(channel, message.text)
-        calls.push(
-          call.catch((error) => Object.assign(message, { code: String(error.code), failedAtMs: performance.now() })),
-        )
+        calls.push(call.catch((error) => Object.assign(message, { failure: { error, atMs: performance.now() } })))
       }
     }
   }

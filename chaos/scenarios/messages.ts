@@ -120,7 +120,7 @@ async function whilePublishing(
       await stop()
     }
     await checkpoint()
-    return { verdicts: judge(published), codes: published.flatMap(({ code }) => code ?? []) }
+    return { verdicts: judge(published), codes: published.flatMap(({ failure }) => failure?.error.code ?? []) }
   } finally {
     for (const listener of listeners) listener.close()
   }

@@ -155,9 +155,9 @@ export class SoakRun {
     await this.#stopLoad()
     const published = await this.#publishing.stop()
     // A message that is in flight to a node when that is killed has an unknown outcome.
-    for (const { code, failedAtMs = 0 } of published)
-      if (code !== undefined && (failedAtMs < killedAtMs || failedAtMs > recoveredAtMs))
-        findings.addFailure('publish', Object.assign(new Error(code), { code }))
+    for (const { error, atMs } of published.flatMap(({ failure }) => failure ?? []))
+      if (atMs < killedAtMs || atMs > recoveredAtMs)
+        findings.addFailure(`publish (${(atMs / 1000).toFixed(0)} s)`, error)
     await this.#checkMessages(listeners, published)
     this.#log('the load has ended')
     await workload.verify()
