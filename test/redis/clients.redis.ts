@@ -72,8 +72,12 @@ test("redis-py and Django's RedisCache work", async (t) => {
 })
 
 for (const [libraries, ...program] of [
-  ['rate-limit-redis, rate-limiter-flexible, @fastify/rate-limit, redlock', process.execPath, 'contention.js'],
-  ['limits, redis-py Lock, django-redis', 'venv/bin/python', 'contention.py'],
+  [
+    'rate-limit-redis, rate-limiter-flexible, @fastify/rate-limit, rolling-rate-limiter, redlock',
+    process.execPath,
+    'contention.js',
+  ],
+  ['limits, redis-py Lock, django-redis, cashews', 'venv/bin/python', 'contention.py'],
 ] as const) {
   test(`concurrent clients on three nodes get the same results as on Redis: ${libraries}`, async (t) => {
     const { port } = await startRedis(t)

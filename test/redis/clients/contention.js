@@ -13,6 +13,7 @@ import { RedisStore } from 'rate-limit-redis'
 import { RateLimiterRedis } from 'rate-limiter-flexible'
 import { createClient } from 'redis'
 import Redlock from 'redlock'
+import { RedisRateLimiter } from 'rolling-rate-limiter'
 
 const urls = process.argv.slice(2)
 const ioredisClients = urls.map((url) => new Redis(url))
@@ -88,6 +89,19 @@ async function fastifyLimiter() {
   })
 }
 
+async function rollingRateLimiter() {
+  const options = { namespace: 'rolling:', interval: windowMs, maxInInterval: limit }
+  const limiters = [...ioredisClients, ...nodeRedisClients].map(
+    (client) => new RedisRateLimiter({ ...options, client }),
+  )
+  const results = await compete(limiters, 60, (each) => each.limitWithInfo('ada'))
+  assert.equal(results.filter(({ blocked }) => !blocked).length, limit)
+  const beforeClear = await limiters[0].wouldLimit('ada')
+  await limiters[1].clear('ada')
+  const left = results.map(({ actionsRemaining }) => actionsRemaining).sort()
+  return { left, beforeClear, afterClear: await limiters[5].limit('ada') }
+}
+
 async function redlock() {
   // Each update reads and then writes, so two concurrent holders of the lock would lose one.
   await compete(ioredisClients, 18, async (client) => {
@@ -113,6 +127,7 @@ const results = {
   'rate-limit-redis': await rateLimitRedis(),
   'rate-limiter-flexible': await rateLimiterFlexible(),
   '@fastify/rate-limit': await fastifyLimiter(),
+  'rolling-rate-limiter': await rollingRateLimiter(),
   redlock: await redlock(),
 }
 console.log(JSON.stringify(results))

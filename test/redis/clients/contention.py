@@ -1,13 +1,15 @@
-"""Runs a rate limiter, counters and locks with one client for each URL, all competing for the same keys.
+"""Runs rate limiters, tags, counters and locks with one client for each URL, all competing for the same keys.
 
 Usage: python contention.py REDIS_URL... Prints the results as JSON, in a form that does not depend on timing.
 """
 
+import asyncio
 import json
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import cashews
 import limits
 import redis
 from django.conf import settings
@@ -78,4 +80,42 @@ def django_redis():
     }
 
 
-print(json.dumps({"limits": fixed_window(), "redis-py Lock": redis_py_lock(), "django-redis": django_redis()}))
+async def cashews_tags_and_limit():
+    clients = [cashews.Cache() for _ in urls]
+    for cache, url in zip(clients, urls):
+        cache.setup(url, suppress=False, socket_timeout=60, wait_for_connection_timeout=60)
+        await cache.init()
+
+    pages = [f"page:{at}" for at in range(250)]
+    tags = ["even", "odd"]
+    await asyncio.gather(
+        *(clients[at % len(clients)].set(page, at, expire=3600, tags=[tags[at % 2]]) for at, page in enumerate(pages))
+    )
+    await asyncio.gather(*(cache.delete_tags("even") for cache in clients))
+    left = [value for value in await clients[0].get_many(*pages) if value is not None]
+    assert left == list(range(1, 250, 2)), left
+
+    async def visit(user):
+        return "allowed"
+
+    limit = {"limit": 5, "period": 3600, "key": "visits:{user}", "action": lambda user: "refused"}
+    limited = [cache.slice_rate_limit(**limit)(visit) for cache in clients]
+
+    async def visits_of(user):
+        # The library counts only the calls before the caller's own time, so concurrent calls of one user would race.
+        return [await limited[at % len(limited)](user) for at in range(12)]
+
+    visits = await asyncio.gather(*map(visits_of, range(6)))
+    assert all(each.count("allowed") == 5 for each in visits), visits
+    for cache in clients:
+        await cache.close()
+    return {"left": left, "visits": visits}
+
+
+results = {
+    "limits": fixed_window(),
+    "redis-py Lock": redis_py_lock(),
+    "django-redis": django_redis(),
+    "cashews": asyncio.run(cashews_tags_and_limit()),
+}
+print(json.dumps(results))
