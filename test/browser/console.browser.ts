@@ -18,7 +18,11 @@ test('the console shows a live fleet', async (t) => {
   const url = consoleOf(fleet)
   await fleet.call(['fill', '100'])
   t.equal((await fleet.call(['set', odd, odd])).code, 0)
-  await new RedisClient(t, fleet.nodes[0]?.respPort).all('LPUSH k a', 'LPUSH k b')
+  await new RedisClient(t, fleet.nodes[0]?.respPort).all('LPUSH k a', 'LPUSH k b', [
+    'SADD',
+    'tags',
+    'x'.repeat(800_000),
+  ])
 
   for (const [colorScheme, width] of [['light', 1200] as const, ['dark', 320] as const]) {
     const use = async (page: Page) => {
@@ -26,6 +30,7 @@ test('the console shows a live fleet', async (t) => {
       for (const view of views) {
         await openView(page, view)
         if (view === 'overview') await page.getByRole('row', { name: 'lpush 2' }).waitFor()
+        if (view === 'overview') await page.getByRole('row', { name: 'tags default 76.3 %' }).waitFor()
         if (view === 'caches') await page.waitForSelector('tbody tr')
         if (view === 'keys') {
           await page.locator('tbody button').first().click()

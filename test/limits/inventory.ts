@@ -29,6 +29,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'the fields of a hash and of a command are limited': ['protocol/limits#hashFieldsMax'],
     'HSCAN refuses a long or slow pattern, and HMGET a huge reply': ['resp/lua/limits#scriptWorkMax'],
   },
+  'node/observability/large-collections': {
+    'beyond the limit, the fullest collections are kept': ['observability/large-collections#largeCollectionsMax'],
+  },
   'node/resp/commands/sets': {
     'the members of a set, of a command and of a reply are limited': ['protocol/limits#hashFieldsMax'],
   },

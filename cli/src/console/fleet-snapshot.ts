@@ -4,6 +4,7 @@ import { isOnRing, type Topology } from '@ringhold/sdk/protocol'
 import { agreementOf } from '../fleet/agreement.ts'
 import { type CacheTotals, cacheTotalsOf } from '../fleet/cache-totals.ts'
 import { type HotKey, hotKeysOf } from '../fleet/hot-keys.ts'
+import { type LargeCollection, largeCollectionsOf } from '../fleet/large-collections.ts'
 import type { NodeStats } from '../fleet/node-api.ts'
 import { type FleetSettings, fleetSettingsOf } from '../fleet/node-settings.ts'
 import type { PubSubStats } from '../fleet/pubsub-activity.ts'
@@ -59,6 +60,8 @@ export interface FleetSnapshot {
   readonly hotKeys: readonly HotKey[]
   /** The totals of each cache. Absent for a page that may not see the names of caches and keys. */
   readonly contents?: CacheTotals
+  /** The Redis hashes and sets that are nearly full or rewritten very often. Absent whenever `contents` is. */
+  readonly largeCollections?: readonly LargeCollection[]
   /** The state of the nodes' settings. Absent whenever `contents` is, because a refusal quotes the caches file. */
   readonly settings?: FleetSettings
 }
@@ -121,7 +124,8 @@ export function snapshotOf(
   const condition = conditionOf(nodes, copies, differences)
   const refusedCommands = refusedCommandsOf(stats)
   const settings = fleetSettingsOf(stats)
-  const names = { settings, hotKeys: hotKeysOf(stats), contents: cacheTotalsOf(stats) }
+  const largeCollections = largeCollectionsOf(stats)
+  const names = { settings, largeCollections, hotKeys: hotKeysOf(stats), contents: cacheTotalsOf(stats) }
   return {
     fleet: survey.fleet,
     ringSeed,
@@ -129,7 +133,11 @@ export function snapshotOf(
     ...(ring !== undefined && { ring }),
     nodes,
     condition,
-    notices: [...refusalNotices(recentRefusals), ...noticesOf(shortOfMemory, settings)],
+    notices: [
+      ...refusalNotices(recentRefusals),
+      ...collectionNotices(largeCollections),
+      ...noticesOf(shortOfMemory, settings),
+    ],
     refusedCommands,
     oversizedWrites: stats.reduce((sum, { oversizedWrites = 0 }) => sum + oversizedWrites, 0),
     ...names,
@@ -140,6 +148,7 @@ export function snapshotOf(
 export function withoutContents({
   contents: _contents,
   settings: _settings,
+  largeCollections: _largeCollections,
   ...snapshot
 }: FleetSnapshot): FleetSnapshot {
   const nodes = snapshot.nodes.map((node) =>
@@ -162,6 +171,11 @@ export function noticesOf(shortOfMemory: readonly string[], { refusals }: FleetS
 function refusalNotices(names: readonly string[]): Notice[] {
   if (names.length === 0) return []
   return [{ view: 'overview', text: `Refused in the last ${recentRefusalsMs / 60_000} minutes: ${listText(names)}.` }]
+}
+
+function collectionNotices(collections: readonly LargeCollection[]): Notice[] {
+  if (collections.length === 0) return []
+  return [{ view: 'overview', text: 'A Redis hash or set is more than half full, or is rewritten very often.' }]
 }
 
 function evictionNotice(caches: string): Notice {

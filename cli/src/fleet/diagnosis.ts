@@ -3,6 +3,7 @@ import type { Topology } from '@ringhold/sdk/protocol'
 import { bytesText, countText, percentText, plural, secondsText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 import { agreementOf } from './agreement.ts'
+import { largeCollectionAdvice, largeCollectionsOf } from './large-collections.ts'
 import type { NodeHealth, NodeNotice, NodeStats } from './node-api.ts'
 import { fleetSettingsOf } from './node-settings.ts'
 import { refusedCommandsOf } from './refused-commands.ts'
@@ -36,6 +37,7 @@ export type FindingCode =
   | 'script-limit'
   | 'oversized-writes'
   | 'default-ttl-kept'
+  | 'large-collections'
   | 'eviction-misses'
   | NodeNotice['code']
 
@@ -71,6 +73,8 @@ const memoryShareMax = 0.9
 const warmUpMs = 30_000
 /** The name under which nodes count the scripts that exceeded a limit, among the refused commands. */
 const scriptLimit = 'script:limit'
+/** A finding names this many large collections, and counts the others. */
+const namedCollections = 3
 
 /** Runs all checks and returns the findings, with problems before notices. */
 export function diagnose(evidence: Evidence): Finding[] {
@@ -88,6 +92,7 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...scriptLimits(evidence),
     ...oversizedWrites(evidence),
     ...keptDefaultTtls(evidence),
+    ...largeCollections(evidence),
   ]
   return problemsFirst(findings)
 }
@@ -299,6 +304,19 @@ function keptDefaultTtls({ stats }: Evidence): Finding[] {
   const advice =
     'A rate limiter then blocks its users for the default TTL instead of its own window. Send its commands in one MULTI or script, or give it a cache without ttlMs.'
   return [notice('default-ttl-kept', namesOf(affected), text, advice)]
+}
+
+function largeCollections({ stats }: Evidence): Finding[] {
+  const all = largeCollectionsOf([...stats.values()])
+  if (all.length === 0) return []
+  const named = all.slice(0, namedCollections).map(({ cache, key, fullness, rewrittenBytesPerSecond: rate }) => {
+    const load = `${percentText(fullness)} full, rewritten at ${bytesText(rate)}/s`
+    return `"${printable(key)}" in cache "${printable(cache)}" (${load})`
+  })
+  const others = all.length > named.length ? ` and ${countText(all.length - named.length)} more` : ''
+  const text = `Redis hashes or sets are more than half full, or are rewritten very often: ${named.join(', ')}${others}`
+  const nodes = namesOf([...stats].filter(([, each]) => each.largeCollections?.length))
+  return [notice('large-collections', nodes, text, largeCollectionAdvice)]
 }
 
 function groupsOf(stats: Evidence['stats'], keyOf: (stats: NodeStats) => string): Map<string, string[]> {

@@ -6,6 +6,7 @@ import type { Status } from '@ringhold/sdk/membership'
 import { errorOf, RingholdError, readTopology, type Topology } from '@ringhold/sdk/protocol'
 import type { AddressMap } from './address-map.ts'
 import type { HotKey } from './hot-keys.ts'
+import type { LargeCollection } from './large-collections.ts'
 import type { PubSubStats } from './pubsub-activity.ts'
 import { textLinesOf } from './text-lines.ts'
 import { fetchNode } from './tls.ts'
@@ -44,6 +45,8 @@ export interface NodeStats {
   readonly oversizedWrites?: number
   /** `EXPIRE … NX` commands that probably failed because of a default TTL, by cache. Absent up to version 0.3.0. */
   readonly keptDefaultTtls?: Readonly<Record<string, number>>
+  /** Redis hashes and sets that are more than half full or rewritten very often. Absent up to version 0.3.0. */
+  readonly largeCollections?: readonly LargeCollection[]
   /** The node's Ringhold version. Older nodes do not report it. */
   readonly release?: string
   readonly gossip?: { readonly stretch: number }

@@ -46,6 +46,7 @@ import type { OpenFiles } from './net/open-files.ts'
 import { commandLog, traceOf } from './net/traces.ts'
 import type { ClientList } from './observability/client-list.ts'
 import type { EventLog } from './observability/event-log.ts'
+import type { LargeCollections } from './observability/large-collections.ts'
 import type { SlowLog } from './observability/slow-log.ts'
 import type { PeerServer } from './peers/peer-server.ts'
 import type { Replicator } from './peers/replicator.ts'
@@ -63,6 +64,7 @@ import { channelsOffer, commandsOffer, streamRoute, upgradeTo } from './session/
 import {
   explanationOf,
   type FleetSource,
+  largeCollectionsOf,
   membersOf,
   ownCopyOf,
   processStats,
@@ -110,6 +112,7 @@ interface CommandParts extends PortParts, StatsSource {
 
 /** The parts of a node that the client port uses. */
 interface ClientPortParts extends CommandParts, HealthParts, FleetSource {
+  readonly largeCollections: LargeCollections
   readonly rings: RingOfView
   readonly topologyFeed: TopologyFeed
   readonly events: EventLog
@@ -129,7 +132,7 @@ interface PeerPortParts extends PortParts, HealthParts {
 }
 
 /** The routes whose replies can be megabytes and do not come from the buffer pool. */
-const largeReplyRoute = /^GET .*\/(keys|slowlog|clients|key-sizes|fields)$|^POST .*\/(batch|get-and-touch)$/
+const largeReplyRoute = /^GET .*\/(keys|slowlog|clients|key-sizes|fields|members)$|^POST .*\/(batch|get-and-touch)$/
 
 /** Creates the listener for clients, with the HTTP API and the upgrade to the binary protocol. */
 export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger): ClientListener {
@@ -243,8 +246,10 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   app.register(topologyRoute, { feed: node.topologyFeed, ringChecksum: () => node.ring.checksum, whenRevoked })
   app.register(statsRoute, {
     stats: (cache, request, after) => {
-      const hotKeys = node.samples.hotKeys.top(performance.now(), readableBy(authorizer.principalOf(request)))
-      return { ...statsOf(node, cache, after), hotKeys }
+      const isReadable = readableBy(authorizer.principalOf(request))
+      const hotKeys = node.samples.hotKeys.top(performance.now(), isReadable)
+      const largeCollections = largeCollectionsOf(node).filter((each) => isReadable(each.cache))
+      return { ...statsOf(node, cache, after), hotKeys, largeCollections }
     },
   })
   app.register(missesRoute, {

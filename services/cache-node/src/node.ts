@@ -47,6 +47,7 @@ import { ClientList, clientTickMs } from './observability/client-list.ts'
 import { EventLog } from './observability/event-log.ts'
 import { CommandSamples } from './observability/hot-keys.ts'
 import { KeptDefaultTtls } from './observability/kept-default-ttls.ts'
+import { LargeCollections } from './observability/large-collections.ts'
 import { Observer } from './observability/observer.ts'
 import { OversizedWrites } from './observability/oversized-writes.ts'
 import { SlowLog } from './observability/slow-log.ts'
@@ -122,6 +123,7 @@ export class CacheNode {
   readonly slowLog: SlowLog
   readonly oversizedWrites: OversizedWrites
   readonly keptDefaultTtls = new KeptDefaultTtls()
+  readonly largeCollections = new LargeCollections()
   readonly events: EventLog
   readonly #instance = randomUUID()
   readonly #observer: Observer
@@ -219,6 +221,7 @@ export class CacheNode {
       random: Math.random,
       readiness: (now) => this.readiness(now),
       memory: this.accounts.pool,
+      largeCollections: this.largeCollections,
       operate: (program, entry, { now, wallMs }) => {
         const startedAt = performance.now()
         const result = operate(program, entry, { now, wallMs, peers: this.replicator }, this.scripts)

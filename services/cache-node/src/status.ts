@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import type { Member, View } from '@ringhold/sdk/membership'
 import type { Topology } from '@ringhold/sdk/protocol'
+import { collectionTypeOf } from '@ringhold/sdk/protocol'
 import { hash32, type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Caches } from './config/caches.ts'
 import type { NodeConfig } from './config/config.ts'
@@ -12,6 +13,7 @@ import type { ProcessMetrics } from './http/admin/metrics-route.ts'
 import { listedMax, type NodeStats } from './http/admin/stats-route.ts'
 import type { OwnCopy } from './http/keys/read.ts'
 import type { CommandSamples } from './observability/hot-keys.ts'
+import type { LargeCollection, LargeCollections } from './observability/large-collections.ts'
 import type { OversizedWrites } from './observability/oversized-writes.ts'
 import type { PubSub } from './pubsub/pubsub.ts'
 import type { Counters } from './replication/commands/local-execution.ts'
@@ -21,6 +23,7 @@ import type { ReplicationStatus } from './replication/status.ts'
 import type { RespStats } from './resp/listener.ts'
 import type { NodeClock } from './runtime/node-clock.ts'
 import type { ByteStore } from './store/byte-store.ts'
+import { EntryHead } from './store/entry-head.ts'
 import type { CacheStats } from './store/store.ts'
 
 /** A node's view of its fleet. */
@@ -173,6 +176,24 @@ export function processStats(): ProcessMetrics {
     startedSeconds: performance.timeOrigin / 1e3,
     busySeconds: performance.eventLoopUtilization().active / 1e3,
   }
+}
+
+/** Returns the Redis hashes and sets that are more than half full or are rewritten very often, in all caches. */
+export function largeCollectionsOf(
+  node: Pick<StatsSource, 'store' | 'clock'> & { readonly ring: Ring; readonly largeCollections: LargeCollections },
+): LargeCollection[] {
+  const now = node.clock.now()
+  const head = new EntryHead({ isPeek: true })
+  return node.largeCollections.list(now, (cache, key) => {
+    const bytes = Buffer.from(key)
+    const found = node.store.readInto(
+      node.ring.token(key),
+      { cache, bytes, from: 0, to: bytes.length, ticket: -1 },
+      now,
+      head,
+    )
+    return found === 'hit' && collectionTypeOf(head.contentType) !== undefined ? head.length : 0
+  })
 }
 
 /** Returns a key's hash, ring token and owners. */

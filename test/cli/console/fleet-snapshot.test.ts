@@ -66,7 +66,8 @@ test('the headline names at most three caches, and none for a page that may not 
   const notices = noticesOf(['private', 'b', 'c', 'd', 'e'], settings)
   t.match(notices, [{ text: /in caches “private”, “b”, “c” and 2 more\.$/ }, { text: /^a refused/ }])
   const rest = { fleet: 'f', ringSeed: 0, copies: 2, nodes: [], refusedCommands: [], oversizedWrites: 0, hotKeys: [] }
-  const shown = withoutContents({ ...rest, condition: conditionOf([], 2, []), notices, settings })
+  const largeCollections = [{ cache: 'private', key: 'private', bytes: 1, fullness: 1, rewrittenBytesPerSecond: 0 }]
+  const shown = withoutContents({ ...rest, condition: conditionOf([], 2, []), notices, settings, largeCollections })
   t.match(shown.notices, [{ text: /in a cache\.$/ }, { text: /^a refused/ }])
   t.notMatch(JSON.stringify(shown), 'private')
   t.strictSame(noticesOf([], fleetSettingsOf([])), [])

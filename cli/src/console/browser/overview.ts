@@ -1,6 +1,7 @@
 /** The Overview view: fleet-wide statistics, the member list, hot keys, subscribers and refused Redis commands. */
 
 import type { HotKey } from '../../fleet/hot-keys.ts'
+import { type LargeCollection, largeCollectionAdvice } from '../../fleet/large-collections.ts'
 import type { RefusedCommand } from '../../fleet/refused-commands.ts'
 import { bytesText, countText, latencyText, percentText } from '../../output/format.ts'
 import type { Sample } from '../fleet-feed.ts'
@@ -85,6 +86,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
   const hot = el('div', { class: 'part' }, el('h2', {}, 'Hot keys'), hotKeys.element)
   const messages = pubSubTable()
   const refused = refusedTable()
+  const collections = collectionTable(live)
   let drawn: unknown
   return {
     element: el(
@@ -93,6 +95,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
       el('h2', { class: 'unseen' }, 'Overview'),
       el('dl', { class: 'figures' }, ...cells.map(({ element }) => element)),
       refused.element,
+      collections.element,
       el('div', { class: 'charts' }, ...charts.map(({ chart }) => chart.element)),
       nodes.element,
       hot,
@@ -109,6 +112,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
       hot.hidden = fleet.hotKeys.length === 0
       messages.update(presentOf(fleet))
       refused.update(fleet)
+      collections.update(fleet)
       if (drawn === live.samples) return
       drawn = live.samples
       const span = spanOf(live.samples)
@@ -165,6 +169,28 @@ function pubSubTable(): Component<readonly NodeSnapshot[]> {
     update: (nodes) => {
       element.hidden = !nodes.some(({ figures }) => Object.values(figures?.pubsub ?? {}).some((count) => count > 0))
       if (!element.hidden) list.update(nodes)
+    },
+  }
+}
+
+function collectionTable(live: Live): Component<FleetSnapshot> {
+  const title = 'Large hashes and sets'
+  const list = new Table<LargeCollection>({
+    label: title,
+    keyOf: ({ cache, key }) => `${cache}/${key}`,
+    columns: [
+      { title: 'Key', value: ({ key }) => key, create: (collection) => keysLink(live, collection) },
+      textColumn('Cache', ({ cache }) => cache),
+      numberColumn('Full', ({ fullness }) => fullness, percentText),
+      numberColumn('Rewritten per second', ({ rewrittenBytesPerSecond }) => rewrittenBytesPerSecond, bytesText),
+    ],
+  })
+  const element = el('div', { class: 'part' }, el('h2', {}, title), el('p', {}, largeCollectionAdvice), list.element)
+  return {
+    element,
+    update: ({ largeCollections = [] }) => {
+      list.update(largeCollections)
+      element.hidden = largeCollections.length === 0
     },
   }
 }

@@ -1,5 +1,6 @@
 /** Creates and connects the parts of the replication engine. */
 import type { Limits } from '@ringhold/sdk/protocol'
+import type { LargeCollections } from '../observability/large-collections.ts'
 import type { SlowLog } from '../observability/slow-log.ts'
 import { Scan } from '../scans/scan.ts'
 import type { ByteStore } from '../store/byte-store.ts'
@@ -48,6 +49,8 @@ export interface ReplicationEngineOptions {
   readonly memory?: RecordMemory
   /** Runs encoded Redis commands on one key's entry (see commands/operation.ts). */
   readonly operate: Operate
+  /** Receives the writes of Redis hashes and sets. Default: none are recorded. */
+  readonly largeCollections?: LargeCollections
   /** Receives the commands that were slow. Default: none are recorded. */
   readonly slowLog?: SlowLog
 }
@@ -79,7 +82,7 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const permits: Permits = new Permits({ ...shared, onFenceLifted })
   const replicas = new ReplicaLogs({ ...shared, hints, memory })
   const resume = (pending: PendingCommand): void => routing.resume(pending)
-  const operations = new Operations({ ...shared, operate: options.operate })
+  const operations = new Operations({ ...shared, operate: options.operate, largeCollections: options.largeCollections })
   const writes = new Writes({ ...shared, replicas, operations, evictions, sync, followers, permits, resume })
   const retries = new Retries({ ...shared, replicas, permits })
   const execution = new LocalExecution({ ...shared, writes, operations, retries, waiting })

@@ -61,6 +61,7 @@ export function operate(
     hits,
     misses,
     isPeek: state.isPeek,
+    fullness: state.fullness,
     keptDefaultTtlIn: state.hasKeptDefaultTtl ? program.cache : undefined,
   }
 }

@@ -180,6 +180,18 @@ const NodeStats = Type.Object({
     }),
   ),
   pubsub: Type.Optional(PubSubStats),
+  largeCollections: Type.Optional(
+    Type.Array(
+      Type.Object({
+        cache: Type.String(),
+        key: Type.String(),
+        bytes: Count,
+        fullness: Type.Number({ description: 'The fraction of its limit of bytes or elements that it uses.' }),
+        rewrittenBytesPerSecond: Count,
+      }),
+      { description: 'Redis hashes and sets that are more than half full, or are rewritten at more than 20 MB/s.' },
+    ),
+  ),
   store: StoreStats,
   copies: CopiesStats,
   gossip: GossipStats,

@@ -8,6 +8,7 @@
  * it only reads, and otherwise as a `set` command. Its reply comes back as the value of a hit.
  */
 import type { CommandView, Outcome, Version } from '@ringhold/sdk/protocol'
+import type { LargeCollections } from '../../observability/large-collections.ts'
 import { absenceOf, freshOf } from '../../store/content-types.ts'
 import { EntryHead } from '../../store/entry-head.ts'
 import type { AbsenceReason, Entry } from '../../store/store.ts'
@@ -49,6 +50,8 @@ export interface OperationResult {
   readonly isPeek?: boolean
   /** The cache's name, if its default TTL has probably kept a command from setting a shorter one. */
   readonly keptDefaultTtlIn?: string | undefined
+  /** The fraction of its limit that a written Redis hash or set uses. */
+  readonly fullness?: number | undefined
 }
 
 /**
@@ -69,6 +72,7 @@ export interface OperationsOptions {
   readonly openRounds: OpenRounds
   readonly counters: Counters
   readonly operate: Operate
+  readonly largeCollections?: LargeCollections | undefined
 }
 
 /** Runs operations (Redis commands on one key, executed atomically) on the entries of the local store. */
@@ -109,6 +113,8 @@ export class Operations {
     if (!isWritten && pending !== undefined) return 'must-wait'
     this.#count(command, result)
     if (!isWritten) return outcomeOf(reply, 0)
+    if (entry !== undefined && result.fullness !== undefined)
+      this.#options.largeCollections?.record(command, entry.valueBytes, result.fullness, this.#context.now)
     return {
       entry: entry && {
         value: entry.value,

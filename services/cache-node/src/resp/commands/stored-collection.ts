@@ -101,9 +101,10 @@ export class StoredCollection {
     key.checkGrowth(length)
   }
 
-  /** Stores the new value, or deletes the key if no element is left. */
-  protected write(bytes: Uint8Array, effect: 'update' | 'overwrite'): void {
+  /** Stores the new value, which has `size` elements, or deletes the key if no element is left. */
+  protected write(bytes: Uint8Array, size: number, effect: 'update' | 'overwrite'): void {
     this.key.work += bytes.length
+    this.key.fullness = Math.max(size / hashFieldsMax, bytes.length / this.key.settings.valueBytesMax)
     if (bytes.length === 0) this.key.delete()
     else this.key.modify(bytes, effect, this.type.contentType)
   }

@@ -57,7 +57,8 @@ export class StoredHash extends StoredCollection {
       length += 2 * headBytes + request.lengthOf(index) + (value?.length ?? request.lengthOf(index + 1))
       if (at >= 0) length -= this.endOf(at) - at
     }
-    this.checkChange(this.size + count - presentCount, length)
+    const size = this.size + count - presentCount
+    this.checkChange(size, length)
     const writer = new FrameWriter(length)
     let from = 0
     for (let nth = 0; nth < presentCount; nth++) {
@@ -73,7 +74,7 @@ export class StoredHash extends StoredCollection {
       writeItem(writer, request, indexes[field] as number, undefined)
       writeItem(writer, request, (indexes[field] as number) + 1, value)
     }
-    this.write(writer.buffer, value === undefined ? 'overwrite' : 'update')
+    this.write(writer.buffer, size, value === undefined ? 'overwrite' : 'update')
     return count - presentCount
   }
 
@@ -91,7 +92,7 @@ export class StoredHash extends StoredCollection {
       from = this.endOf(offsetOf(nth))
     }
     copy(writer, bytes, from, bytes.length)
-    this.write(writer.buffer, 'update')
+    this.write(writer.buffer, this.size - presentCount, 'update')
   }
 }
 

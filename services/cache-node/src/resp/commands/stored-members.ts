@@ -122,7 +122,8 @@ export class StoredMembers extends StoredCollection {
     for (const rank of gaps) length -= this.#startOf(rank + 1) - this.#startOf(rank)
     for (const { index } of added) length += headBytes + source.lengthOf(index) + type.tailBytes
     this.key.work += namedWork * (gaps.length + added.length)
-    this.checkChange(size - gaps.length + added.length, length)
+    const newSize = size - gaps.length + added.length
+    this.checkChange(newSize, length)
     const writer = new FrameWriter(length)
     let [next, gap] = [0, 0]
     const copyUpTo = (end: number): void => {
@@ -145,7 +146,7 @@ export class StoredMembers extends StoredCollection {
       copy(writer, scoreBytes, 0, type.tailBytes)
     }
     copyUpTo(size)
-    this.write(writer.buffer, effect)
+    this.write(writer.buffer, newSize, effect)
   }
 
   #startOf(rank: number): number {
