@@ -75,12 +75,15 @@ export function elementEnd({ tailBytes }: CollectionType, bytes: Uint8Array, nam
 
 /**
  * Returns the number of elements in a stored collection, or undefined if its lengths are malformed. Duplicate names and
- * a wrong order are not detected.
+ * a wrong order are not detected. `starts` receives the offset of each element.
  */
-export function countElements(type: CollectionType, bytes: Uint8Array): number | undefined {
+export function countElements(type: CollectionType, bytes: Uint8Array, starts?: Int32Array): number | undefined {
   let count = 0
   let at = 0
-  for (; at < bytes.length && count < hashFieldsMax; count++) at = elementEnd(type, bytes, hashItemEnd(bytes, at))
+  for (; at < bytes.length && count < hashFieldsMax; count++) {
+    if (starts !== undefined) starts[count] = at
+    at = elementEnd(type, bytes, hashItemEnd(bytes, at))
+  }
   return at === bytes.length && count > 0 ? count : undefined
 }
 

@@ -7,7 +7,7 @@ import type { Arguments, Command } from './command.ts'
 import { amountOf } from './counters.ts'
 import type { KeyState } from './key-state.ts'
 import { tooManyElements } from './stored-collection.ts'
-import { ranksOf, StoredMembers } from './stored-members.ts'
+import { type Addition, ranksOf, StoredMembers } from './stored-members.ts'
 
 const type = collectionTypes.set
 
@@ -71,10 +71,12 @@ function namedRanks(set: StoredMembers, { request }: Arguments): number[] {
   return ranks
 }
 
-function add(key: KeyState, call: Arguments): number {
+function add(key: KeyState, { request }: Arguments): number {
   const set = new StoredMembers(key, type)
-  const added = namedRanks(set, call).flatMap((rank, nth) => (rank < 0 ? [{ index: 2 + nth, score: 0 }] : []))
-  return set.add(call.request, added, [], 'overwrite')
+  const added: Addition[] = []
+  for (let index = 2; index < request.count; index++)
+    if (set.rankOf(request, index) < 0) added.push({ from: request.from(index), to: request.to(index), score: 0 })
+  return set.add(request, added, [], 'overwrite')
 }
 
 function remove(key: KeyState, call: Arguments): number {

@@ -55,7 +55,8 @@ export function addScores(key: KeyState, call: Arguments): Reply {
   const replaced: number[] = []
   for (const [member, score] of after.entries()) {
     if (score === undefined || score === before[member]) continue
-    added.push({ index: indexes[member] as number, score })
+    const index = indexes[member] as number
+    added.push({ from: request.from(index), to: request.to(index), score })
     if (before[member] !== undefined) replaced.push(set.rankAt(offsets[member] as number))
   }
   set.add(request, added, replaced, options.incr ? 'update' : 'overwrite')

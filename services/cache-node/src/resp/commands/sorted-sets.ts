@@ -12,7 +12,7 @@ import { ranksOf, StoredMembers } from './stored-members.ts'
 
 const type = collectionTypes.zset
 /** The estimated CPU cost of listing one member with its score, and of reading one option, in nanoseconds. */
-const pairWork = 1_000
+const pairWork = 2_000
 const optionWork = 100
 const rangeNames = { rank: 'ranks', score: 'scores', lex: 'names' } as const
 

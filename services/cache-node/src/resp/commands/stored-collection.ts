@@ -47,14 +47,14 @@ export class StoredCollection {
   readonly type: CollectionType
   protected readonly key: KeyState
 
-  /** Throws if the key holds another type or a corrupt value. */
-  constructor(key: KeyState, type: CollectionType) {
+  /** Throws if the key holds another type or a corrupt value. `starts` receives the offset of each element. */
+  constructor(key: KeyState, type: CollectionType, starts?: Int32Array) {
     const { entry } = key
     if (entry !== undefined && key.contentType !== type.contentType) throw wrongType
     this.key = key
     this.type = type
     this.bytes = entry?.value ?? empty
-    const size = entry === undefined ? 0 : countElements(type, this.bytes)
+    const size = entry === undefined ? 0 : countElements(type, this.bytes, starts)
     key.work += passWork * (size ?? hashFieldsMax)
     if (size === undefined) throw corrupt(type)
     this.size = size
@@ -77,9 +77,13 @@ export class StoredCollection {
     }
     let presentCount = 0
     let isRepeated = false
+    // Most commands have one name, whose last byte rules out most elements without a call.
+    const lastByte =
+      capacity === 1 && request.lengthOf(first) > 0 ? (request.bytes[request.to(first) - 1] as number) : -1
     for (let at = 0; at < bytes.length; ) {
       const nameEnd = hashItemEnd(bytes, at)
-      const element = names.numberOf(bytes, at + headBytes, nameEnd)
+      const mayMatch = lastByte < 0 || bytes[nameEnd - 1] === lastByte
+      const element = mayMatch ? names.numberOf(bytes, at + headBytes, nameEnd) : -1
       if (element >= 0 && offsets[element] !== -1) isRepeated = true
       else if (element >= 0) {
         offsets[element] = at

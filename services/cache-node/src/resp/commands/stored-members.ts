@@ -2,29 +2,43 @@
  * Reads and changes the members of a set or a sorted set. Both are stored in order, so a member is addressed by its
  * rank, and found by binary search. A plain set behaves like a sorted set in which every score is 0.
  */
-import { FrameWriter, hashItemEnd, hashItemHeadBytes as headBytes } from '@ringhold/sdk/protocol'
+import {
+  type CollectionType,
+  FrameWriter,
+  hashFieldsMax,
+  hashItemEnd,
+  hashItemHeadBytes as headBytes,
+} from '@ringhold/sdk/protocol'
 import { copy } from '../wire/copy.ts'
-import { type IntegerArray, integerArray } from '../wire/integer-array.ts'
 import type { Request } from '../wire/request.ts'
 import { Slices } from '../wire/slices.ts'
+import type { KeyState } from './key-state.ts'
 import { corrupt, namedWork, StoredCollection } from './stored-collection.ts'
 
 /** The estimated CPU cost of comparing two members, in nanoseconds. Long members add an eighth for each byte. */
 const compareWork = 60
 /** Beyond this many bytes, Node's native comparison is faster than a loop. */
 const nativeCompareBytes = 64
+/**
+ * The offset of each member, followed by the end of the value. All instances share it, so an instance must not be used
+ * after the next one was created. That holds because a command has one key, and runs to its end before the next.
+ */
+const starts = new Int32Array(hashFieldsMax + 1)
 const scoreBytes = new Uint8Array(8)
 const scoreView = new DataView(scoreBytes.buffer)
 
-/** A member that a request adds. `index` is the argument that has its bytes. */
+/** A member that a request adds, as a range of the request's bytes. */
 export interface Addition {
-  readonly index: number
+  readonly from: number
+  readonly to: number
   readonly score: number
 }
 
 export class StoredMembers extends StoredCollection {
-  /** The offset of each member, followed by the end of the value. It is built when a command first needs a rank. */
-  #starts: IntegerArray | undefined
+  constructor(key: KeyState, type: CollectionType) {
+    super(key, type, starts)
+    starts[this.size] = this.bytes.length
+  }
 
   /** Returns the first rank for which `isBefore` is false. */
   search(isBefore: (rank: number) => boolean): number {
@@ -39,30 +53,30 @@ export class StoredMembers extends StoredCollection {
 
   /** Returns the rank of the member that starts at an offset, which `find` has returned. */
   rankAt(offset: number): number {
-    return this.search((rank) => this.#startOf(rank) < offset)
+    return this.search((rank) => startOf(rank) < offset)
   }
 
   /** Returns the rank of an argument in a plain set, or -1 if it is not a member. */
   rankOf(request: Request, index: number): number {
-    const order = (rank: number): number => this.compare(rank, request.bytes, request.from(index), request.to(index))
-    const rank = this.search((rank) => order(rank) < 0)
-    return rank < this.size && order(rank) === 0 ? rank : -1
+    const [from, to] = [request.from(index), request.to(index)]
+    const rank = this.#placeOf(request.bytes, { from, to, score: 0 })
+    return rank < this.size && this.compare(rank, request.bytes, from, to) === 0 ? rank : -1
   }
 
   /** Compares the bytes of a member with a range of a buffer. The result is negative if the member comes first. */
   compare(rank: number, other: Uint8Array, from: number, to: number): number {
-    const at = this.#startOf(rank)
+    const at = startOf(rank)
     this.key.work += compareWork + ((to - from) >>> 3)
     return compareRanges(this.bytes, at + headBytes, hashItemEnd(this.bytes, at), other, from, to)
   }
 
   memberOf(rank: number): Uint8Array {
-    const at = this.#startOf(rank)
+    const at = startOf(rank)
     return this.bytes.subarray(at + headBytes, hashItemEnd(this.bytes, at))
   }
 
   scoreOf(rank: number): number {
-    return this.type.name === 'set' ? 0 : this.scoreAt(this.#startOf(rank))
+    return this.type.name === 'set' ? 0 : this.scoreAt(startOf(rank))
   }
 
   /** Returns the score of the member of a sorted set that starts at an offset. */
@@ -78,7 +92,7 @@ export class StoredMembers extends StoredCollection {
   list(ranks: readonly number[], shape: Slices['shape'] = 'array'): Slices {
     const reply = new Slices(this.bytes, ranks.length, shape)
     for (const rank of ranks) {
-      const at = this.#startOf(rank)
+      const at = startOf(rank)
       reply.add(at + headBytes, hashItemEnd(this.bytes, at))
     }
     this.key.work += namedWork * ranks.length
@@ -87,7 +101,7 @@ export class StoredMembers extends StoredCollection {
 
   /** Removes the members with the given ranks, which must be distinct, and returns their number. */
   remove(ranks: readonly number[]): number {
-    if (ranks.length > 0) this.#rewrite(ranks, [], undefined, 'update')
+    if (ranks.length > 0) this.#rewrite(ranks, [], this.bytes, 'update')
     return ranks.length
   }
 
@@ -97,30 +111,36 @@ export class StoredMembers extends StoredCollection {
    */
   add(request: Request, added: Addition[], replaced: readonly number[], effect: 'update' | 'overwrite'): number {
     const { bytes } = request
-    const order = ({ index, score }: Addition, other: Addition): number => {
-      this.key.work += compareWork + (request.lengthOf(index) >>> 3)
-      if (score !== other.score) return score - other.score
-      const { index: at } = other
-      return compareRanges(bytes, request.from(index), request.to(index), bytes, request.from(at), request.to(at))
+    const order = (one: Addition, other: Addition): number => {
+      this.key.work += compareWork + ((one.to - one.from) >>> 3)
+      if (one.score !== other.score) return one.score < other.score ? -1 : 1
+      return compareRanges(bytes, one.from, one.to, bytes, other.from, other.to)
     }
     const distinct = added.sort(order).filter((each, at) => at === 0 || order(each, added[at - 1] as Addition) !== 0)
-    if (distinct.length > 0) this.#rewrite(replaced, distinct, request, effect)
+    if (distinct.length > 0) this.#rewrite(replaced, distinct, bytes, effect)
     return distinct.length
   }
 
-  /** Stores the value without the `removed` ranks, and with the `added` members of the request, which are in order. */
+  /** Returns the number of members that come before the given one. */
+  #placeOf(source: Uint8Array, { from, to, score }: Addition): number {
+    return this.search((rank) => {
+      const own = this.scoreOf(rank)
+      return own === score ? this.compare(rank, source, from, to) < 0 : own < score
+    })
+  }
+
+  /** Stores the value without the `removed` ranks, and with the `added` members of `source`, which are in order. */
   #rewrite(
     removed: readonly number[],
     added: readonly Addition[],
-    request: Request | undefined,
+    source: Uint8Array,
     effect: 'update' | 'overwrite',
   ): void {
     const { bytes, size, type } = this
-    const gaps = removed.toSorted((one, other) => one - other)
-    const source = request as Request
+    const gaps = removed.length > 1 ? Int32Array.from(removed).sort() : removed
     let length = bytes.length
-    for (const rank of gaps) length -= this.#startOf(rank + 1) - this.#startOf(rank)
-    for (const { index } of added) length += headBytes + source.lengthOf(index) + type.tailBytes
+    for (const rank of gaps) length -= startOf(rank + 1) - startOf(rank)
+    for (const { from, to } of added) length += headBytes + to - from + type.tailBytes
     this.key.work += namedWork * (gaps.length + added.length)
     const newSize = size - gaps.length + added.length
     this.checkChange(newSize, length)
@@ -128,19 +148,15 @@ export class StoredMembers extends StoredCollection {
     let [next, gap] = [0, 0]
     const copyUpTo = (end: number): void => {
       for (; gap < gaps.length && (gaps[gap] as number) < end; next = (gaps[gap++] as number) + 1)
-        copy(writer, bytes, this.#startOf(next), this.#startOf(gaps[gap] as number))
-      copy(writer, bytes, this.#startOf(next), this.#startOf(end))
+        copy(writer, bytes, startOf(next), startOf(gaps[gap] as number))
+      copy(writer, bytes, startOf(next), startOf(end))
       next = end
     }
-    for (const { index, score } of added) {
-      const [from, to] = [source.from(index), source.to(index)]
-      const isBefore = (rank: number): boolean => {
-        const own = this.scoreOf(rank)
-        return own === score ? this.compare(rank, source.bytes, from, to) < 0 : own < score
-      }
-      copyUpTo(this.search(isBefore))
+    for (const addition of added) {
+      const { from, to, score } = addition
+      copyUpTo(this.#placeOf(source, addition))
       writer.u32(to - from)
-      copy(writer, source.bytes, from, to)
+      copy(writer, source, from, to)
       // Adding 0 turns -0 into 0, as Redis does in a small sorted set.
       scoreView.setFloat64(0, score + 0, true)
       copy(writer, scoreBytes, 0, type.tailBytes)
@@ -148,20 +164,10 @@ export class StoredMembers extends StoredCollection {
     copyUpTo(size)
     this.write(writer.buffer, newSize, effect)
   }
+}
 
-  #startOf(rank: number): number {
-    this.#starts ??= this.#index()
-    return this.#starts[rank] as number
-  }
-
-  #index(): IntegerArray {
-    const { bytes, size } = this
-    const { tailBytes } = this.type
-    const starts = integerArray(size + 1)
-    for (let rank = 0, at = 0; rank < size; rank++, at = hashItemEnd(bytes, at) + tailBytes) starts[rank] = at
-    starts[size] = bytes.length
-    return starts
-  }
+function startOf(rank: number): number {
+  return starts[rank] as number
 }
 
 /** Returns the ranks from `from` up to `to`, which is exclusive. */
