@@ -175,7 +175,7 @@ function refusalNotices(names: readonly string[]): Notice[] {
 
 function collectionNotices(collections: readonly LargeCollection[]): Notice[] {
   if (collections.length === 0) return []
-  return [{ view: 'overview', text: 'A Redis hash or set is more than half full, or is rewritten very often.' }]
+  return [{ view: 'overview', text: 'A Redis hash, set or group is more than half full, or is rewritten very often.' }]
 }
 
 function evictionNotice(caches: string): Notice {

@@ -314,7 +314,7 @@ function largeCollections({ stats }: Evidence): Finding[] {
     return `"${printable(key)}" in cache "${printable(cache)}" (${load})`
   })
   const others = all.length > named.length ? ` and ${countText(all.length - named.length)} more` : ''
-  const text = `Redis hashes or sets are more than half full, or are rewritten very often: ${named.join(', ')}${others}`
+  const text = `Redis hashes, sets or groups are more than half full, or are rewritten very often: ${named.join(', ')}${others}`
   const nodes = namesOf([...stats].filter(([, each]) => each.largeCollections?.length))
   return [notice('large-collections', nodes, text, largeCollectionAdvice)]
 }

@@ -10,7 +10,7 @@ export interface LargeCollection {
 }
 
 export const largeCollectionAdvice =
-  'Every write copies the whole key, and a write to a full one fails. Spread the data over several keys, remove old elements, or send many elements in one command. If the limit is the size, you can also raise valueBytesMax in RINGHOLD_CACHES.'
+  'Every write copies the whole key, and a write to a full one fails. Spread the data over several keys or hash tags, remove old elements, or send many elements in one command. If the limit is the size, you can also raise valueBytesMax in RINGHOLD_CACHES.'
 
 /** Returns each collection once, the fullest first. After a key has moved, its old coordinator may report it too. */
 export function largeCollectionsOf(

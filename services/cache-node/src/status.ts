@@ -20,6 +20,7 @@ import type { Counters } from './replication/commands/local-execution.ts'
 import { ttlMsLeft } from './replication/hit-sink.ts'
 import type { Readiness } from './replication/ownership/decide.ts'
 import type { ReplicationStatus } from './replication/status.ts'
+import { groupType } from './resp/commands/stored-group.ts'
 import type { RespStats } from './resp/listener.ts'
 import type { NodeClock } from './runtime/node-clock.ts'
 import type { ByteStore } from './store/byte-store.ts'
@@ -178,7 +179,7 @@ export function processStats(): ProcessMetrics {
   }
 }
 
-/** Returns the Redis hashes and sets that are more than half full or are rewritten very often, in all caches. */
+/** Returns the Redis hashes, sets and groups that are more than half full or are rewritten very often, in all caches. */
 export function largeCollectionsOf(
   node: Pick<StatsSource, 'store' | 'clock'> & { readonly ring: Ring; readonly largeCollections: LargeCollections },
 ): LargeCollection[] {
@@ -192,7 +193,8 @@ export function largeCollectionsOf(
       now,
       head,
     )
-    return found === 'hit' && collectionTypeOf(head.contentType) !== undefined ? head.length : 0
+    const isCollection = collectionTypeOf(head.contentType) !== undefined || head.contentType === groupType
+    return found === 'hit' && isCollection ? head.length : 0
   })
 }
 

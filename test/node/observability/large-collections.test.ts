@@ -38,7 +38,11 @@ test('doctor names a collection while it is more than half full, to those who ma
     tokens,
     [lineOf('owner', 'owner-token', ['admin']), lineOf('other', 'other-token', ['db2:read'])].join('\n'),
   )
-  const node = await addNode(t, [], 'n1', { respPort: 0, tokens, caches: new Map([['db1', { valueBytesMax: 100 }]]) })
+  const node = await addNode(t, [], 'n1', {
+    respPort: 0,
+    tokens,
+    caches: new Map([['db1', { valueBytesMax: 100, groupByHashTag: true }]]),
+  })
   const redis = new RedisClient(t, node.respPort)
   const listed = async (token = 'owner-token'): Promise<string[]> => {
     const reply = await fetch(`${node.clientUrl}/v1/stats`, { headers: { authorization: `Bearer ${token}` } })
@@ -62,4 +66,6 @@ test('doctor names a collection while it is more than half full, to those who ma
 
   await redis.all('DEL hash', `SET zset ${text(99)}`, `SREM set ${text(61)}`, 'SELECT 0', 'SPOP many')
   t.strictSame(await listed(), [])
+  await redis.all('SELECT 1', `MSET {a}1 ${text(10)} {a}2 ${text(10)}`, `SET {b}1 ${text(10)}`)
+  t.strictSame(await listed(), ['{ringhold:group}a'])
 })

@@ -117,6 +117,7 @@ export function withMember<Result>(state: KeyState, name: Uint8Array, use: () =>
   const isChanged = state.entry !== slot.entry
   const next = isChanged ? group.with(slot, state.entry) : group
   if (next.valueBytes > group.valueBytes) checkLimits(next, state)
+  if (isChanged) state.fullness = Math.max(next.size / hashFieldsMax, next.valueBytes / state.settings.valueBytesMax)
   state.entry = next
   return result
 }

@@ -47,7 +47,7 @@ export class KeyState {
   isPeek = true
   /** Whether an `EXPIRE … NX` has probably failed because of the cache's default TTL. */
   hasKeptDefaultTtl = false
-  /** The fraction of its limit that the last written hash or set uses, or undefined if none was written. */
+  /** The fraction of its limit that the last written hash, set or group uses, or undefined if none was written. */
   fullness: number | undefined = undefined
   hits = 0
   misses = 0
