@@ -63,7 +63,7 @@ export async function examine(context: Context, { strict }: DoctorOptions): Prom
   }
   const { survey } = evidence
   findings.push(...(await gatherEvictionNotices(survey, context.requestOptions)))
-  if (strict) findings = withRefusalsAsProblems(findings)
+  if (strict) findings = withRefusalsAsProblems(findings, evidence)
   const isHealthy = !findings.some(isProblem)
   return {
     document: { fleet: survey.fleet, isHealthy, nodes: viewsOf(survey).map(({ node }) => node), findings },

@@ -97,9 +97,16 @@ export function diagnose(evidence: Evidence): Finding[] {
   return problemsFirst(findings)
 }
 
-/** Turns the notices about refused commands, scripts and sizes into problems. */
-export function withRefusalsAsProblems(findings: readonly Finding[]): Finding[] {
-  return problemsFirst(findings.map((each) => (refusalCodes.has(each.code) ? { ...each, level: 'problem' } : each)))
+/** Turns the notices about refused commands, scripts and sizes into problems. So is a node whose refusals are unknown. */
+export function withRefusalsAsProblems(findings: readonly Finding[], { survey, stats }: Evidence): Finding[] {
+  const unread = survey.members
+    .filter(({ name, view }) => view !== undefined && !stats.has(name))
+    .map(({ name }) => name)
+  const text = `the statistics of ${unread.join(', ')} could not be read, so refused commands may be missing`
+  return problemsFirst([
+    ...findings.map((each): Finding => (refusalCodes.has(each.code) ? { ...each, level: 'problem' } : each)),
+    ...(unread.length > 0 ? [problem('unreachable', unread, text, 'Run the check again.')] : []),
+  ])
 }
 
 function problemsFirst(findings: readonly Finding[]): Finding[] {

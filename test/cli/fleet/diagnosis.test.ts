@@ -1,6 +1,6 @@
 import type { Status } from '@ringhold/sdk/membership'
 import { test } from 'tap'
-import { diagnose, type Evidence } from '#cli/fleet/diagnosis.js'
+import { diagnose, type Evidence, withRefusalsAsProblems } from '#cli/fleet/diagnosis.js'
 import type { NodeHealth, NodeStats } from '#cli/fleet/node-api.js'
 import type { SurveyedMember } from '#cli/fleet/survey.js'
 import { topologyOf } from './topologies.ts'
@@ -61,6 +61,13 @@ test('the refused commands of all nodes add up to one notice', async (t) => {
   t.match(finding, { code: 'commands-refused', level: 'notice', nodes: ['a', 'c'], text: /: zadd \(5\), sadd \(2\)$/ })
   t.strictSame(others, [])
   t.strictSame(diagnose(fleetWhere({ stats: { refusedCommands: {} } })), [])
+})
+
+test('a strict check fails if the statistics of a node are missing', async (t) => {
+  const fleet = fleetWhere()
+  t.strictSame(withRefusalsAsProblems([], fleet), [])
+  const stats = new Map([...fleet.stats].slice(0, 2))
+  t.match(withRefusalsAsProblems([], { ...fleet, stats }), [{ level: 'problem', nodes: ['c'] }])
 })
 
 test('each kind of problem produces one finding with advice', async (t) => {
