@@ -139,7 +139,7 @@ export class Strays {
    */
   #isStray(token: number): boolean {
     const { store } = this.#context
-    return (store.digest(token).entries > 0 || store.floors.dropped(token) > 0) && this.#isForeign(token)
+    return this.#isForeign(token) && (store.digest(token).entries > 0 || store.floors.dropped(token) > 0)
   }
 
   #isForeign(token: number): boolean {
