@@ -10,7 +10,7 @@ import { scenariosOf } from './scenarios.js'
 import { startNodes } from './servers.js'
 import { median } from './statistics.js'
 
-const probe = new URL('./counts-probe.js', import.meta.url).href
+export const probe = new URL('./counts-probe.js', import.meta.url).href
 const measures = ['messages', 'readsAndWrites', 'polls', 'heapBytes']
 
 /** @param {import('./options.js').Options} options */
@@ -55,7 +55,8 @@ async function count(client, nodes, scenario, { rounds, times }) {
   return eachMeasure((measure) => median(results.map((result) => result[measure])))
 }
 
-async function totalsOf({ children }) {
+/** Returns the running totals of nodes that were started with `probe`. */
+export async function totalsOf({ children }) {
   for (const child of children) child.send('report')
   const reports = await Promise.all(children.map((child) => once(child, 'message')))
   return eachMeasure((measure) => reports.reduce((sum, [report]) => sum + report[measure], 0))
