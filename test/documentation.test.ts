@@ -1,15 +1,18 @@
 import { execFile } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, join, resolve, sep } from 'node:path'
 import { promisify } from 'node:util'
 import { test } from 'tap'
 import { filesOfArea, testFilesIn } from './suite/plan.ts'
 
 const root = resolve(import.meta.dirname, '../..')
+const manual = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
+  .filter((name) => name.endsWith('.md'))
+  .map((name) => name.replaceAll(sep, '/'))
 const pages = [
   ...['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'],
   ...['sdk', 'services/cache-node', 'cli', 'examples', 'bench', 'chaos', 'k6'].map((folder) => `${folder}/README.md`),
-  ...readdirSync(join(root, 'docs')).flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : [])),
+  ...manual.map((name) => `docs/${name}`),
 ]
 
 /** Returns a document's text without its code blocks. */
@@ -36,6 +39,12 @@ test('every link between documents has an existing target', async (t) => {
       if (anchor !== undefined) t.ok(anchorsOf(target).includes(anchor), `${page}: ${link}`)
     }
   }
+})
+
+test('the index lists every page of the manual', async (t) => {
+  const index = textOf('docs/README.md')
+  const unlisted = manual.filter((name) => name !== 'README.md' && !index.includes(`](${name})`))
+  t.strictSame(unlisted, [], 'add these to docs/README.md')
 })
 
 test('every npm script and every test that a document names exists', async (t) => {

@@ -1,6 +1,6 @@
 /**
- * The tests that cross the limits in docs/limits.md, and the constants that are not limits. A constant is identified as
- * `file#name`, where the file is relative to the node's sources (or to the SDK's, for `protocol/limits`).
+ * The tests that cross the limits in docs/internals/limits.md, and the constants that are not limits. A constant is
+ * identified as `file#name`, where the file is relative to the node's sources (or to the SDK's, for `protocol/limits`).
  */
 
 /** The limits that each test crosses, by test file and test name. */
@@ -601,4 +601,35 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'store/memory/segments': ['arenaShiftMax'],
   'store/reader': ['sharedValueBytesMax'],
   'store/writer': ['keyBytesMax'],
+}
+
+/** The constant behind each row of docs/limits.md, by the name that the row gives it. */
+export const userLimits: Readonly<Record<string, string>> = {
+  'Key length': 'protocol/limits#keyBytesMax',
+  'Value size': 'protocol/limits#valueBytesMax',
+  'Time to live (TTL)': 'protocol/limits#ttlMsMax',
+  'Least distance between a TTL and the current Unix time in milliseconds': 'protocol/limits#timestampMarginMs',
+  'Tags per entry': 'protocol/limits#tagsMax',
+  'Tag length': 'protocol/limits#tagBytesMax',
+  'Caches with data on one node': 'protocol/limits#cachesMax',
+  'Commands in an HTTP batch': 'protocol/limits#batchCommandsMax',
+  'Size of an HTTP batch, or of the values in its reply': 'protocol/limits#batchBytesMax',
+  'Keys in one page of a listing': 'scans/scans#keysMax',
+  'Connections per port': 'net/connection-limit#connectionsMax',
+  'Idle time of an HTTP connection': 'net/listener#silenceMs',
+  'Wait of an HTTP request on a busy node': 'net/admission#queuedMsMax',
+  'Stall of a client while others wait for the memory that it holds': 'memory/account#stalledMs',
+  'Request size': 'resp/wire/parser#requestBytesMax',
+  'Size of a `MULTI`': 'resp/commands/transactions#transactionBytesMax',
+  'Commands of a `MULTI` that run strictly in order': 'resp/commands/exec#orderedCommandsMax',
+  'Elements of a hash, set or sorted set': 'protocol/limits#hashFieldsMax',
+  'Numbered databases': 'resp/commands/databases#databasesMax',
+  'Script size': 'resp/lua/limits#scriptBytesMax',
+  'Script memory': 'resp/lua/limits#scriptMemoryBytesMax',
+  'Length of a channel name or pattern': 'protocol/limits#channelBytesMax',
+  'Message size': 'protocol/limits#messageBytesMax',
+  'Subscriptions per connection': 'pubsub/subscriptions#subscriptionsMax',
+  'Time in which a write can be retried': 'replication/settings#dedupWindowMs',
+  'Wait of `clear` or `invalidateTag` for a silent node': 'replication/invalidation/broadcasts#broadcastMsMax',
+  'Duration of a network partition or a pause': 'membership/settings#outageMsMax',
 }

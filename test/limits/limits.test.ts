@@ -1,9 +1,12 @@
-/** Keeps the table in docs/limits.md in step with the source and with the tests that cross each limit. */
+/**
+ * Keeps docs/internals/limits.md in step with the source and with the tests that cross each limit, and checks the
+ * values in the shorter docs/limits.md.
+ */
 import { readdirSync, readFileSync } from 'node:fs'
 import { sep } from 'node:path'
 import { test } from 'tap'
 import ts from 'typescript'
-import { crossings, tuningConstants } from './inventory.ts'
+import { crossings, tuningConstants, userLimits } from './inventory.ts'
 
 const root = new URL('../../../', import.meta.url)
 const nodeSources = 'services/cache-node/src/'
@@ -76,14 +79,25 @@ function testNamesIn(text: string): string[] {
   return names
 }
 
-/** Returns the limit and the value of each row, skipping the header and section titles. Throws for a malformed row. */
+/** Returns the rows of all tables on a page, without their headers. */
+function tableLinesIn(page: string): string[] {
+  const tables = page.match(/(?:^\|.*\n?)+/gm) ?? []
+  return tables.flatMap((table) => table.trimEnd().split('\n').slice(2))
+}
+
+/** Returns the number that a text such as `4 KiB` stands for, and NaN for any other text. */
+function amountOf(text: string): number {
+  const [, number, unit = ''] = /^([\d,.]+) ?([\w%]*)$/.exec(text) ?? []
+  return Number(number?.replaceAll(',', '')) * (units[unit] ?? Number.NaN)
+}
+
+/** Returns the limit and the value of each row of the complete list. Throws for a malformed row. */
 function rowsIn(page: string): { id: string; value: number }[] {
-  const lines = page.split('\n').filter((line) => line.startsWith('|') && !line.startsWith('| **'))
-  return lines.slice(2).map((line) => {
-    const row = /^\| \[`(\w+)`\]\(\.\.\/(\S+)\) \| [^|]+ \| ([\d,.]+) ?([\w%]*) \| [^|]+ \|$/.exec(line)
+  return tableLinesIn(page).map((line) => {
+    const row = /^\| \[`(\w+)`\]\(\.\.\/(\S+)\) \| [^|]+ \| ([^|]+) \| [^|]+ \|$/.exec(line)
     if (row === null) throw new Error(`This row needs a linked name, a description, a value and a behaviour: ${line}`)
-    const [, name = '', path = '', number = '', unit = ''] = row
-    return { id: idOf(path, name), value: Number(number.replaceAll(',', '')) * (units[unit] ?? Number.NaN) }
+    const [, name = '', path = '', value = ''] = row
+    return { id: idOf(path, name), value: amountOf(value) }
   })
 }
 
@@ -96,12 +110,19 @@ const constants = new Map(
     [...constantsIn(read(path))].map(([name, value]) => [idOf(path, name), value] as const),
   ),
 )
-const rows = rowsIn(read('docs/limits.md'))
+const rows = rowsIn(read('docs/internals/limits.md'))
 const documented = rows.map(({ id }) => id)
 
 test('every documented limit exists in the source with the documented value', async (t) => {
   t.equal(new Set(documented).size, rows.length, 'no limit has two rows')
   for (const { id, value } of rows) t.equal(constants.get(id), value, id)
+})
+
+test('every limit on the page for users has the value of its constant', async (t) => {
+  const cells = tableLinesIn(read('docs/limits.md')).map((line) => line.split('|').map((cell) => cell.trim()))
+  const names = cells.map(([, name]) => name)
+  t.strictSame(names, Object.keys(userLimits), 'inventory.ts and the page have the same limits')
+  for (const [, name = '', value = ''] of cells) t.equal(amountOf(value), constants.get(userLimits[name] ?? ''), name)
 })
 
 test('every documented limit is crossed by a named test', async (t) => {
@@ -118,7 +139,7 @@ test('every constant named ...Max is a documented limit or a tuning constant', a
   const unlisted = [...constants.keys()].filter(
     (id) => id.endsWith('Max') && !documented.includes(id) && !tuning.includes(id),
   )
-  t.strictSame(unlisted, [], 'add these to docs/limits.md, or to tuningConstants in inventory.ts')
+  t.strictSame(unlisted, [], 'add these to docs/internals/limits.md, or to tuningConstants in inventory.ts')
   const obsolete = tuning.filter((id) => !constants.has(id) || documented.includes(id))
   t.strictSame(obsolete, [], 'remove these from tuningConstants in inventory.ts')
 })

@@ -53,7 +53,8 @@ function commandFor(language: string, code: string, file: string): string[] {
 
 test('the examples in the docs run as printed', { timeout: 5 * patienceMs }, async (t) => {
   const ofPackages = ['sdk', 'services/cache-node', 'cli'].map((folder) => `${folder}/README.md`)
-  const pages = (await readdir(join(root, 'docs'))).flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : []))
+  const files = await readdir(join(root, 'docs'), { recursive: true })
+  const pages = files.flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : []))
   const examples = (await Promise.all(['README.md', ...ofPackages, ...pages].map(examplesOf))).flat()
   t.ok(examples.length > 5, 'there are examples')
   const fleet = await startFleet(t)

@@ -1,6 +1,6 @@
 /**
- * Simulator plans that still violate a guarantee, each named after the cause. docs/guarantees.md describes these
- * limits. Once a limit is fixed, its plan moves to kept-plans.ts.
+ * Simulator plans that still violate a guarantee, each named after the cause. docs/guarantees.md and
+ * docs/internals/faults.md describe these limits. Once a limit is fixed, its plan moves to kept-plans.ts.
  */
 import { retainedBytesFor } from '../../node/replication/bare-parts.ts'
 import type { Plan } from './plan.ts'
