@@ -6,8 +6,8 @@
  *                        ├─► dist/lua.wasm        the Lua interpreter, with fuel metering added
  *       node_modules ────┴─► dist/LICENSES.txt    licences of the bundled packages
  *
- * Identifiers are not minified and each statement has its own line, so stack traces are readable without the source
- * map. The script does nothing if the bundle is up to date.
+ * Identifiers are not minified and lines are short, so stack traces are readable without the source map.
+ * The script does nothing if the bundle is up to date.
  */
 import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -46,7 +46,7 @@ if (!existsSync(program) || origins.some((origin) => changedAt(origin) >= change
 async function bundle() {
   // Import esbuild lazily, because the bundle is usually up to date.
   const { build } = await import('esbuild')
-  const { outputFiles: bundled, metafile } = await build({
+  const { outputFiles, metafile } = await build({
     absWorkingDir: root,
     entryPoints: [join(folder, entry)],
     outfile: program,
@@ -59,22 +59,13 @@ async function bundle() {
     plugins: [{ name: 'omit-unused-modules', setup: omitUnusedModules }],
     // Bundled CommonJS packages need `require` to load Node.js built-in modules.
     banner: { js: "import { createRequire } from 'node:module'\nconst require = createRequire(import.meta.url)" },
+    // V8 keeps the source text in memory, so comments and indentation are removed.
     minifyWhitespace: true,
     minifySyntax: true,
-    sourcemap: 'inline',
-    sourcesContent: false,
-    metafile: true,
-    write: false,
-  })
-  // The first pass minified the bundle to remove its comments, because V8 keeps the source text in memory. This second
-  // pass restores the line breaks.
-  const { outputFiles } = await build({
-    stdin: { contents: bundled[0].text, resolveDir: folder, sourcefile: file },
-    outfile: program,
-    platform: 'node',
-    target: 'node20.19',
+    lineLimit: 100,
     sourcemap: true,
     sourcesContent: false,
+    metafile: true,
     write: false,
   })
   const inputs = Object.keys(metafile.inputs)
