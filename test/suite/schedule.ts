@@ -106,6 +106,7 @@ export const schedule: Schedule = {
     'node/http',
     'node/process',
     'node/replication/commands',
+    'node/resp',
     'node/store',
     'sim/replication',
   ],
