@@ -149,7 +149,7 @@ export class Topics {
       if (this.#old === undefined) topic.reportEarlierGap()
       for (const receiver of topic.receivers) receiver.confirm()
       this.#flushIfConfirmed()
-    } else if (result.code === 'RINGHOLD_NOT_READY') source.link.close(result)
+    } else if (result.code === 'RINGHOLD_NOT_READY') source.link.retire()
     else if (result.retryable) {
       const retry = () => source === this.#current && topic.receivers.length > 0 && this.#subscribe(source, topic)
       setTimeout(retry, Math.max(retryMs, result.facts.retryAfterMs ?? 0)).unref()

@@ -206,7 +206,7 @@ export class CacheNode {
       accounts: this.accounts,
       keyring: this.#keyring,
       logger,
-      hasJoined: () => this.isServing,
+      hasJoined: () => this.readiness(this.clock.now()) !== 'joining' || this.isServing,
     })
     this.oversizedWrites = new OversizedWrites(logger)
     this.slowLog = new SlowLog({ thresholdMs: config.slowMs ?? slowMsDefault, wallMs: Date.now })

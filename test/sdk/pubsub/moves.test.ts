@@ -71,6 +71,12 @@ function moving(heldBytesMax = 1_000_000) {
   return { topics, old, next, deliver, subscribe, seen: () => seen.join(' ') }
 }
 
+test('a connection that refuses a subscription as not ready stays open for the replies to its messages', async (t) => {
+  const { next } = moving()
+  next.answer(new RingholdError('RINGHOLD_NOT_READY'))
+  t.ok(next.isRetired)
+})
+
 test('a planned move delivers the old connection up to its flush, and then what only the new one has', async (t) => {
   const { old, next, deliver, seen } = moving()
   deliver(old, '1.1 2.1')
