@@ -1,4 +1,5 @@
 /** A replication server with scripted replies, and clients for it. */
+
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Test } from 'tap'
@@ -16,6 +17,7 @@ import {
 import type { PeerEnvelope, PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 import { upgradeTo } from '#node/session/upgrade.js'
 import { defaultLimits, type RingholdError } from '#sdk/protocol/index.js'
+import { patienceMs } from '#support/until.js'
 
 export const envelope: PeerEnvelope = { from: 'a', incarnation: 1, clock: 1 }
 
@@ -113,7 +115,7 @@ export function requester(
     headers: headersTo({ fleet: 'f', name: 'b' }),
     pool,
     keyring: keyringOf([]),
-    connectTimeoutMs: 1_000,
+    connectTimeoutMs: patienceMs,
     onCompleted: (id, outcome) => waiting.get(id)?.(outcome),
     onProblem: (problem) => problems.push(problem),
     ...options,
