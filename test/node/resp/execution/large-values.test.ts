@@ -39,13 +39,18 @@ test('forwarded values for clients that do not read wait for memory, and other c
   await redis.one(['SET', remote, value])
   const accounts = smallAccounts()
   const { port } = await listenerOn(t, near, { accounts })
-  for (let count = 0; count < 36; count++) (await deafSocket(t, port)).write(`GET ${remote}\r\n`.repeat(8))
+  const { output } = accounts
   let peakBytes = 0
-  const isAccountFull = (): boolean => {
-    peakBytes = Math.max(peakBytes, accounts.output.sharedBytes)
-    return accounts.output.waiting.size >= 6
+  const stalledClients = (): number => {
+    peakBytes = Math.max(peakBytes, output.sharedBytes)
+    return new Set([...output.debtors, ...output.waiting]).size
   }
-  await until(isAccountFull, 'several clients wait for a buffer', { everyMs: 1 })
+  // The clients begin one after the other, because on a slow machine so many concurrent reads would all time out.
+  for (let count = 1; count <= 36; count++) {
+    ;(await deafSocket(t, port)).write(`GET ${remote}\r\n`.repeat(8))
+    await until(() => stalledClients() >= count, `client ${count} holds a buffer or waits for one`, { everyMs: 1 })
+  }
+  t.ok(output.waiting.size >= 6, 'several clients wait for a buffer')
   const ticker = setInterval(() => accounts.tick(), tickMs)
   t.teardown(() => clearInterval(ticker))
   const reply = await new RedisClient(t, port).one(`GET ${remote}`)
