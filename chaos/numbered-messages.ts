@@ -25,7 +25,7 @@ export interface Publishing {
 /** The log of one subscriber. A disconnect counts as a gap, and so does the confirmation after it. */
 export class Listener {
   readonly name: string
-  readonly texts: string[] = []
+  readonly payloads: string[] = []
   readonly gapsAtMs: number[] = []
   isConfirmed = false
   close = (): void => {}
@@ -52,11 +52,11 @@ export class Listener {
   verdict(published: readonly Published[], seen: ReadonlySet<string>) {
     const newest = new Map<number, number>()
     let misordered = 0
-    for (const [publisher = 0, number = 0] of this.texts.map((text) => text.split(':').map(Number))) {
+    for (const [publisher = 0, number = 0] of this.payloads.map((text) => text.split(':').map(Number))) {
       if (number <= (newest.get(publisher) ?? -1)) misordered++
       else newest.set(publisher, number)
     }
-    const received = new Set(this.texts)
+    const received = new Set(this.payloads)
     const lost = published.filter(
       ({ text, failure }) => (failure === undefined || seen.has(text)) && !received.has(text),
     )
@@ -68,7 +68,7 @@ export class Listener {
 export async function sdkListener(name: string, client: Ringhold): Promise<Listener> {
   const listener = new Listener(name)
   const onGap = () => listener.gap()
-  const subscription = await client.subscribe<string>(channel, ({ value }) => listener.texts.push(value), { onGap })
+  const subscription = await client.subscribe<string>(channel, ({ value }) => listener.payloads.push(value), { onGap })
   listener.confirmed()
   listener.close = () => subscription.close()
   return listener
@@ -85,7 +85,7 @@ export function httpListener(name: string, url: string): Listener {
         .on('line', (line) => {
           if (line === 'event: subscribed') listener.confirmed()
           else if (line === 'event: gap') listener.gap()
-          else if (line.startsWith('data: {"channel":')) listener.texts.push(JSON.parse(line.slice(6)).text)
+          else if (line.startsWith('data: {"channel":')) listener.payloads.push(JSON.parse(line.slice(6)).text)
         })
     })
     request.on('error', () => {})
@@ -110,7 +110,7 @@ export function redisListener(name: string, host: string, port: number): Listene
       () => client.stream.destroy(),
     ),
   )
-  client.on('message', (_, text) => listener.texts.push(text))
+  client.on('message', (_, text) => listener.payloads.push(text))
   client.on('close', () => listener.disconnected())
   client.on('error', () => {})
   listener.close = () => client.disconnect()

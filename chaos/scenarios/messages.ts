@@ -34,7 +34,7 @@ export const messagesThroughRestarts: Scenario = {
     stage.check('no publish fails', codes.length === 0, codes)
     // A node that is starved of CPU for a second looks like a failed one.
     const gaps = Object.values(verdicts).reduce((sum, verdict) => sum + verdict.gaps, 0)
-    stage.checkSpeed('no subscriber is told of a gap', gaps === 0, { gaps })
+    stage.checkSpeed('no subscriber gets a gap', gaps === 0, { gaps })
   },
 }
 
@@ -103,7 +103,7 @@ async function whilePublishing(
     const publishers = clients.map(({ sdk }) => sdk)
     const { published, stop } = publishNumbers(publishers, perSecond)
     const judge = (messages: readonly Published[]) => {
-      const seen = new Set(listeners.flatMap(({ texts }) => texts))
+      const seen = new Set(listeners.flatMap(({ payloads }) => payloads))
       return Object.fromEntries(listeners.map((listener) => [listener.name, listener.verdict(messages, seen)]))
     }
     const checkpoint = async (): Promise<void> => {

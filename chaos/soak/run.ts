@@ -167,7 +167,7 @@ export class SoakRun {
 
   async #checkMessages(listeners: readonly Listener[], published: readonly Published[]): Promise<void> {
     const countWrong = (): number => {
-      const seen = new Set(listeners.flatMap(({ texts }) => texts))
+      const seen = new Set(listeners.flatMap(({ payloads }) => payloads))
       const verdicts = listeners.map((listener) => listener.verdict(published, seen))
       return verdicts.reduce((sum, { misordered, silent }) => sum + misordered + silent, 0)
     }

@@ -524,7 +524,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'sim/pubsub/broker': {
     'a short pause loses nothing, unless more than the backlog is published meanwhile': ['pubsub/peer#backlogBytesMax'],
-    'subscribers are told of a silent peer that the other members can still reach': ['pubsub/peer#peerSilenceMsMax'],
+    'subscribers get a gap for a silent peer that the other members can still reach': ['pubsub/peer#peerSilenceMsMax'],
     'a late message of an earlier term is a gap, as long as the node remembers the publisher': [
       'pubsub/broker#publishersMax',
     ],

@@ -23,15 +23,15 @@ function connect(outboxes: Outboxes, reads: 'at once' | 'late' | 'never') {
 test('subscribers share one copy of a message, and get all bytes in order', async (t) => {
   const outboxes = new Outboxes(new Account(accountBytes, accountBytes))
   const clients = Array.from({ length: 100 }, (_, at) => connect(outboxes, at % 2 === 0 ? 'at once' : 'late'))
-  const texts = ['first', 'abcdefg'.repeat(70_000), ...Array.from({ length: 50 }, String)]
-  for (const text of texts) {
+  const payloads = ['first', 'abcdefg'.repeat(70_000), ...Array.from({ length: 50 }, String)]
+  for (const text of payloads) {
     const chunk = { text, references: 0 }
     for (const { outbox } of clients) outbox.push(chunk)
   }
   for (const { outbox } of clients) outbox.write('last')
   for (const { outbox } of clients) outbox.end()
   await Promise.all(clients.map(({ socket }) => new Promise((resolve) => socket.on('close', resolve))))
-  t.ok(clients.every(({ received }) => received.join('') === `${texts.join('')}last`))
+  t.ok(clients.every(({ received }) => received.join('') === `${payloads.join('')}last`))
   t.match(outboxes, { heldBytes: 0, closedSubscribers: 0 })
 })
 

@@ -78,7 +78,7 @@ test('a short pause loses nothing, unless more than the backlog is published mea
   }
 })
 
-test('subscribers are told of a silent peer that the other members can still reach', async (t) => {
+test('subscribers get a gap for a silent peer that the other members can still reach', async (t) => {
   const world = newWorld()
   const recorder = world.subscribe('a', 'channel', 'news')
   world.fleet.cut(['a'], ['b'])

@@ -1,7 +1,7 @@
 /**
  * A broker's relation to one other process. One request is in flight at a time, and the next takes everything that has
  * been queued meanwhile, so messages stay in order and batches grow with the load. A message is never sent again after a
- * failure. The peer is told that it is lost instead.
+ * failure. This node reports the loss to the peer instead.
  *
  * Time is counted in ticks, so that a pause of this process does not make its peers look silent.
  */
@@ -23,7 +23,7 @@ const itemWaitTicks = defaultReplicationSettings.replicaTimeoutMs / tickMs
 const confirmationWaitTicks = defaultReplicationSettings.requestTimeoutMs / tickMs
 /** The interval between heartbeats while this node has subscribers, and between attempts after a failure. */
 const heartbeatTicks = 10
-/** How long a peer that is not declared dead may be silent before this node's subscribers are told of a gap. */
+/** How long a peer that is not declared dead may be silent before this node's subscribers get a gap. */
 export const peerSilenceMsMax = 5_000
 /** The most bytes that are kept for a silent peer. */
 export const backlogBytesMax = 4_194_304

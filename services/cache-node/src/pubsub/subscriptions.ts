@@ -44,7 +44,7 @@ export class Subscriptions {
   size = 0
   /** A running total of the cost of deliveries and pattern matching, in units of about one delivery. */
   work = 0
-  /** The number of times that a subscriber was told of a gap. */
+  /** The number of gaps that were reported to subscribers. */
   gaps = 0
   readonly #topics: Record<Kind, Map<string, Topic>> = { channel: new Map(), pattern: new Map(), shard: new Map() }
   readonly #subscribers = new Map<Subscriber, SubscriberState>()
