@@ -111,11 +111,6 @@ export class Broker {
     }
   }
 
-  /** Throws if a message exceeds a limit of size. */
-  check(publication: Publication): void {
-    checkPublication(publication)
-  }
-
   /**
    * Sends a message to its subscribers on all nodes. `done` gets their number when every responsive peer has delivered
    * it, which slows a publisher down to the speed of the nodes.
