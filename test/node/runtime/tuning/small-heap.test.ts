@@ -66,7 +66,10 @@ test('a function that has run a few thousand times is optimized', async (t) => {
     function perMessage(n) { ${'n = (n * 31 + 7) % 1009;'.repeat(20)} return n }
     Array.from({ length: 6_000 }, (_, n) => n).forEach(perMessage)`
   const flags = ['--trace-opt', '--import', path, '--eval', calling]
-  t.match(execFileSync(process.execPath, flags, { env: {}, encoding: 'utf8' }), /marking.*perMessage.*TURBOFAN/)
+  t.match(
+    execFileSync(process.execPath, flags, { env: {}, encoding: 'utf8' }),
+    /marking.*perMessage.*(MAGLEV|TURBOFAN)/,
+  )
 })
 
 test('V8 recognizes every flag, and the node also loads without them', async (t) => {

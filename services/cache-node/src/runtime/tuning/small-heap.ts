@@ -9,9 +9,6 @@
  *   in the old generation.
  * - Scavenges use one thread, because waking more threads takes longer than such a small collection.
  * - A collection frees dead buffers before it returns, and buffer-garbage.ts can start one.
- * - The Maglev compiler is off. Its code takes 10 MiB, and hot functions still reach TurboFan.
- * - TurboFan starts earlier instead. A V8 that started with Maglev waits for 10,000 complete runs of a function, so code
- *   that runs once per message would stay unoptimized for minutes. Node 20 starts early enough, and lacks the flag.
  */
 import { isMainThread } from 'node:worker_threads'
 import { setV8Flag } from './v8-flags.ts'
@@ -21,8 +18,6 @@ import { setV8Flag } from './v8-flags.ts'
 if (isMainThread) {
   setV8Flag('--semi-space-growth-factor=1')
   setV8Flag('--heap-growing-percent=25')
-  if (!process.version.startsWith('v20.')) setV8Flag('--invocation-count-for-turbofan=2000')
-  setV8Flag('--no-maglev')
   setV8Flag('--no-allocation-site-pretenuring')
   setV8Flag('--no-parallel-scavenge')
   setV8Flag('--no-concurrent-array-buffer-sweeping')
