@@ -93,6 +93,8 @@ export interface NodeOptions {
 const drainMsMax = 2_000
 /** How often a leaving node checks whether the other nodes have taken over its data. */
 const handoverPollMs = 50
+/** The share of the leave timeout for which a leaving node first waits until its peers have computed the next ring. */
+const preparationShare = 1 / 20
 
 /** How often the node polls its counters for the event log and the hot-key sketch. */
 const observeEveryMs = 500
@@ -255,6 +257,7 @@ export class CacheNode {
       view: () => this.view,
       onRingSuspect: (peerUrl) => this.#gossiper?.suspectRing(peerUrl),
       onSilent: (member) => this.#gossiper?.probeSilent(member),
+      onLeavingSoon: (member) => this.rings.prepareWithout(this.view, member),
       onFilled: () => this.#gossiper?.enterRing(),
       onInvalidated: (cache, isOfTag) => this.#observer.invalidated(cache, isOfTag),
     })
@@ -502,10 +505,13 @@ export class CacheNode {
   async #stop(): Promise<void> {
     this.pubsub.announceLeave()
     const moved = this.pubsub.whenMoved(Math.min(drainMsMax, this.config.leaveTimeoutMs))
-    // The peers compute the next ring when they learn of the leave, and their claims should not wait for this node too.
     this.rings.prepareWithout(this.view, this.config.name)
+    const { leaveTimeoutMs } = this.config
+    const endsAt = performance.now() + leaveTimeoutMs
+    await this.replicator.prepareLeave(preparationShare * leaveTimeoutMs)
+    const leftMs = endsAt - performance.now()
     await this.#gossiper?.leave()
-    await Promise.all([this.#handOver(), moved])
+    await Promise.all([this.#handOver(leftMs), moved])
     this.topologyFeed.close()
     await Promise.all([
       closeWithin(this.#clients, drainMsMax),
@@ -522,11 +528,10 @@ export class CacheNode {
    * Waits until other nodes have taken over this node's ring tokens and entries, or until the leave timeout expires.
    * Meanwhile the node keeps answering and forwarding commands.
    */
-  async #handOver(): Promise<void> {
-    const { leaveTimeoutMs } = this.config
+  async #handOver(timeoutMs: number): Promise<void> {
     const startedAt = performance.now()
     const isOver = () => isHandedOver(this.config.name, this.view, this.replication)
-    while (!isOver() && performance.now() - startedAt < leaveTimeoutMs) {
+    while (!isOver() && performance.now() - startedAt < timeoutMs) {
       await new Promise((resolve) => setTimeout(resolve, handoverPollMs))
     }
     const { tokens, entries, strayTokens } = this.replication

@@ -40,6 +40,7 @@ function replicatorOf(t: Test) {
     view: () => new Map(),
     onSilent: () => {},
     onFilled: () => {},
+    onLeavingSoon: () => {},
     onRingSuspect: () => {},
     onInvalidated: () => {},
   })
@@ -62,6 +63,15 @@ test('the engine is ticked often while it is busy, and rarely while it is idle',
     [3, 2],
     'an idle engine is ticked only by the shared timer, and no timeout is set',
   )
+})
+
+test('the preparation of a leave ends at its timeout if a peer does not reply', async (t) => {
+  const { replicator, copies, timer } = replicatorOf(t)
+  Object.assign(copies, { isIdle: true, prepareLeave: () => [] })
+  const prepared = replicator.prepareLeave(500)
+  t.equal(timer.ms, 500)
+  timer.run()
+  await t.resolves(prepared)
 })
 
 test('fast ticks resume as soon as the engine has work, without waiting for the next idle tick', async (t) => {

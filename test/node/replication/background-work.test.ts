@@ -61,6 +61,22 @@ test('a busy node runs one step at a time, and rests for twice as long as it too
   t.equal(started(), 'xyz', 'a tick ends a rest whose timer is late')
 })
 
+test('a leave begins with a rest, and all rests of its first second are the longest', async (t) => {
+  const { background, queue, started, replyAt, tickAt, rests } = scheduler(busy)
+  background.leaveBegan()
+  queue('xy')
+  tickAt(99)
+  t.equal(started(), '')
+  tickAt(100)
+  replyAt(105, 'x')
+  tickAt(1_000)
+  replyAt(1_005, 'y')
+  t.strictSame(
+    rests().map(({ ms }) => ms),
+    [100, 10],
+  )
+})
+
 test('a peer that does not reply delays the other steps only briefly, and its late reply starts nothing', async (t) => {
   const { queue, started, replyAt, tickAt } = scheduler(busy)
   queue('xyz')

@@ -130,6 +130,8 @@ export class SmallNode {
   hasBacklog = false
   /** Whether the node's fill has ended. */
   isFilled = false
+  /** The members for whose leave this node was asked to compute the ring. */
+  readonly preparedWithout: string[] = []
   /** The members that the engine has asked to probe. */
   readonly probed: string[] = []
   readonly #net: SmallNet
@@ -235,6 +237,7 @@ export class SmallNode {
       if (effect.type === 'reply') this.#replies.get(effect.requestId)?.(effect)
       else if (effect.type === 'request') this.#ask(effect)
       else if (effect.type === 'filled') this.isFilled = true
+      else if (effect.type === 'prepare-ring') this.preparedWithout.push(effect.without)
       else if (effect.type === 'probe') this.probed.push(effect.member)
       else if (effect.type === 'drain')
         this.#net.later(0, () => this.perform(this.engine.drained(!this.hasBacklog, this.moment)))

@@ -2,6 +2,7 @@
 import type { View } from '@ringhold/sdk/membership'
 import { isOnRing } from '@ringhold/sdk/protocol'
 import { Ring, type RingInput } from '@ringhold/sdk/ring'
+import { tokensOf } from '../replication/ring-tokens.ts'
 
 /** How many rings are cached. Four covers the rings that occur while one or two members restart. */
 const ringsMax = 4
@@ -50,9 +51,9 @@ export class RingOfView {
     return ring
   }
 
-  /** Computes the ring that results when a member leaves, so that `update` will find it cached. */
+  /** Computes the ring that results when a member leaves, and its bitmaps, so that `update` will find them cached. */
   prepareWithout(view: View, leaving: string): void {
-    this.including(new Map([...view].filter(([name]) => name !== leaving)))
+    tokensOf(this.including(new Map([...view].filter(([name]) => name !== leaving))), leaving)
   }
 
   /** Caches a ring as the most recently used one, and evicts the least recently used ring if the cache is full. */

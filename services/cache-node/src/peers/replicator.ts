@@ -54,6 +54,8 @@ export interface ReplicatorOptions {
   readonly onSilent: (member: string) => void
   /** Called when this joining node has been filled, and may enter the ring. */
   readonly onFilled: () => void
+  /** Called with the name of a member that is about to leave. */
+  readonly onLeavingSoon: (member: string) => void
   /** Called when a whole cache, or all entries with a tag, were invalidated. */
   readonly onInvalidated: (cache: string, isOfTag: boolean) => void
 }
@@ -171,6 +173,16 @@ export class Replicator {
     this.#perform(this.#options.engine.fill(futureRing, this.#moment()))
   }
 
+  /** Resolves when the peers have prepared for this node's leave, or after `timeoutMs`. */
+  async prepareLeave(timeoutMs: number): Promise<void> {
+    let timer: NodeJS.Timeout | undefined
+    await new Promise<void>((resolve) => {
+      timer = setTimeout(resolve, timeoutMs)
+      this.#perform(this.#options.engine.prepareLeave(this.#moment(), resolve))
+    })
+    clearTimeout(timer)
+  }
+
   woke(): void {
     this.#perform(this.#options.engine.woke(this.#moment()))
   }
@@ -277,6 +289,9 @@ export class Replicator {
           () => this.#perform(this.#options.engine.rested(effect.step, this.#moment())),
           effect.ms,
         )
+        break
+      case 'prepare-ring':
+        this.#options.onLeavingSoon(effect.without)
         break
       case 'filled':
         this.#options.onFilled()

@@ -19,6 +19,11 @@ export type Step = (done: () => void) => void
 
 const restFactor = 2
 const longestRestMs = 100
+/**
+ * For this share of the leave timeout, every rest is the longest. All nodes start their work at once when a member leaves,
+ * and V8 compiles its code on other threads, which the duration of a step does not show.
+ */
+const slowShareOfLeave = 0.1
 /** After this time, the next step no longer waits for the current one, whose peer may be down. */
 const stuckAfterMs = 250
 /** A node is busy once it has handled `busyCommands` within `busyWindowMs`. It then counts as busy for `busyForMs`. */
@@ -39,6 +44,7 @@ export class BackgroundWork {
   #windowEndsAt = 0
   #busyUntil = Number.NEGATIVE_INFINITY
   #peersBusyUntil = Number.NEGATIVE_INFINITY
+  #slowUntil = Number.NEGATIVE_INFINITY
   #isRunning = false
 
   constructor({ context, rpc }: { readonly context: ReplicationContext; readonly rpc: PeerRpc }) {
@@ -72,6 +78,13 @@ export class BackgroundWork {
   /** Records that a peer has reported being busy with commands. */
   notePeerBusy(): void {
     this.#peersBusyUntil = this.#context.now + busyForMs
+  }
+
+  /** Makes paced work begin with a rest and run slowly for a while, because a member has begun to leave. */
+  leaveBegan(): void {
+    const { now, settings } = this.#context
+    this.#slowUntil = now + slowShareOfLeave * settings.leaveTimeoutMs
+    this.#nextAt = Math.max(this.#nextAt, now + longestRestMs)
   }
 
   /** Queues a step ahead of all others. */
@@ -134,7 +147,7 @@ export class BackgroundWork {
     return () => {
       if (step !== this.#steps) return
       const { now, effects } = this.#context
-      const ms = Math.min(longestRestMs, restFactor * (now - startedAt))
+      const ms = now < this.#slowUntil ? longestRestMs : Math.min(longestRestMs, restFactor * (now - startedAt))
       this.#nextAt = now + ms
       if (!this.#isRunning) effects.push({ type: 'rest', ms, step })
     }

@@ -155,6 +155,8 @@ export type ReplicationEffect =
     }
   /** Send the reply to a request that was passed to `receive()`. */
   | { readonly type: 'reply'; readonly requestId: number; readonly envelope: PeerEnvelope; readonly reply: PeerReply }
+  /** Compute the ring without this member, which is about to leave. */
+  | { readonly type: 'prepare-ring'; readonly without: string }
   /** Free a large buffer. Earlier effects in the list may still use it, but later ones do not. */
   | { readonly type: 'free'; readonly bytes: Uint8Array }
   /** Exchange membership views with this member, because its ring differs from the local one. */

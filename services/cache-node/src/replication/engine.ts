@@ -212,6 +212,13 @@ export class ReplicationEngine {
     return this.#end()
   }
 
+  /** Lets the peers prepare for this node's leave. `done` is called at most once, so the caller needs a timeout. */
+  prepareLeave(moment: Moment, done: () => void): ReplicationEffect[] {
+    this.#begin(moment)
+    this.#parts.claims.announceLeave(done)
+    return this.#end()
+  }
+
   /** Continues the background work after a 'rest' effect. */
   rested(step: number, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)

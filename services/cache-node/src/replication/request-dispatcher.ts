@@ -62,6 +62,7 @@ export class RequestDispatcher {
     else if (request.type === 'invalidate' || request.type === 'missed-invalidations') reply(invalidator.serve(request))
     else if (request.type === 'scan') reply(scan.serve(request))
     else if (request.type === 'announce') {
+      if (request.tokens.size === 0) context.effects.push({ type: 'prepare-ring', without: from })
       failovers.announced(request.tokens, from)
       claims.handleAnnouncement(request.tokens, from)
       reply({ type: 'noted' })

@@ -36,7 +36,7 @@ export class Roles {
   }
 
   viewChanged({ view, ring, incarnation }: ViewChange): void {
-    const { peers, completeness, invalidator, urgency, data } = this.#parts
+    const { peers, completeness, invalidator, urgency, background, data } = this.#parts
     const { replicas, failovers, replicaReads, permits, claims } = this.#parts
     const context = this.#context
     const before = context.ring
@@ -52,6 +52,7 @@ export class Roles {
     completeness.viewChanged(before, hasMemberReturned)
     invalidator.viewChanged()
     urgency.viewChanged()
+    if (before.members.some(({ name }) => view.get(name)?.status === 'leaving')) background.leaveBegan()
     data.followers.viewChanged()
     data.fill.viewChanged()
     replicas.ringChanged()

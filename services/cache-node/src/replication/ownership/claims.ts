@@ -506,6 +506,21 @@ export class Claims {
       if (name !== self && !this.#peers.isAway(name)) this.#announceTo(name, tokens.within(tokensOf(ring, name).owned))
   }
 
+  /**
+   * Tells the peers that this node is about to leave, and calls `done` when all have computed the next ring. They do so
+   * one after another, instead of all stalling at the moment when their rings differ. Without clients, no call can be
+   * delayed, so `done` is called at once.
+   */
+  announceLeave(done: () => void): void {
+    const peers = this.#background.isPaced ? this.#peers.live : []
+    let left = peers.length
+    if (left === 0) done()
+    const { ring } = this.#context
+    const create = (): PeerRequest | undefined =>
+      ring === this.#context.ring ? { type: 'announce', tokens: new TokenSet() } : undefined
+    for (const peer of peers) this.#background.request(peer, create, () => --left === 0 && done())
+  }
+
   #announceTo(member: string, tokens: TokenSet): void {
     if (tokens.size > 0) this.#rpc.request(member, { type: 'announce', tokens }, () => {})
   }

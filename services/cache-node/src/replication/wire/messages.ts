@@ -140,7 +140,7 @@ export type PeerRequest =
   /**
    * Announces that the sender coordinates these ring tokens. To the tokens' regular coordinator, this means that the
    * sender has failed over and that the tokens should be taken back. To any other receiver, it grants permission to
-   * fail over if the sender becomes unreachable.
+   * fail over if the sender becomes unreachable. Without any tokens, it says that the sender is about to leave.
    */
   | { readonly type: 'announce'; readonly tokens: TokenSet }
   /**
