@@ -7,7 +7,7 @@
 import { type ByteCommand, type Condition, commandTypes, conditionOf } from './command.ts'
 import { readContentType } from './frame-content-type.ts'
 import { commandHeadBytes, conditionTypes, frameFlags, frameTypes, wideOperands } from './frame-layout.ts'
-import type { FrameReader } from './frame-reader.ts'
+import { type FrameReader, valueIn } from './frame-reader.ts'
 import { conditionVersionsMax } from './limits.ts'
 import type { Names } from './names.ts'
 
@@ -52,7 +52,10 @@ export class CommandView {
    */
   isWatching = false
   version: number
-  value: Uint8Array = nothing
+  /** The buffer that contains the value, which has `valueLength` bytes from offset `valueAt` on. */
+  valueBuffer: Uint8Array = nothing
+  valueAt = 0
+  valueLength = 0
   contentType = ''
   /** For a get: whether the response should include the entry's tags. */
   isWhole = false
@@ -165,6 +168,17 @@ export class CommandView {
   /** The key's bytes. Each access may allocate a new subarray. */
   get key(): Uint8Array {
     return this.from === 0 && this.to === this.bytes.length ? this.bytes : this.bytes.subarray(this.from, this.to)
+  }
+
+  /** The value's bytes. Each access may allocate a new subarray. */
+  get value(): Uint8Array {
+    return valueIn(this)
+  }
+
+  set value(value: Uint8Array) {
+    this.valueBuffer = value
+    this.valueAt = 0
+    this.valueLength = value.length
   }
 
   get isWrite(): boolean {
@@ -299,7 +313,7 @@ export class CommandView {
     }
     this.tags = (flags & frameFlags.tags) === 0 ? undefined : reader.view(reader.u16()).slice()
     this.contentType = readContentType(reader, bytes[at + contentTypeAt] as number)
-    this.value = reader.rest()
+    reader.valueInto(this, end - reader.at)
     return this
   }
 
@@ -402,7 +416,7 @@ export class KeysAhead {
 
   /** Finds the keys of the reader's current frame and of the complete frames that follow it in the same chunk. */
   visit(reader: FrameReader, names: Names): void {
-    const [first] = this.keys as readonly [CommandView]
+    const first = this.keys[0] as CommandView
     first.find(names, reader.bytes, reader.type, reader.at, reader.end)
     this.frames = 1
     if (reader.unread > 0) this.#visitFollowing(reader, names)

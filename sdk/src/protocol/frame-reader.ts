@@ -190,6 +190,16 @@ export class FrameReader {
     return this.bytes.subarray(at, this.at)
   }
 
+  /** Reads `length` bytes like `view`, but points `range` at them instead of creating a view. */
+  valueInto(range: ValueRange, length: number): void {
+    this.#need(length)
+    // Skip redundant assignments: storing a new array in a long-lived object triggers V8's write barrier.
+    if (range.valueBuffer !== this.bytes) range.valueBuffer = this.bytes
+    range.valueAt = this.at
+    range.valueLength = length
+    this.at += length
+  }
+
   /** Reads the remaining bytes of the frame without copying them. */
   rest(): Uint8Array {
     return this.view(this.end - this.at)
@@ -302,4 +312,16 @@ function u32At(bytes: Uint8Array, at: number): number {
       ((bytes[at + 3] as number) << 24)) >>>
     0
   )
+}
+
+/** A value inside a larger buffer, such as a received frame. This saves allocating a view for each value. */
+export interface ValueRange {
+  valueBuffer: Uint8Array
+  valueAt: number
+  valueLength: number
+}
+
+/** Returns the bytes of a value, without copying them. */
+export function valueIn({ valueBuffer, valueAt, valueLength }: ValueRange): Uint8Array {
+  return valueLength === valueBuffer.length ? valueBuffer : valueBuffer.subarray(valueAt, valueAt + valueLength)
 }

@@ -92,7 +92,7 @@ export {
   protocolRelease,
   upgradeProtocol,
 } from './frame-layout.ts'
-export { FrameReader, type FrameReaderOptions, type FrameRoom } from './frame-reader.ts'
+export { FrameReader, type FrameReaderOptions, type FrameRoom, type ValueRange, valueIn } from './frame-reader.ts'
 export { FrameWriter, type HandedOver, type WriterMemory } from './frame-writer.ts'
 export { hashJsonOf, readHashFields, storedHashOf } from './hash-fields.ts'
 export { HedgeBudget } from './hedge-budget.ts'

@@ -32,7 +32,8 @@ export class WatchedStore extends ByteStore {
     const written = super.writeIfNewer(token, key, entry, now)
     if (written === 'created' || written === 'replaced') {
       const place = { token, cache: key.cache, key: key.bytes.slice(key.from, key.to) }
-      this.#note(place, { type: 'entry', ...entry }, now)
+      const { value, contentType, version, expiresAt, tags } = entry
+      this.#note(place, { type: 'entry', value, contentType, version, expiresAt, tags }, now)
     }
     return written
   }

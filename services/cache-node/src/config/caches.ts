@@ -170,10 +170,10 @@ export function limitsOf(caches: Caches): Limits {
  */
 export function applyCacheSettings(caches: Caches, command: CommandView): CommandView {
   const settings = caches.size === 0 ? undefined : caches.get(command.cache)
-  const { type, value, cache } = command
+  const { type, valueLength, cache } = command
   const valueBytesMax = settings?.valueBytesMax ?? defaultLimits.valueBytesMax
-  if (type === 'set' && value.length > valueBytesMax && !command.isMove)
-    throw tooLarge(value.length, cache, valueBytesMax)
+  if (type === 'set' && valueLength > valueBytesMax && !command.isMove)
+    throw tooLarge(valueLength, cache, valueBytesMax)
   // Apply the default TTL only to commands that store or keep an entry. A `lease` command (a lock for loading a key) is
   // excluded, because there a missing TTL means "release the lock".
   if (settings !== undefined && type !== 'lease' && type !== 'delete' && type !== 'take' && !command.neverExpires)

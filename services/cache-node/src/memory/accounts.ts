@@ -3,6 +3,7 @@
  * separate, so that a client that does not read cannot stop the writes of others.
  */
 import type { FrameRoom, FrameWriter, WriterMemory } from '@ringhold/sdk/protocol'
+import { WriteView } from '../net/write-view.ts'
 import { Account, Balance, type Holder } from './account.ts'
 import { BufferPool, stepped } from './buffer-pool.ts'
 import { ReplicationAccount } from './replication-account.ts'
@@ -84,6 +85,7 @@ export class OutputBuffers implements WriterMemory {
   readonly balance: Balance
   readonly #pool: BufferPool
   readonly #mayWait: () => boolean
+  readonly #view = new WriteView()
 
   /** `mayWait` returns false if the connections that hold the memory may be waiting for this one. */
   constructor({ output, pool }: Accounts, holder: Holder, mayWait = () => true) {
@@ -118,7 +120,7 @@ export class OutputBuffers implements WriterMemory {
       const { bytes, buffer } = writer.handOver()
       const give = (): void => this.give(buffer)
       if (sender.send(bytes, give)) give()
-    } else if (sender.send(writer.bytes)) writer.clear()
+    } else if (sender.send(this.#view.of(writer))) writer.clear()
     else writer.take()
   }
 

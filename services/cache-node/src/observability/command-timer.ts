@@ -45,10 +45,15 @@ export class CommandTimer {
     this.#executedUs += us
   }
 
-  /** Prepares a timer that was never started for another command. */
+  /** Prepares the timer for another command. */
   resetTimer(): void {
+    this.#log = undefined
+    this.#sender = undefined
     this.#key = undefined
     this.#executedUs = 0
+    this.#longestCause = 'event-loop'
+    this.#longestPeer = undefined
+    this.#longestUs = 0
   }
 
   /** Starts timing a command that the replication engine has just accepted. A lease waits on purpose, and is ignored. */
@@ -124,8 +129,8 @@ export function forwardedBy(name: string): Sender {
 }
 
 /** Returns the size of a command's value, or of its encoded Redis commands. */
-export function sentBytesOf({ operation, type, value }: CommandView): number {
-  return operation?.length ?? (type === 'set' ? value.length : 0)
+export function sentBytesOf({ operation, type, valueLength }: CommandView): number {
+  return operation?.length ?? (type === 'set' ? valueLength : 0)
 }
 
 export function returnedBytesOf(outcome: Outcome | undefined): number {

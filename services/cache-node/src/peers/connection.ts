@@ -11,12 +11,14 @@
  * Client connections have their own input queue (session/frame-buffer.ts), which relies on each read being one chunk.
  * Here, MAC verification splits a read into several chunks, of which some are borrowed and others are copies.
  */
+import { performance } from 'node:perf_hooks'
 import type { Duplex } from 'node:stream'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { BufferPool } from '../memory/buffer-pool.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
 import { followUps } from '../net/follow-ups.ts'
 import { sliceMs } from '../net/time-slice.ts'
+import { WriteView } from '../net/write-view.ts'
 import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
 import { freeRead } from '../runtime/tuning/free.ts'
 import { useSharedReadBuffer } from '../runtime/tuning/shared-read-buffer.ts'
@@ -30,7 +32,7 @@ export interface ConnectionOptions {
     'feed' | 'next' | 'close' | 'recordsRead' | 'chunk' | 'unread' | 'keepChunk'
   >
   /** The write buffer. It outlives the connection, so that its owner can send any unsent data on the next one. */
-  readonly writer: Pick<MessageWriter<never, never>, 'length' | 'bytes' | 'isLent' | 'handOver' | 'take' | 'clear'>
+  readonly writer: Pick<MessageWriter<never, never>, 'length' | 'buffer' | 'isLent' | 'handOver' | 'take' | 'clear'>
   readonly pool: Pick<BufferPool, 'give'>
   /** The MACs with which both sides authenticate their writes. Default: none. */
   readonly macs?: Macs | undefined
@@ -73,6 +75,7 @@ export class Connection {
   /** The received chunk that the reader is currently parsing. */
   #chunk: Uint8Array | undefined
   readonly #slice = new WorkSlice()
+  readonly #view = new WriteView()
   #isWorking = false
   #isDeferred = false
   #isHeld = false
@@ -198,7 +201,7 @@ export class Connection {
       this.#write(bytes, () => pool.give(buffer))
       countCopiedBytes(bytes.length)
     } else {
-      this.#write(writer.bytes)
+      this.#write(this.#view.of(writer))
       // The buffer can be reused only if the kernel accepted all of it. If the socket still references it, the writer
       // needs a new one.
       if (socket.writableLength === 0) writer.clear()

@@ -15,6 +15,7 @@ import type { ByteStore } from '../store/byte-store.ts'
 import { type CommandResult, DeferredResult } from './commands/command-result.ts'
 import type { Moment, ReplicationEngine } from './engine.ts'
 import type { HitSink } from './hit-sink.ts'
+import { ObjectPool } from './object-pool.ts'
 import type { Origin } from './ownership/decide.ts'
 
 export type { CommandResult } from './commands/command-result.ts'
@@ -65,11 +66,13 @@ export class Executor implements CommandPrefetcher {
   readonly #moment: { now: number; wallMs: number } & Moment = { now: 0, wallMs: 0 }
   #wallReadAt = Number.NEGATIVE_INFINITY
   /** A preallocated DeferredResult for the next command that cannot complete synchronously. */
-  #deferred = new DeferredResult()
+  #deferred: DeferredResult
+  readonly #deferredPool: ObjectPool<DeferredResult> = new ObjectPool(() => new DeferredResult(this.#deferredPool))
 
   constructor(options: ExecutorOptions) {
     this.#options = options
     this.#slowLog = options.engine.slowLog
+    this.#deferred = this.#deferredPool.take()
   }
 
   /** A version that is at least as high as that of every write that this node has seen. */
@@ -156,7 +159,7 @@ export class Executor implements CommandPrefetcher {
     if (result === undefined) return this.#defer(command, sender)
     // `typeof` is cheaper than comparing an object with the string HIT_IN_SINK.
     const executed = typeof result === 'string' ? undefined : result
-    const bytes = executed === undefined ? (sink as HitSink).length : command.value.length
+    const bytes = executed === undefined ? (sink as HitSink).length : command.valueLength
     if (this.#mayBeSlow(command, bytes) && sender !== undefined)
       this.#timeExecution(command, sender, executed === undefined ? bytes : returnedBytesOf(executed.outcome))
     return executed
@@ -164,10 +167,10 @@ export class Executor implements CommandPrefetcher {
 
   #defer(command: CommandView, sender: Sender | undefined): DeferredResult {
     const deferred = this.#deferred
-    this.#deferred = new DeferredResult()
+    this.#deferred = this.#deferredPool.take()
     if (sender === undefined) return deferred
     deferred.startTimer(this.#slowLog, command, sender)
-    if (this.#mayBeSlow(command, command.value.length)) this.#timeExecution(command, sender, 0, deferred)
+    if (this.#mayBeSlow(command, command.valueLength)) this.#timeExecution(command, sender, 0, deferred)
     return deferred
   }
 

@@ -110,21 +110,24 @@ export class Roles {
 
   /** Resumes the commands that the current event has unblocked. */
   resumeCommands(): void {
-    const { ownership, data, leases, watches, waiting, routing } = this.#parts
+    const { ownership, waiting, routing } = this.#parts
     for (;;) {
       const hasChanged = this.#resumesAll || ownership.changed.size > 0
-      if (hasChanged) {
-        this.#areStale = true
-        data.followers.ownershipChanged(ownership.changed)
-        leases.retainTokens((token) => ownership.holds(token))
-        if (ownership.changed.without(ownership.holding).size > 0) watches.lost()
-      }
+      if (hasChanged) this.#ownershipChanged()
       const resumable = waiting.take(this.#resumesAll ? 'everything' : ownership.changed)
       this.#resumesAll = false
       if (hasChanged) ownership.changed.clear()
       if (resumable.length === 0) break
       for (const pending of resumable) routing.resume(pending)
     }
+  }
+
+  #ownershipChanged(): void {
+    const { ownership, data, leases, watches } = this.#parts
+    this.#areStale = true
+    data.followers.ownershipChanged(ownership.changed)
+    leases.retainTokens((token) => ownership.holds(token))
+    if (ownership.changed.without(ownership.holding).size > 0) watches.lost()
   }
 
   #holding(): TokenSet {

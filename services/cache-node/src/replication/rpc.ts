@@ -24,29 +24,23 @@ export interface RpcCall {
   readonly timeoutMs: number
   /** Called on each tick once the request has waited for `hedgeAfterMs`. */
   readonly onSlow?: (() => void) | undefined
+  /** When the request was sent, and when it times out. `PeerRpc.send` sets both. */
+  sentAt: number
+  dueAt: number
 }
 
 /**
- * For each type of request, the factor by which its timeout may grow while peers are replying late. The factor is small
+ * Returns the factor by which a request's timeout may grow while peers are replying late. The factor is small
  * for replicated writes, because clients wait for them. It is 1 for forwarded commands, whose callers adapt the timeout
  * themselves, and for ownership transfers ('claim'), whose timeout is already long.
  */
-const timeoutFactors: Partial<Record<PeerRequest['type'], number>> = {
-  apply: 2,
-  permit: 2,
-  command: 1,
-  commands: 1,
-  claim: 1,
+function timeoutFactorOf({ type }: PeerRequest): number {
+  if (type === 'apply' || type === 'permit') return 2
+  return type === 'command' || type === 'commands' || type === 'claim' ? 1 : 8
 }
-const defaultTimeoutFactor = 8
+
 /** How many timed-out requests are remembered, so that their late replies can still be measured. */
 const overdueKept = 256
-
-interface OpenCall {
-  readonly call: RpcCall
-  readonly sentAt: number
-  readonly dueAt: number
-}
 
 const failed: RpcResult = { type: 'failed' }
 
@@ -59,7 +53,7 @@ export class PeerRpc {
   readonly roundTrips = new RoundTrips()
   readonly #context: ReplicationContext
   readonly #peers: PeerStates
-  readonly #open = new OpenRequests<OpenCall>()
+  readonly #open = new OpenRequests<RpcCall>()
   /** The send times of the most recent timed-out requests, by request id. */
   readonly #overdue = new Map<number, number>()
   #lastId = 0
@@ -76,14 +70,23 @@ export class PeerRpc {
 
   /** Sends a request to a peer. `onResult` is called exactly once, with 'failed' if the request times out. */
   request(to: string, request: PeerRequest, onResult: (outcome: RpcResult) => void, timeoutMs?: number): void {
-    this.send({ to, request, onResult, timeoutMs: timeoutMs ?? this.#context.settings.requestTimeoutMs })
+    this.send({
+      to,
+      request,
+      onResult,
+      timeoutMs: timeoutMs ?? this.#context.settings.requestTimeoutMs,
+      sentAt: 0,
+      dueAt: 0,
+    })
   }
 
   send(call: RpcCall): void {
     const id = ++this.#lastId
     const { now, envelope, effects } = this.#context
-    const factor = timeoutFactors[call.request.type] ?? defaultTimeoutFactor
-    this.#open.add(id, { call, sentAt: now, dueAt: now + this.roundTrips.stretched(call.timeoutMs, factor, now) })
+    const factor = timeoutFactorOf(call.request)
+    call.sentAt = now
+    call.dueAt = now + this.roundTrips.stretched(call.timeoutMs, factor, now)
+    this.#open.add(id, call)
     effects.push({ type: 'request', id, to: call.to, envelope, request: call.request })
   }
 
@@ -92,22 +95,21 @@ export class PeerRpc {
    * peer that replied.
    */
   complete(id: number, outcome: RpcResult, incarnation?: number): void {
-    const open = this.#open.take(id)
+    const call = this.#open.take(id)
     const { now } = this.#context
-    if (open === undefined) {
+    if (call === undefined) {
       const sentAt = this.#overdue.get(id)
       if (sentAt !== undefined && outcome.type === 'reply') this.roundTrips.noteLate(now - sentAt, now)
       this.#overdue.delete(id)
       return
     }
-    const { call } = open
     if (outcome.type === 'reply') {
-      const tookMs = now - open.sentAt
+      const tookMs = now - call.sentAt
       if (tookMs > call.timeoutMs) this.roundTrips.noteLate(tookMs, now)
     }
     const known = this.#peers.incarnationOf(call.to)
     const isOtherIncarnation = incarnation !== undefined && known !== undefined && incarnation !== known
-    const isOutdated = outcome.type === 'reply' && outcome.reply.type === 'records' && this.#hasDroppedSince(open)
+    const isOutdated = outcome.type === 'reply' && outcome.reply.type === 'records' && this.#hasDroppedSince(call)
     call.onResult((isOtherIncarnation || isOutdated) && dataReads.has(call.request.type) ? failed : outcome)
   }
 
@@ -115,7 +117,7 @@ export class PeerRpc {
    * Returns whether the reply to this request could resurrect a deleted entry. It could if an entry was deleted after
    * the request was sent, and the store has already dropped the tombstone or other record of that deletion.
    */
-  #hasDroppedSince({ sentAt }: OpenCall): boolean {
+  #hasDroppedSince({ sentAt }: RpcCall): boolean {
     const { store, settings } = this.#context
     return store.floors.droppedUntil - settings.tombstoneGraceMs > sentAt
   }
@@ -131,9 +133,9 @@ export class PeerRpc {
 
   /** Fails the commands that were forwarded to a member, without waiting for their timeouts. */
   abandonCommands(member: string): void {
-    const isForwarded = ({ call }: OpenCall) => call.to === member && isForward(call.request)
-    for (const id of this.#open.numbers((open, id) => id <= this.#lastSentId && isForwarded(open)))
-      this.#open.take(id)?.call.onResult(failed)
+    const isForwarded = (call: RpcCall) => call.to === member && isForward(call.request)
+    for (const id of this.#open.numbers((call, id) => id <= this.#lastSentId && isForwarded(call)))
+      this.#open.take(id)?.onResult(failed)
   }
 
   /** Fails the requests whose timeout has passed, and reports those that are slow. */
@@ -147,23 +149,23 @@ export class PeerRpc {
     this.#peers.clearSilent()
     if (settings.hedgeAfterMs === 0) return
     const ids = this.#open.numbers(({ sentAt }) => sentAt <= now - settings.hedgeAfterMs)
-    for (const { call, sentAt } of ids.map((id) => this.#open.get(id) as OpenCall)) {
+    for (const call of ids.map((id) => this.#open.get(id) as RpcCall)) {
       call.onSlow?.()
-      if (expectsPromptReply(call.request)) this.#peers.requestIsSlow(call.to, sentAt)
+      if (expectsPromptReply(call.request)) this.#peers.requestIsSlow(call.to, call.sentAt)
     }
   }
 
   #failOverdue(): void {
     const due = this.#open.numbers(({ dueAt }, id) => id <= this.#lastSentId && dueAt <= this.#context.now)
     for (const id of due) {
-      const open = this.#open.take(id)
-      if (open === undefined) continue
-      if (!isForward(open.call.request)) this.#overdue.set(id, open.sentAt)
+      const call = this.#open.take(id)
+      if (call === undefined) continue
+      if (!isForward(call.request)) this.#overdue.set(id, call.sentAt)
       for (const oldest of this.#overdue.keys()) {
         if (this.#overdue.size <= overdueKept) break
         this.#overdue.delete(oldest)
       }
-      open.call.onResult(failed)
+      call.onResult(failed)
     }
   }
 }

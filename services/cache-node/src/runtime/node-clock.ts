@@ -10,6 +10,7 @@
  * is never evaluated against the time from before the pause.
  */
 import { uptime } from 'node:os'
+import { performance } from 'node:perf_hooks'
 
 /** The machine's clocks, each in milliseconds. */
 export interface ClockSources {

@@ -24,7 +24,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import type { ClientRecord } from '../observability/client-list.ts'
 import { isOversizedWrite } from '../observability/oversized-writes.ts'
-import { type CommandCallback, type CommandResult, DeferredResult } from '../replication/commands/command-result.ts'
+import { type CommandResult, DeferredResult, type ResultReceiver } from '../replication/commands/command-result.ts'
 import { tooLarge } from '../replication/commands/derive.ts'
 import type { Watch } from '../watches/watches.ts'
 import type { SessionHandler } from './handler.ts'
@@ -58,7 +58,8 @@ export interface ResponderOptions {
  */
 let lastAnonymousId = 0
 
-export class Responder {
+export class Responder implements ResultReceiver {
+  readonly borrowsResults = true
   /** The number of commands that have not been answered yet. */
   waiting = 0
   /** The number of unanswered commands that count towards backpressure: all but lease requests, which only wait. */
@@ -207,13 +208,23 @@ export class Responder {
   #wait(id: number, deferred: DeferredResult, type: CommandView['type']): void {
     this.waiting++
     if (type !== 'lease') this.inFlight++
-    deferred.deliverTo(new AwaitedReply(id, type, this.#completed))
+    deferred.id = id
+    deferred.type = type
+    deferred.deliverTo(this)
   }
 
-  readonly #completed = ({ id, type }: AwaitedReply, outcome: Outcome | undefined, error?: RingholdError): void => {
+  succeed({ outcome }: CommandResult, { id, type }: DeferredResult): void {
+    this.#reply(id, outcome)
+    this.#completed(type)
+  }
+
+  fail(error: RingholdError, { id, type }: DeferredResult): void {
     this.#countIfOversized(type, error)
-    if (outcome === undefined) this.#refuse(id, error)
-    else this.#reply(id, outcome)
+    this.#refuse(id, error)
+    this.#completed(type)
+  }
+
+  #completed(type: CommandView['type']): void {
     this.waiting--
     if (type !== 'lease') this.inFlight--
     this.#onReply()
@@ -236,29 +247,6 @@ export class Responder {
     const error = codedError(thrown, this.#handler)
     this.#refusedKeys?.sent(error, unstarted)
     writeError(this.#writer, id, error)
-  }
-}
-
-type ReplyHandler = (reply: AwaitedReply, outcome: Outcome | undefined, error?: RingholdError) => void
-
-/** Passes the result of an asynchronous command to its session. One object per command is cheaper than two closures. */
-class AwaitedReply implements CommandCallback {
-  readonly id: number
-  readonly type: CommandView['type']
-  readonly #completed: ReplyHandler
-
-  constructor(id: number, type: CommandView['type'], completed: ReplyHandler) {
-    this.id = id
-    this.type = type
-    this.#completed = completed
-  }
-
-  succeed({ outcome }: CommandResult): void {
-    this.#completed(this, outcome)
-  }
-
-  fail(error: RingholdError): void {
-    this.#completed(this, undefined, error)
   }
 }
 

@@ -2,6 +2,7 @@
  * Tracks one listener's open streams, which are client connections upgraded for commands or pub/sub. Once per second
  * it closes those that have gone silent (idle clients send pings), or have not completed the handshake.
  */
+import { performance } from 'node:perf_hooks'
 import type { Duplex } from 'node:stream'
 import { LoopCounter } from '../net/time-slice.ts'
 import { ChannelStream, type ChannelStreamOptions } from './channel-stream.ts'

@@ -175,12 +175,12 @@ export class EntryTable {
     const { bytes: key, from, to } = draft.key
     const header = draft.expiresAt === undefined ? headerBytes.plain : headerBytes.expiring
     const front = header + to - from
-    const size = this.segments.aligned(front + draft.value.length)
+    const size = this.segments.aligned(front + draft.valueLength)
     const log = this.logs[draft.log] as Log
     const address = log.append(size, front)
     fields.write(address, draft)
     this.#copier.write(address, header, key, from, to)
-    this.#copier.write(address, front, draft.value)
+    this.#copier.write(address, front, draft.valueBuffer, draft.valueAt, draft.valueAt + draft.valueLength)
     this.index.add(draft.token, tagOf(draft.token, draft.hash), address)
     if (draft.expiresAt !== undefined) this.wheel.add(address)
     const cache = this.names.of(draft.cache)
@@ -200,7 +200,7 @@ export class EntryTable {
   overwrite(address: number, head: EntryHeader, draft: EntryDraft): boolean {
     const { fields } = this
     const hasSameLayout = (head.deadline === undefined) === (draft.expiresAt === undefined) && head.log === draft.log
-    if (!hasSameLayout || head.valueLength !== draft.value.length) return false
+    if (!hasSameLayout || head.valueLength !== draft.valueLength) return false
     const checksum = checksumOf(this.names.of(draft.cache), draft.key)
     this.digests.remove(draft.token, checksum, head.version)
     this.digests.add(draft.token, checksum, draft.version)
@@ -210,7 +210,7 @@ export class EntryTable {
       fields.setDeadline(address, draft.expiresAt)
       this.wheel.add(address)
     }
-    this.#copier.write(address, head.valueAt, draft.value)
+    this.#copier.write(address, head.valueAt, draft.valueBuffer, draft.valueAt, draft.valueAt + draft.valueLength)
     return true
   }
 

@@ -10,7 +10,7 @@
  * deciding and writing within one event-loop iteration. The store is only told which ring tokens its node coordinates,
  * because the coordinator decides what to evict.
  */
-import type { MissReason, Version } from '@ringhold/sdk/protocol'
+import { type MissReason, type ValueRange, type Version, valueIn } from '@ringhold/sdk/protocol'
 import type { ByteRange } from '@ringhold/sdk/ring'
 
 /** Identifies an entry by its ring token, cache and key. */
@@ -253,6 +253,48 @@ export class KeyView implements KeyRange, KeyLocation {
   detach(): void {
     this.moveTo(new Uint8Array(this.key), 0)
   }
+}
+
+/** A reusable entry whose value lies inside a larger buffer. Spreading it does not copy `value`. */
+export class EntryView implements Entry, ValueRange {
+  readonly type = 'entry'
+  valueBuffer = nowhere
+  valueAt = 0
+  valueLength = 0
+  contentType = ''
+  version: Version = Number.NaN
+  expiresAt: number | undefined = undefined
+  tags: Uint8Array | undefined = undefined
+
+  /** The value's bytes. Each access may allocate a new subarray. */
+  get value(): Uint8Array {
+    return valueIn(this)
+  }
+
+  /** Takes the value, the content type and the tags of a command or a record. */
+  pointAt({
+    valueBuffer,
+    valueAt,
+    valueLength,
+    contentType,
+    tags,
+  }: ValueRange & Pick<Entry, 'contentType' | 'tags'>): void {
+    this.moveTo(valueBuffer, valueAt)
+    this.valueLength = valueLength
+    this.contentType = contentType
+    this.tags = tags
+  }
+
+  /** Points the view at another copy of the same value. */
+  moveTo(buffer: Uint8Array, at: number): void {
+    if (this.valueBuffer !== buffer) this.valueBuffer = buffer
+    this.valueAt = at
+  }
+}
+
+/** Returns the length of an entry's value, without creating a view of it. */
+export function valueLengthOf(entry: Pick<Entry, 'value'>): number {
+  return entry instanceof EntryView ? entry.valueLength : entry.value.length
 }
 
 /** Returns a key as a range of bytes. */

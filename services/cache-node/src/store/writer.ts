@@ -19,7 +19,15 @@ import {
   replicas,
   tombstones,
 } from './memory/entry.ts'
-import { type Entry, type KeyLocation, type KeyRange, rangeOf, type Tombstone, type WriteResult } from './store.ts'
+import {
+  type Entry,
+  EntryView,
+  type KeyLocation,
+  type KeyRange,
+  rangeOf,
+  type Tombstone,
+  type WriteResult,
+} from './store.ts'
 
 /** The maximum key length in bytes that an entry's header can represent. */
 const keyBytesMax = 1_023
@@ -65,7 +73,9 @@ export class StoreWriter {
     cache: 0,
     hash: 0,
     key: emptyKey,
-    value: noBytes,
+    valueBuffer: noBytes,
+    valueAt: 0,
+    valueLength: 0,
     contentType: 0,
     version: 0,
     expiresAt: undefined,
@@ -86,12 +96,16 @@ export class StoreWriter {
     const contentType = this.#engine.types.numberOf(entry.contentType)
     const isInline = (contentType & inlineType) === inlineType
     if (isInline && entry.contentType.length > inlineTypeCharsMax) return 'too-large'
-    const typed = isInline ? withInlineType(entry.contentType, entry.value) : entry.value
     const { tags } = entry
     const draft = this.#draft
     draft.log = probation
     draft.token = token
-    draft.value = tags === undefined ? typed : withTags(tags, typed)
+    if (entry instanceof EntryView && !isInline && tags === undefined)
+      this.#draftValue(entry.valueBuffer, entry.valueAt, entry.valueLength)
+    else {
+      const typed = isInline ? withInlineType(entry.contentType, entry.value) : entry.value
+      this.#draftValue(tags === undefined ? typed : withTags(tags, typed))
+    }
     draft.contentType = tags === undefined ? contentType : contentType | tagged
     draft.version = entry.version
     // One of the entry's tags may have been invalidated while the entry was in transit. Such an entry still replaces
@@ -108,7 +122,7 @@ export class StoreWriter {
     const key = rangeOf(location)
     draft.log = tombstones
     draft.token = location.token
-    draft.value = noBytes
+    this.#draftValue(noBytes)
     draft.contentType = 0
     draft.version = version
     draft.expiresAt = keptUntil
@@ -125,6 +139,13 @@ export class StoreWriter {
       evictionHistory.note(entryTable.hashOf(cache, key), 'deleted', entryTable.counters.entries)
     }
     return written
+  }
+
+  #draftValue(buffer: Uint8Array, at = 0, length = buffer.length): void {
+    const draft = this.#draft
+    if (draft.valueBuffer !== buffer) draft.valueBuffer = buffer
+    draft.valueAt = at
+    draft.valueLength = length
   }
 
   /** Removes a key's entry without leaving a tombstone. */
@@ -163,10 +184,10 @@ export class StoreWriter {
   #put(key: KeyRange, draft: EntryDraft): WriteResult | 'stale' {
     const { entryTable, roles, tuner } = this.#engine
     const isEntry = draft.log !== tombstones
-    const { token, value, expiresAt } = draft
+    const { token, valueLength, expiresAt } = draft
     const keyLength = key.to - key.from
-    const size = entryTable.sizeOf(keyLength, value.length, expiresAt === undefined ? 'stays' : 'expires')
-    const refusal = this.#refusal(keyLength, value.length, size)
+    const size = entryTable.sizeOf(keyLength, valueLength, expiresAt === undefined ? 'stays' : 'expires')
+    const refusal = this.#refusal(keyLength, valueLength, size)
     if (refusal !== undefined) return this.#isStale(key, draft) ? 'stale' : refusal
     const cache = entryTable.names.findOrCreate(key.cache)
     if (cache === undefined) return 'caches'

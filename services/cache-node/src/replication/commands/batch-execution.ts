@@ -14,19 +14,22 @@ import {
   writeHitHead,
   writeOutcome,
 } from '@ringhold/sdk/protocol'
-import { CommandTimer, logIfExecutedLong } from '../../observability/command-timer.ts'
+import { logIfExecutedLong } from '../../observability/command-timer.ts'
 import type { Sender } from '../../observability/slow-log.ts'
 import { nowhere } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import { HitSink, ttlMsLeft } from '../hit-sink.ts'
+import { ObjectPool } from '../object-pool.ts'
 import { ForwardedReader } from '../wire/forwarded.ts'
 import type { PeerReply, PeerRequest } from '../wire/messages.ts'
-import { type CommandCallback, type CommandResult, declined, HIT_IN_SINK } from './command-result.ts'
+import { type CommandResult, DeferredResult, declined, HIT_IN_SINK, type ResultReceiver } from './command-result.ts'
 import { lateAfterMs } from './late-writes.ts'
 import type { LocalExecution } from './local-execution.ts'
 
 /** The most bytes of values in the reply to one batch. Commands that do not fit must be forwarded again separately. */
 export const answerBytesMax = 262_144
+/** The size of the frame that answers a plain write. */
+const writtenFrameBytes = 20
 
 export interface BatchExecutionOptions {
   readonly context: ReplicationContext
@@ -41,6 +44,9 @@ export class BatchExecution {
   readonly #command = new CommandView()
   readonly #writer = new FrameWriter(0)
   readonly #sink = new AnswerSink(this.#writer)
+  readonly #deferredPool: ObjectPool<DeferredResult> = new ObjectPool(() => new DeferredResult(this.#deferredPool))
+  /** The callback for the next write that has to wait for replicas. */
+  #deferred = this.#deferredPool.take()
 
   constructor({ context, tryExecute }: BatchExecutionOptions) {
     this.#context = context
@@ -58,7 +64,7 @@ export class BatchExecution {
     const command = this.#command
     const writer = this.#writer
     const agoMs = clock.agoMs(sentAt, wallMs)
-    const answers = new Answers(writer, reply)
+    const answers = new Answers(reply)
     writer.clear()
     this.#reader.feed(frames)
     while (this.#reader.nextCommand(command)) {
@@ -74,7 +80,7 @@ export class BatchExecution {
         writeError(writer, id, error)
       }
     }
-    answers.started()
+    answers.started(writer)
   }
 
   /**
@@ -84,15 +90,19 @@ export class BatchExecution {
   #execute(command: CommandView, answers: Answers, sender: Sender): Outcome | undefined {
     const sink = this.#sink
     sink.id = command.id
-    const done = command.isWrite ? new Answer(answers, command.id) : undefined
+    const done = this.#deferred
+    done.resetTimer()
     const { slowLog } = this.#context
     const sinceUs = slowLog.executedUs
-    const result = this.#tryExecute(command, done ?? noCallback, sink)
+    const result = this.#tryExecute(command, done, sink)
     if (result === 'must-wait') return declined
     if (result === HIT_IN_SINK) return sink.isDeferred ? declined : undefined
     if (result === undefined) {
+      this.#deferred = this.#deferredPool.take()
       answers.missing++
-      done?.startTimer(slowLog, command, sender)
+      done.id = command.id
+      done.deliverTo(answers)
+      done.startTimer(slowLog, command, sender)
     } else logIfExecutedLong(slowLog, command, sender, sinceUs)
     // Hand a delayed write back to the forwarding node if its key may have changed in the meantime. Only that node
     // knows whether the client is still connected, and so whether the write should still run.
@@ -100,68 +110,51 @@ export class BatchExecution {
   }
 }
 
-/** A callback that does nothing. Reads complete synchronously, so they never call it. */
-const noCallback: CommandCallback = { succeed: () => {}, fail: () => {} }
-
 /** Collects the results of a batch of forwarded commands, and sends them in one reply. */
-class Answers {
-  /** The number of writes that are waiting for replicas. */
-  missing = 0
-  readonly #writer: FrameWriter
+class Answers implements ResultReceiver {
+  readonly borrowsResults = true
+  /** The number of writes that are waiting for replicas, plus one until all commands have started. */
+  missing = 1
   readonly #reply: (reply: PeerReply) => void
-  #immediate: Uint8Array = nowhere
-  readonly #later: Answer[] = []
+  #frames: FrameWriter | undefined = undefined
 
-  /** `writer` is shared by all batches, and is empty between calls. */
-  constructor(writer: FrameWriter, reply: (reply: PeerReply) => void) {
-    this.#writer = writer
+  constructor(reply: (reply: PeerReply) => void) {
     this.#reply = reply
   }
 
   /**
-   * Saves the results that were available immediately, once all commands of the batch have started. Sends the reply now
-   * if no write is waiting for replicas.
+   * Takes the results that were available immediately from a shared writer, once all commands of the batch have started.
+   * Sends the reply now if no write is waiting for replicas.
    */
-  started(): void {
-    if (this.#writer.length > 0) this.#immediate = this.#writer.take()
-    if (this.missing === 0) this.#reply({ type: 'answers', frames: this.#immediate })
-  }
-
-  add(answer: Answer): void {
-    if (this.#later.push(answer) < this.missing) return
-    const writer = this.#writer
-    writer.reserve(this.#immediate.length)
-    writer.raw(this.#immediate)
-    for (const { id, result } of this.#later) {
-      if (result instanceof RingholdError) writeError(writer, id, result)
-      else writeOutcome(writer, id, result)
+  started(immediate: FrameWriter): void {
+    if (this.missing === 1 && this.#frames === undefined) {
+      this.#reply({ type: 'answers', frames: immediate.take() })
+      return
     }
-    this.#reply({ type: 'answers', frames: writer.take() })
-  }
-}
-
-/** Receives the result of one write of a batch. */
-class Answer extends CommandTimer implements CommandCallback {
-  readonly id: number
-  result: Outcome | RingholdError = declined
-  readonly #answers: Answers
-
-  constructor(answers: Answers, id: number) {
-    super()
-    this.#answers = answers
-    this.id = id
+    if (immediate.length > 0) {
+      this.#writer.reserve(immediate.length)
+      this.#writer.raw(immediate.bytes)
+    }
+    this.#answered()
   }
 
-  succeed({ outcome }: CommandResult): void {
-    this.stopTimer(outcome)
-    this.result = outcome
-    this.#answers.add(this)
+  succeed({ outcome }: CommandResult, { id }: DeferredResult): void {
+    writeOutcome(this.#writer, id, outcome)
+    this.#answered()
   }
 
-  fail(error: RingholdError): void {
-    this.stopTimer(undefined, error.code)
-    this.result = error
-    this.#answers.add(this)
+  fail(error: RingholdError, { id }: DeferredResult): void {
+    writeError(this.#writer, id, error)
+    this.#answered()
+  }
+
+  get #writer(): FrameWriter {
+    this.#frames ??= new FrameWriter(this.missing * writtenFrameBytes)
+    return this.#frames
+  }
+
+  #answered(): void {
+    if (--this.missing === 0) this.#reply({ type: 'answers', frames: this.#writer.bytes })
   }
 }
 

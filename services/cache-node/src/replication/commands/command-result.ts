@@ -3,8 +3,9 @@
  * buffer (a HitSink), or later through a callback.
  */
 
-import type { Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import type { CommandView, Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { CommandTimer } from '../../observability/command-timer.ts'
+import type { ObjectPool } from '../object-pool.ts'
 
 /** A command's outcome, and the name of the node that executed it. */
 export interface CommandResult {
@@ -12,6 +13,8 @@ export interface CommandResult {
   readonly by: string
   /** Set if a replica answered a hedged read from its own copy. */
   readonly isHedged?: true
+  /** Set if the result is valid only during the call that delivers it (see `CommandCallback.borrowsResults`). */
+  readonly isBorrowed?: true
 }
 
 /**
@@ -34,10 +37,18 @@ export function isDeclined({ type }: Outcome): boolean {
 export interface CommandCallback {
   succeed(executed: CommandResult): void
   fail(error: RingholdError): void
+  /** Whether `succeed` keeps no reference to the result or its outcome, so that both objects may be reused. */
+  readonly borrowsResults?: boolean
   /** Notes for the slow log what the command waits for. */
   readonly waitsFor?: CommandTimer['waitsFor']
   /** Notes for the slow log how long the command itself has run. */
   readonly executed?: CommandTimer['executed']
+}
+
+/** Receives the results of any number of commands, and tells them apart by the second argument. */
+export interface ResultReceiver extends Pick<CommandCallback, 'borrowsResults'> {
+  succeed(executed: CommandResult, deferred: DeferredResult): void
+  fail(error: RingholdError, deferred: DeferredResult): void
 }
 
 /**
@@ -45,11 +56,25 @@ export interface CommandCallback {
  * in flight, and a promise would allocate about ten objects for each.
  */
 export class DeferredResult extends CommandTimer implements CommandCallback {
-  #done: CommandCallback | undefined = undefined
+  /** The request id and the type of the command, for a receiver that has set them. */
+  id = 0
+  type: CommandView['type'] = 'get'
+  #done: ResultReceiver | undefined = undefined
   #onEnd: (() => void)[] | undefined = undefined
+  readonly #pool: ObjectPool<DeferredResult> | undefined
+
+  /** The object returns to `pool` after it has delivered a borrowed result, so its receiver must not keep it. */
+  constructor(pool?: ObjectPool<DeferredResult>) {
+    super()
+    this.#pool = pool
+  }
+
+  get borrowsResults(): boolean {
+    return this.#done?.borrowsResults === true
+  }
 
   /** Sets the callback that receives the result. Call it synchronously, because an earlier result is not stored. */
-  deliverTo(done: CommandCallback): void {
+  deliverTo(done: ResultReceiver): void {
     this.#done = done
   }
 
@@ -60,13 +85,18 @@ export class DeferredResult extends CommandTimer implements CommandCallback {
 
   succeed(result: CommandResult): void {
     this.stopTimer(result.outcome)
-    this.#done?.succeed(result)
+    this.#done?.succeed(result, this)
     this.#end()
+    if (result.isBorrowed !== true) return
+    this.#done = undefined
+    this.#onEnd = undefined
+    this.resetTimer()
+    this.#pool?.give(this)
   }
 
   fail(error: RingholdError): void {
     this.stopTimer(undefined, error.code)
-    this.#done?.fail(error)
+    this.#done?.fail(error, this)
     this.#end()
   }
 

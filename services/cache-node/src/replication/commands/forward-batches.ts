@@ -45,7 +45,7 @@ class Batch {
   /** How long after the batch is sent the coordinator may still start its writes, in milliseconds. */
   readonly leftMs: number
   readonly commands: CommandView[]
-  readonly callbacks: CommandCallback[]
+  readonly callbacks: (CommandCallback | undefined)[]
   /**
    * Two values per write that make a retry safe: the sequence number by which it is deduplicated, and the version
    * (write timestamp) that the retry will use.
@@ -204,6 +204,8 @@ export class ForwardBatches {
       onResult: (result) => this.#completed(batch, result),
       timeoutMs: isWrite ? leftMs + replyMarginMs(this.#context, rpc.roundTrips) : leftMs,
       onSlow: isWrite ? undefined : () => this.#hedge(batch),
+      sentAt: now,
+      dueAt: now,
     })
   }
 
@@ -241,7 +243,11 @@ export class ForwardBatches {
         this.#route(batch, id, { type: 'reply', reply: { type: 'refused', error: outcome } })
       else if (isDeclined(outcome)) this.#route(batch, id, 'declined')
       else if (pending.length > 0) this.#route(batch, id, { type: 'reply', reply: { type: 'outcome', outcome } })
-      else done.succeed({ outcome, by: owner })
+      else if (batch.isWrite && done.borrowsResults) {
+        // The callback will be reused, so a second answer with this id must not reach it.
+        callbacks[id] = undefined
+        done.succeed({ outcome, by: owner, isBorrowed: true })
+      } else done.succeed({ outcome, by: owner })
     }
   }
 

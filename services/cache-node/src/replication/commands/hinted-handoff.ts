@@ -149,6 +149,11 @@ export class HintedHandoff {
   replay(owner: string): void {
     const backlog = this.#backlogs.get(owner)
     if (backlog === undefined || backlog.inFlight > 0 || this.#options.peers.isAway(owner)) return
+    this.#replay(owner, backlog)
+  }
+
+  /** It is separate from `replay` because V8 would otherwise allocate its closure's context for every reply. */
+  #replay(owner: string, backlog: HintBacklog): void {
     const records: ReplicatedRecord[] = []
     const locations: KeyLocation[] = []
     let bytes = 0

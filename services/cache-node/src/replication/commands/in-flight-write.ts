@@ -1,6 +1,6 @@
 /** The state of one in-flight write, and the check of its condition. */
 import type { CommandView, Condition, HandedOver, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
-import { type Change, KeyView } from '../../store/store.ts'
+import { type Change, EntryView, KeyView, nowhere } from '../../store/store.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
 import type { CommandCallback } from './command-result.ts'
 import type { DerivedWrite } from './derive.ts'
@@ -14,10 +14,13 @@ export type Applied = 'created' | 'replaced' | 'deleted' | 'absent'
 /**
  * An in-flight write: the change that it makes, and the progress of its replication. Its key and value first point into
  * the command's buffer, which the caller may reuse, and then into the replication log (see replica-logs.ts).
+ * The object is reused for later writes, so code that keeps it beyond the write's end must clear `isReusable`.
  */
 export class Write implements IdempotencyKey {
-  readonly location: KeyView
-  readonly change: Change
+  readonly location = new KeyView('', nowhere, 0, 0)
+  /** The entry of a plain `set`, which is then the write's `change`. */
+  readonly entry = new EntryView()
+  change: Change = this.entry
   /** Called once per replica, when it replies or times out. */
   readonly onReplicaResult: ReplicaCallback
   /**
@@ -29,7 +32,7 @@ export class Write implements IdempotencyKey {
    * The idempotency key by which a retry of this write is recognized. `sequence` is 0 if the write has none.
    * `dedupNumber` is the write's entry in the deduplication table.
    */
-  readonly client: number
+  client = Number.NaN
   sequence = 0
   savedReply: Outcome | undefined = undefined
   dedupNumber = 0
@@ -54,13 +57,36 @@ export class Write implements IdempotencyKey {
   error: RingholdError | undefined = undefined
   /** The encoded write in its own pooled buffer, or undefined if it is small enough for the replication log. */
   largeRecord: HandedOver | undefined = undefined
+  isReusable = true
 
-  constructor({ token, cache, bytes, from, to, client }: CommandView, change: Change, onResult: ReplicaCallback) {
-    this.location = new KeyView(cache, bytes, from, to)
-    this.location.token = token
+  constructor(onResult: ReplicaCallback) {
+    this.onReplicaResult = onResult
+  }
+
+  /** Begins the write of a command, in a new or cleared object. */
+  start({ token, cache, bytes, from, to, client }: CommandView, change: Change): void {
+    const { location } = this
+    location.token = token
+    location.cache = cache
+    location.bytes = bytes
+    location.from = from
+    location.to = to
     this.client = client
     this.change = change
-    this.onReplicaResult = onResult
+  }
+
+  /** Prepares the object of a completed plain `set` for another write, and lets go of its buffers. */
+  clear(): void {
+    this.location.bytes = nowhere
+    this.location.ticket = -1
+    this.entry.valueBuffer = nowhere
+    this.entry.tags = undefined
+    this.sequence = 0
+    this.dedupNumber = 0
+    this.isTracked = false
+    this.copies = 1
+    this.done = undefined
+    this.applied = undefined
   }
 
   /** The write's idempotency key, or undefined if it has none. */

@@ -215,7 +215,7 @@ export class CommandCheck {
     // Validate the key inside the receive buffer. A separate view of the key is allocated only to build the error.
     if (from === to || to - from > keyBytesMax || !isUtf8(bytes, from, to)) checkKeyBytes(command.key, this.#limits)
     if (command.type === 'get') return
-    const { value, contentType, ttlMs, tags } = command
+    const { valueLength, contentType, ttlMs, tags } = command
     if (ttlMs !== undefined) {
       checkTtlMs(ttlMs)
       if (ttlMs > ttlMsMax) command.ttlMs = ttlMsMax
@@ -224,9 +224,9 @@ export class CommandCheck {
     // Parsing the tags throws if they are malformed.
     if (tags !== undefined) tagsIn(tags)
     if (command.type === 'lease') return
-    if (value.length > valueBytesMax) {
+    if (valueLength > valueBytesMax) {
       throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', {
-        detail: `the value has ${value.length} bytes, but the limit is ${valueBytesMax}`,
+        detail: `the value has ${valueLength} bytes, but the limit is ${valueBytesMax}`,
       })
     }
     if (contentType === this.#checkedType) return

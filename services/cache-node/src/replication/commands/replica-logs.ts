@@ -15,7 +15,9 @@
 import { FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { keysAheadMax } from '../../store/prefetcher.ts'
+import { nowhere, valueLengthOf } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
+import { ObjectPool } from '../object-pool.ts'
 import type { Peer, PeerStates } from '../peer-states.ts'
 import { ttlMsOf } from '../record.ts'
 import type { PeerRpc, RpcCall } from '../rpc.ts'
@@ -33,7 +35,10 @@ export const largeRecordBytes = 32_768
 const blockBytes = 16_384
 /** A larger block is not used for later records, so that an idle log holds little memory. */
 const keptBlockBytes = 65_536
+/** How many batches are kept for reuse. A healthy replica has one or two in flight. */
+const pooledBatches = 64
 const none: readonly Replica[] = []
+const noRecords: PeerRequest & { type: 'apply' } = { type: 'apply', records: nowhere }
 
 /** An allocator for large records that are waiting for replicas. */
 export type RecordMemory = Pick<WriterMemory, 'take' | 'give'>
@@ -47,8 +52,8 @@ export class Replica {
   readonly peer: Peer
   /** The newest block of the log. Its records from the offset `#sentBytes` on have not been sent yet. */
   log = new FrameWriter(0)
-  /** The writes of the unsent records, in the same order, or undefined if there are none. */
-  writes: Write[] | undefined = undefined
+  /** The batch of the unsent records, or undefined if there are none. */
+  batch: Batch | undefined = undefined
   /** The memory of the block, from which views are created faster than with `subarray`. */
   #memory = this.log.buffer.buffer
   #sentBytes = 0
@@ -65,18 +70,18 @@ export class Replica {
   /** Makes space for a record. If the block is full, the unsent records move to a new one, so that they stay together. */
   reserve(bytes: number): void {
     if (this.log.length + bytes <= this.log.buffer.length) return
-    const unsent = this.last(this.unsentBytes)
+    const unsent = this.#last(this.unsentBytes)
     this.#beginBlock(Math.max(blockBytes, 2 * (unsent.length + bytes)))
     this.log.raw(unsent)
   }
 
   /** Returns a view of the last bytes of the log. */
-  last(bytes: number): Uint8Array {
+  #last(bytes: number): Uint8Array {
     return new Uint8Array(this.#memory, this.log.length - bytes, bytes)
   }
 
   takeUnsent(): Uint8Array {
-    const unsent = this.last(this.unsentBytes)
+    const unsent = this.#last(this.unsentBytes)
     this.#sentBytes = this.log.length
     if (this.log.buffer.length > keptBlockBytes) this.#beginBlock(0)
     return unsent
@@ -89,34 +94,22 @@ export class Replica {
   }
 }
 
-/** One request to a replica, with the writes that wait for its reply. */
+/** One request to a replica, with the writes that wait for its reply. The object is reused after the reply. */
 class Batch implements RpcCall {
-  readonly replica: Replica
-  readonly writes: readonly Write[]
-  readonly request: PeerRequest
-  readonly bytes: number
-  readonly timeoutMs: number
-  readonly sentAt: number
+  replica: Replica | undefined = undefined
+  /** The first `count` items are the writes, in the order of their records. */
+  readonly writes: (Write | undefined)[] = []
+  count = 0
+  to = ''
+  request = noRecords
+  bytes = 0
+  timeoutMs = 0
+  sentAt = Number.NaN
+  dueAt = Number.NaN
   readonly #completed: (batch: Batch, result: RpcResult) => void
 
-  constructor(
-    replica: Replica,
-    writes: readonly Write[],
-    records: Uint8Array,
-    { now, settings }: ReplicationContext,
-    completed: (batch: Batch, result: RpcResult) => void,
-  ) {
-    this.replica = replica
-    this.writes = writes
-    this.request = { type: 'apply', records }
-    this.bytes = records.length
-    this.timeoutMs = settings.replicaTimeoutMs
-    this.sentAt = now
+  constructor(completed: (batch: Batch, result: RpcResult) => void) {
     this.#completed = completed
-  }
-
-  get to(): string {
-    return this.replica.name
   }
 
   onResult(result: RpcResult): void {
@@ -155,6 +148,7 @@ export class ReplicaLogs {
   /** The first `#pendingCount` items are the replicas with unsent records. The array keeps its memory between flushes. */
   readonly #pending: Replica[] = []
   #pendingCount = 0
+  readonly #batches = new ObjectPool(() => new Batch(this.#batchCompleted), pooledBatches)
   /** The number of records waiting to be flushed to replicas. */
   buffered = 0
   /** The total bytes of keys and values sent to replicas. */
@@ -206,7 +200,7 @@ export class ReplicaLogs {
         continue
       }
       write.pendingReplicas++
-      this.bytesSent += location.to - location.from + (change.type === 'entry' ? change.value.length : 0)
+      this.bytesSent += location.to - location.from + (change.type === 'entry' ? valueLengthOf(change) : 0)
       if (bytes < largeRecordBytes) this.#append(replica, write, bytes, ttlMs)
       else this.#sendLarge(replica, write, bytes, ttlMs)
     }
@@ -245,13 +239,15 @@ export class ReplicaLogs {
     replica.reserve(bytes)
     const { log } = replica
     location.moveTo(log.buffer, writeRecord(log, location, change, ttlMs, idempotencyKey))
-    if (isBorrowed(write)) write.change.value = replica.last(write.change.value.length)
-    if (replica.writes === undefined) {
-      replica.writes = [write]
+    moveValue(write, log)
+    if (replica.batch === undefined) {
+      replica.batch = this.#batches.take()
       this.#pending[this.#pendingCount++] = replica
-    } else replica.writes.push(write)
+    }
+    const { batch } = replica
+    batch.writes[batch.count++] = write
     this.buffered++
-    const isFull = replica.writes.length >= batchMax || replica.unsentBytes >= this.#context.settings.pageBytesMax
+    const isFull = batch.count >= batchMax || replica.unsentBytes >= this.#context.settings.pageBytesMax
     if (isFull) this.#flush(replica)
   }
 
@@ -260,51 +256,66 @@ export class ReplicaLogs {
       const writer = this.#largeWriter
       writer.reserve(bytes)
       writeRecord(writer, write.location, write.change, ttlMs, write.idempotencyKey)
-      if (isBorrowed(write)) write.change.value = writer.bytes.subarray(writer.length - write.change.value.length)
+      moveValue(write, writer)
       write.largeRecord = writer.handOver()
       // Copy the key, because it may be needed after the record's buffer has returned to the pool.
       write.location.detach()
     }
     // Send the earlier writes first, to keep the order.
     this.#flush(replica)
-    this.#request(replica, write.largeRecord.bytes, [write])
+    const batch = this.#batches.take()
+    batch.writes[batch.count++] = write
+    this.#request(replica, write.largeRecord.bytes, batch)
   }
 
   #flush(replica: Replica): void {
-    const { writes } = replica
-    if (writes === undefined) return
-    replica.writes = undefined
-    this.#request(replica, replica.takeUnsent(), writes)
+    const { batch } = replica
+    if (batch === undefined) return
+    replica.batch = undefined
+    this.#request(replica, replica.takeUnsent(), batch)
   }
 
-  #request(replica: Replica, records: Uint8Array, writes: readonly Write[]): void {
+  #request(replica: Replica, records: Uint8Array, batch: Batch): void {
     this.requests++
     this.unreplicatedBytes += records.length
-    this.#rpc.send(new Batch(replica, writes, records, this.#context, this.#batchCompleted))
+    batch.replica = replica
+    batch.to = replica.name
+    batch.request = { type: 'apply', records }
+    batch.bytes = records.length
+    batch.timeoutMs = this.#context.settings.replicaTimeoutMs
+    this.#rpc.send(batch)
   }
 
-  readonly #batchCompleted = ({ replica, writes, bytes, sentAt }: Batch, outcome: RpcResult): void => {
-    this.unreplicatedBytes -= bytes
-    this.#context.slowLog.replicaReplied(replica.name, sentAt)
+  readonly #batchCompleted = (batch: Batch, outcome: RpcResult): void => {
+    const { writes, count } = batch
+    const replica = batch.replica as Replica
+    this.unreplicatedBytes -= batch.bytes
+    this.#context.slowLog.replicaReplied(replica.name, batch.sentAt)
     const results = outcome.type === 'reply' && outcome.reply.type === 'applied' ? outcome.reply.results : undefined
     if (outcome.type !== 'reply') this.#peers.writeFailed(replica.peer)
-    for (let at = 0; at < writes.length; at++) {
-      if (at % keysAheadMax === 0) this.#prefetch(writes, at)
+    for (let at = 0; at < count; at++) {
+      if (at % keysAheadMax === 0) this.#prefetch(batch, at)
       const write = writes[at] as Write
+      writes[at] = undefined
       const isStored = results?.[at] === 'stored'
       if (results === undefined) this.#hints.add(replica.name, write)
       else if (!isStored) this.#hints.leaveToRepair(replica.name, write.location)
       if (isStored) write.copies++
       write.pendingReplicas--
+      const largeRecord = write.pendingReplicas === 0 ? write.largeRecord : undefined
       write.onReplicaResult(write, isStored)
-      if (write.largeRecord !== undefined && write.pendingReplicas === 0) this.#memory.give(write.largeRecord.buffer)
+      if (largeRecord !== undefined) this.#memory.give(largeRecord.buffer)
     }
+    batch.replica = undefined
+    batch.request = noRecords
+    batch.count = 0
+    this.#batches.give(batch)
   }
 
   /** Loads the store's memory for the next few writes into the CPU cache, before they are applied locally. */
-  #prefetch(writes: readonly Write[], from: number): void {
+  #prefetch({ writes, count }: Batch, from: number): void {
     const { store } = this.#context
-    const to = Math.min(writes.length, from + keysAheadMax)
+    const to = Math.min(count, from + keysAheadMax)
     if (to - from < 2) return
     for (let at = from; at < to; at++) {
       const { location } = writes[at] as Write
@@ -315,9 +326,9 @@ export class ReplicaLogs {
 }
 
 /**
- * Returns whether a write's value must be redirected to its encoded copy, because it lies in the client's buffer, which
- * will be reused. A read-modify-write already has its own copy.
+ * Points the value of a plain `set` at the end of the record that was just encoded, because the client's buffer will be
+ * reused. A read-modify-write has a copy of its own.
  */
-function isBorrowed(write: Write): write is Write & { readonly change: { value: Uint8Array } } {
-  return write.change.type === 'entry' && write.derived === undefined
+function moveValue({ change, entry }: Write, { buffer, length }: FrameWriter): void {
+  if (change === entry) entry.moveTo(buffer, length - entry.valueLength)
 }

@@ -5,7 +5,7 @@
 import type { Limits } from '@ringhold/sdk/protocol'
 import type { Leases } from '../../leases/leases.ts'
 import { keysAheadMax } from '../../store/prefetcher.ts'
-import type { ApplyResult, WriteResult } from '../../store/store.ts'
+import { type ApplyResult, EntryView, type WriteResult } from '../../store/store.ts'
 import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable, OutcomeType } from '../dedup/dedup-table.ts'
@@ -40,6 +40,7 @@ export class ReplicaWrites {
   readonly #watches: Watches
   readonly #reader: RecordReader
   readonly #views = Array.from({ length: keysAheadMax }, () => new RecordView())
+  readonly #entry = new EntryView()
   /** The ring tokens that this node coordinates, and for which the current request has brought newer records. */
   #contested: TokenSet | undefined
 
@@ -103,15 +104,18 @@ export class ReplicaWrites {
     // This write arrived so late that a tombstone for it may have been dropped, so refuse it. If the entry still
     // exists, anti-entropy repair will deliver it later.
     if (this.#floorExchange.isTooLate(location, record)) return 'full'
-    const change = changeOf(record, context.now)
     let type: OutcomeType = 'replaced'
     let applied: ApplyResult | WriteResult
-    if (change.type === 'entry') {
-      applied = context.store.writeIfNewer(token, location, change, context.now)
+    if (record.type === 'entry') {
+      const entry = this.#entry
+      entry.pointAt(record)
+      entry.version = version
+      entry.expiresAt = record.ttlMs === undefined ? undefined : context.now + record.ttlMs
+      applied = context.store.writeIfNewer(token, location, entry, context.now)
       if (applied === 'created') type = applied
     } else {
       type = context.currentVersion(location) === undefined ? 'absent' : 'deleted'
-      applied = context.store.apply(location, change, context.now)
+      applied = context.store.apply(location, changeOf(record, context.now), context.now)
     }
     if (applied === 'too-large' || applied === 'full') return applied
     // This node has reached its limit on caches. The coordinator accepted the cache name, so report this replica as

@@ -66,16 +66,17 @@ export class Retries {
    * later.
    */
   confirm(command: CommandView, firstOutcome: Outcome, done: CommandCallback): Outcome | undefined {
-    const { store, now } = this.#context
+    const { store, now, self: by } = this.#context
     const others = this.#replicas.of(command.token)
     if (others.length === 0 || command.ack !== undefined || !('copies' in firstOutcome)) return firstOutcome
     const { client, sequence } = command
     const { version = 0 } = firstOutcome
     const change = store.change(command, now)
     if (change === undefined || change.version < version) return firstOutcome
-    const write = new Write(command, change, ({ pendingReplicas, copies }) => {
-      if (pendingReplicas === 0) acknowledge(this.#options, write, () => ({ ...firstOutcome, copies }))
+    const write = new Write(({ pendingReplicas, copies }) => {
+      if (pendingReplicas === 0) acknowledge(this.#options, write, () => ({ outcome: { ...firstOutcome, copies }, by }))
     })
+    write.start(command, change)
     write.done = done
     write.epoch = this.#options.ownership.epoch
     const hasSavedReply = command.type !== 'set' && command.type !== 'delete' && command.type !== 'get-and-touch'

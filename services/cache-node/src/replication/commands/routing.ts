@@ -315,7 +315,7 @@ export class Routing {
     const request = { type: 'command', command, ...(failover && { failover }), ...(guard && { guard }) } as const
     const onResult = (outcome: RpcResult) => this.forwardCompleted(pending, { owner, sentAt: now }, outcome)
     const onSlow = command.isWrite ? undefined : () => this.#options.hedges.slow(pending, owner)
-    this.#rpc.send({ to: owner, request, onResult, timeoutMs, onSlow })
+    this.#rpc.send({ to: owner, request, onResult, timeoutMs, onSlow, sentAt: 0, dueAt: 0 })
   }
 
   /**

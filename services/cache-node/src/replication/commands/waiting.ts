@@ -20,6 +20,7 @@ const retryAfterMs = 1_000
 const backoffMsMax = 100
 /** A deadline that has always passed. It makes a queued command fail when it reaches the front of its queue. */
 const failedAt = Number.NEGATIVE_INFINITY
+const none: readonly PendingCommand[] = []
 
 interface ParkedCommand {
   readonly pending: PendingCommand
@@ -160,7 +161,7 @@ export class WaitingCommands {
    * whose backoff or deadline has passed.
    */
   take(changed: TokenSet | 'everything'): readonly PendingCommand[] {
-    if (this.#parked.length === 0) return []
+    if (this.#parked.length === 0) return none
     const { now } = this.#context
     const taken: PendingCommand[] = []
     const kept: ParkedCommand[] = []
@@ -262,7 +263,7 @@ function isPlainDelete(command: CommandView): boolean {
 
 /** Returns the size in bytes of a command's key and payload, which is its value or its encoded Redis commands. */
 export function bytesOf(command: CommandView): number {
-  return command.to - command.from + (command.operation?.length ?? (command.type === 'set' ? command.value.length : 0))
+  return command.to - command.from + (command.operation?.length ?? (command.type === 'set' ? command.valueLength : 0))
 }
 
 /** One client's unfinished commands on one key, which `ClientOrder` keeps in order. */

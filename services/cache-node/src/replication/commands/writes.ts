@@ -24,11 +24,12 @@ import {
 import { type ByteRange, hash32Range } from '@ringhold/sdk/ring'
 import type { Leases } from '../../leases/leases.ts'
 import { absenceOf } from '../../store/content-types.ts'
-import type { Change, Entry, KeyLocation, KeyRange, WriteRefusal, WriteResult } from '../../store/store.ts'
+import type { Change, Entry, EntryView, KeyLocation, KeyRange, WriteRefusal, WriteResult } from '../../store/store.ts'
 import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable, IdempotencyKey } from '../dedup/dedup-table.ts'
 import type { OpenRounds } from '../invalidation/open-rounds.ts'
+import { ObjectPool } from '../object-pool.ts'
 import type { EvictionNotices } from '../rebalance/evictions.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
 import { isSameKey } from '../record.ts'
@@ -95,6 +96,8 @@ export class Writes {
   readonly #groups: GroupCommit
   readonly #budget: ModifyBudget
   readonly #late: LateWrites
+  readonly #pool = new ObjectPool(() => new Write(this.#onReplicaResult))
+  readonly #borrowed: CommandResult & { readonly outcome: { type: Applied; version: Version; copies: number } }
   #size = 0
   #readsWaitUntil = Number.NEGATIVE_INFINITY
 
@@ -108,6 +111,8 @@ export class Writes {
     this.#groups = new GroupCommit(options.replicas)
     this.#budget = new ModifyBudget(options.context, options.replicas)
     this.#late = new LateWrites(options.context, slots)
+    const outcome = { type: 'created' as Applied, version: Number.NaN, copies: 1 }
+    this.#borrowed = { outcome, by: options.context.self, isBorrowed: true }
   }
 
   /**
@@ -209,18 +214,16 @@ export class Writes {
     if (newer !== undefined && (derived === undefined ? command.type === 'set' : derived.effect === 'overwrite'))
       return this.#resultOf(late(newer))
     if (replicas.length > 0) this.#admit(command)
-    const change = this.#change(command, derived, reserved)
-    if (replicas.length === 0 && this.#size === 0)
-      return this.#resultOf(this.#writeUnreplicated(command, change, derived))
-    // This write may have no replicas while other writes are in flight. It still needs a Write object, so that it is
-    // ordered relative to those writes.
-    const write = this.#newWrite(command, change, derived)
+    const write = this.#newWrite(command, derived, reserved)
+    // Only a write that is applied at once can use the lookup that was prefetched for its command.
+    if (replicas.length === 0) write.location.ticket = command.ticket
     write.isGrouped = isGrouped(command)
     if (replicas.length > 0 && !write.isGrouped) this.#options.replicas.send(write, replicas)
     const { ack } = command
     if (write.isGrouped ? !this.#groups.add(write) : write.pendingReplicas === 0) {
       const outcome = this.#applyNow(write)
       this.#options.evictions.notifyOverwrite(write.location, write.change, replicas.length > 0)
+      this.#release(write)
       return this.#resultOf(ack === 'none' ? accepted : outcome)
     }
     this.#trackInFlight(write)
@@ -277,22 +280,6 @@ export class Writes {
     throw new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: this.#context.self })
   }
 
-  /** The fast path for a write that has no replicas while no other write is in flight. It needs no Write object. */
-  #writeUnreplicated(command: CommandView, change: Change, derived: DerivedWrite | undefined): Outcome {
-    const { version } = change
-    const type =
-      change.type === 'entry' ? this.#put(command.token, command, change) : this.#writeTombstone(command, change)
-    const savedReply = savedReplyOf(derived, version)
-    const { client, sequence, token } = command
-    if (isDeduplicated(command)) this.#dedup.add({ client, sequence, savedReply }, token, version, type)
-    this.#keyChanged(command)
-    this.#options.followers.written(command, change)
-    this.#options.evictions.notifyOverwrite(command, change)
-    return command.ack === 'none'
-      ? accepted
-      : (savedReply ?? derived?.outcome(version, 1) ?? { type, version, copies: 1 })
-  }
-
   /**
    * Returns the outcome of a conditional command whose precondition fails, or undefined if the command may run. A
    * missing key takes precedence over a failed precondition, as in RFC 9110 §13.2.1.
@@ -311,8 +298,10 @@ export class Writes {
     return { type: 'condition-failed', version: present }
   }
 
-  #newWrite(command: CommandView, change: Change, derived: DerivedWrite | undefined): Write {
-    const write = new Write(command, change, this.#onReplicaResult)
+  #newWrite(command: CommandView, derived: DerivedWrite | undefined, reserved: Version): Write {
+    const write = this.#pool.take()
+    const change = this.#change(command, derived, reserved, write.entry)
+    write.start(command, change)
     write.epoch = this.#options.ownership.epoch
     write.slot = slotOf(command)
     write.derived = derived
@@ -324,8 +313,16 @@ export class Writes {
     return write
   }
 
-  /** Builds the entry or tombstone that a command writes, and assigns its version. */
-  #change(command: CommandView, derived: DerivedWrite | undefined, reserved: Version): Change {
+  /** Returns the object of a plain `set` to the pool, unless the write has failed or is still referred to. */
+  #release(write: Write): void {
+    const isPlain = write.change === write.entry && write.largeRecord === undefined
+    if (!isPlain || !write.isReusable || write.error !== undefined) return
+    write.clear()
+    this.#pool.give(write)
+  }
+
+  /** Builds the entry or tombstone that a command writes, and assigns its version. A plain `set` fills in `entry`. */
+  #change(command: CommandView, derived: DerivedWrite | undefined, reserved: Version, entry: EntryView): Change {
     const { store, now, settings } = this.#context
     const version = reserved || this.#context.clock.next(this.#context.wallMs)
     if (derived?.effect === 'touch') {
@@ -335,9 +332,10 @@ export class Writes {
     if (derived?.entry !== undefined) return { type: 'entry', version, ...derived.entry }
     if (derived !== undefined || command.type !== 'set')
       return { type: 'tombstone', version, keptUntil: now + settings.tombstoneGraceMs }
-    const { value, contentType, ttlMs, tags } = command
-    const expiresAt = ttlMs === undefined ? undefined : now + ttlMs
-    return { type: 'entry', value, contentType, version, expiresAt, tags }
+    entry.pointAt(command)
+    entry.version = version
+    entry.expiresAt = command.ttlMs === undefined ? undefined : now + command.ttlMs
+    return entry
   }
 
   #admit({ type }: CommandView): void {
@@ -367,10 +365,21 @@ export class Writes {
   readonly #onReplicaResult = (write: Write, isStored: boolean): void => {
     if (isStored || write.pendingReplicas === 0) this.#apply(write)
     if (write.pendingReplicas > 0) return
-    acknowledge(this.#options, write, outcomeOf)
+    acknowledge(this.#options, write, this.#acknowledgement)
     if (write.error === undefined)
       this.#options.evictions.notifyOverwrite(write.location, write.change, write.copies < 2)
     this.#untrack(write)
+    this.#release(write)
+  }
+
+  /** Returns the result of a replicated write, in a reused object if the write's callback allows that. */
+  readonly #acknowledgement = (write: Write): CommandResult => {
+    if (write.derived !== undefined || write.done?.borrowsResults !== true) return this.#resultOf(outcomeOf(write))
+    const { outcome } = this.#borrowed
+    outcome.type = write.applied as Applied
+    outcome.version = write.change.version
+    outcome.copies = write.copies
+    return this.#borrowed
   }
 
   #untrack(write: Write): void {
@@ -445,6 +454,7 @@ export class Writes {
     const otherWrites = (this.#inFlight[slot] as number) - (isTracked ? 1 : 0)
     if (otherWrites === 0 || this.#hasNewerApplied(slot, write)) return
     if (!isTracked) write.location.detach()
+    write.isReusable = false
     this.#applied.set(slot, write)
   }
 

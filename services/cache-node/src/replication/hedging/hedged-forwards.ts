@@ -114,7 +114,15 @@ export class HedgedForwards {
     else {
       const request = { type: 'command', command, hedge: true } as const
       const onResult = (result: RpcResult) => done(answerIn(result, replica))
-      this.#rpc.send({ to: replica, request, onResult, timeoutMs: settings.commandTimeoutMs, onSlow: listener.onSlow })
+      this.#rpc.send({
+        to: replica,
+        request,
+        onResult,
+        timeoutMs: settings.commandTimeoutMs,
+        onSlow: listener.onSlow,
+        sentAt: 0,
+        dueAt: 0,
+      })
     }
   }
 }

@@ -8,9 +8,11 @@ import {
   type Outcome,
   tagsBytes,
   type Version,
+  valueIn,
   writeTags,
 } from '@ringhold/sdk/protocol'
-import { type Entry, type KeyRange, KeyView, rangeOf } from '../../store/store.ts'
+import { copyBytes } from '../../store/memory/copy-bytes.ts'
+import { type Entry, EntryView, type KeyRange, KeyView, rangeOf, valueLengthOf } from '../../store/store.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
 import { FieldReader, savedReplyBytes, writeIdempotencyKey, writeSavedReply } from './fields.ts'
 import { idempotencyKeyBytes, messageBytesMax, peerFrames, recordFlags, recordHeadBytes, u53Bytes } from './layout.ts'
@@ -30,7 +32,11 @@ export function encodedBytes(key: KeyRange, content: Content, idempotencyKey: Id
   const head = recordHeadBytes + u53Bytes + idempotencyKeyBytes + key.cache.length + key.to - key.from
   if (content.type === 'tombstone') return head + savedReplyBytes(idempotencyKey)
   return (
-    head + content.contentType.length + content.value.length + tagsBytes(content.tags) + savedReplyBytes(idempotencyKey)
+    head +
+    content.contentType.length +
+    valueLengthOf(content) +
+    tagsBytes(content.tags) +
+    savedReplyBytes(idempotencyKey)
   )
 }
 
@@ -58,7 +64,7 @@ export function writeRecord(
   writer.u8(cache.length)
   writer.u8(entry?.contentType.length ?? 0)
   writer.u16(to - from)
-  writer.u32(entry?.value.length ?? 0)
+  writer.u32(entry === undefined ? 0 : valueLengthOf(entry))
   writer.u53(content.version)
   // Round the TTL up to whole milliseconds, so that the entry never expires early.
   if (ttlMs !== undefined) writer.u53(Math.max(0, Math.ceil(ttlMs)))
@@ -72,7 +78,10 @@ export function writeRecord(
   for (let at = from; at < to; at++) buffer[keyAt + at - from] = bytes[at] as number
   if (entry !== undefined) {
     writer.latin1(entry.contentType)
-    writer.raw(entry.value)
+    if (entry instanceof EntryView) {
+      const { valueBuffer, valueAt, valueLength } = entry
+      copyBytes(valueBuffer, valueAt, valueAt + valueLength, buffer, writer.skip(valueLength))
+    } else writer.raw(entry.value)
   }
   return keyAt
 }
@@ -107,7 +116,9 @@ export class RecordView implements IdempotencyKey {
   type: ReplicatedRecord['type'] = 'entry'
   version = 0
   ttlMs: number | undefined = undefined
-  value: Uint8Array = noBytes
+  valueBuffer: Uint8Array = noBytes
+  valueAt = 0
+  valueLength = 0
   contentType = ''
   tags: Uint8Array | undefined = undefined
   /** Whether the record has an idempotency key. If not, the next three fields are left over from an earlier record. */
@@ -115,6 +126,11 @@ export class RecordView implements IdempotencyKey {
   client = 0
   sequence = 0
   savedReply: Outcome | undefined = undefined
+
+  /** The value's bytes. Each access may allocate a new subarray. */
+  get value(): Uint8Array {
+    return valueIn(this)
+  }
 
   /** Returns the record as a plain object, which stays valid for as long as the receive buffer does. */
   toRecord(): ReplicatedRecord {
@@ -186,7 +202,7 @@ export class RecordReader {
     this.#readKey(view.location, cacheChars, keyBytes)
     view.contentType = this.#contentTypes.read(reader, contentTypeChars)
     // The bounds check of the value also covers the key before it, which was read without one.
-    view.value = reader.view(valueBytes)
+    reader.valueInto(view, valueBytes)
     return true
   }
 

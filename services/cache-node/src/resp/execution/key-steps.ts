@@ -169,11 +169,13 @@ export abstract class GuardedStep extends KeyStep {
 
 /** An unconditional set or delete. */
 export class PlainWrite extends GuardedStep {
+  readonly borrowsResults = true
+
   constructor(command: CommandView) {
     super(command.token, true)
     this.command = command
     this.mayOverwrite = command.type === 'set'
-    this.sentBytes = command.value.length
+    this.sentBytes = command.valueLength
   }
 
   start(): void {

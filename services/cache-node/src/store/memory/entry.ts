@@ -14,6 +14,7 @@
  *
  * A value may continue at the start of the log's next segment. The header and the key are never split.
  */
+import type { ValueRange } from '@ringhold/sdk/protocol'
 import type { ByteRange } from '@ringhold/sdk/ring'
 import type { DroppedTokens } from '../dropped-tokens.ts'
 import type { Segments } from './segments.ts'
@@ -60,7 +61,7 @@ const double = new Float64Array(1)
 const halves = new Uint32Array(double.buffer)
 
 /** An entry that is about to be stored and has no address yet. One instance is reused to avoid allocations. */
-export interface EntryDraft {
+export interface EntryDraft extends ValueRange {
   log: number
   frequency: number
   token: number
@@ -68,7 +69,6 @@ export interface EntryDraft {
   cache: number
   hash: number
   key: ByteRange
-  value: Uint8Array
   contentType: number
   version: number
   expiresAt: number | undefined
@@ -91,7 +91,7 @@ export class EntryFields {
     const at = this.#segments.wordIn(address)
     const { expiresAt } = draft
     const expires = expiresAt === undefined ? 0 : expiresFlag
-    words[at] = (draft.value.length << lengthShift) | draft.frequency | (draft.log << logShift) | expires
+    words[at] = (draft.valueLength << lengthShift) | draft.frequency | (draft.log << logShift) | expires
     const generation = this.#droppedTokens.generations[draft.token] as number
     words[at + 1] = (generation << generationShift) | (draft.token << tokenShift) | (draft.key.to - draft.key.from)
     words[at + 2] = (draft.cache << 16) | draft.contentType

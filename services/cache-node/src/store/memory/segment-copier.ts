@@ -2,6 +2,7 @@
  * Copies bytes into, out of and between the segments of a log. A range that does not fit into its segment continues at
  * the start of the next one.
  */
+import { copyBytes } from './copy-bytes.ts'
 import type { Segments } from './segments.ts'
 
 /** Up to this length, a loop is faster than a bulk copy. On Node 20, it takes 1 ns per byte against 32 ns per call. */
@@ -26,7 +27,7 @@ export class SegmentCopier {
       return
     }
     if (length <= bytesLeft) {
-      bytes.set(length === from.length ? from : from.subarray(start, end), at)
+      copyBytes(from, start, end, bytes, at)
       return
     }
     this.#eachPiece(address, skip, length, (piece, pieceAt, done, count) => {
