@@ -87,7 +87,8 @@ const actions: readonly ((key: string, id: string) => Action)[] = [
   }),
 ]
 
-const { nodes } = await fleetOf(tap, 3, { respPort: 0 })
+// Hedging is off, because a hedged read may show a write before the coordinator does (see docs/guarantees.md).
+const { nodes } = await fleetOf(tap, 3, { respPort: 0, hedgeAfterMs: 0 })
 const observer = new RedisClient(tap, nodes[0]?.respPort)
 let commandsInFlight = 0
 
