@@ -170,7 +170,7 @@ export class CommandView {
     return this.from === 0 && this.to === this.bytes.length ? this.bytes : this.bytes.subarray(this.from, this.to)
   }
 
-  /** The value's bytes. Each access may allocate a new subarray. */
+  /** The value's bytes, which are valid only for a set. Each access may allocate a new subarray. */
   get value(): Uint8Array {
     return valueIn(this)
   }

@@ -5,6 +5,7 @@ import { WriteView } from '#node/net/write-view.js'
 import type { CommandResult, DeferredResult } from '#node/replication/commands/command-result.js'
 import { Executor } from '#node/replication/executor.js'
 import { pooledObjects } from '#node/replication/object-pool.js'
+import { copyBytes } from '#node/store/memory/copy-bytes.js'
 import { seededRandom } from '../../../sim/random.ts'
 import { SmallNet } from '../small-net.ts'
 
@@ -118,4 +119,11 @@ test("the view for a socket follows the writer's buffer and length", async (t) =
   t.same([...view.of({ buffer: second, length: 3 })], [4, 5, 6])
   t.same([...view.of({ buffer: new Uint8Array(100_000).fill(7), length: 3 })], [7, 7, 7])
   t.same([...view.of({ buffer: second, length: 3 })], [4, 5, 6])
+})
+
+test('copying a range that does not fit throws', async (t) => {
+  const target = new Uint8Array(4)
+  copyBytes(Uint8Array.of(1, 2, 3, 4, 5), 1, 4, target, 1)
+  t.same([...target], [0, 2, 3, 4])
+  t.throws(() => copyBytes(new Uint8Array(50), 1, 41, target, 0), RangeError)
 })

@@ -243,11 +243,10 @@ export class ForwardBatches {
         this.#route(batch, id, { type: 'reply', reply: { type: 'refused', error: outcome } })
       else if (isDeclined(outcome)) this.#route(batch, id, 'declined')
       else if (pending.length > 0) this.#route(batch, id, { type: 'reply', reply: { type: 'outcome', outcome } })
-      else if (batch.isWrite && done.borrowsResults) {
-        // The callback will be reused, so a second answer with this id must not reach it.
-        callbacks[id] = undefined
-        done.succeed({ outcome, by: owner, isBorrowed: true })
-      } else done.succeed({ outcome, by: owner })
+      else if (batch.isWrite && done.borrowsResults) done.succeed({ outcome, by: owner, isBorrowed: true })
+      else done.succeed({ outcome, by: owner })
+      // The callback may be reused for another client, so a second answer with this id must not reach it.
+      callbacks[id] = undefined
     }
   }
 

@@ -215,7 +215,7 @@ export class Writes {
       return this.#resultOf(late(newer))
     if (replicas.length > 0) this.#admit(command)
     const write = this.#newWrite(command, derived, reserved)
-    // Only a write that is applied at once can use the lookup that was prefetched for its command.
+    // The store prefetches a command's key only if the write has no replicas.
     if (replicas.length === 0) write.location.ticket = command.ticket
     write.isGrouped = isGrouped(command)
     if (replicas.length > 0 && !write.isGrouped) this.#options.replicas.send(write, replicas)
