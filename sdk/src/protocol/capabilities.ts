@@ -64,6 +64,8 @@ export const capabilities = {
    * commands on groups of keys with one hash tag.
    */
   sets: 65_536,
+  /** Peers can compare many ring tokens by one digest. */
+  combinedDigests: 131_072,
 } as const
 
 /** Bit mask of all capabilities that this version supports. */

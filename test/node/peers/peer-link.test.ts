@@ -3,7 +3,7 @@ import { test } from 'tap'
 import { headersTo, requiredCapabilities } from '#node/peers/replication-protocol.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply } from '#node/replication/wire/messages.js'
-import { CommandView, packTags } from '#sdk/protocol/index.js'
+import { allCapabilities, CommandView, packTags } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { applyOf, recordsIn } from '../replication/wire/apply.ts'
 import { envelope, keyringOf, peerListener, pool, protocolOf, requester } from './peer-listener.ts'
@@ -295,4 +295,14 @@ test('a server refuses a peer that announces no capabilities', async (t) => {
   const { ask, problems } = requester(t, url, { headers: { 'ringhold-fleet': 'f', 'ringhold-to': 'b' } })
   t.same(await ask(reclaim(1)), { type: 'refused' })
   t.equal(problems.length, 1)
+})
+
+test('a peer of version 0.3.0 is not sent a combined digest', async (t) => {
+  const request = { type: 'verify', digest: { entries: 1, low: 2, high: 3 }, tokens: TokenSet.of([4]) } as const
+  const replyOf = async (capabilityBits: number) => {
+    const { url } = await peerListener(t, (_request, reply) => reply(noted), { capabilityBits })
+    return requester(t, url).ask(request)
+  }
+  t.match(await replyOf(allCapabilities), { message: { reply: noted } })
+  t.match(await replyOf(requiredCapabilities), { message: { reply: { error: { code: 'RINGHOLD_UNSUPPORTED' } } } })
 })

@@ -47,6 +47,7 @@ export function copyOfRequest(request: PeerRequest): PeerRequest {
     case 'claim':
     case 'announce':
     case 'follow':
+    case 'verify':
     case 'list':
     case 'pull':
       return { ...request, tokens: copyOf(request.tokens) }

@@ -79,8 +79,8 @@ export function replicationProtocol({
         }
         return error
       },
-      // Every supported version understands all requests. A new kind of request must return its capability here.
-      bitsOf: () => 0,
+      // A kind of request that version 0.3.0 does not understand must return its capability here.
+      bitsOf: ({ request }) => (request.type === 'verify' ? capabilities.combinedDigests : 0),
       unsupported: refusalOf(new RingholdError('RINGHOLD_UNSUPPORTED')),
     },
     newReader: (fault) => new PeerReader({ limits, fault, room: pool }),

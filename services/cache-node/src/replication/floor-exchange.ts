@@ -17,7 +17,7 @@ import type { Digest, KeyLocation } from '../store/store.ts'
 import type { Completeness } from './completeness.ts'
 import type { ReplicationContext } from './context.ts'
 import type { PeerStates } from './peer-states.ts'
-import type { TokenSet } from './token-set.ts'
+import { TokenSet } from './token-set.ts'
 import type { ReplicatedRecord, TokenDigest, TokenFloor } from './wire/messages.ts'
 import type { RecordView } from './wire/records.ts'
 
@@ -47,6 +47,11 @@ export class FloorExchange {
   /** Returns whether this node may have dropped some of a ring token's tombstones before their grace period ended. */
   isInUse(token: number): boolean {
     return this.#context.store.floors.dropped(token) > 0
+  }
+
+  /** Returns those of the given ring tokens for which `isInUse` is true. */
+  inUseAmong(tokens: TokenSet): TokenSet {
+    return TokenSet.of(this.#context.store.floors.isActive ? tokens.toArray().filter((token) => this.isInUse(token)) : [])
   }
 
   /**

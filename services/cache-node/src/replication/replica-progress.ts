@@ -90,6 +90,11 @@ export class ReplicaProgress {
     return this.#isCopy.unsetAmong(this.#ownership.coordinated.within(this.#ownership.holding), replica)
   }
 
+  /** Returns the ring tokens that this node coordinates and in which the replica is 'in-sync'. */
+  inSyncTokens(replica: string): TokenSet {
+    return this.#isPermitted.setAmong(this.#isCopy.setAmong(this.#ownership.coordinated, replica), replica)
+  }
+
   /**
    * Counts the tokens coordinated here that may have fewer copies than the replication factor. `hinted` are the tokens
    * with undelivered hints.

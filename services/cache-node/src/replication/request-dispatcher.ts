@@ -68,6 +68,7 @@ export class RequestDispatcher {
       reply({ type: 'noted' })
     } else {
       if (request.type === 'compare') failovers.announced(tokensIn(request.digests), from)
+      else if (request.type === 'verify') failovers.announced(request.tokens, from)
       reply(data.peerRequests.serve(request, from))
     }
   }

@@ -235,6 +235,21 @@ export class ByteStore {
     return this.#engine.entryTable.digests.of(token)
   }
 
+  /** Returns one digest of all ring tokens in a bitmap. Token `t` is bit `t & 7` of byte `t >>> 3`. */
+  combinedDigest(tokens: Uint8Array): Digest {
+    return this.#engine.entryTable.digests.sumOf(tokens)
+  }
+
+  /** Returns a bitmap of the ring tokens whose digests may have changed since the last call. */
+  takeChangedTokens(): Uint8Array {
+    return this.#engine.entryTable.digests.takeChanged()
+  }
+
+  /** A bitmap of the ring tokens that have entries or tombstones. Callers must not change it. */
+  get occupiedTokens(): Uint8Array {
+    return this.#engine.entryTable.digests.occupied
+  }
+
   /** Returns the number of a token's entries and tombstones. Unlike `digest`, it allocates nothing. */
   count(token: number): number {
     return this.#engine.entryTable.digests.countOf(token)

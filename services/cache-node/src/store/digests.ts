@@ -19,12 +19,39 @@ const emptyDigest: Digest = { entries: 0, low: 0, high: 0 }
 export class Digests {
   /** The two sums and the count of each token, stored side by side so that a write causes only one CPU cache miss. */
   readonly #records = new Uint32Array(3 * tokenCount)
+  /** A bitmap of the tokens that have entries. Token `t` is bit `t & 7` of byte `t >>> 3`. */
+  readonly occupied = new Uint8Array(tokenCount / 8)
+  readonly #changed = new Uint8Array(tokenCount / 8)
 
   of(token: number): Digest {
     const at = 3 * token
     const entries = this.#records[at + 2] as number
     if (entries === 0) return emptyDigest
     return { entries, low: this.#records[at] as number, high: this.#records[at + 1] as number }
+  }
+
+  /** Returns the digest of all entries in the tokens of a bitmap. Its count wraps around at 2³², like its sums. */
+  sumOf(tokens: Uint8Array): Digest {
+    const records = this.#records
+    let entries = 0
+    let low = 0
+    let high = 0
+    for (let byte = 0; byte < tokens.length; byte++) {
+      for (let rest = (tokens[byte] as number) & (this.occupied[byte] as number); rest !== 0; rest &= rest - 1) {
+        const at = 3 * (8 * byte + 31 - Math.clz32(rest & -rest))
+        low = (low + (records[at] as number)) | 0
+        high = (high + (records[at + 1] as number)) | 0
+        entries = (entries + (records[at + 2] as number)) | 0
+      }
+    }
+    return { entries: entries >>> 0, low: low >>> 0, high: high >>> 0 }
+  }
+
+  /** Returns a bitmap of the tokens whose digests may have changed since the last call. */
+  takeChanged(): Uint8Array {
+    const changed = this.#changed.slice()
+    this.#changed.fill(0)
+    return changed
   }
 
   countOf(token: number): number {
@@ -54,10 +81,13 @@ export class Digests {
   /** Resets a token's digest to that of an empty token. */
   reset(token: number): void {
     this.#records.fill(0, 3 * token, 3 * token + 3)
+    this.#mark(token, 0)
   }
 
   clear(): void {
     this.#records.fill(0)
+    this.occupied.fill(0)
+    this.#changed.fill(0xff)
   }
 
   /** Takes the version in two halves, because V8 allocates memory for an argument that does not fit into 32 bits. */
@@ -68,7 +98,16 @@ export class Digests {
     const at = 3 * token
     records[at] = (records[at] as number) + sign * low
     records[at + 1] = (records[at + 1] as number) + sign * high
-    records[at + 2] = (records[at + 2] as number) + sign
+    const entries = (records[at + 2] as number) + sign
+    records[at + 2] = entries
+    this.#mark(token, entries)
+  }
+
+  #mark(token: number, entries: number): void {
+    const byte = token >>> 3
+    const bit = 1 << (token & 7)
+    this.#changed[byte] = (this.#changed[byte] as number) | bit
+    if (entries <= 1) this.occupied[byte] = ((this.occupied[byte] as number) & ~bit) | (entries * bit)
   }
 }
 

@@ -1,8 +1,11 @@
 /** Tests anti-entropy repair, in which the owners of a token compare digests and exchange the entries that differ. */
 
+import { RingholdError } from '@ringhold/sdk/protocol'
 import { tokenOf } from '@ringhold/sdk/ring'
 import fc from 'fast-check'
 import { test } from 'tap'
+import { TokenSet } from '#node/replication/token-set.js'
+import type { KeyLocation } from '#node/store/store.js'
 import { holds } from '../../../property.ts'
 import { sampledRuns } from '../../../sample.ts'
 import { Peers, seed } from '../peers.ts'
@@ -117,6 +120,66 @@ test('unchanged tokens cause no repair traffic, apart from a full comparison onc
   peers.write('a', keys.find((key) => coordinatorOf(peers, key) === 'a') as string, 2)
   peers.run(30_000)
   t.ok(peers.node('a').parts.repair.bytesSent - before < 200)
+})
+
+/** Returns three nodes that have agreed on all ring tokens. */
+function inSync(): Peers {
+  const peers = new Peers({ names: ['a', 'b', 'c'] })
+  peers.claim()
+  for (const key of keys) peers.write(coordinatorOf(peers, key), key, 1)
+  peers.run(15_000)
+  return peers
+}
+
+test('repair reads only the digests of changed tokens, and checks all others with one request per minute', async (t) => {
+  const peers = inSync()
+  const { store, parts } = peers.node('a')
+  const key = keys.find((name) => coordinatorOf(peers, name) === 'a') as string
+  const before = { sent: peers.sent.length, bytes: parts.repair.bytesSent }
+  const digestsRead = t.capture(store, 'digest', store.digest)
+  peers.write('a', key, 2)
+  peers.run(60_000)
+  const sent = peers.sent.slice(before.sent).filter(({ from }) => from === 'a')
+  t.strictSame(
+    sent.map(({ request, reply }) => `${request.type}: ${reply.type}`),
+    ['compare: compared', 'verify: noted', 'verify: noted'],
+  )
+  t.strictSame(digestsRead.args(), [[peers.place(key).token]])
+  t.ok(parts.repair.bytesSent - before.bytes < 5_000)
+})
+
+test('a replica that lacks the combined digest gets one digest per token instead, and is repaired', async (t) => {
+  const peers = inSync()
+  const { store, parts } = peers.node('b')
+  const serve = parts.peerRequests.serve.bind(parts.peerRequests)
+  parts.peerRequests.serve = (request, from) =>
+    request.type === 'verify'
+      ? { type: 'refused', error: new RingholdError('RINGHOLD_UNSUPPORTED') }
+      : serve(request, from)
+  const key = keys.find((name) => store.version(peers.place(name), peers.now) && coordinatorOf(peers, name) === 'a')
+  t.ok(store.discard(peers.place(key as string), 1, peers.now))
+  t.ok(peers.runUntil(() => peers.version('b', key as string) === 1, 50_000))
+})
+
+test('a loss is repaired even if the combined digest that would show it gets no reply', async (t) => {
+  const peers = inSync()
+  const key = keys.find((name) => peers.version('b', name) && coordinatorOf(peers, name) === 'a') as string
+  peers.latencyMsOf = ({ type }) => (type === 'verify' ? 100_000 : 1)
+  t.ok(peers.node('b').store.discard(peers.place(key), 1, peers.now))
+  t.ok(peers.runUntil(() => peers.version('b', key) === 1, 60_000))
+})
+
+test('a matching combined digest shows a replica that its copy is complete, but only for tokens that it owns', async (t) => {
+  const peers = inSync()
+  const { core, store, parts } = peers.node('b')
+  const verify = (owners: string) => {
+    const { token } = keys.map((key) => peers.place(key)).find(({ token }) => `${core.ring.owners(token)}` === owners) as KeyLocation
+    parts.completeness.entriesDropped(token)
+    const request = { type: 'verify', digest: store.digest(token), tokens: TokenSet.of([token]) } as const
+    return [parts.peerRequests.serve(request, 'a').type, parts.completeness.stateOf(token)]
+  }
+  t.strictSame(verify('a,b'), ['noted', 'was-complete'])
+  t.strictSame(verify('a,c'), ['refused', 'partial'])
 })
 
 test('when most tokens have changed, repair sends one digest per token and finds the few that differ', async (t) => {

@@ -220,3 +220,15 @@ test('a stray is kept if its owner examined it but could not store it', async (t
   }
   for (const owner of owners(peers, key)) t.equal(peers.version(owner, key), five(key))
 })
+
+test('the search for strays visits only the ring tokens that have some', async (t) => {
+  const peers = filled(['a', 'b', 'c'])
+  const { store } = peers.node('a')
+  const key = keys.find((key) => !owners(peers, key).includes('a')) as string
+  peers.run(5_000)
+  const counted = t.capture(store, 'count', store.count)
+  peers.put('a', key, { version: 5 })
+  t.ok(peers.runUntil(() => peers.version('a', key) === undefined, 11_000))
+  peers.run(11_000)
+  t.strictSame(new Set(counted.args().flat()), new Set([peers.place(key).token]))
+})

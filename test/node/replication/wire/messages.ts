@@ -108,6 +108,11 @@ export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
   fc.record({ type: type('announce'), tokens: anyTokens }),
   fc.record({ type: type('compare'), digests: list(anyDigest) }),
   fc.record({
+    type: type('verify'),
+    digest: anyDigest.map(({ entries, low, high }) => ({ entries, low, high })),
+    tokens: anyTokens,
+  }),
+  fc.record({
     type: fc.constantFrom('list' as const, 'pull' as const),
     tokens: anyTokens,
     cursor: maybe(whole),

@@ -2,7 +2,6 @@
  * A coordinator's anti-entropy state for one replica: which ring tokens' digests to compare with that replica, and
  * when.
  */
-import { tokenCount } from '@ringhold/sdk/ring'
 import { TokenSet } from '../token-set.ts'
 
 /**
@@ -26,9 +25,10 @@ export class Comparison {
   readonly toRecheck = new TokenSet()
   /** The ring tokens for which the replica has missed a write since the current digest comparison started. */
   readonly missed = new TokenSet()
-  /** The ring tokens whose digests matched the replica's, and (`#agreedOn`) the low 32 bits of those digests. */
-  readonly #agreed = new TokenSet()
-  readonly #agreedOn = new Uint32Array(tokenCount)
+  /** The ring tokens that have changed on this node since the last periodic comparison began. */
+  readonly changed = new TokenSet()
+  /** The ring tokens that are known to match the replica's, as of the beginning of the last periodic comparison. */
+  agreed = new TokenSet()
   #comparisons = 0
 
   constructor(now: number) {
@@ -38,26 +38,20 @@ export class Comparison {
 
   /**
    * Starts a periodic digest comparison with the replica. Occasionally forgets which ring tokens matched, so that all
-   * of them are compared again.
+   * of them are compared again, and returns the forgotten ones.
    */
-  beginPeriodic(nextAt: number): void {
+  beginPeriodic(nextAt: number): TokenSet | undefined {
     this.periodicAt = nextAt
-    if (this.#comparisons++ % comparisonsPerFull === 0) this.#agreed.clear()
-  }
-
-  /** Records that the coordinator and the replica have the same digest of a ring token, given as its low 32 bits. */
-  agree(token: number, low: number): void {
-    this.#agreed.add(token)
-    this.#agreedOn[token] = low
-  }
-
-  hasAgreed(token: number, low: number): boolean {
-    return this.#agreed.has(token) && this.#agreedOn[token] === low
+    const unchanged = this.agreed.without(this.changed)
+    this.changed.clear()
+    const isFull = this.#comparisons++ % comparisonsPerFull === 0
+    this.agreed = isFull ? new TokenSet() : unchanged
+    return isFull ? unchanged : undefined
   }
 
   miss(token: number): void {
     this.missed.add(token)
-    this.#agreed.delete(token)
+    this.agreed.delete(token)
   }
 
   /** Schedules the next digest comparison with the replica for no later than `at`, and resets the retry backoff. */

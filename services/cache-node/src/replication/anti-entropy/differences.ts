@@ -94,7 +94,7 @@ export class Differences {
   }
 
   /** Records that the peer's digests of these tokens equal the local ones. */
-  equal(peer: string, tokens: readonly number[]): void {
+  equal(peer: string, tokens: Iterable<number>): void {
     const known = this.#byPeer.get(peer)
     if (known === undefined || known.size === 0) return
     for (const token of tokens) known.delete(token)

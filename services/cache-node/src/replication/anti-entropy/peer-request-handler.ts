@@ -15,6 +15,7 @@ import type { Pulls } from '../rebalance/pulls.ts'
 import { expiryMarginMs } from '../rebalance/record-applier.ts'
 import type { Strays } from '../rebalance/strays.ts'
 import { keyReferenceBytes, recordBytes, recordOf } from '../record.ts'
+import { tokensOf } from '../ring-tokens.ts'
 import { unpacedFactor } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'
 import type {
@@ -58,7 +59,7 @@ export interface PeerRequestHandlerOptions {
 }
 
 /** The peer requests that read or compare the local store. */
-export type DataRequest = Extract<PeerRequest, { type: 'compare' | 'list' | 'pull' | 'fetch' | 'evict' }>
+export type DataRequest = Extract<PeerRequest, { type: 'compare' | 'verify' | 'list' | 'pull' | 'fetch' | 'evict' }>
 
 type PageOfTokensRequest = Extract<DataRequest, { type: 'list' | 'pull' }>
 
@@ -79,6 +80,8 @@ export class PeerRequestHandler {
     switch (request.type) {
       case 'compare':
         return this.#compare(request.digests, from)
+      case 'verify':
+        return this.#verify(request, from)
       case 'list':
         return this.#list(request, from)
       case 'pull':
@@ -131,6 +134,19 @@ export class PeerRequestHandler {
     pulls.pump()
     this.#options.repair.bytesSent += replyBytes + (differing.length + known.length) * digestBytes
     return { type: 'compared', differing, known }
+  }
+
+  #verify({ digest, tokens }: Extract<DataRequest, { type: 'verify' }>, from: string): PeerReply {
+    const { ownership, differences, repair } = this.#options
+    const { store, ring } = this.#context
+    repair.bytesSent += replyBytes
+    if (tokens.without(ownership.owned).size > 0) return this.#refusal('does not own all of these ring tokens')
+    const { entries, low, high } = store.combinedDigest(tokens.bits)
+    if (entries !== digest.entries || low !== digest.low || high !== digest.high)
+      return this.#refusal('has other entries in these ring tokens')
+    differences.equal(from, tokens)
+    for (const token of tokens.within(tokensOf(ring, from).coordinated)) this.#confirmComplete(token)
+    return { type: 'noted' }
   }
 
   /** Records that this replica has the same entries for a token as the coordinator. */

@@ -1,7 +1,8 @@
 /**
  * Anti-entropy repair keeps the copies of each ring token equal. The coordinator compares token digests with each
- * replica. Changed tokens are compared every `compareIntervalMs`, and all tokens occasionally. Tokens that may be
- * under-replicated are compared promptly and repeatedly.
+ * replica. Changed tokens are compared every `compareIntervalMs`. The others are compared occasionally, by one digest
+ * for all of them, and one by one only if that differs. Tokens that may be under-replicated are compared promptly and
+ * repeatedly.
  *
  *      coordinator                                         replica
  *      token digests             ── compare ──►            pulls tokens that are empty or differ twice
@@ -63,7 +64,7 @@ interface RepairRound {
   readonly peer: string
   readonly comparison: Comparison
   /** The ring tokens whose digests are compared with the replica in this round. */
-  readonly tokens: number[]
+  readonly tokens: readonly number[]
   readonly ring: string
   /**
    * The number of ring tokens for which the replica was not known to hold all entries when this repair round started.
@@ -194,8 +195,8 @@ export class Repair implements PullListener {
       const comparison = this.#comparisonWith(name)
       if (comparison.isInFlight || comparison.dueAt > now) continue
       if (now - comparison.pulledAt < afterPullMs && now < comparison.periodicAt) continue
-      // Start at most one digest comparison per tick, to leave time for client commands. Each one scans all ring
-      // tokens, and after a ring change one is due for every replica.
+      // Start at most one digest comparison per tick, to leave time for client commands. After a ring change,
+      // one is due for every replica, and covers all ring tokens.
       this.#begin(name, comparison)
       return
     }
@@ -224,32 +225,64 @@ export class Repair implements PullListener {
   }
 
   #begin(peer: string, comparison: Comparison): void {
-    const { now, settings, random, ring, store } = this.#context
-    const { ownership } = this.#options
-    const isPeriodic = comparison.periodicAt <= now
-    if (isPeriodic) comparison.beginPeriodic(now + settings.compareIntervalMs * (1 + jitter * (2 * random() - 1)))
-    const tokens: number[] = []
-    let lacking = 0
-    // Between periodic comparisons, a replica is asked only about the tokens that it may lack or that differed last time.
-    const candidates = isPeriodic ? ownership.coordinated.copy() : this.#progress.lackingTokens(peer)
-    candidates.addAll(comparison.toRecheck)
+    const { now, ring } = this.#context
     // The peer rejects the whole request if it includes a token that the peer does not own.
-    for (const token of candidates.within(tokensOf(ring, peer).owned)) {
-      if (!this.#isMine(token) || this.#completeness.isSyncing(token)) continue
-      const isLacking = this.#progress.isLacking(token, peer)
-      if (isLacking) lacking++
-      const needsDigest = isLacking || comparison.toRecheck.has(token)
-      const isChanged =
-        isPeriodic && (this.#floorExchange.isInUse(token) || !comparison.hasAgreed(token, store.digest(token).low))
-      if (needsDigest || isChanged) tokens.push(token)
+    const shared = this.#options.ownership.coordinated.within(tokensOf(ring, peer).owned)
+    // Between periodic comparisons, a replica is asked only about the tokens that it may lack or that differed last time.
+    const candidates = this.#progress.lackingTokens(peer)
+    candidates.addAll(comparison.toRecheck)
+    let unchanged: TokenSet | undefined
+    if (comparison.periodicAt <= now) {
+      candidates.addAll(this.#floorExchange.inUseAmong(shared))
+      unchanged = this.#beginPeriodic(comparison)?.within(this.#progress.inSyncTokens(peer)).without(candidates)
+      candidates.addAll(shared.without(unchanged ?? comparison.agreed))
     }
+    const isComparable = (token: number): boolean => this.#isMine(token) && !this.#completeness.isSyncing(token)
+    const tokens = candidates.within(shared).toArray().filter(isComparable)
+    const lacking = tokens.filter((token) => this.#progress.isLacking(token, peer)).length
     comparison.toRecheck.clear()
     comparison.missed.clear()
     this.#progress.comparisonBegan(peer)
     // The ring tokens with the fewest replicas known to be in sync are compared first.
     const lackingOf = (token: number): number => this.#progress.lackingReplicas(token)
     if (ring.ownersPerToken > 2) tokens.sort((a, b) => lackingOf(b) - lackingOf(a))
-    this.#compare({ peer, comparison, tokens, ring: ring.checksum, lacking }, 0)
+    const round = { peer, comparison, tokens, ring: ring.checksum, lacking }
+    if (unchanged === undefined || unchanged.size === 0) this.#compare(round, 0)
+    else this.#verify(round, unchanged)
+  }
+
+  /** Begins a periodic comparison. If it is a full one, returns the ring tokens that have not changed since they matched. */
+  #beginPeriodic(comparison: Comparison): TokenSet | undefined {
+    const { now, settings, random, store } = this.#context
+    const changed = new TokenSet(store.takeChangedTokens())
+    for (const each of this.#comparisons.values()) each.changed.addAll(changed)
+    return comparison.beginPeriodic(now + settings.compareIntervalMs * (1 + jitter * (2 * random() - 1)))
+  }
+
+  /**
+   * Compares one digest of many unchanged ring tokens, and then continues the round. If the replica's digest differs,
+   * or its version lacks this request, the round also compares those tokens one by one.
+   */
+  #verify(round: RepairRound, unchanged: TokenSet): void {
+    const { peer, comparison, ring } = round
+    const { ownership, differences } = this.#options
+    comparison.isInFlight = true
+    let tokens = unchanged
+    const create = (): PeerRequest => {
+      tokens = unchanged.within(ownership.coordinated).within(ownership.holding)
+      this.bytesSent += requestBytes + digestBytes + tokens.bits.length
+      return { type: 'verify', digest: this.#context.store.combinedDigest(tokens.bits), tokens }
+    }
+    this.#background.request(peer, create, (result) => {
+      comparison.isInFlight = false
+      if (result.type !== 'reply' || ring !== this.#context.ring.checksum) this.#retry(comparison)
+      else if (result.reply.type !== 'noted') this.#compare({ ...round, tokens: [...round.tokens, ...tokens] }, 0)
+      else {
+        comparison.agreed.addAll(tokens.without(comparison.missed))
+        differences.equal(peer, tokens)
+        this.#compare(round, 0)
+      }
+    })
   }
 
   /**
@@ -295,7 +328,7 @@ export class Repair implements PullListener {
         this.#progress.digestsMatched(token, peer)
         this.#options.differences.equal(peer, [token])
       } else this.#progress.filled(token, peer)
-      if (rest === undefined || this.#isKnown(peer, rest)) comparison.agree(token, digest.low)
+      if (rest === undefined || this.#isKnown(peer, rest)) comparison.agreed.add(token)
       else comparison.toRecheck.add(token)
     }
     this.#options.pulls.pump()

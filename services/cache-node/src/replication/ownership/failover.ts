@@ -7,8 +7,8 @@
  * may still be serving the token: the coordinator may not have taken ownership yet, or may have died before this node
  * became a replica.
  *
- * The peer request 'compare' counts as an announcement too, because it names only tokens that its sender currently
- * coordinates.
+ * The peer requests 'compare' and 'verify' count as announcements too, because they name only tokens that their sender
+ * currently coordinates.
  */
 import type { Ring } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'

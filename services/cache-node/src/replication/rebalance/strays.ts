@@ -127,7 +127,9 @@ export class Strays {
     const foreign = TokenSet.all()
       .without(ownership.owned)
       .without(ownership.tokensInState('claiming', 'held', 'provisional'))
-    return foreign.toArray().filter((token) => this.#hasData(token))
+    const strays = foreign.within(new TokenSet(this.#context.store.occupiedTokens))
+    strays.addAll(this.#options.floorExchange.inUseAmong(foreign))
+    return strays.toArray()
   }
 
   /**
@@ -135,12 +137,8 @@ export class Strays {
    * version up to which it has dropped tombstones.
    */
   #isStray(token: number): boolean {
-    return !this.#ownership.isOwner(token) && this.#ownership.state(token) === 'none' && this.#hasData(token)
-  }
-
-  #hasData(token: number): boolean {
-    const { store } = this.#context
-    return store.count(token) > 0 || store.floors.dropped(token) > 0
+    if (this.#ownership.isOwner(token) || this.#ownership.state(token) !== 'none') return false
+    return this.#context.store.count(token) > 0 || this.#options.floorExchange.isInUse(token)
   }
 
   /**

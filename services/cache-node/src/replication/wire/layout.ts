@@ -15,6 +15,7 @@
  *      claim, announce   [checksum chars u8 · checksum] · token set
  *      list, pull        [cursor u53] · max bytes u32 · token set
  *      compare           digest …
+ *      verify            entries u32 · low u32 · high u32 · token set
  *      compared          differing u16 · digest … · digest …       the differing digests, then the known ones
  *      released          [position u53] · [count u16 · invalidation …] · token set · [count u32 · dedup entry …] ·
  *                        digest …
@@ -76,6 +77,7 @@ export const peerFrames = {
   permit: 77,
   commands: 78,
   follow: 79,
+  verify: 80,
   answer: 96,
   applied: 97,
   released: 98,

@@ -149,6 +149,11 @@ export type PeerRequest =
    */
   | { readonly type: 'compare'; readonly digests: readonly TokenDigest[] }
   /**
+   * Sends one digest of many ring tokens, which the sender expects to be equal on both nodes. The reply is 'noted' if
+   * the receiver has the same digest, and a refusal otherwise.
+   */
+  | { readonly type: 'verify'; readonly digest: Digest; readonly tokens: TokenSet }
+  /**
    * Requests a page of the receiver's data in these tokens: keys and versions for 'list', or whole records for 'pull'.
    */
   | {

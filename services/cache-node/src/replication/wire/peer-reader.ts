@@ -119,6 +119,10 @@ export class PeerReader extends FrameReader {
         return { type: 'announce', tokens: fields.tokenSet() }
       case peerFrames.compare:
         return { type: 'compare', digests: fields.digests(this.#floors()) }
+      case peerFrames.verify: {
+        const digest = { entries: this.u32(), low: this.u32(), high: this.u32() }
+        return { type: 'verify', digest, tokens: fields.tokenSet() }
+      }
       case peerFrames.list:
         return this.#page('list')
       case peerFrames.pull:

@@ -22,6 +22,7 @@ import {
   applyResults,
   dedupEntryBytes,
   floorBytes,
+  digestBytes,
   frameFlags,
   messageBytesMax,
   peerFrames,
@@ -99,6 +100,8 @@ export class PeerWriter extends FrameWriter {
         return this.#announce(request.tokens)
       case 'compare':
         return this.#digests('compare', request.digests)
+      case 'verify':
+        return this.#verify(request)
       case 'list':
       case 'pull':
         return this.#page(request)
@@ -290,6 +293,15 @@ export class PeerWriter extends FrameWriter {
   #digests(kind: FrameKind, digests: readonly TokenDigest[]): boolean {
     if (!this.#begin(kind, digestsBytes(digests), { floors: floorsIn(digests) })) return false
     writeDigests(this, digests)
+    return this.#end()
+  }
+
+  #verify({ digest, tokens }: Extract<PeerRequest, { type: 'verify' }>): boolean {
+    if (!this.#begin('verify', digestBytes + tokenSetBytes)) return false
+    this.u32(digest.entries)
+    this.u32(digest.low)
+    this.u32(digest.high)
+    this.raw(tokens.bits)
     return this.#end()
   }
 
