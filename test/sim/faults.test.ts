@@ -52,6 +52,8 @@ test('a frozen or unreachable node is declared dead everywhere within 7 s, but n
   underSeeds(t, 15, (seed, say) => {
     const names = five.slice(0, 2 + (seed % 4))
     const fleet = runningFleet(names, { seed })
+    // A node whose view has long been stable does less work per tick.
+    if (seed % 8 < 4) fleet.run(10_000)
     const victim = fleet.process('node-2')
     if (seed % 3 === 0) victim.loseHost()
     else victim.freeze()

@@ -580,10 +580,10 @@ export class CacheNode {
   }
 
   #observe(): void {
-    const { pulledEntries, syncingTokens } = this.replication
+    const { pulledEntries, isSyncing } = this.#engine
     const { evictions } = this.store
     const now = performance.now()
-    this.#observer.poll({ pulledEntries, isPulling: syncingTokens > 0, evictions }, now)
+    this.#observer.poll({ pulledEntries, isPulling: isSyncing, evictions }, now)
     this.samples.hotKeys.tick(now)
     this.counters.cacheReads.tick(this.clock.now() - this.startedAt)
   }

@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { test } from 'tap'
+import { Detector } from '#node/membership/detector.js'
 import {
   Membership,
   type MembershipEffect,
@@ -340,4 +341,42 @@ test('a seed name with too many addresses uses a random sample of them', async (
     [64, 64],
   )
   t.ok(new Set(samples.flat()).size > 64)
+})
+
+/** Returns a node whose view has long been stable, and a function that ticks it while its only peer replies or not. */
+function stableWith(peer: Member) {
+  const membership = runningWith(peer)
+  const clock = { now: 0 }
+  const tick = (isAnswered = true) => {
+    clock.now += defaultSettings.tickIntervalMs
+    const effects = membership.tick(clock.now)
+    for (const { id, message } of isAnswered ? only(effects, 'exchange') : []) {
+      const reply = gossipFrom(peer, { heartbeat: clock.now, digest: (message as Gossip).digest })
+      membership.completeExchange(id, { type: 'reply', message: reply }, clock.now)
+    }
+    return effects
+  }
+  while (clock.now < 2 * defaultSettings.reconnectMs) tick()
+  return { membership, clock, tick }
+}
+
+test('a stable node does its periodic work only with the gossip rounds, until a request is unanswered', async (t) => {
+  const { membership, tick } = stableWith(memberOf('a'))
+  const checks = t.capture(Detector.prototype, 'tick', Detector.prototype.tick)
+  for (let ticks = 0; ticks < 60; ticks++) tick()
+  const rounds = checks().length
+  t.ok(rounds >= 10 && rounds <= 12, `${rounds} of 60 ticks`)
+  t.equal(membership.healthMultiplier, 1, 'the other ticks do not count as a stall')
+  while (only(tick(false), 'exchange').length === 0);
+  checks()
+  for (let ticks = 0; ticks < 5; ticks++) tick(false)
+  t.equal(checks().length, 5)
+})
+
+test('a stable node notices a pause between two gossip rounds', async (t) => {
+  const { membership, clock, tick } = stableWith(memberOf('a'))
+  while (only(tick(), 'exchange').length === 0);
+  clock.now += defaultSettings.fenceAfterMs
+  t.equal(only(tick(false), 'woke').length, 1)
+  t.equal(membership.readiness(clock.now), 'fenced')
 })

@@ -15,7 +15,7 @@ function replicatorOf(t: Test) {
     copies.ticks++
     return []
   }
-  const copies = { isIdle: false, ticks: 0, tick, takeEffects: () => [] }
+  const copies = { isIdle: false, ticks: 0, tick, skipTick: (): boolean => false, takeEffects: () => [] }
   const timer = { ms: 0, run: () => {}, made: 0 }
   const rest = { ms: 0, beat: () => {} }
   t.intercept(globalThis, 'setTimeout', {
@@ -63,6 +63,9 @@ test('the engine is ticked often while it is busy, and rarely while it is idle',
     [3, 2],
     'an idle engine is ticked only by the shared timer, and no timeout is set',
   )
+  copies.skipTick = () => true
+  rest.beat()
+  t.equal(copies.ticks, 3, 'a tick with nothing to do is skipped')
 })
 
 test('the preparation of a leave ends at its timeout if a peer does not reply', async (t) => {

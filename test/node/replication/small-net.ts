@@ -178,7 +178,8 @@ export class SmallNode {
   }
 
   tick(): void {
-    if (!this.isDown && !this.isPaused) this.perform(this.engine.tick(this.moment))
+    if (this.isDown || this.isPaused || this.engine.skipTick(this.moment)) return
+    this.perform(this.engine.tick(this.moment))
   }
 
   /** Starts a command and returns an object whose `answer` field is set when the command completes. */

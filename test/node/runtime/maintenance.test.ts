@@ -23,6 +23,7 @@ test('maintenance idles three times as long as each slice takes, however much wo
         },
         compact: () => false,
         isFragmented: false,
+        needsMaintenance: () => true,
       },
       new SharedTimer(),
       performance,
@@ -49,6 +50,7 @@ test('pending work continues without waiting for the next poll, and compaction c
           return false
         },
         isFragmented: true,
+        needsMaintenance: () => true,
       },
       new SharedTimer(),
       performance,
@@ -75,7 +77,7 @@ test('a poll during the idle period does nothing', (t) => {
     return false
   }
   const maintenance = new Maintenance(
-    { sweep: () => 0, cleanUp: () => false, compact, isFragmented: true },
+    { sweep: () => 0, cleanUp: () => false, compact, isFragmented: true, needsMaintenance: () => true },
     timer,
     performance,
   )
@@ -100,7 +102,7 @@ test('maintenance yields to the claims after a ring change and to a leave, and t
     poll = run
     return () => {}
   }
-  const store = { sweep, cleanUp: () => false, compact: () => false, isFragmented: false }
+  const store = { sweep, cleanUp: () => false, compact: () => false, isFragmented: false, needsMaintenance: () => true }
   const maintenance = new Maintenance(store, { every }, { now: () => now })
   const slicesUntil = (end: number) => {
     for (slices = 0; now < end; now++) poll()
@@ -114,4 +116,19 @@ test('maintenance yields to the claims after a ring change and to a leave, and t
   t.equal(slicesUntil(4_000), normal)
   maintenance.isAnyLeaving = true
   t.ok(slicesUntil(5_000) < normal / 5)
+})
+
+test('a store without work gets one slice per second, and new work is found at the next poll', async (t) => {
+  let [now, slices, needsMaintenance, poll] = [0, 0, false, () => {}]
+  const every = (_: number, run: () => void) => {
+    poll = run
+    return () => {}
+  }
+  const store = { sweep: () => ++slices, cleanUp: () => false, compact: () => false, isFragmented: false }
+  new Maintenance({ ...store, needsMaintenance: () => needsMaintenance }, { every }, { now: () => now }).start()
+  for (; now <= 5_000; now += 100) poll()
+  t.equal(slices, 5)
+  needsMaintenance = true
+  poll()
+  t.equal(slices, 6)
 })

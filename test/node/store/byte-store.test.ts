@@ -308,3 +308,22 @@ test('a memory limit below 16 MiB is rejected', async (t) => {
   t.throws(() => new ByteStore({ bytesMax: bytesMaxMin - 1, secret: [1, 2], now: 0 }), TypeError)
   t.throws(() => new ByteStore({ bytesMax: Number.NaN, secret: [1, 2], now: 0 }), TypeError)
 })
+
+test('a store needs maintenance only in a new second, or while it has entries to free or to move', async (t) => {
+  const causes: Record<string, (store: ByteStore) => unknown> = {
+    expiry: (store) => writeEntry(store, at('short'), entry('x', 500), 100),
+    drop: (store) => store.drop([0]),
+    clear: (store) => store.invalidate({ cache: 'default', version: 9, keptUntil: 600_000 }, 100),
+    roles: (store) => store.setCoordinatedTokens(() => false),
+  }
+  for (const [name, cause] of Object.entries(causes)) {
+    const store = smallStore()
+    for (let key = 0; key < 300; key++) writeEntry(store, at(`k${key}`), entry('x', 60_000), 0)
+    t.strictSame([store.needsMaintenance(999), store.needsMaintenance(1_000)], [false, true])
+    cause(store)
+    t.ok(store.needsMaintenance(200), name)
+    store.sweep(5_000, 1_000)
+    while (store.cleanUp());
+    t.notOk(store.needsMaintenance(5_100), `after the ${name}`)
+  }
+})

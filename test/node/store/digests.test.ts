@@ -30,7 +30,8 @@ test('the bitmaps of occupied and of changed tokens, and the combined digest, fo
       }
       const changed = new TokenSet(digests.takeChanged())
       if (!changed.has(token) || changed.size !== (action === 'clear' ? 16_384 : 1)) return false
-      if (`${new TokenSet(digests.occupied).toArray()}` !== `${tokens.filter((each) => keysOf.get(each)?.size)}`) return false
+      if (`${new TokenSet(digests.occupied).toArray()}` !== `${tokens.filter((each) => keysOf.get(each)?.size)}`)
+        return false
     }
     const union = new Digests()
     for (const token of selected) for (const key of keysOf.get(token) ?? []) union.add(0, key, token)

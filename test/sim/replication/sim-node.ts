@@ -410,7 +410,7 @@ export class SimNode implements Server {
     this.#isIdle = this.engine.isIdle
     this.#later(this.#isIdle ? idleTickMs : busyTickMs, () => {
       if (tick !== this.#ticks) return
-      this.#perform(this.engine.tick(this.#moment))
+      if (!this.engine.skipTick(this.#moment)) this.#perform(this.engine.tick(this.#moment))
       this.#tickLater()
     })
   }

@@ -123,6 +123,11 @@ export class Detector {
     return this.#core.random() * this.#core.liveCount < gossipReactorsMean
   }
 
+  /** Whether no member is a suspect, and a single tick is enough to check the heartbeats of the fleet. */
+  get isQuiet(): boolean {
+    return this.#core.suspicions.size === 0 && this.#core.liveCount <= heartbeatsPerTick
+  }
+
   tick(): void {
     this.#expireSuspicions()
     this.#checkHeartbeats()

@@ -35,6 +35,11 @@ export class Disseminator {
     this.#events = events
   }
 
+  /** When the next gossip round is due. */
+  get roundAt(): number {
+    return this.#roundAt
+  }
+
   /** Marks that an update must be broadcast without waiting for the next gossip round. */
   markUrgent(): void {
     this.#hasUrgent = true

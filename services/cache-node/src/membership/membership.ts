@@ -102,6 +102,7 @@ export class Membership {
   #hasSyncedWithSeed = false
   #stopped = false
   #viewChanged = false
+  #viewChangedAt = 0
   /**
    * Whether the node serves commands, as of the last message or tick. 'fenced' means no. 'fleet' means that the node
    * has live peers, and serves commands unless the process has just resumed from a pause.
@@ -220,10 +221,32 @@ export class Membership {
 
   /** Checks all deadlines and runs the periodic work. Must be called every `tickIntervalMs`. */
   tick(now: number): MembershipEffect[] {
+    if (!this.#isQuiet(now)) return this.#runTick(now)
+    this.#noteRunning(now)
+    return []
+  }
+
+  /**
+   * Returns whether all periodic work can wait for the next gossip round. That is so if no timeout is running, and the
+   * view has been stable for so long that the retries of seeds have reached their longest backoff.
+   */
+  #isQuiet(now: number): boolean {
+    const { awake, settings, exchanges, liveCount } = this.#core
+    if (this.#clock.at(now) >= this.#disseminator.roundAt || awake - this.#viewChangedAt < settings.reconnectMs)
+      return false
+    const isSettled = exchanges.size === 0 && this.#detector.isQuiet && !this.#fence.isClosed(now)
+    return isSettled && (liveCount > 1 || this.#seeds.isEmpty)
+  }
+
+  #noteRunning(now: number): void {
+    if (this.#clock.tick(now) > 0) this.#core.health.degrade()
+    this.#fence.tick(now)
+  }
+
+  #runTick(now: number): MembershipEffect[] {
     return this.#handle(now, () => {
       const core = this.#core
-      if (this.#clock.tick(now) > 0) core.health.degrade()
-      this.#fence.tick(now)
+      this.#noteRunning(now)
       core.exchanges.tick(core.awake)
       if (core.self.status === 'left') return
       this.#seeds.tick()
@@ -410,6 +433,7 @@ export class Membership {
 
   #noteView(): void {
     this.#pushPull.changed()
+    this.#viewChangedAt = this.#core.awake
     if (this.#viewChanged) return
     this.#viewChanged = true
     this.#core.effects.push({ type: 'view' })

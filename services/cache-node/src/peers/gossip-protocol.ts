@@ -5,6 +5,7 @@
  *       Upgrade: ringhold-gossip/1                ◄─ message
  *                                                 ◄─ error      the request is rejected, and the connection closes
  */
+import type { Member } from '@ringhold/sdk/membership'
 import {
   type ErrorCode,
   FrameReader,
@@ -51,6 +52,8 @@ export function gossipProtocol(traffic: Traffic): GossipProtocol {
 class GossipReader extends FrameReader implements MessageReader<PeerMessage, PeerMessage> {
   readonly recordsRead = 0
   readonly #traffic: Traffic
+  /** The peer's record in its last message. */
+  #sender: Member | undefined
 
   constructor(fault: ErrorCode, traffic: Traffic) {
     super({ frameBytesMax, fault })
@@ -61,8 +64,9 @@ class GossipReader extends FrameReader implements MessageReader<PeerMessage, Pee
     if (this.type !== messageType) throw this.bad('the frame type is not a gossip message')
     const json = this.rest()
     if (json.length > messageBytesMax) throw this.bad(`a gossip message must not exceed ${messageBytesMax} bytes`)
-    const message = parsePeerMessage(this.#parsed(json))
+    const message = parsePeerMessage(this.#parsed(json), this.#sender)
     if (message === undefined) throw this.bad('the gossip message has missing or invalid fields')
+    if (message.type !== 'refusal') this.#sender = message.from
     this.#traffic.bytesReceived += json.length
     return message
   }

@@ -109,9 +109,11 @@ export class Replicator {
 
   /** Starts the timers that tick the replication engine and the peer links. */
   start(): void {
-    const { timer, settings } = this.#options
+    const { timer, settings, engine } = this.#options
     this.#tickLater()
-    this.#stopTicks = timer.every(settings.idleTickIntervalMs, () => this.#tick())
+    this.#stopTicks = timer.every(settings.idleTickIntervalMs, () => {
+      if (!engine.skipTick(this.#moment())) this.#tick()
+    })
     this.#stopLinkTicks = timer.every(linkTickMs, () => {
       for (const link of this.#links.values()) link.tick()
     })

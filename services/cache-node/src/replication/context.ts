@@ -51,6 +51,8 @@ export class ReplicationContext {
   wallMs = 0
   /** Whether clients are sending this node more than a few commands per second (see background-work.ts). */
   isBusy = false
+  /** Ticks before this time have nothing to do. Every event resets it, so the tick after an event always runs. */
+  tickDueAt = 0
   #forwardingClient = 0
   #forwardedSequence = 0
 
@@ -89,6 +91,11 @@ export class ReplicationContext {
   get isStoreEmpty(): boolean {
     for (let token = 0; token < tokenCount; token++) if (this.store.count(token) > 0) return false
     return true
+  }
+
+  /** Asks for a tick at this time or soon after. A part calls it from each `tick` for as long as it has work planned. */
+  tickBy(at: number): void {
+    if (at < this.tickDueAt) this.tickDueAt = at
   }
 
   /** Advances the hybrid logical clock past a version or timestamp received from another node. */

@@ -46,6 +46,8 @@ export interface Moment {
 
 /** Once this many records are buffered for replicas, they are sent without waiting for more. */
 const bufferedRecordsMax = 64
+/** How long ticks may be skipped while no event arrives and no part has asked for one (`ReplicationContext.tickBy`). */
+const skippedMs = 1_000
 
 export class ReplicationEngine {
   readonly #context: ReplicationContext
@@ -98,6 +100,16 @@ export class ReplicationEngine {
   /** Whether the ring tokens that this node was assigned when it entered the ring have had all their copies. */
   get hasFirstCopies(): boolean {
     return this.#parts.data.firstCopies.areComplete
+  }
+
+  /** Whether this node is copying the entries of ring tokens that it has begun to coordinate. */
+  get isSyncing(): boolean {
+    return this.#parts.completeness.syncingTokens > 0
+  }
+
+  /** The number of entries that this node has pulled from peers since it started. */
+  get pulledEntries(): number {
+    return this.#parts.data.sync.pulledEntries
   }
 
   /** The ring by which commands are currently routed. */
@@ -271,6 +283,18 @@ export class ReplicationEngine {
   }
 
   /**
+   * Takes the place of a tick that would have nothing to do, and only notes that the process is running. Returns false,
+   * and does nothing, if the caller must call `tick` instead.
+   */
+  skipTick({ now, wallMs }: Moment): boolean {
+    const { tickDueAt, settings, clock } = this.#context
+    if (now >= tickDueAt || now - this.#tickedAt > settings.stallMs) return false
+    this.#tickedAt = now
+    clock.advance(now, wallMs)
+    return true
+  }
+
+  /**
    * Runs timeouts and background work. Call it every `tickIntervalMs`, or every `idleTickIntervalMs` while the engine
    * is idle.
    */
@@ -280,6 +304,7 @@ export class ReplicationEngine {
     const { hints, invalidator, replicas, leases, dedup, permits } = this.#parts
     this.#tickedAt = moment.now
     this.#context.clock.advance(moment.now, moment.wallMs)
+    this.#context.tickDueAt = moment.now + skippedMs
     const { sync, repair, strays, evictions, followers, fill, firstCopies } = data
     background.isUrgent = urgency.update(ownership.isClaiming)
     for (const part of [rpc, background, claims, hints, invalidator]) part.tick()
@@ -288,7 +313,9 @@ export class ReplicationEngine {
     dedup.tick(moment.now)
     this.#roles.tick()
     for (const part of [followers, fill, sync, repair, strays, evictions, permits, firstCopies]) part.tick()
-    return this.#end()
+    const effects = this.#end()
+    if (!this.isIdle || !firstCopies.areComplete) this.#context.tickBy(moment.now)
+    return effects
   }
 
   /** Applies a membership change. The caller computes the ring from the new view. */
@@ -392,6 +419,7 @@ export class ReplicationEngine {
     context.now = now
     context.wallMs = wallMs
     context.slowLog.now = now
+    context.tickDueAt = now
     this.#bufferedBefore = replicas.buffered
     if (gapMs > 2 * tickIntervalMs) writes.stalled()
     if (now - this.#tickedAt <= stallMs) return

@@ -51,7 +51,9 @@ export class FloorExchange {
 
   /** Returns those of the given ring tokens for which `isInUse` is true. */
   inUseAmong(tokens: TokenSet): TokenSet {
-    return TokenSet.of(this.#context.store.floors.isActive ? tokens.toArray().filter((token) => this.isInUse(token)) : [])
+    return TokenSet.of(
+      this.#context.store.floors.isActive ? tokens.toArray().filter((token) => this.isInUse(token)) : [],
+    )
   }
 
   /**

@@ -13,6 +13,8 @@ import type { SharedTimer } from './shared-timer.ts'
 
 /** How often to check whether the store needs maintenance. */
 const pollIntervalMs = 100
+/** How often a slice runs even though the store reports no work. It drops expired version floors and cache names. */
+const sliceEveryMs = 1_000
 /** The maximum number of expired entries that one maintenance slice frees. */
 const sweepBudget = 2_000
 const idleFactor = 3
@@ -23,7 +25,7 @@ const idleFactor = 3
 const ringChangeMs = 1_500
 const ringChangeIdleFactor = 30
 
-export type MaintainedStore = Pick<ByteStore, 'sweep' | 'cleanUp' | 'compact' | 'isFragmented'>
+export type MaintainedStore = Pick<ByteStore, 'sweep' | 'cleanUp' | 'compact' | 'isFragmented' | 'needsMaintenance'>
 
 export class Maintenance {
   isAnyLeaving = false
@@ -43,7 +45,9 @@ export class Maintenance {
 
   start(): void {
     this.#stopPolling = this.#timer.every(pollIntervalMs, () => {
-      if (this.#clock.now() >= this.#idleUntil) this.#work()
+      const now = this.#clock.now()
+      if (now < this.#idleUntil) return
+      if (now >= this.#idleUntil + sliceEveryMs || this.#store.needsMaintenance(now)) this.#work()
     })
   }
 

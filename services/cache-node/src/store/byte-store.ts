@@ -464,6 +464,13 @@ export class ByteStore {
     return budget - slice.frees
   }
 
+  /** Returns whether `sweep`, `cleanUp` or `compact` may have entries to free or to move. */
+  needsMaintenance(now: number): boolean {
+    const { entryTable, invalidations, roles } = this.#engine
+    const hasCleanup = entryTable.droppedTokens.count > 0 || !invalidations.isEmpty || roles.hasWork
+    return hasCleanup || entryTable.wheel.hasWork(now) || this.isFragmented
+  }
+
   /** Compacts memory for up to about 2 ms. Returns false if there is nothing to reclaim. */
   compact(): boolean {
     return this.#engine.entryTable.compaction.step(compactSliceBytes)

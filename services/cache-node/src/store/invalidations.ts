@@ -149,6 +149,11 @@ export class StoreInvalidations {
     while (log.start < end && (log.at(log.start)?.keptUntil ?? now) <= now) this.#dropOldest(now)
   }
 
+  /** Whether there are neither invalidated entries to free nor tag invalidations to expire. */
+  get isEmpty(): boolean {
+    return !this.hasUnswept && this.#log.start === this.#log.end
+  }
+
   /** Whether the store may hold invalidated entries that no scan has freed yet. */
   get hasUnswept(): boolean {
     return this.#round !== undefined || this.#dueAt !== undefined

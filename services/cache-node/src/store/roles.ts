@@ -39,6 +39,11 @@ export class Roles {
     return ((this.#coordinated[token >>> 3] as number) & (1 << (token & 7))) !== 0
   }
 
+  /** Whether the scan for entries in the wrong log is unfinished. */
+  get hasWork(): boolean {
+    return this.#table < tableCount
+  }
+
   set(tokens: (token: number) => boolean): void {
     this.areKnown = true
     for (let token = 0; token < tokenCount; token++) {

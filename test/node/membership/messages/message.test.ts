@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { test } from 'tap'
 import { MembershipCore } from '#node/membership/core.js'
 import { MessageBuilder } from '#node/membership/message-builder.js'
-import { jsonBytes, messageBytesMax, updateBytes, utf8Bytes } from '#node/membership/messages/message.js'
+import { type Gossip, jsonBytes, messageBytesMax, updateBytes, utf8Bytes } from '#node/membership/messages/message.js'
 import { parsePeerMessage } from '#node/membership/messages/parse-message.js'
 import { settingsOf } from '#node/membership/settings.js'
 import { holds } from '../../../property.ts'
@@ -182,3 +182,15 @@ function sortKeys(_key: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
   return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
 }
+
+test("a sender's previous record is reused only if every field is unchanged", async (t) => {
+  const known = memberOf('a')
+  const parsed = (changes: object) => parsePeerMessage(afterParsing(gossipFrom({ ...known, ...changes })), known)
+  t.equal((parsed({}) as Gossip).from, known)
+  const other = memberOf('b', { incarnation: 2, status: 'leaving', zone: 'z', weight: 2 })
+  const urls = Object.entries(other.urls).map(([kind, url]) => ['urls', { ...known.urls, [kind]: url }] as const)
+  for (const [field, value] of [...Object.entries(other), ...urls]) {
+    t.strictSame((parsed({ [field]: value }) as Gossip).from, { ...known, [field]: value })
+    t.equal(parsed({ [field]: null }), undefined)
+  }
+})

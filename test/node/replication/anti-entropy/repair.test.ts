@@ -173,7 +173,9 @@ test('a matching combined digest shows a replica that its copy is complete, but 
   const peers = inSync()
   const { core, store, parts } = peers.node('b')
   const verify = (owners: string) => {
-    const { token } = keys.map((key) => peers.place(key)).find(({ token }) => `${core.ring.owners(token)}` === owners) as KeyLocation
+    const { token } = keys
+      .map((key) => peers.place(key))
+      .find(({ token }) => `${core.ring.owners(token)}` === owners) as KeyLocation
     parts.completeness.entriesDropped(token)
     const request = { type: 'verify', digest: store.digest(token), tokens: TokenSet.of([token]) } as const
     return [parts.peerRequests.serve(request, 'a').type, parts.completeness.stateOf(token)]

@@ -36,10 +36,13 @@ const outcomes: readonly ProbeOutcome[] = ['reply', 'refused', 'silent', 'unknow
 
 type Plain = Record<string, unknown>
 
-/** Returns a validated copy of the message in `body`, or undefined if it is malformed. */
-export function parsePeerMessage(body: unknown): PeerMessage | undefined {
+/**
+ * Returns a validated copy of the message in `body`, or undefined if it is malformed. `sender` is a valid record that
+ * the message probably repeats as its sender's, which then needs no validation.
+ */
+export function parsePeerMessage(body: unknown, sender?: Member): PeerMessage | undefined {
   try {
-    return message(plain(body))
+    return message(plain(body), sender)
   } catch (error) {
     if (error instanceof Malformed) return undefined
     throw error
@@ -48,12 +51,12 @@ export function parsePeerMessage(body: unknown): PeerMessage | undefined {
 
 class Malformed extends Error {}
 
-function message(body: Plain): PeerMessage {
+function message(body: Plain, sender: Member | undefined): PeerMessage {
   switch (body.type) {
     case 'gossip':
       return {
         type: 'gossip',
-        ...envelope(body),
+        ...envelope(body, sender),
         digest: integer(body.digest, 0, 0xffffffff),
         rumours: rows(body.rumours).map(memberUpdate),
         heartbeats: rows(body.heartbeats).map(heartbeat),
@@ -63,7 +66,7 @@ function message(body: Plain): PeerMessage {
       const { name, peer } = plain(body.target)
       return {
         type: 'probe',
-        ...envelope(body),
+        ...envelope(body, sender),
         target: { name: text(name, nameCharsMax), peer: url(peer) },
         deadlineMs: integer(body.deadlineMs, 1, deadlineMsMax),
       }
@@ -74,7 +77,7 @@ function message(body: Plain): PeerMessage {
       const target = body.target === undefined ? undefined : plain(body.target)
       return {
         type: 'probed',
-        ...envelope(body),
+        ...envelope(body, sender),
         outcome,
         ...(target && { target: { member: member(target.member), heartbeat: count(target.heartbeat) } }),
       }
@@ -87,16 +90,23 @@ function message(body: Plain): PeerMessage {
   }
 }
 
-function envelope(body: Plain): GossipEnvelope {
+function envelope(body: Plain, sender: Member | undefined): GossipEnvelope {
   const fleet = text(body.fleet, fleetBytesMax)
   if (jsonBytes(fleet) > fleetBytesMax) throw new Malformed()
   return {
     fleet,
     copies: integer(body.copies, 1, 100),
     ...(body.grouping !== undefined && { grouping: integer(body.grouping, 0, 0xffffffff) }),
-    from: member(body.from),
+    from: sender !== undefined && isRecordOf(plain(body.from), sender) ? sender : member(body.from),
     heartbeat: count(body.heartbeat),
   }
+}
+
+function isRecordOf({ name, urls, incarnation, status, zone, weight, instance }: Plain, known: Member): boolean {
+  const { client, peer } = plain(urls)
+  const isSameProcess = name === known.name && instance === known.instance && incarnation === known.incarnation
+  const isSamePlace = client === known.urls.client && peer === known.urls.peer && zone === known.zone
+  return isSameProcess && isSamePlace && status === known.status && weight === known.weight
 }
 
 function member(value: unknown): Member {

@@ -193,6 +193,7 @@ export class Repair implements PullListener {
     for (const { name } of ring.members) {
       if (name === self || this.#peers.isAway(name)) continue
       const comparison = this.#comparisonWith(name)
+      this.#context.tickBy(comparison.dueAt)
       if (comparison.isInFlight || comparison.dueAt > now) continue
       if (now - comparison.pulledAt < afterPullMs && now < comparison.periodicAt) continue
       // Start at most one digest comparison per tick, to leave time for client commands. After a ring change,

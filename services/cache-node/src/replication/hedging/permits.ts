@@ -172,6 +172,7 @@ export class Permits {
       if (name === self) continue
       const grant = this.#grants.get(name) ?? this.#newGrant(name)
       const isDue = grant.changes !== this.#progress.permitChanges || now >= grant.renewAt
+      this.#context.tickBy(isDue ? grant.nextAt : grant.renewAt)
       if (!isDue || grant.isInFlight || now < grant.nextAt) continue
       const permitted = this.#progress.permittedTokens(name)
       const tokens = permitted ?? new TokenSet()

@@ -80,6 +80,7 @@ export class CatchUp {
   }
 
   tick(): void {
+    if (this.#isDue || this.#wholeLogs.size > 0) this.#context.tickBy(this.#context.now)
     if (this.#wholeLogs.size > 0) this.#readWholeLogs()
     if (!this.#isDue) return
     this.#isDue = false

@@ -268,11 +268,12 @@ export class Claims {
    */
   #failBack(): void {
     const { now, settings, ring } = this.#context
-    if (now < this.#failbackAt) return
+    if (now < this.#failbackAt) return void this.#context.tickBy(this.#failbackAt)
     this.#failbackAt = now + settings.failbackIntervalMs
     const borrowed = this.#ownership.holding.without(this.#ownership.coordinated)
-    for (const { name } of borrowed.size > 0 ? ring.members : [])
-      this.#announceTo(name, borrowed.within(tokensOf(ring, name).coordinated))
+    if (borrowed.size === 0) return
+    this.#context.tickBy(this.#failbackAt)
+    for (const { name } of ring.members) this.#announceTo(name, borrowed.within(tokensOf(ring, name).coordinated))
   }
 
   /**

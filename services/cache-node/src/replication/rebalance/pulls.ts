@@ -120,6 +120,8 @@ export class Pulls {
   }
 
   tick(): void {
+    if (this.#batches.size + this.#queues.size === 0) return
+    this.#context.tickBy(this.#context.now)
     this.#failUnavailableSources()
     for (const batch of [...this.#batches]) batch.step()
     this.pump()

@@ -78,6 +78,7 @@ export class Strays {
 
   tick(): void {
     if (this.#context.ringChanges !== this.#ringChanges) this.#restart()
+    this.#context.tickBy(this.#dueAt)
     if (this.#currentRound !== undefined || this.#context.now < this.#dueAt || this.#context.isJoining) return
     // Wait while ring tokens are changing hands, because their new owners have not begun to copy them.
     if (this.#ownershipChanges !== this.#ownership.changes) {

@@ -21,8 +21,8 @@ import { writeForwarded } from './forwarded.ts'
 import {
   applyResults,
   dedupEntryBytes,
-  floorBytes,
   digestBytes,
+  floorBytes,
   frameFlags,
   messageBytesMax,
   peerFrames,

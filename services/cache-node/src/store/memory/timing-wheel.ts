@@ -87,6 +87,13 @@ export class TimingWheel {
     return this.#second < secondOf(now)
   }
 
+  /** Returns whether `expire` may have work, because a new second has begun or entries expire in the current one. */
+  hasWork(now: number): boolean {
+    const second = secondOf(now)
+    const isSpreading = second + spreadLeadSeconds >= this.#round * bucketCount
+    return this.#second < second || this.#near[second % bucketCount] !== 0 || isSpreading
+  }
+
   /** Returns how far the freeing of expired entries lags behind their expiry times, in milliseconds. */
   lagMs(now: number): number {
     return Math.max(0, now - (this.#second + 1) * secondMs)
