@@ -9,6 +9,7 @@ import { gossipProtocol } from '#node/peers/gossip-protocol.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
 import { PeerWriter } from '#node/replication/wire/peer-writer.js'
+import { encodeRecords } from '#node/replication/wire/records.js'
 import type { Member } from '#sdk/membership/index.js'
 import {
   allCapabilities,
@@ -177,7 +178,7 @@ export const replies: Readonly<Record<string, PeerReply>> = {
   'peer: other ring': { type: 'other-ring', ring },
   'peer: compared': { type: 'compared', differing: [digest], known: [{ ...digest, token: 9 }] },
   'peer: versions': { type: 'keyVersions', keyVersions: [{ ...place, version }], cursor: 9 },
-  'peer: copies': { type: 'records', records: [entry, tombstone], cursor: undefined },
+  'peer: copies': { type: 'records', records: encodeRecords([entry, tombstone]), cursor: undefined },
   'peer: noted': { type: 'noted' },
   'peer: released with what was done': {
     type: 'released',

@@ -6,6 +6,7 @@ import { sliceMs } from '#node/net/time-slice.js'
 import { Connection, unreadBytesMax } from '#node/peers/connection.js'
 import { PeerReader } from '#node/replication/wire/peer-reader.js'
 import { PeerWriter } from '#node/replication/wire/peer-writer.js'
+import { encodeRecords } from '#node/replication/wire/records.js'
 
 const envelope = { from: 'node-2', incarnation: 1, clock: 1 }
 
@@ -15,7 +16,7 @@ function messages(count: number, valueBytes = 0): Uint8Array {
   for (let id = 1; id < count; id++) writer.reply(id, { envelope, reply: { type: 'noted' } })
   const entry = { type: 'entry', value: new Uint8Array(valueBytes), contentType: 'x', ttlMs: undefined } as const
   const records = [{ ...entry, cache: 'default', key: Buffer.from('key'), version: 1 }]
-  writer.reply(count, { envelope, reply: { type: 'records', records, cursor: undefined } })
+  writer.reply(count, { envelope, reply: { type: 'records', records: encodeRecords(records), cursor: undefined } })
   return new Uint8Array(writer.bytes)
 }
 

@@ -17,6 +17,7 @@ import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { Change, KeyLocation } from '#node/store/store.js'
 import { withBorrowedBuffers } from '../../sim/replication/messages.ts'
 import { ringOf } from '../../sim/replication/rings.ts'
+import { recordsIn } from './wire/apply.ts'
 
 export const seed = 7
 const tickMs = 20
@@ -261,7 +262,7 @@ export class Peers {
   /** The total number of replicated records that the nodes have sent in replies. */
   get recordsSent(): number {
     let count = 0
-    for (const { reply } of this.sent) if (reply.type === 'records') count += reply.records.length
+    for (const { reply } of this.sent) count += recordsIn(reply).length
     return count
   }
 

@@ -376,10 +376,10 @@ class Machine {
         if (this.store.version(place, this.now) === undefined) throughout.delete(name)
       }
       const page = this.store.page({ tokens, cursor, changesMax: 7, bytesMax: 10_000 }, this.now)
-      for (const { location: place } of page.changes) {
+      page.each((place) => {
         if (!tokens(place.token)) throw new Error('A page contains a token that was not requested')
         seen.add(nameOf(place))
-      }
+      })
       cursor = page.cursor
       for (const operation of left.splice(0, 10)) this.run(operation)
       if (left.length % 50 === 0) this.store.compact()
@@ -432,10 +432,11 @@ class Machine {
     let cursor: number | undefined
     do {
       const page = this.store.page({ tokens: () => true, cursor, changesMax: 20, bytesMax: 1e6 }, this.now)
-      for (const { location: place, change } of page.changes) {
+      page.each((place, change) => {
         seen.add(`${place.cache}/${Buffer.from(place.key).toString('latin1')}`)
         equal(copy.apply(place, change, this.now), 'applied', 'a page applied to an empty store')
-      }
+        if (change.type === 'entry') this.same(place, change, this.store.change(place, this.now) as typeof change)
+      })
       cursor = page.cursor
     } while (cursor !== undefined)
     equal(seen.size, expected, 'changes on all pages')

@@ -270,8 +270,12 @@ test('paging returns every entry of the requested tokens that exists throughout,
   let pages = 0
   do {
     const page = store.page({ tokens: (token) => token < 30, cursor, changesMax: 50, bytesMax: 10_000 }, 0)
-    for (const { location: place } of page.changes) seen.add(Buffer.from(place.key).toString())
-    t.ok(page.changes.length < 150 && page.changes.every(({ location: place }) => place.token < 30))
+    const tokens: number[] = []
+    page.each(({ key, token }) => {
+      seen.add(Buffer.from(key).toString())
+      tokens.push(token)
+    })
+    t.ok(page.count < 150 && tokens.every((token) => token < 30))
     // Between pages, delete keys, add keys so that index tables grow, and write larger values so that entries move.
     for (let turn = 0; turn < 300; turn++, churn++) {
       if (churn % 9_000 < 9_000 && !stays(churn % 9_000)) removeEntry(store, at(`k${churn % 9_000}`, churn % 60), 0)

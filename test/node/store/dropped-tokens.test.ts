@@ -47,7 +47,7 @@ test('entries of a dropped token are invisible and uncounted before their memory
   t.equal(removeEntry(store, at(1), 0), false)
   t.equal(store.evict(at(1), 1, 0), false)
   const page = store.page({ tokens: isOdd, changesMax: count, bytesMax: 1e9 }, 0)
-  t.same(page, { changes: [], cursor: undefined })
+  t.strictSame([page.count, page.cursor], [0, undefined])
   t.equal(store.drop(oddTokens), 0, 'a second drop removes nothing')
 })
 

@@ -6,7 +6,7 @@
 import { CommandView } from '@ringhold/sdk/protocol'
 import type { RecordMemory } from '#node/replication/commands/replica-logs.js'
 import { TokenSet } from '#node/replication/token-set.js'
-import type { PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
+import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 
 const poisonByte = 0x21
 
@@ -26,19 +26,10 @@ export function withBorrowedBuffers<Message extends PeerRequest | PeerReply>(
   message: Message,
   take: (message: Message) => void,
 ): void {
-  if (message.type === 'apply') {
-    const records = message.records.slice()
-    take({ ...message, records })
-    records.fill(poisonByte)
-    return
-  }
-  const hasRecords = message.type === 'records'
-  const records = hasRecords ? message.records.map(copyOfRecord) : []
-  take(hasRecords ? { ...message, records } : message)
-  for (const copy of records) {
-    copy.key.fill(poisonByte)
-    if (copy.type === 'entry') copy.value.fill(poisonByte)
-  }
+  if (message.type !== 'apply' && message.type !== 'records') return void take(message)
+  const records = message.records.slice()
+  take({ ...message, records })
+  records.fill(poisonByte)
 }
 
 /** Returns a copy of the request as the receiving node would decode it. */
@@ -79,7 +70,7 @@ export function copyOfReply(reply: PeerReply): PeerReply {
     case 'keyVersions':
       return { ...reply, keyVersions: reply.keyVersions.slice() }
     case 'records':
-      return { ...reply, records: reply.records.map(copyOfRecord) }
+      return { ...reply, records: reply.records.slice() }
     default:
       return reply
   }
@@ -96,11 +87,6 @@ function read(command: CommandView): CommandView {
   copy.retryMs = 0
   copy.leftMs = command.leftMs
   return copy
-}
-
-function copyOfRecord(copy: ReplicatedRecord): ReplicatedRecord {
-  const key = new Uint8Array(copy.key)
-  return copy.type === 'entry' ? { ...copy, key, value: new Uint8Array(copy.value) } : { ...copy, key }
 }
 
 function copyOf(tokens: TokenSet): TokenSet {

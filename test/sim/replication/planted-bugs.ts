@@ -52,8 +52,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'rebalancing skips tombstones',
     seed: 6,
     file: '/replication/rebalance/record-applier.js',
-    find: 'const location = this.locationOf(record);',
-    replace: "const location = this.locationOf(record); if (record.type === 'tombstone') continue;",
+    find: 'const { location } = record;',
+    replace: "const { location } = record; if (record.type === 'tombstone') return;",
   },
   {
     name: 'a coordinator trusts its local copy while the token is still syncing',

@@ -560,7 +560,7 @@ export class SimNode implements Server {
     const waiting = this.#answers.get(requestId)
     this.#answers.delete(requestId)
     if (waiting !== undefined) this.#noteExecuted(waiting.commands, reply)
-    if (reply.type === 'records') this.#noteSyntheticTombstones(reply.records)
+    this.#noteSyntheticTombstones(recordsIn(reply))
     this.#world.replied(this, reply)
     waiting?.reply({ envelope, reply: copyOfReply(reply) })
   }

@@ -69,7 +69,10 @@ export class RequestDispatcher {
     } else {
       if (request.type === 'compare') failovers.announced(tokensIn(request.digests), from)
       else if (request.type === 'verify') failovers.announced(request.tokens, from)
-      reply(data.peerRequests.serve(request, from))
+      const served = data.peerRequests.serve(request, from)
+      reply(served)
+      if (served.type === 'records')
+        context.effects.push({ type: 'free', bytes: new Uint8Array(served.records.buffer) })
     }
   }
 

@@ -276,11 +276,11 @@ export class ByteStore {
   page(request: PageRequest, now: number): ChangePage {
     this.#engine.observe(now)
     const { fields } = this.#engine.entryTable
-    const { items, cursor } = pageOf(this.#engine, request, {
-      itemAt: (address) => this.#reader.changeAt(address),
+    const { items, bytes, cursor } = pageOf(this.#engine, request, {
+      itemAt: (address) => address,
       bytesAt: (address) => fields.size(address),
     })
-    return { changes: items, cursor }
+    return { count: items.length, bytes, cursor, each: (visit) => this.#reader.visit(items, visit) }
   }
 
   /** Works like `page`, but omits the values. `bytesMax` counts only keys and headers. */

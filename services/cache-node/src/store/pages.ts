@@ -26,7 +26,7 @@ export function pageOf<Item>(
   engine: StoreEngine,
   { tokens, cursor = 0, changesMax, bytesMax, aliveAt = engine.now, omitsTombstones }: PageRequest,
   { itemAt, bytesAt }: PageItems<Item>,
-): { readonly items: Item[]; readonly cursor: number | undefined } {
+): { readonly items: Item[]; readonly bytes: number; readonly cursor: number | undefined } {
   const { index, fields } = engine.entryTable
   const items: Item[] = []
   let bytes = 0
@@ -43,7 +43,7 @@ export function pageOf<Item>(
       if (!fields.isCurrent(address) || engine.isInvalidated(address)) continue
       // Entries with the same hash must be on the same page, because the cursor cannot point between them.
       const isFull = items.length >= changesMax || bytes + bytesAt(address) > bytesMax
-      if (isFull && items.length > 0 && hash !== last) return { items, cursor: step.cursorBefore(hash) }
+      if (isFull && items.length > 0 && hash !== last) return { items, bytes, cursor: step.cursorBefore(hash) }
       last = hash
       if (fields.expires(address) && fields.deadline(address) <= aliveAt) continue
       items.push(itemAt(address))
@@ -53,7 +53,7 @@ export function pageOf<Item>(
     // Another step would scan a whole table, which is too costly for the few entries that still fit.
     if (from !== undefined && from % hashCount > 0 && 2 * items.length > changesMax) break
   }
-  return { items, cursor: from }
+  return { items, bytes, cursor: from }
 }
 
 /** An entry that may go on a page, given by its key hash and its address. */

@@ -1,11 +1,11 @@
-/** Reader looks up entries and copies them out. Entries can move, so callers never get a view of the store's memory. */
+/** Reader looks up entries and copies them out. Entries can move, so callers never keep a view of the store's memory. */
 import type { MissReason, Version } from '@ringhold/sdk/protocol'
 import { absenceOf, freshOf, inlineType } from './content-types.ts'
 import type { StoreEngine } from './engine.ts'
 import type { ExpiredVersions } from './expired-versions.ts'
 import { EntryHeader, frequencyMax, tombstones } from './memory/entry.ts'
 import type { AbsenceReason, Change, Entry, KeyLocation, ReadTarget } from './store.ts'
-import { type KeyRange, rangeOf } from './store.ts'
+import { EntryView, type KeyRange, KeyView, nowhere, rangeOf } from './store.ts'
 
 /** Values up to this size are returned as views of a shared buffer, which is cheaper than a buffer for each. */
 const sharedValueBytesMax = 2_048
@@ -81,19 +81,45 @@ export class StoreReader {
 
   change(location: KeyLocation): Change | undefined {
     const address = this.#engine.findAt(location, this.#head)
-    return address === 0 ? undefined : this.changeAt(address).change
+    return address === 0 ? undefined : this.#changeAt(address)
   }
 
-  /** Returns the entry or tombstone at an address, in the form in which it is replicated. */
-  changeAt(address: number): { location: KeyLocation; change: Change } {
-    const { fields } = this.#engine.entryTable
-    const location = this.#engine.locationAt(address)
-    if (!fields.isTombstone(address)) {
-      const { value, contentType, version, expiresAt, tags } = this.#entryAt(address)
-      return { location, change: { type: 'entry', value, contentType, version, expiresAt, tags } }
+  /** Visits the entries and tombstones at these addresses. Most need no copy, and are passed as views. */
+  visit(addresses: readonly number[], visit: (location: KeyView, change: Change) => void): void {
+    const { entryTable, types } = this.#engine
+    const { fields, segments, names } = entryTable
+    const head = this.#head
+    const location = new KeyView('', nowhere, 0, 0)
+    const entry = new EntryView()
+    for (const address of addresses) {
+      fields.readHead(address, head)
+      location.token = fields.token(address)
+      location.cache = names.of(fields.cache(address)).name
+      location.bytes = segments.bytesOf(address)
+      location.to = segments.byteIn(address) + head.valueAt
+      location.from = location.to - head.keyLength
+      const isSplit = segments.offsetOf(address) + head.valueAt + head.valueLength > segments.bytes
+      if (isSplit || head.log === tombstones || head.contentType >= inlineType) {
+        visit(location, this.#changeAt(address))
+        continue
+      }
+      entry.valueBuffer = location.bytes
+      entry.valueAt = location.to
+      entry.valueLength = head.valueLength
+      entry.contentType = types.of(head.contentType)
+      entry.version = head.version
+      entry.expiresAt = head.deadline
+      visit(location, entry)
     }
-    const change = { type: 'tombstone', version: fields.version(address), keptUntil: fields.deadline(address) } as const
-    return { location, change }
+  }
+
+  /** Returns a copy of the entry or tombstone at an address, in the form in which it is replicated. */
+  #changeAt(address: number): Change {
+    const { fields } = this.#engine.entryTable
+    if (fields.isTombstone(address))
+      return { type: 'tombstone', version: fields.version(address), keptUntil: fields.deadline(address) }
+    const { value, contentType, version, expiresAt, tags } = this.#entryAt(address)
+    return { type: 'entry', value, contentType, version, expiresAt, tags }
   }
 
   #versionIn(expiredVersions: ExpiredVersions, location: KeyLocation): Version | undefined {

@@ -114,7 +114,14 @@ export interface PageRequest {
 
 /** One page of a store's entries and tombstones. Pages are unordered and may be empty. */
 export interface ChangePage {
-  readonly changes: readonly { readonly location: KeyLocation; readonly change: Change }[]
+  /** The number of entries and tombstones, and the bytes that they take in the store. */
+  readonly count: number
+  readonly bytes: number
+  /**
+   * Visits the entries and tombstones. Call it before the store changes. The arguments point into the store's memory, and
+   * are valid only during the visit.
+   */
+  readonly each: (visit: (location: KeyView, change: Change) => void) => void
   /** The cursor for the next page, or undefined if this is the last page. */
   readonly cursor: number | undefined
 }

@@ -31,6 +31,25 @@ test('a new coordinator pulls the entries of the previous one, each key once', a
   t.equal(b.parts.sync.entriesLeft, 0)
 })
 
+test('a page with a malformed record is requested again', async (t) => {
+  const peers = new Peers({ names: ['a'], copies: 1 })
+  peers.claim()
+  for (const key of keys) peers.put('a', key, { version: 1 })
+  const { peerRequests } = peers.node('a').parts
+  const serve = peerRequests.serve.bind(peerRequests)
+  let pages = 0
+  peerRequests.serve = (request, from) => {
+    const reply = serve(request, from)
+    return reply.type === 'records' && pages++ === 0 ? { ...reply, records: reply.records.subarray(0, -1) } : reply
+  }
+  peers.start('b')
+  peers.ring(['a', 'b'])
+  peers.claim()
+  t.ok(peers.runUntil(isSynced(peers), 1_000))
+  const mine = keys.filter((key) => peers.node('b').core.ring.coordinator(peers.place(key).token) === 'b')
+  t.strictSame([pages, peers.node('b').store.entries], [2, mine.length])
+})
+
 test('during a sync, a key is fetched on demand from every source whose digest differs', async (t) => {
   const peers = new Peers({
     names: ['a', 'b', 'c'],

@@ -13,6 +13,7 @@ import type {
   ReplicatedRecord,
   TokenDigest,
 } from '#node/replication/wire/messages.js'
+import { encodeRecords } from '#node/replication/wire/records.js'
 import { anyCommand, anyError, anyOutcome, anyTags } from '../../../sdk/protocol/frames/arbitraries.ts'
 import { operationOf } from '../operations.ts'
 import { applyOf } from './apply.ts'
@@ -155,7 +156,7 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
   fc.record({ type: type('other-ring'), ring }),
   fc.record({ type: type('compared'), differing: list(anyDigest), known: list(anyDigest) }),
   fc.record({ type: type('keyVersions'), keyVersions: list(anyKeyVersion), cursor: maybe(whole) }),
-  fc.record({ type: type('records'), records: list(anyRecord), cursor: maybe(whole) }),
+  fc.record({ type: type('records'), records: list(anyRecord).map(encodeRecords), cursor: maybe(whole) }),
   fc.record({ type: type('scanned'), keys: list(key), to: token }),
   fc.record({ type: type('permitted'), isAccepted: fc.boolean(), takenOver: shortOrLongTokens }),
   fc.record({

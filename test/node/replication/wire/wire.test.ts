@@ -6,7 +6,7 @@ import { messageBytesMax, peerFrames } from '#node/replication/wire/layout.js'
 import type { PeerRequest } from '#node/replication/wire/messages.js'
 import { PeerReader } from '#node/replication/wire/peer-reader.js'
 import { PeerWriter } from '#node/replication/wire/peer-writer.js'
-import { RecordReader } from '#node/replication/wire/records.js'
+import { RecordReader, RecordView } from '#node/replication/wire/records.js'
 import {
   allCapabilities,
   type ByteCommand,
@@ -249,7 +249,10 @@ test('with a buffer pool, replicated records are valid until the next message, a
 /** Decodes a request completely, including the records that a replica decodes while it applies them. */
 function decodeRequest(reader: PeerReader): void {
   const { request } = reader.request()
-  if (request.type === 'apply') new RecordReader(defaultLimits, fault).readAll(request.records)
+  if (request.type !== 'apply') return
+  const [records, view] = [new RecordReader(defaultLimits, fault), new RecordView()]
+  records.open(request.records)
+  while (records.next(view)) view.toRecord()
 }
 
 /**

@@ -4,7 +4,7 @@
  * This node refuses to compare the digests of ring tokens that it does not own. Without that rule, two nodes with
  * different rings could both drop the same entries. Each node would rely on the other node's copy.
  */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { FrameWriter, RingholdError } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -14,7 +14,7 @@ import type { PullFilter } from '../rebalance/pull-filter.ts'
 import type { Pulls } from '../rebalance/pulls.ts'
 import { expiryMarginMs } from '../rebalance/record-applier.ts'
 import type { Strays } from '../rebalance/strays.ts'
-import { keyReferenceBytes, recordBytes, recordOf } from '../record.ts'
+import { keyReferenceBytes, recordBytes, recordOf, ttlMsOf } from '../record.ts'
 import { tokensOf } from '../ring-tokens.ts'
 import { unpacedFactor } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'
@@ -27,6 +27,7 @@ import type {
   ReplicatedRecord,
   TokenDigest,
 } from '../wire/messages.ts'
+import { encodedBytes, encodeRecords, writeRecord } from '../wire/records.ts'
 import type { Differences } from './differences.ts'
 import type { Repair } from './repair.ts'
 
@@ -45,6 +46,8 @@ const keysPerList = 2_048
 /** The approximate bytes that a reply's header and one digest take on the wire, for the metric of repair traffic. */
 const replyBytes = 32
 const digestBytes = 14
+/** The bytes that a record usually takes beyond its size in the store, mostly for its cache name and content type. */
+const namesBytes = 64
 
 export interface PeerRequestHandlerOptions {
   readonly context: ReplicationContext
@@ -196,10 +199,15 @@ export class PeerRequestHandler {
       },
       now,
     )
-    const records: ReplicatedRecord[] = []
-    for (const { location, change } of page.changes) this.#add(records, recordOf(location, change, now))
+    const writer = new FrameWriter(page.bytes + page.count * namesBytes)
+    page.each((location, change) => {
+      const ttlMs = ttlMsOf(change, now)
+      writer.reserve(encodedBytes(location, change, undefined))
+      writeRecord(writer, location, change, ttlMs, undefined)
+    })
+    this.#options.repair.bytesSent += writer.length
     this.#options.repair.served(from, tokens, { isFirst: cursor === undefined, isLast: page.cursor === undefined })
-    return { type: 'records', records, ...this.#pageEnd(tokens, page.cursor) }
+    return { type: 'records', records: writer.bytes, ...this.#pageEnd(tokens, page.cursor) }
   }
 
   /**
@@ -212,7 +220,7 @@ export class PeerRequestHandler {
     let bytes = 0
     for (const [at, reference] of references.entries()) {
       if (bytes >= unpacedFactor * settings.pageBytesMax || records.length >= changesMax)
-        return { type: 'records', records, cursor: at }
+        return { type: 'records', records: encodeRecords(records), cursor: at }
       const location = this.#locationOf(reference)
       const change = store.change(location, now)
       bytes += this.#add(
@@ -220,7 +228,7 @@ export class PeerRequestHandler {
         change === undefined ? this.#floorExchange.tombstoneFor(location) : recordOf(location, change, now),
       )
     }
-    return { type: 'records', records, cursor: undefined }
+    return { type: 'records', records: encodeRecords(records), cursor: undefined }
   }
 
   /**
@@ -248,7 +256,7 @@ export class PeerRequestHandler {
     const hasNoStrays = isFormerOwner && ownership.holding.without(ownership.owned).size === 0 && strays.tokens === 0
     return tombstones.length === 0 && !hasNoStrays
       ? { type: 'noted' }
-      : { type: 'records', records: tombstones, cursor: undefined }
+      : { type: 'records', records: encodeRecords(tombstones), cursor: undefined }
   }
 
   #add(records: ReplicatedRecord[], record: ReplicatedRecord | undefined): number {

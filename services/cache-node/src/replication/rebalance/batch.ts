@@ -20,15 +20,8 @@ import { keyReferenceBytes, keyReferenceText } from '../record.ts'
 import type { PeerRpc } from '../rpc.ts'
 import { unpacedFactor } from '../settings.ts'
 import { TokenSet } from '../token-set.ts'
-import type {
-  KeyVersion,
-  PageEnd,
-  PeerReply,
-  PeerRequest,
-  ReplicatedRecord,
-  RpcResult,
-  TokenFloor,
-} from '../wire/messages.ts'
+import type { KeyVersion, PageEnd, PeerReply, PeerRequest, RpcResult, TokenFloor } from '../wire/messages.ts'
+import type { RecordView } from '../wire/records.ts'
 import type { Pull, TokenPull } from './pull-queue.ts'
 import type { RecordApplier } from './record-applier.ts'
 
@@ -55,7 +48,7 @@ export interface BatchHost {
   /** Returns whether to fetch the record for a key and version that the peer listed. */
   readonly shouldFetch: (location: KeyLocation, keyVersion: KeyVersion, pull: Pull) => boolean
   /** Returns whether a received record may be applied to the store. */
-  readonly accepts: (location: KeyLocation, record: ReplicatedRecord, pull: Pull) => boolean
+  readonly accepts: (location: KeyLocation, record: RecordView, pull: Pull) => boolean
   readonly ended: (batch: PullBatch, endReason: 'pulled' | 'lost') => void
 }
 
@@ -205,17 +198,19 @@ export class PullBatch implements Pull {
       return true
     }
     if (reply.type !== 'records') return false
-    if (references > 0) {
-      const processed = reply.cursor ?? references
-      if (!(processed > 0)) return false
-      this.#references = this.#references.slice(processed)
-    } else if (this.by === 'pages') this.#advanceCursor(reply)
-    else return false
-    this.entriesLeft = Math.max(0, this.entriesLeft - reply.records.length)
+    const processed = reply.cursor ?? references
+    if (references > 0 ? !(processed > 0) : this.by !== 'pages') return false
     const { applier, accepts } = this.#host
+    const entriesBefore = applier.entries
     // A fill has emptied the tokens that it has cancelled, and they must stay empty.
     const isWanted = (token: number) => this.purpose !== 'fill' || this.#tokens.has(token)
-    applier.apply(reply.records, (location, record) => isWanted(location.token) && accepts(location, record, this))
+    if (
+      !applier.apply(reply.records, (location, record) => isWanted(location.token) && accepts(location, record, this))
+    )
+      return false
+    this.entriesLeft = Math.max(0, this.entriesLeft - (applier.entries - entriesBefore))
+    if (references > 0) this.#references = this.#references.slice(processed)
+    else this.#advanceCursor(reply)
     return true
   }
 

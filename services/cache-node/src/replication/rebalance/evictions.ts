@@ -23,6 +23,7 @@ import { tokensOf } from '../ring-tokens.ts'
 import type { PeerRpc } from '../rpc.ts'
 import type { TokenSet } from '../token-set.ts'
 import type { KeyVersion, ReplicatedRecord } from '../wire/messages.ts'
+import { decodeRecords } from '../wire/records.ts'
 
 /**
  * The limits on queued eviction notices and on eviction requests in flight for one peer. Notices that do not fit in the
@@ -249,7 +250,7 @@ export class EvictionNotices {
         if (result.type !== 'reply') this.#requeue(outbox, keyVersions)
         else if (result.reply.type === 'records') {
           const { records } = result.reply
-          this.#applyTombstones(records)
+          this.#applyTombstones(decodeRecords(records) ?? [])
           // An empty list means that the peer has no strays.
           if (records.length === 0 && ringChanges === this.#context.ringChanges)
             this.#strayHolders = this.#strayHolders.filter(({ name }) => name !== peer)

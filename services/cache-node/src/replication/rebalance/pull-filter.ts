@@ -11,7 +11,8 @@ import type { FloorExchange } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { keyReferenceText } from '../record.ts'
 import type { RetainedAccount } from '../retained-account.ts'
-import type { KeyVersion, ReplicatedRecord } from '../wire/messages.ts'
+import type { KeyVersion } from '../wire/messages.ts'
+import type { RecordView } from '../wire/records.ts'
 import type { EvictionNotices } from './evictions.ts'
 import type { Pull, TokenPull } from './pull-queue.ts'
 import { expiryMarginMs } from './record-applier.ts'
@@ -76,7 +77,7 @@ export class PullFilter {
    * may have been written and removed since it was requested. Anti-entropy repair rejects records that expire soon,
    * since they may already have expired here.
    */
-  accepts(location: KeyLocation, record: ReplicatedRecord, { source, purpose }: Pull): boolean {
+  accepts(location: KeyLocation, record: RecordView, { source, purpose }: Pull): boolean {
     if (record.type === 'entry' && this.#isDeleted(source, location, record)) return false
     // The peer that sent this entry has missed an invalidation, so it is told to evict the entry. The local store
     // processes the entry only to remove older versions of the key.
@@ -112,7 +113,7 @@ export class PullFilter {
    * Returns whether a peer's record may be applied while this node is still pulling the entries of a newly acquired
    * ring token.
    */
-  acceptsFetched(location: KeyLocation, record: ReplicatedRecord): boolean {
+  acceptsFetched(location: KeyLocation, record: RecordView): boolean {
     if (record.type === 'entry' && this.#floorExchange.isBelowFloor(location, record.version)) return false
     if (this.#fetched.has(location) || this.#isOverwritten(location, record)) return false
     if (record.type === 'tombstone' || !this.#fetched.mayHaveOverflowed(location)) return true
@@ -135,20 +136,20 @@ export class PullFilter {
    * Returns whether a peer's entry counts as deleted here, because it is below the version floor that replaces dropped
    * tombstones. If so, a coordinator tells the peer to drop the entry.
    */
-  #isDeleted(source: string, location: KeyLocation, keyVersion: KeyVersion): boolean {
+  #isDeleted(source: string, location: KeyLocation, keyVersion: Pick<KeyVersion, 'version'>): boolean {
     if (!this.#floorExchange.isBelowFloor(location, keyVersion.version)) return false
     if (this.#ownership.holds(location.token)) this.#requestEviction(source, location, keyVersion)
     return true
   }
 
   /** Tells a peer to evict an entry that no longer exists on this node. */
-  #requestEviction(source: string, { token }: KeyLocation, keyVersion: KeyVersion): void {
-    this.#evictions.queueNotice(source, keyVersion)
+  #requestEviction(source: string, { token, cache, key }: KeyLocation, { version }: Pick<KeyVersion, 'version'>): void {
+    this.#evictions.queueNotice(source, { cache, key, version })
     this.#differences.evictionRequested(source, token)
   }
 
   /** Returns whether the record was overwritten by a value that has since expired, or was invalidated or evicted here. */
-  #isOverwritten(location: KeyLocation, { type, version }: ReplicatedRecord): boolean {
+  #isOverwritten(location: KeyLocation, { type, version }: RecordView): boolean {
     const { store, now } = this.#context
     return type === 'entry' && version < store.removedVersion(location, now)
   }

@@ -2,8 +2,9 @@
 import type { KeyLocation } from '../../store/store.ts'
 import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
-import { changeOf, recordBytes } from '../record.ts'
-import type { KeyReference, ReplicatedRecord } from '../wire/messages.ts'
+import { changeOf } from '../record.ts'
+import type { KeyReference } from '../wire/messages.ts'
+import { type RecordView, visitRecords } from '../wire/records.ts'
 
 /**
  * Anti-entropy repair skips entries that expire within this time. They would be of little use, and could reappear on a
@@ -12,7 +13,7 @@ import type { KeyReference, ReplicatedRecord } from '../wire/messages.ts'
 export const expiryMarginMs = 1_000
 
 /** Returns whether a received record may be applied if it is newer than the local one. */
-export type RecordFilter = (location: KeyLocation, record: ReplicatedRecord) => boolean
+export type RecordFilter = (location: KeyLocation, record: RecordView) => boolean
 
 export interface RecordApplierOptions {
   readonly context: ReplicationContext
@@ -44,33 +45,37 @@ export class RecordApplier {
     return { token: this.#context.ring.tokenOfBytes(key), cache, key }
   }
 
-  /** Applies the records, except those that expired in transit or that `accepts` rejects. */
-  apply(records: readonly ReplicatedRecord[], accepts: RecordFilter): void {
-    const { store, now } = this.#context
-    let bytes = 0
+  /**
+   * Applies encoded records, except those that expired in transit or that `accepts` rejects. Returns false if it had to
+   * stop at a malformed record.
+   */
+  apply(records: Uint8Array, accepts: RecordFilter): boolean {
+    const { store, ring, now } = this.#context
     let highest = 0
     const updated = new Set<number>()
-    for (const record of records) {
-      bytes += recordBytes(record)
+    const isValid = visitRecords(records, (record) => {
+      this.entries++
       if (record.version > highest) highest = record.version
-      if (record.ttlMs !== undefined && record.ttlMs <= 0) continue
-      const location = this.locationOf(record)
-      if (!accepts(location, record) || this.#hidesFloor(location, record)) continue
-      if (store.apply(location, changeOf(record, now), now) !== 'applied') continue
+      if (record.ttlMs !== undefined && record.ttlMs <= 0) return
+      const { location } = record
+      location.token = ring.tokenOfRange(location)
+      if (!accepts(location, record) || this.#hidesFloor(location, record)) return
+      if (store.apply(location, changeOf(record, now), now) !== 'applied') return
       this.#watches.changed(location)
       updated.add(location.token)
-    }
+    })
     for (const token of updated) this.#onNewerRecord(token)
     this.#context.observeVersion(highest)
-    this.#rate.add(bytes, now)
-    this.entries += records.length
+    this.#rate.add(records.length, now)
+    if (!isValid) this.#context.log('warn', 'a peer sent a malformed record')
+    return isValid
   }
 
   /**
    * Returns whether a record is an old tombstone for a key that the version floor already deletes. The floor covers only
    * absent keys, so storing the tombstone would let a deleted entry with a version between the two come back.
    */
-  #hidesFloor(location: KeyLocation, { type, version }: ReplicatedRecord): boolean {
+  #hidesFloor(location: KeyLocation, { type, version }: RecordView): boolean {
     const { store, now } = this.#context
     if (type !== 'tombstone' || version >= store.floors.floor(location.token, location.cache)) return false
     return store.version(location, now) === undefined

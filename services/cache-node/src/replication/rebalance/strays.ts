@@ -18,6 +18,7 @@ import type { PeerStates } from '../peer-states.ts'
 import { keyReferenceText } from '../record.ts'
 import { TokenSet } from '../token-set.ts'
 import type { KeyVersion, PeerReply, PeerRequest, RpcResult, TokenDigest } from '../wire/messages.ts'
+import { decodeRecords } from '../wire/records.ts'
 import type { RecordApplier } from './record-applier.ts'
 
 /**
@@ -385,7 +386,7 @@ export class StrayRound {
     this.#request(this.#options.owners[rank] as string, { type: 'fetch', references }, (result) => {
       const reply = this.#replyOf(result, 'records')
       if (reply === undefined) return
-      for (const record of reply.records) {
+      for (const record of decodeRecords(reply.records) ?? []) {
         const candidate = this.#candidates.get(keyReferenceText(record))
         if (candidate?.covers === rank && record.version >= candidate.keyVersion.version - 1) candidate.covers++
       }

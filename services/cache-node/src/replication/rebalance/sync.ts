@@ -21,6 +21,7 @@ import { keyReferenceBytes, keyReferenceText } from '../record.ts'
 import type { PeerRpc } from '../rpc.ts'
 import type { TokenSet } from '../token-set.ts'
 import type { KeyReference, ReplicatedRecord, RpcResult, TokenDigest } from '../wire/messages.ts'
+import { decodeRecords } from '../wire/records.ts'
 import type { FetchedKeys } from './pull-filter.ts'
 import type { Pull } from './pull-queue.ts'
 import type { PullListener, Pulls } from './pulls.ts'
@@ -500,12 +501,13 @@ export class Fetches {
     const queue = this.#queues.get(source) as FetchQueue
     queue.isInFlight = false
     const reply = result.type === 'reply' && result.reply.type === 'records' ? result.reply : undefined
-    if (reply !== undefined) this.#applier.apply(reply.records, this.#accepts)
+    const records =
+      reply && this.#applier.apply(reply.records, this.#accepts) ? decodeRecords(reply.records) : undefined
     // If the reply reached its size limit, its cursor is the number of requested keys that the peer processed.
     const processed = reply === undefined ? batch.length : Math.max(1, reply.cursor ?? batch.length)
     queue.waiting.unshift(...batch.slice(processed))
     this.#sendNext(source, queue)
-    for (const { done } of batch.slice(0, processed)) done(reply?.records)
+    for (const { done } of batch.slice(0, processed)) done(records)
   }
 }
 

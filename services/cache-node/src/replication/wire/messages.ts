@@ -268,9 +268,10 @@ export type PeerReply =
   | ({ readonly type: 'keyVersions'; readonly keyVersions: readonly KeyVersion[] } & PageEnd)
   /**
    * The reply to 'pull' (a page of entries) or 'fetch' (specific keys). For a fetched key that the replying node does
-   * not hold, it has a tombstone if the key is known to be deleted, and otherwise nothing.
+   * not hold, it has a tombstone if the key is known to be deleted, and otherwise nothing. The records are encoded as in
+   * 'apply', and are valid only while the reply is handled.
    */
-  | ({ readonly type: 'records'; readonly records: readonly ReplicatedRecord[] } & PageEnd)
+  | ({ readonly type: 'records'; readonly records: Uint8Array } & PageEnd)
   /**
    * The reply to 'scan', with keys in scan order. It is complete for all tokens below `to`, and token `to` may have
    * more keys. If the rings differ, the reply is 'other-ring' instead.

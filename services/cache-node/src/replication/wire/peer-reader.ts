@@ -27,10 +27,9 @@ import type {
   PeerReply,
   PeerRequest,
   ReplicatedInvalidation,
-  ReplicatedRecord,
   TokenFloor,
 } from './messages.ts'
-import { estimateCount, RecordReader } from './records.ts'
+import { estimateCount } from './records.ts'
 
 export interface PeerReaderOptions {
   readonly limits: Limits
@@ -51,7 +50,6 @@ const typeAt = 8
 
 export class PeerReader extends FrameReader {
   readonly #fields: FieldReader
-  readonly #recordReader: RecordReader
   /** Reads the client frames that are nested in peer frames. */
   readonly #inner: FrameReader
   readonly #forwarded = new ForwardedReader()
@@ -66,7 +64,6 @@ export class PeerReader extends FrameReader {
     super({ frameBytesMax: messageBytesMax, fault, ...(room && { room }) })
     this.#inner = new FrameReader({ frameBytesMax: messageBytesMax, fault })
     this.#fields = new FieldReader(this, limits)
-    this.#recordReader = new RecordReader(limits, fault)
   }
 
   /** Adds a chunk. The previous chunk must be fully consumed, which means that `next()` has returned false. */
@@ -97,7 +94,7 @@ export class PeerReader extends FrameReader {
     const fields = this.#fields
     switch (this.type) {
       case peerFrames.apply:
-        return this.#apply()
+        return { type: 'apply', records: this.#records() }
       case peerFrames.command:
         return this.#command(clock)
       case peerFrames.commands:
@@ -287,15 +284,9 @@ export class PeerReader extends FrameReader {
     return { type: 'scanned', keys, to }
   }
 
-  #apply(): PeerRequest {
+  #records(): Uint8Array {
     const records = this.rest()
     this.recordsRead += estimateCount(records)
-    return { type: 'apply', records }
-  }
-
-  #records(): ReplicatedRecord[] {
-    const records = this.#recordReader.readAll(this.rest(), this.type)
-    this.recordsRead += records.length
     return records
   }
 

@@ -28,16 +28,7 @@ import {
   peerFrames,
   u53Bytes,
 } from './layout.ts'
-import type {
-  KeyReference,
-  PeerEnvelope,
-  PeerReply,
-  PeerRequest,
-  ReplicatedRecord,
-  TokenDigest,
-  TokenFloor,
-} from './messages.ts'
-import { recordsBytes, writeRecords } from './records.ts'
+import type { KeyReference, PeerEnvelope, PeerReply, PeerRequest, TokenDigest, TokenFloor } from './messages.ts'
 
 /** The size of a count field. Two bytes are enough for the number of ring tokens. */
 const countBytes = 2
@@ -143,7 +134,7 @@ export class PeerWriter extends FrameWriter {
       case 'keyVersions':
         return this.#keyVersions('keyVersions', reply.keyVersions, reply)
       case 'records':
-        return this.#records(reply.records, reply)
+        return this.#bytes('records', reply.records, reply)
       case 'invalidations':
         return this.#invalidations(reply)
       case 'scanned':
@@ -208,15 +199,9 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  #bytes(kind: FrameKind, bytes: Uint8Array): boolean {
-    if (!this.#begin(kind, bytes.length)) return false
+  #bytes(kind: FrameKind, bytes: Uint8Array, extras = none): boolean {
+    if (!this.#begin(kind, bytes.length, extras)) return false
     this.raw(bytes)
-    return this.#end()
-  }
-
-  #records(records: readonly ReplicatedRecord[], extras: Extras): boolean {
-    if (!this.#begin('records', recordsBytes(records), extras)) return false
-    writeRecords(this, records)
     return this.#end()
   }
 

@@ -3,9 +3,11 @@ import {
   type ErrorCode,
   FrameReader,
   FrameWriter,
+  highestLimits,
   type Limits,
   Names,
   type Outcome,
+  RingholdError,
   tagsBytes,
   type Version,
   valueIn,
@@ -87,19 +89,14 @@ export function writeRecord(
 }
 
 /** Returns an upper bound on the encoded size of a list of records. */
-export function recordsBytes(records: readonly ReplicatedRecord[]): number {
+function recordsBytes(records: readonly ReplicatedRecord[]): number {
   return records.reduce((bytes, record) => bytes + encodedBytes(rangeOf(record), record, record.idempotencyKey), 0)
 }
 
-/** Appends records, for which the caller has reserved `recordsBytes`. */
-export function writeRecords(writer: FrameWriter, records: readonly ReplicatedRecord[]): void {
-  for (const record of records) writeRecord(writer, rangeOf(record), record, record.ttlMs, record.idempotencyKey)
-}
-
-/** Returns the records in the form in which an 'apply' request carries them. */
+/** Returns the records in the form in which messages carry them. */
 export function encodeRecords(records: readonly ReplicatedRecord[]): Uint8Array {
   const writer = new FrameWriter(recordsBytes(records))
-  writeRecords(writer, records)
+  for (const record of records) writeRecord(writer, rangeOf(record), record, record.ttlMs, record.idempotencyKey)
   return writer.bytes
 }
 
@@ -150,7 +147,6 @@ export class RecordReader {
   readonly #fields: FieldReader
   readonly #contentTypes = new Names()
   readonly #limits: Limits
-  readonly #view = new RecordView()
 
   constructor(limits: Limits, fault: ErrorCode) {
     this.#limits = limits
@@ -158,22 +154,14 @@ export class RecordReader {
     this.#fields = new FieldReader(this.#reader, limits)
   }
 
-  /** Starts reading the records of a frame. The frame's type appears in error messages. */
-  open(records: Uint8Array, frameType: number = peerFrames.apply): void {
+  /** Starts reading the records of a frame. */
+  open(records: Uint8Array): void {
     const reader = this.#reader
     reader.feed(records)
-    reader.type = frameType
+    reader.type = peerFrames.apply
     reader.bytes = records
     reader.at = 0
     reader.end = records.length
-  }
-
-  /** Decodes all records of a frame into plain objects. */
-  readAll(records: Uint8Array, frameType?: number): ReplicatedRecord[] {
-    const all: ReplicatedRecord[] = []
-    this.open(records, frameType)
-    while (this.next(this.#view)) all.push(this.#view.toRecord())
-    return all
   }
 
   /** Decodes the next record into `view`. Returns false if there are no more records. */
@@ -217,4 +205,28 @@ export class RecordReader {
     location.ticket = -1
     reader.at = location.to
   }
+}
+
+const replyReader = new RecordReader(highestLimits, 'RINGHOLD_BAD_REPLY')
+const replyView = new RecordView()
+
+/**
+ * Visits the records of a peer's reply, each through the same view. Returns false if it had to stop at a malformed record.
+ * The request then counts as failed.
+ */
+export function visitRecords(records: Uint8Array, visit: (record: RecordView) => void): boolean {
+  replyReader.open(records)
+  try {
+    while (replyReader.next(replyView)) visit(replyView)
+    return true
+  } catch (error) {
+    if (error instanceof RingholdError && error.code === 'RINGHOLD_BAD_REPLY') return false
+    throw error
+  }
+}
+
+/** Returns the records of a peer's reply as plain objects, or undefined if one is malformed. */
+export function decodeRecords(records: Uint8Array): ReplicatedRecord[] | undefined {
+  const all: ReplicatedRecord[] = []
+  return visitRecords(records, (view) => all.push(view.toRecord())) ? all : undefined
 }
