@@ -140,7 +140,11 @@ async function fillBegins(fleet: Fleet): Promise<number> {
   let emptyAt = performance.now()
   const hasBegun = async (): Promise<boolean> => {
     const askedAt = performance.now()
-    const reports = await fleet.reports().catch(() => [])
+    // A node that does not listen yet has pulled nothing. Any other failure proves nothing, and `until` tries again.
+    const reports = await fleet.reports().catch((error) => {
+      if (error.cause?.code === 'ECONNREFUSED') return []
+      throw error
+    })
     if (reports.some(({ copies }) => copies.pulledEntries > 0)) return true
     emptyAt = askedAt
     return false
