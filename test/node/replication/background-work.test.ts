@@ -1,5 +1,6 @@
 import { test } from 'tap'
 import { unpacedFactor } from '#node/replication/settings.js'
+import { memberOf } from '../membership/members.ts'
 import { bareParts } from './bare-parts.ts'
 
 /** Returns a scheduler whose steps are requests, each to a peer that is named after the step. */
@@ -59,6 +60,14 @@ test('a busy node runs one step at a time, and rests for twice as long as it too
   )
   tickAt(300)
   t.equal(started(), 'xyz', 'a tick ends a rest whose timer is late')
+})
+
+test('a joining node rests only for as long as a step took', async (t) => {
+  const { context, queue, replyAt, rests } = scheduler(busy)
+  context.view = new Map([['a', memberOf('a', { status: 'joining' })]])
+  queue('x')
+  replyAt(5, 'x')
+  t.match(rests(), [{ ms: 5 }])
 })
 
 test('a leave begins with a rest, and all rests of its first second are the longest', async (t) => {

@@ -18,6 +18,8 @@ import type { PeerRequest, RpcResult } from './wire/messages.ts'
 export type Step = (done: () => void) => void
 
 const restFactor = 2
+/** About half of a joining node's step is its own time, which delays no client. It therefore rests half as long. */
+const joiningRestFactor = 1
 const longestRestMs = 100
 /**
  * For this share of the leave timeout, every rest is the longest. All nodes start their work at once when a member leaves,
@@ -147,7 +149,8 @@ export class BackgroundWork {
     return () => {
       if (step !== this.#steps) return
       const { now, effects } = this.#context
-      const ms = now < this.#slowUntil ? longestRestMs : Math.min(longestRestMs, restFactor * (now - startedAt))
+      const factor = this.#context.isJoining ? joiningRestFactor : restFactor
+      const ms = now < this.#slowUntil ? longestRestMs : Math.min(longestRestMs, factor * (now - startedAt))
       this.#nextAt = now + ms
       if (!this.#isRunning) effects.push({ type: 'rest', ms, step })
     }
