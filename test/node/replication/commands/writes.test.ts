@@ -38,6 +38,33 @@ function numbered(key: string, value: string, sequence: number, condition?: Cond
   return command
 }
 
+test('the retry of a write that changed nothing gets the same reply, and leaves a later write alone', async (t) => {
+  const value = { value: Buffer.from('early'), contentType: 'text/plain' }
+  const cases = [
+    [{ type: 'take' }, 'set'],
+    [{ type: 'touch', ttlMs: 5 }, 'set'],
+    [{ type: 'delete', condition: { type: 'present' } }, 'set'],
+    [{ type: 'set', ...value, condition: { type: 'present' } }, 'set'],
+    [{ type: 'set', ...value, condition: { type: 'absent' } }, 'delete'],
+  ] as const
+  for (const [early, laterType] of cases) {
+    const net = fleet(['a', 'b'])
+    const key = net.keyOf('a', ['a'])
+    const send = (fields: object, sequence: number) => {
+      const command = CommandView.of({ cache: 'default', key: Buffer.from(key), ...fields } as unknown as ByteCommand)
+      const box = net.node('a').execute(Object.assign(command, { client: 4_711, sequence, isDirect: true }), 'direct')
+      net.run(20)
+      return box.answer
+    }
+    if (laterType === 'delete') send({ type: 'set', ...value }, 1)
+    const first = send(early, 2)
+    send({ type: laterType, ...value, value: Buffer.from('later') }, 3)
+    t.strictSame(send(early, 2), first, early.type)
+    t.equal(net.node('a').storedValue(key), laterType === 'set' ? 'later' : undefined)
+    t.notSame(send(early, 4), first, 'the same command takes effect if it is new')
+  }
+})
+
 test('a retried write returns its original outcome, whichever node receives it', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const [a, b, c] = ['a', 'b', 'c'].map((name) => net.node(name)) as [SmallNode, SmallNode, SmallNode]

@@ -113,3 +113,14 @@ export function conditionHolds(condition: Condition, version: Version | undefine
       return false
   }
 }
+
+/** Returns the outcome of a write that changes nothing, because its key has this version or, without one, is absent. */
+export function conflictOf({ type }: CommandView, version: Version | undefined): Outcome {
+  if (version === undefined && type === 'delete') return { type: 'absent' }
+  return version === undefined && needsEntry(type) ? { type: 'miss' } : { type: 'condition-failed', version }
+}
+
+/** Returns whether this type of command always misses on an absent key, regardless of its condition. */
+export function needsEntry(type: CommandView['type']): boolean {
+  return type === 'touch' || type === 'get-and-touch' || type === 'take'
+}

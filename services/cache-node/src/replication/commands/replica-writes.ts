@@ -122,7 +122,7 @@ export class ReplicaWrites {
     // full.
     if (applied === 'caches') return 'full'
     // Hinted handoff or a retry can deliver the same write twice. Keep the outcome of the first delivery.
-    const isNew = record.hasIdempotencyKey && (applied !== 'stale' || this.#dedup.find(record) === 0)
+    const isNew = record.hasIdempotencyKey && (applied !== 'stale' || !this.#dedup.hasExecuted(record))
     if (isNew) this.#dedup.add(record, token, version, type)
     if (applied !== 'stale' && this.#options.ownership.state(token) === 'held') {
       this.#leases.changed(location)

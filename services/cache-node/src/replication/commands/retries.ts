@@ -13,7 +13,7 @@ import { ttlMsLeft } from '../hit-sink.ts'
 import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback } from './command-result.ts'
 import { idempotencyKeyIn } from './hinted-handoff.ts'
-import { Write } from './in-flight-write.ts'
+import { conflictOf, Write } from './in-flight-write.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 
 export interface RetriesOptions extends AcknowledgeOptions {
@@ -50,8 +50,9 @@ export class Retries {
   firstOutcome(number: number, command: CommandView): Outcome | undefined {
     const type = this.#dedup.typeOf(number)
     if (type === 'in-flight' || type === 'floor') return undefined
-    if (command.ack === 'none') return { type: 'accepted' }
     const version = this.#dedup.versionOf(number)
+    if (type === 'unchanged') return conflictOf(command, version || undefined)
+    if (command.ack === 'none') return { type: 'accepted' }
     const reply = command.type === 'get-and-touch' ? this.#touched(command, version) : this.#dedup.savedReplyOf(number)
     if (reply?.type === 'hit' && command.reportsCopies) return { ...reply, copies: 1 }
     if (reply !== undefined) return reply

@@ -37,7 +37,7 @@ import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
 import { type DerivedWrite, derive, isDeduplicated, isDerived, savedReplyOf } from './derive.ts'
 import { GroupCommit } from './group-commit.ts'
-import { type Applied, conditionHolds, Write } from './in-flight-write.ts'
+import { type Applied, conditionHolds, needsEntry, Write } from './in-flight-write.ts'
 import { LateWrites, late, unlessOverwriting } from './late-writes.ts'
 import type { Counters } from './local-execution.ts'
 import { mapWithout } from './map-without.ts'
@@ -202,7 +202,7 @@ export class Writes {
     const replicas = this.#options.replicas.of(command.token)
     if (command.condition !== undefined) {
       const failed = this.checkCondition(command)
-      if (failed !== undefined) return this.#resultOf(failed)
+      if (failed !== undefined) return this.#unchanged(command, failed)
     }
     const pendingEntry = this.#pendingEntry(command)
     const reserved = command.reserved > 0 ? this.#checkInDoubt(command, pendingEntry) : 0
@@ -210,7 +210,7 @@ export class Writes {
     if (newer !== undefined && command.guard?.version !== unlessOverwriting.version) return this.#resultOf(late(newer))
     const derived = isDerived(command) ? this.#derive(command, pendingEntry) : undefined
     if (derived === 'must-wait') return derived
-    if (derived !== undefined && 'type' in derived) return this.#resultOf(derived)
+    if (derived !== undefined && 'type' in derived) return this.#unchanged(command, derived)
     if (newer !== undefined && (derived === undefined ? command.type === 'set' : derived.effect === 'overwrite'))
       return this.#resultOf(late(newer))
     if (replicas.length > 0) this.#admit(command)
@@ -231,6 +231,18 @@ export class Writes {
     write.done = done
     done.waitsFor?.('replica', write.location)
     return undefined
+  }
+
+  /**
+   * Returns the result of a write that has changed nothing, and records it for the SDK's retries. The retry of a `take`
+   * that has missed would otherwise take the value of the client's next `set`.
+   */
+  #unchanged(command: CommandView, outcome: Outcome): CommandResult {
+    if (command.isDirect && isDeduplicated(command)) {
+      const version = outcome.type === 'condition-failed' ? outcome.version : undefined
+      this.#dedup.add(command, command.token, version ?? 0, 'unchanged')
+    }
+    return this.#resultOf(outcome)
   }
 
   #derive(command: CommandView, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
@@ -523,11 +535,6 @@ function outcomeOf({ applied, change: { version }, derived, copies }: Write): Ou
 /** Returns whether a write can be replicated in one group with other updates of its key (group-commit.ts). */
 function isGrouped({ type, operation }: CommandView): boolean {
   return type === 'increment' || operation !== undefined
-}
-
-/** Returns whether this type of command always misses on an absent key, regardless of its condition. */
-function needsEntry(type: CommandView['type']): boolean {
-  return type === 'touch' || type === 'get-and-touch' || type === 'take'
 }
 
 function enqueue(queues: Map<number, PendingCommand[]>, slot: number, pending: PendingCommand): void {

@@ -27,9 +27,10 @@ const checkpointIntervalMs = 1_000
 /**
  * The types of entry in the deduplication table, indexed by their number on the wire. 'in-flight' is a write whose
  * outcome is not known yet. 'floor' is not a write, but the highest sequence number among a client's forgotten writes.
- * It is sent to a ring token's next coordinator.
+ * It is sent to a ring token's next coordinator. 'unchanged' is a write that found the key missing or in another state
+ * than it expected. It is never sent, because version 0.3.0 does not know it.
  */
-export const outcomeTypes = ['in-flight', 'created', 'replaced', 'deleted', 'absent', 'floor'] as const
+export const outcomeTypes = ['in-flight', 'created', 'replaced', 'deleted', 'absent', 'floor', 'unchanged'] as const
 export type OutcomeType = (typeof outcomeTypes)[number]
 
 /** Identifies a write across retries, whichever node they arrive through. */
@@ -117,6 +118,12 @@ export class DedupTable {
     return 0
   }
 
+  /** Returns whether the table has a write that took effect. One that changed nothing here may have done so elsewhere. */
+  hasExecuted(key: IdempotencyKey): boolean {
+    const number = this.find(key)
+    return number !== 0 && this.typeOf(number) !== 'unchanged'
+  }
+
   /** Records a write and returns its entry number. Returns 0 if the write has no idempotency key. */
   add({ client, sequence, savedReply }: IdempotencyKey, token: number, version: Version, type: OutcomeType): number {
     if (sequence === 0) return 0
@@ -176,7 +183,7 @@ export class DedupTable {
       const version = this.#versions[at] as number
       const sequence = this.#sequences[at] as number
       const type = this.typeOf(number)
-      if (sequence === 0 || type === 'in-flight') continue
+      if (sequence === 0 || type === 'in-flight' || type === 'unchanged') continue
       const client = this.#clients[at] as number
       const count = counts.get(token) ?? 0
       if (count === this.#settings.dedupHandoverMax) {
@@ -211,7 +218,7 @@ export class DedupTable {
   importEntries(others: readonly DedupEntry[]): void {
     for (const other of others) {
       if (other.type === 'floor') this.#floors.raise(other.client, other.sequence)
-      else if (this.find(other) === 0) this.add(other, other.token, other.version, other.type)
+      else if (!this.hasExecuted(other)) this.add(other, other.token, other.version, other.type)
     }
   }
 
