@@ -43,7 +43,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a token is released without waiting for its in-flight writes',
-    seed: 3,
+    seed: 21,
     file: '/replication/ownership/ownership.js',
     find: 'if (busy.size === 0)',
     replace: 'if (true)',
@@ -106,7 +106,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'replicating an entry extends its TTL',
-    seed: 2,
+    seed: 6,
     file: '/replication/record.js',
     find: 'expiresAt: ttlMs === undefined ? undefined : now + ttlMs',
     replace: 'expiresAt: ttlMs === undefined ? undefined : now + Math.max(ttlMs, 20_000)',
@@ -148,7 +148,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a token never fails back to its original coordinator',
-    seed: 49,
+    seed: 110,
     file: '/replication/ownership/claims.js',
     find: 'if (now < this.#failbackAt)',
     replace: 'if (true)',
@@ -190,7 +190,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a replica does not record the idempotency keys of replicated writes',
-    seed: 3,
+    seed: 23,
     file: '/replication/commands/replica-writes.js',
     find: 'if (isNew)',
     replace: 'if (false)',
@@ -204,7 +204,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'entries lose their tags when they are sent to another node',
-    seed: 4,
+    seed: 8,
     file: '/replication/record.js',
     find: 'now + ttlMs, tags',
     replace: 'now + ttlMs',
