@@ -47,19 +47,19 @@ test('the retry of a write that changed nothing gets the same reply, and leaves 
     [{ type: 'set', ...value, condition: { type: 'present' } }, 'set'],
     [{ type: 'set', ...value, condition: { type: 'absent' } }, 'delete'],
   ] as const
-  for (const [early, laterType] of cases) {
+  for (const [[early, laterType], via] of cases.flatMap((each) => [[each, 'a'] as const, [each, 'b'] as const])) {
     const net = fleet(['a', 'b'])
     const key = net.keyOf('a', ['a'])
     const send = (fields: object, sequence: number) => {
       const command = CommandView.of({ cache: 'default', key: Buffer.from(key), ...fields } as unknown as ByteCommand)
-      const box = net.node('a').execute(Object.assign(command, { client: 4_711, sequence, isDirect: true }), 'direct')
+      const box = net.node(via).execute(Object.assign(command, { client: 4_711, sequence }))
       net.run(20)
       return box.answer
     }
     if (laterType === 'delete') send({ type: 'set', ...value }, 1)
     const first = send(early, 2)
     send({ type: laterType, ...value, value: Buffer.from('later') }, 3)
-    t.strictSame(send(early, 2), first, early.type)
+    t.strictSame(send(early, 2), first, `${early.type} through ${via}`)
     t.equal(net.node('a').storedValue(key), laterType === 'set' ? 'later' : undefined)
     t.notSame(send(early, 4), first, 'the same command takes effect if it is new')
   }

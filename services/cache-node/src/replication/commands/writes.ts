@@ -234,11 +234,12 @@ export class Writes {
   }
 
   /**
-   * Returns the result of a write that has changed nothing, and records it for the SDK's retries. The retry of a `take`
-   * that has missed would otherwise take the value of the client's next `set`.
+   * Returns the result of a write that has changed nothing, and records it for retries. The retry of a `take` that has
+   * missed would otherwise take the value of the client's next `set`. A Redis connection sends one write of a key at a
+   * time, so its operations and guarded writes need no record.
    */
   #unchanged(command: CommandView, outcome: Outcome): CommandResult {
-    if (command.isDirect && isDeduplicated(command)) {
+    if (isDeduplicated(command) && command.operation === undefined && command.guard === undefined) {
       const version = outcome.type === 'condition-failed' ? outcome.version : undefined
       this.#dedup.add(command, command.token, version ?? 0, 'unchanged')
     }
