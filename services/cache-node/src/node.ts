@@ -508,7 +508,9 @@ export class CacheNode {
     this.rings.prepareWithout(this.view, this.config.name)
     const { leaveTimeoutMs } = this.config
     const endsAt = performance.now() + leaveTimeoutMs
-    await this.replicator.prepareLeave(preparationShare * leaveTimeoutMs)
+    // A joining node is not in the ring, and must not enter it while it waits here.
+    if (this.view.get(this.config.name)?.status !== 'joining')
+      await this.replicator.prepareLeave(Math.min(drainMsMax, preparationShare * leaveTimeoutMs))
     const leftMs = endsAt - performance.now()
     await this.#gossiper?.leave()
     await Promise.all([this.#handOver(leftMs), moved])

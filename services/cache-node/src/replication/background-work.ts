@@ -22,7 +22,7 @@ const restFactor = 2
 const joiningRestFactor = 1
 const longestRestMs = 100
 /**
- * For this share of the leave timeout, every rest is the longest. All nodes start their work at once when a member leaves,
+ * For this share of the leave timeout, up to `busyForMs`, every rest is the longest. All nodes start their work at once when a member leaves,
  * and V8 compiles its code on other threads, which the duration of a step does not show.
  */
 const slowShareOfLeave = 0.1
@@ -85,7 +85,7 @@ export class BackgroundWork {
   /** Makes paced work begin with a rest and run slowly for a while, because a member has begun to leave. */
   leaveBegan(): void {
     const { now, settings } = this.#context
-    this.#slowUntil = now + slowShareOfLeave * settings.leaveTimeoutMs
+    this.#slowUntil = now + Math.min(busyForMs, slowShareOfLeave * settings.leaveTimeoutMs)
     this.#nextAt = Math.max(this.#nextAt, now + longestRestMs)
   }
 

@@ -57,3 +57,11 @@ test('busy successors rest before their first claim, and idle ones do not', asyn
   t.ok(claimsWithin(100, 120) > 0)
   t.ok(claimsWithin(0, 1) > 0)
 })
+
+test('the preparation of a leave ends if the ring changes meanwhile', async (t) => {
+  const { net, state, prepare } = fleet(100)
+  prepare()
+  net.setView({ ...net.all, b: 'dead' })
+  net.run(400)
+  t.ok(state.isPrepared)
+})

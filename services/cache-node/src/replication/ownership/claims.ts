@@ -517,9 +517,10 @@ export class Claims {
     let left = peers.length
     if (left === 0) done()
     const { ring } = this.#context
+    const ended = (): undefined => void (--left === 0 && done())
     const create = (): PeerRequest | undefined =>
-      ring === this.#context.ring ? { type: 'announce', tokens: new TokenSet() } : undefined
-    for (const peer of peers) this.#background.request(peer, create, () => --left === 0 && done())
+      ring === this.#context.ring ? { type: 'announce', tokens: new TokenSet() } : ended()
+    for (const peer of peers) this.#background.request(peer, create, ended)
   }
 
   #announceTo(member: string, tokens: TokenSet): void {
