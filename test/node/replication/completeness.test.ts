@@ -12,7 +12,7 @@ test('a copy is complete only while its node coordinates the token and has all e
     ['it releases the token', () => copy.mayMissWrites(1), 'was-complete', false],
     ['it drops strays', () => copy.entriesDropped(1), 'partial', false],
     ['it claims the token again', () => copy.syncStarted(1), 'partial', true],
-    ['it loses the token during the sync', () => copy.syncAbandoned(1, 0), 'partial', false],
+    ['it loses the token during the sync', () => copy.syncAbandoned(1, 0, () => () => true), 'partial', false],
     ['it fails over', () => copy.failedOver(1), 'complete', false],
   ]
   for (const [event, happen, state, isSyncing] of steps) {

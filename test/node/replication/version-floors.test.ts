@@ -119,6 +119,35 @@ test('a join and a crash lose no entries, and repair goes idle even though the t
     t.match(net.node(name).engine.status, { underReplicatedTokens: 0, strayTokens: 0 })
 })
 
+test('a coordinator that leaves before it has synced passes on its deletes, and no others', async (t) => {
+  const net = fleet()
+  const d = net.add('d')
+  d.view(net.all)
+  const { ring } = d.engine
+  const gone = net.keyOf('d', ['d'])
+  const token = ring.token(gone)
+  let number = 0
+  while (ring.token(`untouched-${number}`) !== token) number++
+  const untouched = `untouched-${number}`
+  for (const key of [gone, untouched]) net.node('a').set(key, 'old')
+  // Node d cannot copy its ring tokens, and its peers hear nothing of its deletes.
+  net.fate = ({ from, request, isReply }) =>
+    from === 'd' && !isReply && ['pull', 'list', 'apply', 'evict'].includes(request.type) ? 'lost' : 1
+  net.run(10)
+  net.setView(net.all)
+  net.run(200)
+  for (const key of [gone, ...named('absent')]) {
+    d.remove(key, { ack: 'one' })
+    net.run(5)
+  }
+  t.ok(d.store.floors.dropped(token) > 0)
+  t.equal(d.storedValue(untouched), undefined)
+  net.setView({ ...net.all, d: 'leaving' })
+  net.run(6_000)
+  const values = (key: string) => ['a', 'b', 'c'].flatMap((name) => net.node(name).storedValue(key) ?? [])
+  t.strictSame([values(gone), values(untouched)], [[], ['old', 'old']])
+})
+
 test('a replicated write that arrives after its tombstone was dropped is rejected', async (t) => {
   const net = fleet()
   const key = net.keyOf('a', ['a', 'b'])

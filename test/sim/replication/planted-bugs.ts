@@ -262,7 +262,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a node accepts an entry below the version floor from a peer',
     seed: overflowingPartition,
     file: '/replication/floor-exchange.js',
-    find: 'return version < store.floors.floor(location.token, location.cache) &&',
+    find: 'return version < store.floors.floorOfKey(location) &&',
     replace: 'return false &&',
   },
   {

@@ -20,7 +20,7 @@
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
-import type { VersionFloors } from '../store/version-floors.ts'
+import type { KeyFilter, VersionFloors } from '../store/version-floors.ts'
 import type { ReplicationContext } from './context.ts'
 import type { PeerStates } from './peer-states.ts'
 import { TokenSet } from './token-set.ts'
@@ -67,7 +67,7 @@ export class Completeness {
 
   /** Records that this node's copy of a ring token has missed no write up to at least this version. */
   markCompleteUpTo(token: number, version: Version): void {
-    if (version > this.#floors.ceiling(token)) this.#floors.setCeiling(token, version)
+    this.#floors.raiseCeiling(token, version)
   }
 
   /** Records a failover to this node. Its copy then counts as complete, because no better copy is reachable. */
@@ -107,10 +107,15 @@ export class Completeness {
   /**
    * Records that this node has stopped copying a ring token before it had all entries. `startedAt` is the hybrid
    * logical clock when the copying began. If a tombstone written since then has already been dropped, the copy is
-   * treated as complete, so that peers cannot bring the deleted entry back. Older entries not yet copied are lost.
+   * treated as complete, so that peers cannot bring the deleted entry back. That applies only to the keys that commands
+   * have used since then, which `usedKeys` returns. Any other key may be absent because it was not yet copied.
    */
-  syncAbandoned(token: number, startedAt: Version): void {
-    if (this.#floors.dropped(token) > startedAt) this.markCompleteNow(token)
+  syncAbandoned(token: number, startedAt: Version, usedKeys: () => KeyFilter): void {
+    if (this.#floors.dropped(token) > startedAt) {
+      const before = this.#floors.ceiling(token)
+      this.markCompleteNow(token)
+      this.#floors.narrowCeiling(token, usedKeys(), before)
+    }
     this.#syncing.delete(token)
   }
 

@@ -130,7 +130,7 @@ export class FloorExchange {
    */
   isBelowFloor(location: KeyLocation, version: Version): boolean {
     const { store, now } = this.#context
-    return version < store.floors.floor(location.token, location.cache) && store.version(location, now) === undefined
+    return version < store.floors.floorOfKey(location) && store.version(location, now) === undefined
   }
 
   /**
@@ -154,8 +154,8 @@ export class FloorExchange {
    */
   tombstoneFor(location: KeyLocation): ReplicatedRecord | undefined {
     const { store, settings, now } = this.#context
-    const { token, cache, key } = location
-    const version = Math.max(store.floors.floor(token, cache), store.removedVersion(location, now) - 1)
+    const { cache, key } = location
+    const version = Math.max(store.floors.floorOfKey(location), store.removedVersion(location, now) - 1)
     return version > lowestFloor
       ? { type: 'tombstone', cache, key, version, ttlMs: settings.tombstoneGraceMs }
       : undefined

@@ -16,6 +16,7 @@
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
+import type { KeyLocation } from './store.ts'
 import { tagRecordBytes } from './tag-log.ts'
 
 /**
@@ -23,6 +24,8 @@ import { tagRecordBytes } from './tag-log.ts'
  * caches. Further caches share one version, which then applies to all caches.
  */
 export const cacheFloorsMax = 1_024
+
+export type KeyFilter = (location: KeyLocation) => boolean
 
 export class VersionFloors {
   /** When the last of the tombstones and invalidations that were dropped early would have expired (monotonic clock). */
@@ -37,6 +40,8 @@ export class VersionFloors {
   readonly #dropped = new Float64Array(tokenCount)
   readonly #lastDelete = new Float64Array(tokenCount)
   readonly #ceilings = new Float64Array(tokenCount)
+  /** The ring tokens whose ceiling holds only for some keys, with the lower ceiling of all other keys. */
+  readonly #narrowed = new Map<number, { readonly covers: KeyFilter; ofOthers: Version }>()
   /**
    * For each ring token, the version up to which tag invalidations are ignored when deciding whether an entry that this
    * node lacks was deleted. A node that took over a token without its data lacks entries that still exist elsewhere
@@ -84,6 +89,13 @@ export class VersionFloors {
     return this.isActive ? Math.min(this.dropped(token, cache), this.#ceilings[token] as number) : 0
   }
 
+  /** Returns the version floor of one key, which is lower than its ring token's if `narrowCeiling` has left it out. */
+  floorOfKey(location: KeyLocation): Version {
+    const floor = this.floor(location.token, location.cache)
+    const narrowed = floor === 0 ? undefined : this.#narrowed.get(location.token)
+    return narrowed === undefined || narrowed.covers(location) ? floor : Math.min(floor, narrowed.ofOthers)
+  }
+
   /**
    * Returns the version floor that a ring token would have if all its tombstones up to `version` had been dropped. An
    * entry below the floor counts as deleted unless this store holds it.
@@ -127,6 +139,19 @@ export class VersionFloors {
    */
   setCeiling(token: number, version: Version): void {
     this.#ceilings[token] = version
+    this.#narrowed.delete(token)
+  }
+
+  /** Raises the ceiling of all keys in a ring token to at least this version. */
+  raiseCeiling(token: number, version: Version): void {
+    const narrowed = this.#narrowed.get(token)
+    if (version > this.ceiling(token)) this.setCeiling(token, version)
+    else if (narrowed !== undefined) narrowed.ofOthers = Math.max(narrowed.ofOthers, version)
+  }
+
+  /** Limits a ring token's ceiling to the keys that `covers` accepts, until the ceiling is set again. */
+  narrowCeiling(token: number, covers: KeyFilter, ofOthers: Version): void {
+    this.#narrowed.set(token, { covers, ofOthers })
   }
 
   noteDelete(token: number, version: Version): void {
@@ -208,7 +233,7 @@ export class VersionFloors {
   reset(token: number): void {
     this.#dropped[token] = 0
     this.#lastDelete[token] = 0
-    this.#ceilings[token] = 0
+    this.setCeiling(token, 0)
     this.#exemptUpTo[token] = 0
   }
 

@@ -3,8 +3,9 @@
  * not come back.
  */
 
-import { hash32, hash32Bytes, tokenCount } from '@ringhold/sdk/ring'
+import { hash32, tokenCount } from '@ringhold/sdk/ring'
 import type { KeyLocation } from '../../store/store.ts'
+import type { KeyFilter } from '../../store/version-floors.ts'
 import type { Differences } from '../anti-entropy/differences.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { FloorExchange } from '../floor-exchange.ts'
@@ -61,8 +62,7 @@ export class PullFilter {
     const isTombstone = keyVersion.isTombstone === true
     // Do not fetch a tombstone at or below the local version floor, because absent keys below that version already
     // count as deleted.
-    if (isTombstone && keyVersion.version <= this.#context.store.floors.floor(location.token, location.cache))
-      return false
+    if (isTombstone && keyVersion.version <= this.#context.store.floors.floorOfKey(location)) return false
     if (!isTombstone && this.#isDeleted(source, location, keyVersion)) return false
     if (purpose === 'sync') return true
     if (!this.#ownership.holds(location.token))
@@ -219,8 +219,15 @@ export class FetchedKeys {
    */
   mayHaveOverflowed(location: KeyLocation): boolean {
     const filter = this.#byToken.get(location.token)?.filter
-    if (filter === undefined) return false
-    return bitsOf(location, filter).every((bit) => ((filter[bit >>> 3] as number) & (1 << (bit & 7))) !== 0)
+    return filter !== undefined && hasBits(filter, bitsOf(location, filter))
+  }
+
+  /** Returns a Bloom filter of all keys recorded for a ring token, which stays valid after `forget`. */
+  snapshot(token: number): KeyFilter {
+    const keys = this.#byToken.get(token)
+    const filter = keys?.filter?.slice() ?? new Uint8Array(this.#filterBytes)
+    for (const text of keys?.exact ?? []) setBits(filter, bitsOfText(text, filter))
+    return (location) => hasBits(filter, bitsOf(location, filter))
   }
 
   /** Records a key. Unless `isFetched`, it goes into the Bloom filter, so that later commands still fetch it. */
@@ -240,8 +247,7 @@ export class FetchedKeys {
       return
     }
     keys.filter ??= new Uint8Array(this.#filterBytes)
-    const { filter } = keys
-    for (const bit of bitsOf(location, filter)) filter[bit >>> 3] = (filter[bit >>> 3] as number) | (1 << (bit & 7))
+    setBits(keys.filter, bitsOfText(text, keys.filter))
   }
 
   /**
@@ -259,6 +265,18 @@ export class FetchedKeys {
   }
 }
 
-function bitsOf({ cache, key }: KeyLocation, filter: Uint8Array): number[] {
-  return Array.from({ length: bitsPerKey }, (_, seed) => hash32Bytes(key, hash32(cache, seed)) % (filter.length * 8))
+function bitsOf(location: KeyLocation, filter: Uint8Array): number[] {
+  return bitsOfText(keyReferenceText(location), filter)
+}
+
+function bitsOfText(text: string, filter: Uint8Array): number[] {
+  return Array.from({ length: bitsPerKey }, (_, seed) => hash32(text, seed) % (filter.length * 8))
+}
+
+function hasBits(filter: Uint8Array, bits: readonly number[]): boolean {
+  return bits.every((bit) => ((filter[bit >>> 3] as number) & (1 << (bit & 7))) !== 0)
+}
+
+function setBits(filter: Uint8Array, bits: readonly number[]): void {
+  for (const bit of bits) filter[bit >>> 3] = (filter[bit >>> 3] as number) | (1 << (bit & 7))
 }

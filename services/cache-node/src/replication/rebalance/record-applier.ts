@@ -77,7 +77,7 @@ export class RecordApplier {
    */
   #hidesFloor(location: KeyLocation, { type, version }: RecordView): boolean {
     const { store, now } = this.#context
-    if (type !== 'tombstone' || version >= store.floors.floor(location.token, location.cache)) return false
+    if (type !== 'tombstone' || version >= store.floors.floorOfKey(location)) return false
     return store.version(location, now) === undefined
   }
 }

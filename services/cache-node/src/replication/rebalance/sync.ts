@@ -369,7 +369,7 @@ export class TokenSync implements PullListener {
   #abandon(token: number): void {
     const syncing = this.#syncing.get(token)
     if (syncing === undefined) return
-    this.#completeness.syncAbandoned(token, syncing.claimedAt)
+    this.#completeness.syncAbandoned(token, syncing.claimedAt, () => this.#fetched.snapshot(token))
     this.#endSync(token)
   }
 
