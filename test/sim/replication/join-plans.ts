@@ -66,6 +66,13 @@ export function joinScenarios(seed: number): Readonly<Record<string, JoinScenari
     reaches: [`${type} while ${phase}`],
     avoids: harm,
   })
+  // With hedging, one client sends each read once to a random node, so its read fails if that node is just stopping.
+  // Without hedging, all clients retry as the SDK does, and no call may fail.
+  const stopFollower = (type: 'crash' | 'leave') => {
+    const { plan, reaches } = stop(type, 4, 'following')
+    const { hedgeAfterMs: _, ...unhedged } = plan
+    return { plan: unhedged, reaches, avoids: [...harm, 'failed', 'ring with a new member'] }
+  }
   const stopAll = (type: 'crash' | 'leave') => {
     const trigger = during('following')
     return {
@@ -91,11 +98,8 @@ export function joinScenarios(seed: number): Readonly<Record<string, JoinScenari
       reaches: ['crash while following'],
       avoids: harm,
     },
-    'the follower crashes': { ...stop('crash', 4, 'following'), avoids: [...harm, 'failed', 'ring with a new member'] },
-    'the follower is stopped': {
-      ...stop('leave', 4, 'following'),
-      avoids: [...harm, 'failed', 'ring with a new member'],
-    },
+    'the follower crashes': stopFollower('crash'),
+    'the follower is stopped': stopFollower('leave'),
     'the follower is unplugged': { ...stop('unplug', 4, 'following'), avoids: [...harm, 'ring with a new member'] },
     'the follower freezes until it is declared dead': {
       plan: join([{ type: 'freeze', node: 4, ms: 9_000, ...during('following') }], { chaosMs: 12_000 }),
