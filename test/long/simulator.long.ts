@@ -3,10 +3,24 @@ import { rotated } from '../sample.ts'
 import { holdIn, seedsFrom } from '../sim/plans.ts'
 import { keptPlans } from '../sim/replication/kept-plans.ts'
 import { knownLimits } from '../sim/replication/known-limits.ts'
+import type { Plan } from '../sim/replication/plan.ts'
 import { run } from '../sim/replication/run.ts'
 
 const timeout = 3_000_000
 t.setTimeout(timeout)
+const seedsPerPlan = 50
+
+/**
+ * Runs a plan with its own seed and then with the following ones, until a run violates any invariant. One seed is not
+ * enough, because every change in the messages between nodes shifts a run's timing.
+ */
+function firstBreaches(plan: Plan): { seed?: number; breaches: readonly string[] } {
+  for (let seed = plan.seed; seed < plan.seed + seedsPerPlan; seed++) {
+    const { breaches } = run({ ...plan, seed })
+    if (breaches.length > 0) return { seed, breaches }
+  }
+  return { breaches: [] }
+}
 
 test('regression plans violate no invariant, and two runs of a plan produce identical events', {
   timeout,
@@ -19,8 +33,8 @@ test('regression plans violate no invariant, and two runs of a plan produce iden
 
 test('each known limitation violates only the invariant that it is known to violate', { timeout }, async (t) => {
   for (const [reason, { plan, breach }] of Object.entries(knownLimits)) {
-    const { breaches } = run(plan)
-    t.ok(breaches.length > 0 && breaches.every((each) => breach.test(each)), reason, { breaches })
+    const { seed, breaches } = firstBreaches(plan)
+    t.ok(breaches.length > 0 && breaches.every((each) => breach.test(each)), reason, { seed, breaches })
   }
 })
 

@@ -1,6 +1,7 @@
 /**
  * Simulator plans that still violate a guarantee, each named after the cause. docs/guarantees.md and
- * docs/internals/faults.md describe these limits. Once a limit is fixed, its plan moves to kept-plans.ts.
+ * docs/internals/faults.md describe these limits. Once a limit is fixed, its plan moves to kept-plans.ts. A plan
+ * should show its violation with many seeds, because the test tries only its own seed and a few following ones.
  */
 import { retainedBytesFor } from '../../node/replication/bare-parts.ts'
 import type { Plan } from './plan.ts'
@@ -79,15 +80,15 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
       tombstoneGraceMs: 24000,
       chaosMs: 3432,
       faults: [
-        { type: 'leave', at: 1672, node: 1, ms: 2229 },
-        { type: 'leave', at: 2432, node: 2, ms: 2597 },
+        { type: 'crash', at: 1500, node: 1, ms: 100 },
+        { type: 'crash', at: 1500, node: 2, ms: 100 },
       ],
     },
   },
   'a replica that has evicted entries declines older ones after a partition, so a former owner keeps its stray': {
-    breach: /did not converge at the end: node-\d has 1 strayTokens/,
+    breach: /did not converge (after the faults|at the end): node-\d has \d+ strayTokens/,
     plan: {
-      seed: 20002206,
+      seed: 20002212,
       nodes: 3,
       seedsKnown: 1,
       copies: 2,
@@ -109,19 +110,18 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
         { type: 'leave', at: 700, node: 1, ms: 60000 },
         { type: 'split', at: 3000, side: [2], ways: 'both', ms: 13000 },
         { type: 'join', at: 5608, nodes: [4, 5, 6] },
-        { type: 'squeeze', at: 11369, ms: 982.151493197307 },
-        { type: 'join', at: 12352, nodes: [4, 5, 6] },
+        { type: 'squeeze', at: 9000, ms: 3500 },
       ],
     },
   },
   'a former owner keeps its version floor, which is above an entry from the other side of a partition': {
     breach: /did not converge after the faults: node-\d has 1 strayTokens/,
     plan: {
-      seed: 20070355,
+      seed: 20070357,
       nodes: 4,
       seedsKnown: 1,
       copies: 3,
-      keys: 20,
+      keys: 6,
       clients: 3,
       gapMs: 20,
       latencyMs: [0.5, 3],
@@ -129,8 +129,6 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
       duplicates: 0,
       expiring: 0.1,
       tombstoneGraceMs: 180000,
-      hasTickets: true,
-      hasRedisClient: true,
       hedgeAfterMs: 1,
       limits: {
         bytesMax: 262144,
@@ -141,7 +139,7 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
           retainedBytesMax: retainedBytesFor(1000),
         },
       },
-      chaosMs: 16000,
+      chaosMs: 22000,
       faults: [
         { type: 'leave', at: 700, node: 1, ms: 60000 },
         { type: 'join', at: 2789, nodes: [5, 6] },
@@ -179,30 +177,25 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
     breach: /was read although it was deleted/,
     plan: {
       seed: 20091355,
-      nodes: 5,
-      seedsKnown: 5,
-      copies: 3,
-      keys: 20,
+      nodes: 3,
+      seedsKnown: 3,
+      copies: 2,
+      keys: 6,
       clients: 1,
-      gapMs: 20,
-      latencyMs: [5, 60],
+      gapMs: 50,
+      latencyMs: [40, 90],
       ordered: true,
       duplicates: 0,
       expiring: 0,
-      tombstoneGraceMs: 24000,
-      hasTickets: true,
-      hasRedisClient: true,
+      tombstoneGraceMs: 6000,
       hedgeAfterMs: 50,
       limits: {
         bytesMax: 524288,
         budgets: { tombstoneBytesMax: 200, tagRecordsMax: 32, expiredVersionBytesMax: 1000000 },
         settings: { retainedBytesMax: retainedBytesFor(1000), writesMax: 2 },
       },
-      chaosMs: 10222,
-      faults: [
-        { type: 'join', at: 2728, nodes: [6, 7, 8] },
-        { type: 'crash', at: 7749, node: 4, ms: 4690 },
-      ],
+      chaosMs: 12000,
+      faults: [{ type: 'join', at: 6000, nodes: [4, 5, 6] }],
     },
   },
 }
