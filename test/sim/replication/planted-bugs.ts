@@ -64,7 +64,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'an increment uses the local value while the token is still syncing',
-    seed: 'all ring members leave while a node follows',
+    seed: 151,
     file: '/replication/commands/routing.js',
     find: 'if (pending.isFetched ||',
     replace: "if (pending.isFetched || pending.command.type === 'increment' ||",
@@ -213,8 +213,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'the deduplication entries handed to a new coordinator omit writes with a saved reply, such as increments',
     seed: retriesAcrossClaims,
     file: '/replication/dedup/dedup-table.js',
-    find: "if (sequence === 0 || type === 'in-flight')",
-    replace: "if (sequence === 0 || type === 'in-flight' || this.savedReplyOf(number) !== undefined)",
+    find: "type === 'in-flight' ||",
+    replace: "type === 'in-flight' || this.savedReplyOf(number) !== undefined ||",
   },
   {
     name: 'a forwarded write loses its reserved version when it is retried',
