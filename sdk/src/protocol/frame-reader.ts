@@ -321,7 +321,7 @@ export interface ValueRange {
   valueLength: number
 }
 
-/** Returns the bytes of a value, without copying them. */
+/** Returns the bytes of a value, without copying them. Like any view, the result is empty once the buffer is freed. */
 export function valueIn({ valueBuffer, valueAt, valueLength }: ValueRange): Uint8Array {
-  return valueLength === valueBuffer.length ? valueBuffer : valueBuffer.subarray(valueAt, valueAt + valueLength)
+  return valueLength >= valueBuffer.length ? valueBuffer : valueBuffer.subarray(valueAt, valueAt + valueLength)
 }
