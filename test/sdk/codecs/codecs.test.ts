@@ -64,7 +64,9 @@ for (const [name, codec] of Object.entries({ typedJson, msgpack })) {
       const { value: stored, contentType } = encode(value, { codec })
       return isDeepStrictEqual(decode(Buffer.from(stored), contentType, codec), value)
     }
-    holds(t, name, fc.property(values, comesBack), 2_000)
+    // The msgpack codec rejects a field named `__proto__`, which a test below checks.
+    const storable = codec === msgpack ? values.filter((value) => !fc.stringify(value).includes('__proto__')) : values
+    holds(t, name, fc.property(storable, comesBack), 2_000)
   })
 
   test(`${name} rejects values that it cannot serialize`, async (t) => {
