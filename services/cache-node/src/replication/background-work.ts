@@ -18,12 +18,13 @@ import type { PeerRequest, RpcResult } from './wire/messages.ts'
 export type Step = (done: () => void) => void
 
 const restFactor = 2
-/** About half of a joining node's step is its own time, which delays no client. It therefore rests half as long. */
+/** A joining node rests half as long, because about half of each step runs on that node, which has no clients yet. */
 const joiningRestFactor = 1
 const longestRestMs = 100
 /**
- * For this share of the leave timeout, up to `busyForMs`, every rest is the longest. All nodes start their work at once when a member leaves,
- * and V8 compiles its code on other threads, which the duration of a step does not show.
+ * After a leave begins, every rest takes `longestRestMs` for this share of the leave timeout, but at most for
+ * `busyForMs`. All nodes then start their work at once, and V8 compiles that code on other threads, which the duration
+ * of a step does not show.
  */
 const slowShareOfLeave = 0.1
 /** After this time, the next step no longer waits for the current one, whose peer may be down. */
