@@ -173,6 +173,11 @@ export class Engine implements CallDependencies {
     return this.#refresher.refresh()
   }
 
+  /** Resolves when the client has fetched any newer ring that a node has announced. */
+  whenRingIsCurrent(): Promise<void> {
+    return this.#refresher.whenCurrent()
+  }
+
   /**
    * Executes one command, including retries, and returns its decoded result. Throws RINGHOLD_CLOSED if the client is
    * closed.

@@ -168,9 +168,10 @@ test('loads on a real fleet', async (t) => {
     own.on('error', (error) => errors.push(error))
     const keys = Array.from({ length: 50 }, (_, at) => `moved-${at}`)
     const load = async () => {
-      const all = [...nodes, await addNode(t, nodes, 'n3')]
-      await agree(all)
-      await settle(all)
+      const added = await addNode(t, nodes, 'n3')
+      await agree([...nodes, added])
+      // Go on as soon as the new node has claimed its ring tokens. The client fetches the ring half a second later.
+      await until(() => added.replication.tokens.held > 0 && added.replication.tokens.claiming === 0, 'the claims end')
       return keys
     }
     t.strictSame(await own.getOrSetMany(keys, load, { loadTimeoutMs: 120_000 }), keys)

@@ -99,6 +99,11 @@ export class TopologyRefresher {
     this.#soonTimer = setTimeout(() => this.refresh(url), soonMs + Math.random() * soonJitterMs).unref()
   }
 
+  /** Resolves when the fetch that is in flight or scheduled by `noteRing` has ended, or at once if there is none. */
+  async whenCurrent(): Promise<void> {
+    if (this.#flight || this.#soonTimer) await this.refreshed.wait()
+  }
+
   /** Aborts the current fetch and stops all future ones. */
   stop(): void {
     this.#isStopped = true

@@ -13,6 +13,7 @@ import { Task } from '../call/deadlocks.ts'
 import type { CallSettings } from '../call-options.ts'
 import { checkSize, type Encoded, encode, jsonType } from '../codecs/codec.ts'
 import type { CacheContext } from '../commands.ts'
+import type { Engine } from '../engine.ts'
 import {
   checkTtlMs,
   type DeleteCommand,
@@ -332,14 +333,19 @@ async function store({ context: { engine }, settings }: LoadRequest, loaded: rea
   for (const { load, value } of loaded) load.flight.end({ type: 'loaded', value })
   for (const { load } of stored) load.flight.confirm(sentAt)
   const unstored = loaded.filter((each) => !stored.has(each))
-  const moved = unstored
-    .filter(({ load, write }) => write?.type === 'set' && load.lease.hasMoved)
-    .map(({ load }) => load)
-  if (moved.length > 0) {
-    const detail = `${namesOf(moved)} moved to another node during the load`
-    engine.events.report(new RingholdError('RINGHOLD_LOAD_NOT_STORED', { detail }))
-  }
+  const rejected = unstored.filter(({ write }) => write?.type === 'set').map(({ load }) => load)
+  if (rejected.length > 0) void reportMoved(engine, rejected)
   return unstored
+}
+
+/** Emits an error for the loads whose key has moved to another coordinator. */
+async function reportMoved(engine: Engine, loads: readonly Load[]): Promise<void> {
+  // A previous coordinator forwards the write, so the reply can arrive before the client has fetched the new ring.
+  await engine.whenRingIsCurrent()
+  const moved = loads.filter(({ lease }) => lease.hasMoved)
+  if (moved.length === 0) return
+  const detail = `${namesOf(moved)} moved to another node during the load`
+  engine.events.report(new RingholdError('RINGHOLD_LOAD_NOT_STORED', { detail }))
 }
 
 /**
