@@ -152,6 +152,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/net/admission': {
     'under overload the newest requests start first, and late ones are refused': ['net/admission#queuedMsMax'],
     'a full queue starts its oldest request, or refuses it under overload': ['net/admission#queuedBytesMax'],
+    'an iteration answers a limited number of requests at once, and queues the others': [
+      'net/admission#shedPerIterationMax',
+    ],
   },
   'node/net/backlog': {
     'a backlog of abandoned connections is closed unread, and then clients can connect again': [

@@ -28,7 +28,7 @@ import { HttpClients } from './http/http-clients.ts'
 import { type BatchRouteOptions, batchRoute } from './http/keys/batch.ts'
 import { keyChanges } from './http/keys/changes.ts'
 import { collectionRoutes } from './http/keys/collections.ts'
-import { KeyOrder, type RestExecute } from './http/keys/exchange.ts'
+import { KeyOrder, keyToRead, type RestExecute } from './http/keys/exchange.ts'
 import { keysRoutes } from './http/keys/list.ts'
 import { KeyReads } from './http/keys/read.ts'
 import { keyRoutes } from './http/keys/routes.ts'
@@ -157,7 +157,11 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     channelsOffer({ streams, refusal: upgradeRefusal, host, recordOf }),
   ]
   const backlog = new AcceptBacklog(() => performance.now())
-  const admission = new Admission({ backlog, now: () => performance.now() })
+  const isLocalRead = (method: string, url: string) => {
+    const key = keyToRead(method, url)
+    return key !== undefined && node.ring.coordinator(node.ring.token(key)) === self
+  }
+  const admission = new Admission({ backlog, isLocalRead, now: () => performance.now() })
   const withRetryLimit = (command: ByteCommand, { socket }: IncomingMessage): ByteCommand => {
     if (!admission.isOverloaded) return command
     const view = CommandView.of(command)

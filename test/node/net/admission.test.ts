@@ -7,21 +7,31 @@ import { pino } from 'pino'
 import { test } from 'tap'
 import {
   Admission,
+  localReadsPerStart,
   overloadedRetryMs,
   queuedBytesMax,
   queuedMsMax,
+  refusalsPerServed,
+  shedPerIterationMax,
   startsPerIteration,
   startsWhileAccepting,
 } from '#node/net/admission.js'
 import { newListener } from '#node/net/listener.js'
 import { sliceMs } from '#node/net/time-slice.js'
+import { until } from '#support/until.js'
+
+const localRead = { method: 'GET', url: '/v1/caches/local' }
 
 /** Numbers fake requests and records their fate in virtual time. No request ever finishes. */
 class Requests {
   now = 0
   startMs = sliceMs / 16
   readonly backlog = { isLong: false }
-  readonly admission = new Admission({ backlog: this.backlog, now: () => this.now })
+  readonly admission = new Admission({
+    backlog: this.backlog,
+    isLocalRead: (method, url) => method === 'GET' && url === localRead.url,
+    now: () => this.now,
+  })
   readonly started: number[] = []
   readonly refused: number[] = []
   #sent = 0
@@ -66,6 +76,18 @@ async function overloaded(): Promise<Requests> {
   return requests
 }
 
+/** Returns a node that has just refused late requests, has a long queue, and has used up this iteration's starts. */
+async function shedding(): Promise<Requests> {
+  const requests = await overloaded()
+  requests.now += queuedMsMax / 2
+  requests.send(1_000)
+  requests.now += queuedMsMax / 2
+  await requests.next()
+  requests.send(startsPerIteration)
+  requests.started.length = requests.refused.length = 0
+  return requests
+}
+
 test('an iteration starts a limited number of requests, oldest first, and unfinished ones hold up nothing', async (t) => {
   const requests = new Requests()
   requests.send(200)
@@ -95,6 +117,62 @@ test('under overload the newest requests start first, and late ones are refused'
     range(0, 1_003),
   )
   t.notOk(requests.admission.isOverloaded)
+})
+
+test('after a refusal, the excess is refused at once, except local reads and deletes', async (t) => {
+  const requests = await shedding()
+  requests.send(2)
+  requests.send(2, localRead)
+  requests.send(1, { ...localRead, method: 'PUT' })
+  requests.send(1, { method: 'DELETE' })
+  requests.send(1, { url: '/readyz' })
+  t.strictSame(requests.refused, [2_032, 2_033, 2_036])
+  t.strictSame(requests.started, [2_034, 2_035, 2_038])
+  await requests.drain()
+  t.ok(requests.started.includes(2_037))
+})
+
+test('load shedding spares a short queue, and ends when the node has refused nothing for a while', async (t) => {
+  const requests = await shedding()
+  requests.startMs = 0
+  await requests.next()
+  await requests.drain()
+  requests.now += queuedMsMax / 2
+  requests.send(2 * startsPerIteration)
+  await requests.next()
+  t.ok(requests.admission.isShedding)
+  requests.now += queuedMsMax / 2
+  requests.send(2_000)
+  await requests.drain()
+  t.strictSame(requests.refused, [])
+})
+
+test('an iteration answers a limited number of requests at once, and queues the others', async (t) => {
+  const requests = await shedding()
+  requests.send(10)
+  requests.send(shedPerIterationMax, localRead)
+  requests.send(10)
+  t.strictSame([requests.started.length, requests.refused.length], [shedPerIterationMax - 10, 10])
+  await requests.next()
+  await requests.drain()
+})
+
+test('waiting connections come first under overload, but nothing starves', async (t) => {
+  const requests = await shedding()
+  requests.backlog.isLong = true
+  await requests.next()
+  /** Returns how many requests are started and refused in one iteration. */
+  const iteration = async (count: number, request?: object) => {
+    requests.started.length = requests.refused.length = 0
+    requests.send(count, request)
+    await requests.next()
+    return [requests.started.length, requests.refused.length]
+  }
+  t.strictSame(await iteration(0), [1, 0])
+  t.strictSame(await iteration(50 * (1 + refusalsPerServed)), [50, 50 * refusalsPerServed])
+  t.strictSame(await iteration(5 * localReadsPerStart, localRead), [5 * localReadsPerStart + 5, 0])
+  t.strictSame(await iteration(50, { method: 'DELETE' }), [startsWhileAccepting, 0])
+  await requests.drain()
 })
 
 test('a standing queue that the node can serve in time starves no request, even after a pause', async (t) => {
@@ -147,7 +225,8 @@ test('a full queue starts its oldest request, or refuses it under overload', asy
     t.strictSame([calm.started.slice(0, fitting), calm.refused], [range(0, fitting), []])
     const busy = await overloaded()
     busy.send(2 * fitting, large)
-    t.ok(busy.refused.includes(1_000 + fitting))
+    t.equal(busy.refused[0], startsPerIteration)
+    t.ok(1_000 + 2 * fitting - busy.started.length - busy.refused.length <= fitting, 'the rest fits into the queue')
     await Promise.all([calm.drain(), busy.drain()])
   }
 })
@@ -183,4 +262,40 @@ test('a refused upload gets 503, is logged, and leaves its connection usable', a
   t.match(await text(socket), /^HTTP\/1\.1 503 .*retry-after: 1.*RINGHOLD_OVERLOADED.*HTTP\/1\.1 200 .*served$/s)
   t.equal(requests.admission.refused, 1)
   t.match(log, [/"refusedTotal":1,.*faster than the node can serve/])
+})
+
+test('an immediate refusal skips the request handler only where the connection stays in a known state', async (t) => {
+  const { admission } = new Requests()
+  t.intercept(admission, 'isShedding', { value: true })
+  t.capture(admission, 'shed', (_method: string, url: string) => url.endsWith('/shed'))
+  t.capture(admission, 'enter', (response: ServerResponse) => setImmediate(() => response.end(`(${response.req.url})`)))
+  const app = newListener({ self: 'n1', logger: pino({ level: 'silent' }), admission })
+  await app.listen({ host: '127.0.0.1', port: 0 })
+  t.teardown(() => app.close())
+  const head = (start: string, fields = '') => `${start} HTTP/1.1\r\nHost: x\r\n${fields}\r\n`
+  /** Sends a request on a connection that has been used before, pipelines a last one, and returns the replies. */
+  const repliesTo = async (request: string) => {
+    const socket = connect((app.server.address() as AddressInfo).port, '127.0.0.1')
+    let received = ''
+    socket.on('data', (chunk) => {
+      received += chunk
+    })
+    socket.write(head('PUT /first', 'Content-Length: 0\r\n'))
+    await until(() => received.endsWith('(/first)'), 'the first reply has arrived')
+    received = ''
+    socket.write(request + head('GET /last', 'Connection: close\r\n'))
+    await once(socket, 'close')
+    return received.match(/(?<=HTTP\/1\.1 )\d+|(?<="code":")\w+|\(\/\w+\)/g)?.join(' ')
+  }
+  const body = head('GET /inside').repeat(10_000)
+  for (const request of [head('GET /shed'), head('PUT /shed', `Content-Length: ${body.length}\r\n`) + body])
+    t.equal(await repliesTo(request), '503 RINGHOLD_OVERLOADED 200 (/last)')
+  for (const [request, replies] of [
+    [head('GET /slow') + head('GET /shed'), '200 (/slow) 200 (/shed)'],
+    [head('HEAD /shed'), '200'],
+    [head('PUT /shed', 'Expect: 100-continue\r\nContent-Length: 0\r\n'), '100 200 (/shed)'],
+    [`${head('PUT /shed', 'Transfer-Encoding: chunked\r\n')}0\r\nA: b\r\n\r\n`, '200 (/shed)'],
+    [head('GET /shed', 'A: b\r\n'.repeat(100)), '200 (/shed)'],
+  ] as const)
+    t.equal(await repliesTo(request), `${replies} 200 (/last)`)
 })

@@ -7,8 +7,11 @@
  * client or a paused node uses no CPU time, and must not hold up others.
  *
  * The oldest request normally starts first. Under overload the newest does, because otherwise every request would be
- * late (adaptive LIFO). The remaining requests are refused only after a delay, which slows down clients with a bounded
- * pool of connections.
+ * late (adaptive LIFO). A request is refused when it has waited too long, so a short burst causes no refusals.
+ *
+ * After a refusal, the node sheds load. It refuses the excess at once, because clients open another connection for each
+ * request that waits, and those connections time out before the node can accept them. A read of a key that this node
+ * coordinates is served instead, because it is the cheapest useful work.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -19,7 +22,13 @@ import { sliceMs } from './time-slice.ts'
 export const startsPerIteration = 32
 /** The requests that start in one iteration while connections wait, because each iteration accepts only one of those. */
 export const startsWhileAccepting = 16
-/** A queued request is refused after this time. */
+/** A node that sheds load serves one request for this many immediate refusals, so that those cannot take all its time. */
+export const refusalsPerServed = 3
+/** It also starts one other request for this many local reads, so that those cannot starve writes. */
+export const localReadsPerStart = 8
+/** The most immediate refusals and local reads in one iteration. Further requests are queued. */
+export const shedPerIterationMax = 256
+/** A queued request is refused after this time. Load shedding ends after the same time without a refusal. */
 export const queuedMsMax = 1_000
 /** The estimated memory of all queued requests. */
 export const queuedBytesMax = 8 * 2 ** 20
@@ -38,6 +47,8 @@ const readAheadBytes = 131_072
 
 export interface AdmissionOptions {
   readonly backlog: Pick<AcceptBacklog, 'isLong'>
+  /** Returns whether a request reads a key that this node coordinates. */
+  readonly isLocalRead: (method: string, url: string) => boolean
   /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
 }
@@ -67,8 +78,13 @@ export class Admission {
   /** The queued request of each connection. A connection has at most one. */
   readonly #queued = new Map<Socket, QueuedRequest>()
   #bytes = 0
-  /** The requests that have started in this event-loop iteration. */
+  /** The requests that have started in this event-loop iteration, apart from `#localReads`. */
   #started = 0
+  /** The requests that this iteration has answered at once to shed load. */
+  #localReads = 0
+  #refusedAtOnce = 0
+  /** When the node last refused a request, or undefined if it is not shedding load. */
+  #refusedAt: number | undefined
   /** The requests that have started in about the last `drainMs`, as an exponentially decaying sum. */
   #startedRecently = 0
   #iterationEndedAt = 0
@@ -79,7 +95,7 @@ export class Admission {
   }
 
   /**
-   * Starts a request now, or queues it. Pipelined requests are never queued, because they must stay in order, and
+   * Starts a request now, refuses it, or queues it. Pipelined requests are never queued, because they must stay in order, and
    * because Node.js applies backpressure to their connection only once it has unsent replies.
    */
   enter(response: ServerResponse, handler: RequestHandler): void {
@@ -87,13 +103,28 @@ export class Admission {
     // A pipelined response gets the socket when all earlier ones have been sent.
     const isPipelined = response.socket === null
     if (isPipelined) this.#startQueuedOf(request.socket)
-    if (isPipelined || !isCommand(request)) handler.start(response)
-    else if (!this.#isNewestNext || this.#started >= this.#startsAllowed) this.#add(response, handler)
-    else {
-      this.#schedule()
-      this.#started++
-      handler.start(response)
-    }
+    const { method = '', url = '' } = request
+    if (isPipelined || !isCommand(method, url) || this.#admit(method, url)) handler.start(response)
+    else if (this.shed(method, url)) handler.refuse(response)
+    else this.#add(response, handler)
+  }
+
+  /** Whether the node has refused a request recently. */
+  get isShedding(): boolean {
+    if (this.#refusedAt !== undefined && this.#options.now() - this.#refusedAt >= queuedMsMax)
+      this.#refusedAt = undefined
+    return this.#refusedAt !== undefined
+  }
+
+  /** Returns whether to refuse a new request at once, and counts the refusal if so. */
+  shed(method: string, url: string): boolean {
+    // Few requests may have started recently because few arrived, so one iteration's worth always fits into the queue.
+    const isFull = this.#queued.size > startsPerIteration && this.#isQueueLong
+    if (!this.#mayAnswerAtOnce || !isFull || this.#mayStartNewest) return false
+    if (method === 'DELETE' || !isCommand(method, url) || this.#options.isLocalRead(method, url)) return false
+    this.#refusedAtOnce++
+    this.#countRefusal()
+    return true
   }
 
   /**
@@ -111,13 +142,43 @@ export class Admission {
     }
   }
 
-  /** Whether a request that arrives now would be the next to leave the queue. */
-  get #isNewestNext(): boolean {
-    return this.isOverloaded ? this.#deletes.length === 0 : this.#queued.size === 0
+  /** Returns whether a new request may start at once, and counts it if so. */
+  #admit(method: string, url: string): boolean {
+    this.#schedule()
+    if (this.#mayAnswerAtOnce && this.#options.isLocalRead(method, url)) this.#localReads++
+    else if (this.#mayStartNewest) this.#started++
+    else return false
+    return true
+  }
+
+  #countRefusal(): void {
+    this.refused++
+    this.#refusedAt = this.#options.now()
+  }
+
+  get #mayAnswerAtOnce(): boolean {
+    return this.isShedding && this.#localReads + this.#refusedAtOnce < shedPerIterationMax
+  }
+
+  /** Whether a request that arrives now would be the next to leave the queue, and may still start in this iteration. */
+  get #mayStartNewest(): boolean {
+    const isNext = this.isOverloaded ? this.#deletes.length === 0 : this.#queued.size === 0
+    return isNext && this.#started < this.#startsAllowed
+  }
+
+  /** Whether new connections wait too, or the node would need longer than `drainMs` to start all queued requests. */
+  get #isQueueLong(): boolean {
+    return this.#options.backlog.isLong || this.#queued.size > this.#startedRecently
   }
 
   get #startsAllowed(): number {
-    return this.#options.backlog.isLong ? startsWhileAccepting : startsPerIteration
+    const { isLong } = this.#options.backlog
+    const normal = isLong ? startsWhileAccepting : startsPerIteration
+    if (!this.isOverloaded && !this.isShedding) return normal
+    // Clients get no refusal until the node has accepted their connections, so only deletes may delay that.
+    const least = isLong && this.#deletes.length === 0 ? 1 : normal
+    const local = this.#localReads
+    return Math.max(least, local / localReadsPerStart, this.#refusedAtOnce / refusalsPerServed - local)
   }
 
   #queueOf({ req }: ServerResponse): QueuedRequest[] {
@@ -151,7 +212,7 @@ export class Admission {
     this.#bytes -= bytes
     if (!socket.writable) return
     if (action === 'start') this.#started++
-    else this.refused++
+    else this.#countRefusal()
     handler[action](response)
   }
 
@@ -168,7 +229,7 @@ export class Admission {
     this.#iterationEndedAt = now
     if (this.#queued.size > 0) this.#serveQueues(now)
     this.#startedRecently += this.#started
-    this.#started = 0
+    this.#started = this.#localReads = this.#refusedAtOnce = 0
     if (this.#queued.size > 0) this.#schedule()
     else this.isOverloaded = false
   }
@@ -179,8 +240,7 @@ export class Admission {
     const waitedMs = (queue: readonly QueuedRequest[]) => now - (queue[0]?.queuedAt ?? now)
     // Many connections with one request each keep the queue from ever being empty. That alone is not overload, and
     // starting the newest first would starve requests that can all be served in time.
-    const isTooLong = backlog.isLong || this.#queued.size > this.#startedRecently
-    this.isOverloaded = isTooLong && Math.max(waitedMs(deletes), waitedMs(others)) > harmlessWaitMs
+    this.isOverloaded = this.#isQueueLong && Math.max(waitedMs(deletes), waitedMs(others)) > harmlessWaitMs
     for (const queue of [deletes, others])
       while (waitedMs(queue) >= queuedMsMax) this.#release(queue.shift() as QueuedRequest, 'refuse')
     const hasTime = () => !backlog.isLong && this.#options.now() - now < sliceMs
@@ -193,7 +253,7 @@ export class Admission {
 }
 
 /** Returns whether a request uses a cache or publishes a message. Others, such as subscriptions, always start at once. */
-function isCommand({ method, url = '' }: IncomingMessage): boolean {
+function isCommand(method: string, url: string): boolean {
   return url.startsWith('/v1/caches/') || (method === 'POST' && url.startsWith('/v1/channels/'))
 }
 

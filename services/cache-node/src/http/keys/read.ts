@@ -21,7 +21,7 @@ import * as Type from 'typebox'
 import { allowanceBytes } from '../../memory/account.ts'
 import type { Accounts } from '../../memory/accounts.ts'
 import type { AcceptBacklog } from '../../net/accept-backlog.ts'
-import { abortResponse, detectHangUp, isAborted } from '../../net/connection-end.ts'
+import { abortResponse, detectHangUp, isAborted, isNew } from '../../net/connection-end.ts'
 import type { FastPath } from '../../net/listener.ts'
 import { problemReply } from '../../net/problems.ts'
 import { checkCoding, checkHead } from '../../net/strictness.ts'
@@ -187,7 +187,7 @@ export class KeyReads implements FastPath {
     const { socket } = request
     // After a long wait in the TCP accept backlog, the client may have given up. Check for a closed connection before
     // executing the read, to avoid wasted work.
-    const mayBeGone = backlog?.isLong && socket.bytesWritten === 0
+    const mayBeGone = backlog?.isLong && isNew(socket)
     const before = order.before('read', socket, keyId) ?? (mayBeGone ? detectHangUp(socket) : undefined)
     const later = before === undefined ? this.#execute(read) : before.then(() => this.#executeLater(read))
     if (later === undefined) return
