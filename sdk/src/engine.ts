@@ -173,9 +173,9 @@ export class Engine implements CallDependencies {
     return this.#refresher.refresh()
   }
 
-  /** Resolves when the client has fetched any newer ring that a node has announced. */
-  whenRingIsCurrent(): Promise<void> {
-    return this.#refresher.whenCurrent()
+  /** Resolves when a topology fetch that is in flight, or due because a node announced another ring, has ended. */
+  afterPendingRefresh(): Promise<void> {
+    return this.#refresher.afterPendingFetch()
   }
 
   /**

@@ -100,7 +100,7 @@ export class TopologyRefresher {
   }
 
   /** Resolves when the fetch that is in flight or scheduled by `noteRing` has ended, or at once if there is none. */
-  async whenCurrent(): Promise<void> {
+  async afterPendingFetch(): Promise<void> {
     if (this.#flight || this.#soonTimer) await this.refreshed.wait()
   }
 

@@ -341,7 +341,7 @@ async function store({ context: { engine }, settings }: LoadRequest, loaded: rea
 /** Emits an error for the loads whose key has moved to another coordinator. */
 async function reportMoved(engine: Engine, loads: readonly Load[]): Promise<void> {
   // A previous coordinator forwards the write, so the reply can arrive before the client has fetched the new ring.
-  await engine.whenRingIsCurrent()
+  if (!loads.some(({ lease }) => lease.hasMoved)) await engine.afterPendingRefresh()
   const moved = loads.filter(({ lease }) => lease.hasMoved)
   if (moved.length === 0) return
   const detail = `${namesOf(moved)} moved to another node during the load`
