@@ -5,12 +5,14 @@ import { text } from 'node:stream/consumers'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { pino } from 'pino'
 import { test } from 'tap'
+import { keyToRead } from '#node/http/keys/exchange.js'
 import {
   Admission,
   localReadsPerStart,
   overloadedRetryMs,
   queuedBytesMax,
   queuedMsMax,
+  type RequestHandler,
   refusalsPerServed,
   shedPerIterationMax,
   startsPerIteration,
@@ -26,7 +28,7 @@ const localRead = { method: 'GET', url: '/v1/caches/local' }
 class Requests {
   now = 0
   startMs = sliceMs / 16
-  readonly backlog = { isLong: false }
+  readonly backlog = { isLong: false, isStale: false }
   readonly admission = new Admission({
     backlog: this.backlog,
     isLocalRead: (method, url) => method === 'GET' && url === localRead.url,
@@ -132,6 +134,13 @@ test('after a refusal, the excess is refused at once, except local reads and del
   t.ok(requests.started.includes(2_037))
 })
 
+test('only GET and HEAD of a key can be a local read', async (t) => {
+  const path = '/v1/caches/a/keys'
+  for (const method of ['GET', 'HEAD']) t.equal(keyToRead(method, `${path}/a%2Fb`), 'a/b')
+  t.equal(keyToRead('PUT', `${path}/a`), undefined)
+  for (const url of [path, `${path}/a/fields`, `${path}/%ff`]) t.equal(keyToRead('GET', url), undefined, url)
+})
+
 test('load shedding spares a short queue, and ends when the node has refused nothing for a while', async (t) => {
   const requests = await shedding()
   requests.startMs = 0
@@ -147,6 +156,38 @@ test('load shedding spares a short queue, and ends when the node has refused not
   t.strictSame(requests.refused, [])
 })
 
+test('frequent bursts below the capacity do not prolong load shedding', async (t) => {
+  const requests = await shedding()
+  await requests.drain()
+  for (let round = 0; round < 5; round++) {
+    requests.now += queuedMsMax / 2
+    requests.send(1)
+    await requests.next()
+    requests.refused.length = 0
+    requests.send(200)
+    await requests.next()
+    await requests.drain()
+  }
+  t.strictSame(requests.refused, [])
+})
+
+test('a pool of connections recovers from a pause while new connections keep arriving', async (t) => {
+  for (const poolSize of [20, 100]) {
+    const requests = new Requests()
+    requests.backlog.isLong = true
+    let answered = poolSize
+    for (let iteration = 0; iteration < 1_000; iteration++) {
+      if (iteration === 100) requests.now += queuedMsMax
+      requests.started.length = requests.refused.length = 0
+      requests.send(answered)
+      await requests.next()
+      answered = requests.started.length + requests.refused.length
+    }
+    t.strictSame([answered, requests.admission.isShedding], [startsWhileAccepting, false])
+    await requests.drain()
+  }
+})
+
 test('an iteration answers a limited number of requests at once, and queues the others', async (t) => {
   const requests = await shedding()
   requests.send(10)
@@ -157,7 +198,25 @@ test('an iteration answers a limited number of requests at once, and queues the 
   await requests.drain()
 })
 
-test('waiting connections come first under overload, but nothing starves', async (t) => {
+test('an overloaded node accepts connections first, until it sheds load and while they time out', async (t) => {
+  const requests = await overloaded()
+  requests.backlog.isLong = true
+  await requests.next()
+  t.equal((await requests.next()).length, 1)
+  requests.send(startsWhileAccepting / 4, { method: 'DELETE' })
+  await requests.next()
+  t.ok(requests.started.includes(1_000), 'deletes do not wait for that')
+  requests.now += queuedMsMax / 2
+  requests.send(100)
+  requests.now += queuedMsMax / 2
+  await requests.next()
+  t.equal((await requests.next()).length, startsWhileAccepting)
+  requests.backlog.isStale = true
+  t.equal((await requests.next()).length, 1)
+  await requests.drain()
+})
+
+test('refusals and local reads do not starve other requests', async (t) => {
   const requests = await shedding()
   requests.backlog.isLong = true
   await requests.next()
@@ -168,10 +227,9 @@ test('waiting connections come first under overload, but nothing starves', async
     await requests.next()
     return [requests.started.length, requests.refused.length]
   }
-  t.strictSame(await iteration(0), [1, 0])
+  t.strictSame(await iteration(0), [startsWhileAccepting, 0])
   t.strictSame(await iteration(50 * (1 + refusalsPerServed)), [50, 50 * refusalsPerServed])
-  t.strictSame(await iteration(5 * localReadsPerStart, localRead), [5 * localReadsPerStart + 5, 0])
-  t.strictSame(await iteration(50, { method: 'DELETE' }), [startsWhileAccepting, 0])
+  t.strictSame(await iteration(20 * localReadsPerStart, localRead), [20 * localReadsPerStart + 20, 0])
   await requests.drain()
 })
 
@@ -264,6 +322,21 @@ test('a refused upload gets 503, is logged, and leaves its connection usable', a
   t.match(log, [/"refusedTotal":1,.*faster than the node can serve/])
 })
 
+test('a refused upload with Connection: close may finish before the node closes the connection', async (t) => {
+  const { admission } = new Requests()
+  t.capture(admission, 'enter', (response: ServerResponse, handler: RequestHandler) => handler.refuse(response))
+  const app = newListener({ self: 'n1', logger: pino({ level: 'silent' }), admission })
+  await app.listen({ host: '127.0.0.1', port: 0 })
+  t.teardown(() => app.close())
+  const socket = connect({ port: (app.server.address() as AddressInfo).port, host: '127.0.0.1', allowHalfOpen: true })
+  const body = 'x'.repeat(2 ** 20)
+  socket.write(`PUT /v1/caches/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n`)
+  const [[served]] = await Promise.all([once(app.server, 'connection'), once(socket, 'readable')])
+  t.ok(served.writable, 'the connection is still open after the reply')
+  socket.end(body)
+  t.match(await text(socket), /^HTTP\/1\.1 503 .*RINGHOLD_OVERLOADED/s)
+})
+
 test('an immediate refusal skips the request handler only where the connection stays in a known state', async (t) => {
   const { admission } = new Requests()
   t.intercept(admission, 'isShedding', { value: true })
@@ -298,4 +371,15 @@ test('an immediate refusal skips the request handler only where the connection s
     [head('GET /shed', 'A: b\r\n'.repeat(100)), '200 (/shed)'],
   ] as const)
     t.equal(await repliesTo(request), `${replies} 200 (/last)`)
+
+  // Only the normal path checks the connection limit, and stops reading from a client that does not read.
+  const socket = connect((app.server.address() as AddressInfo).port, '127.0.0.1').on('error', () => {})
+  t.teardown(() => socket.destroy())
+  socket.write(head('GET /shed'))
+  const [[served], [reply]] = await Promise.all([once(app.server, 'connection'), once(socket, 'data')])
+  t.match(String(reply), /^HTTP\/1\.1 200/, 'the first request of a connection takes the normal path')
+  socket.pause().write(head('GET /shed').repeat(200_000))
+  await until(() => served.isPaused(), 'the server has stopped reading')
+  t.ok(served.writableLength < 2 ** 20, `${served.writableLength} bytes wait to be sent`)
+  served.destroy()
 })

@@ -40,7 +40,9 @@ test('a backlog of abandoned connections is closed unread, and then clients can 
     accepted++
     now += waitedMsMin
     socket.resume()
-  }).on('drop', () => dropped++)
+  }).on('drop', () => {
+    if (backlog.isStale) dropped++
+  })
   backlog.watch(server)
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.teardown(() => void server.close())
@@ -55,5 +57,5 @@ test('a backlog of abandoned connections is closed unread, and then clients can 
   t.ok(dropped >= count / 4 && dropped < count, `${dropped} connections were dropped`)
   accepted = 0
   await once(connect(port, '127.0.0.1').end(), 'close')
-  t.equal(accepted, 1)
+  t.strictSame([accepted, backlog.isStale], [1, false])
 })

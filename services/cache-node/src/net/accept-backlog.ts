@@ -36,6 +36,11 @@ export class AcceptBacklog {
     this.#now = now
   }
 
+  /** Whether most clients give up before they are accepted, so that new connections are being closed unread. */
+  get isStale(): boolean {
+    return this.#server?.maxConnections === -1
+  }
+
   /** Observes the new connections of a server, and closes them while its backlog is stale. */
   watch(server: Server): void {
     this.#server = server

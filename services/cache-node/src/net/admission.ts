@@ -28,7 +28,7 @@ export const refusalsPerServed = 3
 export const localReadsPerStart = 8
 /** The most immediate refusals and local reads in one iteration. Further requests are queued. */
 export const shedPerIterationMax = 256
-/** A queued request is refused after this time. Load shedding ends after the same time without a refusal. */
+/** A queued request is refused after this time. Load shedding ends this long after the last refusal under overload. */
 export const queuedMsMax = 1_000
 /** The estimated memory of all queued requests. */
 export const queuedBytesMax = 8 * 2 ** 20
@@ -46,7 +46,7 @@ const fieldBytes = 32
 const readAheadBytes = 131_072
 
 export interface AdmissionOptions {
-  readonly backlog: Pick<AcceptBacklog, 'isLong'>
+  readonly backlog: Pick<AcceptBacklog, 'isLong' | 'isStale'>
   /** Returns whether a request reads a key that this node coordinates. */
   readonly isLocalRead: (method: string, url: string) => boolean
   /** Returns the monotonic time in milliseconds. */
@@ -83,7 +83,7 @@ export class Admission {
   /** The requests that this iteration has answered at once to shed load. */
   #localReads = 0
   #refusedAtOnce = 0
-  /** When the node last refused a request, or undefined if it is not shedding load. */
+  /** The time of the last refusal that prolongs load shedding, or undefined if the node is not shedding load. */
   #refusedAt: number | undefined
   /** The requests that have started in about the last `drainMs`, as an exponentially decaying sum. */
   #startedRecently = 0
@@ -95,8 +95,8 @@ export class Admission {
   }
 
   /**
-   * Starts a request now, refuses it, or queues it. Pipelined requests are never queued, because they must stay in order, and
-   * because Node.js applies backpressure to their connection only once it has unsent replies.
+   * Starts a request now, refuses it, or queues it. Pipelined requests are never queued, because they must stay in
+   * order, and because Node.js applies backpressure to their connection only once it has unsent replies.
    */
   enter(response: ServerResponse, handler: RequestHandler): void {
     const { req: request } = response
@@ -109,7 +109,7 @@ export class Admission {
     else this.#add(response, handler)
   }
 
-  /** Whether the node has refused a request recently. */
+  /** Whether the node has recently refused a request that waited, or any request under overload. */
   get isShedding(): boolean {
     if (this.#refusedAt !== undefined && this.#options.now() - this.#refusedAt >= queuedMsMax)
       this.#refusedAt = undefined
@@ -118,12 +118,12 @@ export class Admission {
 
   /** Returns whether to refuse a new request at once, and counts the refusal if so. */
   shed(method: string, url: string): boolean {
-    // Few requests may have started recently because few arrived, so one iteration's worth always fits into the queue.
-    const isFull = this.#queued.size > startsPerIteration && this.#isQueueLong
-    if (!this.#mayAnswerAtOnce || !isFull || this.#mayStartNewest) return false
+    if (!this.#mayAnswerAtOnce || !this.#isQueueFull || this.#mayStartNewest) return false
     if (method === 'DELETE' || !isCommand(method, url) || this.#options.isLocalRead(method, url)) return false
     this.#refusedAtOnce++
-    this.#countRefusal()
+    this.refused++
+    // A burst that has not waited is no sign of overload, and must not prolong load shedding.
+    if (this.isOverloaded) this.#refusedAt = this.#options.now()
     return true
   }
 
@@ -151,11 +151,6 @@ export class Admission {
     return true
   }
 
-  #countRefusal(): void {
-    this.refused++
-    this.#refusedAt = this.#options.now()
-  }
-
   get #mayAnswerAtOnce(): boolean {
     return this.isShedding && this.#localReads + this.#refusedAtOnce < shedPerIterationMax
   }
@@ -166,19 +161,22 @@ export class Admission {
     return isNext && this.#started < this.#startsAllowed
   }
 
-  /** Whether new connections wait too, or the node would need longer than `drainMs` to start all queued requests. */
-  get #isQueueLong(): boolean {
-    return this.#options.backlog.isLong || this.#queued.size > this.#startedRecently
+  /** Whether the queue is long enough to make the node overloaded. */
+  get #isQueueFull(): boolean {
+    const waitMs = this.#options.backlog.isLong ? harmlessWaitMs : drainMs
+    // Few requests may have started recently because few arrived, so one iteration's worth always fits.
+    return this.#queued.size > Math.max(startsPerIteration, (this.#startedRecently * waitMs) / drainMs)
   }
 
   get #startsAllowed(): number {
-    const { isLong } = this.#options.backlog
-    const normal = isLong ? startsWhileAccepting : startsPerIteration
-    if (!this.isOverloaded && !this.isShedding) return normal
-    // Clients get no refusal until the node has accepted their connections, so only deletes may delay that.
-    const least = isLong && this.#deletes.length === 0 ? 1 : normal
+    const { isLong, isStale } = this.#options.backlog
+    // Only an accepted connection can get a refusal. Accepting therefore comes first until load shedding begins, and
+    // while connections time out in the backlog. Doing so at other times would make a busy node look overloaded.
+    const isAcceptingFirst = (isStale || (this.isOverloaded && !this.isShedding)) && this.#deletes.length === 0
+    const whileAccepting = isAcceptingFirst ? 1 : startsWhileAccepting
     const local = this.#localReads
-    return Math.max(least, local / localReadsPerStart, this.#refusedAtOnce / refusalsPerServed - local)
+    const earned = Math.max(local / localReadsPerStart, this.#refusedAtOnce / refusalsPerServed - local)
+    return Math.max(earned, isLong ? whileAccepting : startsPerIteration)
   }
 
   #queueOf({ req }: ServerResponse): QueuedRequest[] {
@@ -212,7 +210,10 @@ export class Admission {
     this.#bytes -= bytes
     if (!socket.writable) return
     if (action === 'start') this.#started++
-    else this.#countRefusal()
+    else {
+      this.refused++
+      this.#refusedAt = this.#options.now()
+    }
     handler[action](response)
   }
 
@@ -240,7 +241,8 @@ export class Admission {
     const waitedMs = (queue: readonly QueuedRequest[]) => now - (queue[0]?.queuedAt ?? now)
     // Many connections with one request each keep the queue from ever being empty. That alone is not overload, and
     // starting the newest first would starve requests that can all be served in time.
-    this.isOverloaded = this.#isQueueLong && Math.max(waitedMs(deletes), waitedMs(others)) > harmlessWaitMs
+    const isTooLong = backlog.isLong || this.#queued.size > this.#startedRecently
+    this.isOverloaded = isTooLong && Math.max(waitedMs(deletes), waitedMs(others)) > harmlessWaitMs
     for (const queue of [deletes, others])
       while (waitedMs(queue) >= queuedMsMax) this.#release(queue.shift() as QueuedRequest, 'refuse')
     const hasTime = () => !backlog.isLong && this.#options.now() - now < sliceMs

@@ -16,6 +16,7 @@ import {
   answerProblems,
   answerUnknownRoutes,
   codedError,
+  type ProblemReply,
   parserError,
   problemReply,
   rawProblem,
@@ -171,13 +172,11 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
     if (connectionLimit?.isSurplus(request.socket)) {
       response.setHeader('connection', 'close')
       if (monitoringUrl.test(request.url as string)) connectionLimit.serveOnce(request.socket)
-      else return refuseConnection(response, connectionLimit.refuse(request.socket) as RingholdError, self)
+      else return sendRefusal(response, problemReply(connectionLimit.refuse(request.socket) as RingholdError, self))
     }
     const error = refusal?.(request)
-    if (error !== undefined) {
-      const { status, headers, body } = problemReply(error, self)
-      response.writeHead(status, headers).end(body)
-    } else if (admission === undefined) handler.start(response)
+    if (error !== undefined) sendRefusal(response, problemReply(error, self))
+    else if (admission === undefined) handler.start(response)
     else admission.enter(response, handler)
   }
   const server =
@@ -190,7 +189,8 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
     // Replies must stay in order, and only the normal path applies backpressure to a client that does not read them.
     const isIdle = (socket: Socket) => socket.writable && socket.writableLength === 0 && !lastReplyOf(socket)
     const shed: EarlyReply = {
-      isOffered: () => admission.isShedding,
+      // Only the normal path logs requests, and asks clients to close their connections during a shutdown.
+      isOffered: () => admission.isShedding && log === undefined && server.listening,
       replyTo: (socket, method, url) =>
         !isNew(socket) && isIdle(socket) && admission.shed(method, url) ? overload.bytes() : undefined,
     }
@@ -213,8 +213,8 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
 function overloadRefusal({ self, logger }: ListenerOptions): { send: RequestHandler['refuse']; bytes(): Buffer } {
   const detail = 'HTTP requests arrive faster than the node can serve them; send fewer, or add nodes or CPU'
   const error = new RingholdError('RINGHOLD_OVERLOADED', { detail, retryAfterMs: 1_000 })
-  const { status, headers, body } = problemReply(error, self)
-  const bytes = serialized({ status, headers, body })
+  const reply = problemReply(error, self)
+  const bytes = serialized(reply)
   let [refusedTotal, warnAt] = [0, 0]
   const count = () => {
     refusedTotal++
@@ -225,7 +225,7 @@ function overloadRefusal({ self, logger }: ListenerOptions): { send: RequestHand
   return {
     send(response) {
       count()
-      response.writeHead(status, headers).end(body)
+      sendRefusal(response, reply)
     },
     bytes() {
       count()
@@ -235,13 +235,16 @@ function overloadRefusal({ self, logger }: ListenerOptions): { send: RequestHand
 }
 
 /**
- * Sends the error to a connection that exceeds the connection limit. The response ends only after the request's body
- * has arrived, because closing earlier would reset the connection of a client that is still sending.
+ * Sends an error without using the request's body. The last response on a connection ends only after that body has
+ * arrived, because closing earlier would reset the connection of a client that is still sending.
  */
-function refuseConnection(response: ServerResponse, error: RingholdError, self: string): void {
-  const { status, headers, body } = problemReply(error, self)
-  response.writeHead(status, headers).write(body)
-  response.req.resume().once('end', () => response.end())
+function sendRefusal(response: ServerResponse, { status, headers, body }: ProblemReply): void {
+  const isLast = !response.shouldKeepAlive || response.getHeader('connection') === 'close'
+  response.writeHead(status, headers)
+  if (isLast) {
+    response.write(body)
+    response.req.resume().once('end', () => response.end())
+  } else response.end(body)
 }
 
 /**
