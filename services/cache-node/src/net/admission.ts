@@ -22,7 +22,7 @@ import { sliceMs } from './time-slice.ts'
 export const startsPerIteration = 32
 /** The requests that start in one iteration while connections wait, because each iteration accepts only one of those. */
 export const startsWhileAccepting = 16
-/** A node that sheds load serves one request for this many immediate refusals, so that those cannot take all its time. */
+/** A node serves one request for this many immediate refusals, so that those cannot take all its time. */
 export const refusalsPerServed = 3
 /** It also starts one other request for this many local reads, so that those cannot starve writes. */
 export const localReadsPerStart = 8

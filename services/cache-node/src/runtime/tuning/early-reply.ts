@@ -1,6 +1,6 @@
 /**
- * Answers an HTTP request as soon as Node's parser has read its headers, before Node.js creates the request and response
- * objects. That halves the cost of a refusal. The parser still finds the end of the request, and discards its body.
+ * Answers an HTTP request as soon as Node's parser has read its headers, before Node.js creates the request and
+ * response objects. That halves the cost of a refusal. The parser still finds the request's end, and discards its body.
  *
  * This replaces a callback of the parser, which is not a public API. If the callback is missing, or a request needs
  * anything that Node.js does for a response, the request takes the normal path.
@@ -38,7 +38,7 @@ interface Parser {
 
 /** The methods by their numbers in llhttp. HEAD is left out, because its reply must have no body. */
 const methods = ['DELETE', 'GET', undefined, 'POST', 'PUT']
-/** A client that sends Expect may omit its body, and the trailers of a chunked body would end up in the next request. */
+/** A client that sends Expect may omit its body, and a chunked body's trailers would end up in the next request. */
 const unsuitableField = /^(expect|transfer-encoding)$/i
 
 const earlyReplies = new WeakMap<Socket, EarlyReply>()
