@@ -11,7 +11,7 @@
  *
  * After a refusal, the node sheds load. It refuses the excess at once, because clients open another connection for each
  * request that waits, and those connections time out before the node can accept them. A read of a key that this node
- * coordinates is served instead, because it is the cheapest useful work.
+ * coordinates (a local read) is served instead, because it needs no other node and costs little more than a refusal.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -24,7 +24,7 @@ export const startsPerIteration = 32
 export const startsWhileAccepting = 16
 /** A node serves one request for this many immediate refusals, so that those cannot take all its time. */
 export const refusalsPerServed = 3
-/** It also starts one other request for this many local reads, so that those cannot starve writes. */
+/** A node starts one other request for this many local reads, so that those cannot starve writes. */
 export const localReadsPerStart = 8
 /** The most immediate refusals and local reads in one iteration. Further requests are queued. */
 export const shedPerIterationMax = 256
