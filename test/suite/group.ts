@@ -4,6 +4,7 @@
  */
 import { pathToFileURL } from 'node:url'
 import tap, { test } from 'tap'
+import '#support/self-checks.js'
 import { reportProgress } from './progress.ts'
 
 // The files are not arguments, because tap makes the name of each `t.testdir()` from the arguments.

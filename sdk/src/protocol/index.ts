@@ -15,6 +15,7 @@ export {
   writeHitHead,
   writeOutcome,
 } from './answer-frame.ts'
+export { assert, isAssertionFailure, selfChecks, violated } from './assert.ts'
 export { allCapabilities, capabilities, capabilityOf } from './capabilities.ts'
 export {
   channelFrameTypes,
