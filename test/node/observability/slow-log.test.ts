@@ -39,18 +39,17 @@ test('a command is recorded from the threshold on, also when the microseconds wr
   t.hasStrict(log.entries[0], { durationMs: 10, command: 'set', key: 'k', bytes: 7, error: 'RINGHOLD_TIMEOUT' })
 })
 
-test('a reused callback reports nothing of its earlier command', async (t) => {
+test('a callback reports nothing of an earlier command that completed at once', async (t) => {
   const log = newLog()
-  const { done, command } = started(log)
-  done.waitsFor('node', command, 'n2')
-  log.now = 90
-  done.succeed({ ...created, isBorrowed: true })
+  const { command } = started(log)
+  const done = new DeferredResult()
+  done.executed(90_000)
+  done.resetTimer()
   done.waitsFor('ring-change', command)
   done.startTimer(log, command, sender)
-  log.now = 110
+  log.now = 20
   done.succeed(created)
-  const entries = log.entries.map(({ durationMs, waitedFor, peer }) => `${durationMs} ${waitedFor} ${peer}`)
-  t.same(entries.toSorted(), ['20 ring-change undefined', '90 node n2'])
+  t.match(log.entries, [{ durationMs: 20, waitedFor: 'ring-change' }])
 })
 
 test('a command that waited for several things names the longest wait', async (t) => {

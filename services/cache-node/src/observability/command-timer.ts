@@ -45,15 +45,10 @@ export class CommandTimer {
     this.#executedUs += us
   }
 
-  /** Prepares the timer for another command. */
+  /** Forgets what was noted for a command that has completed at once, so that the next command can use the timer. */
   resetTimer(): void {
-    this.#log = undefined
-    this.#sender = undefined
     this.#key = undefined
     this.#executedUs = 0
-    this.#longestCause = 'event-loop'
-    this.#longestPeer = undefined
-    this.#longestUs = 0
   }
 
   /** Starts timing a command that the replication engine has just accepted. A lease waits on purpose, and is ignored. */

@@ -15,7 +15,6 @@ import type { ByteStore } from '../store/byte-store.ts'
 import { type CommandResult, DeferredResult } from './commands/command-result.ts'
 import type { Moment, ReplicationEngine } from './engine.ts'
 import type { HitSink } from './hit-sink.ts'
-import { ObjectPool } from './object-pool.ts'
 import type { Origin } from './ownership/decide.ts'
 
 export type { CommandResult } from './commands/command-result.ts'
@@ -66,13 +65,11 @@ export class Executor implements CommandPrefetcher {
   readonly #moment: { now: number; wallMs: number } & Moment = { now: 0, wallMs: 0 }
   #wallReadAt = Number.NEGATIVE_INFINITY
   /** A preallocated DeferredResult for the next command that cannot complete synchronously. */
-  #deferred: DeferredResult
-  readonly #deferredPool: ObjectPool<DeferredResult> = new ObjectPool(() => new DeferredResult(this.#deferredPool))
+  #deferred = new DeferredResult()
 
   constructor(options: ExecutorOptions) {
     this.#options = options
     this.#slowLog = options.engine.slowLog
-    this.#deferred = this.#deferredPool.take()
   }
 
   /** A version that is at least as high as that of every write that this node has seen. */
@@ -167,7 +164,7 @@ export class Executor implements CommandPrefetcher {
 
   #defer(command: CommandView, sender: Sender | undefined): DeferredResult {
     const deferred = this.#deferred
-    this.#deferred = this.#deferredPool.take()
+    this.#deferred = new DeferredResult()
     if (sender === undefined) return deferred
     deferred.startTimer(this.#slowLog, command, sender)
     if (this.#mayBeSlow(command, command.valueLength)) this.#timeExecution(command, sender, 0, deferred)

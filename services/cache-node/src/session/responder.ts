@@ -59,7 +59,6 @@ export interface ResponderOptions {
 let lastAnonymousId = 0
 
 export class Responder implements ResultReceiver {
-  readonly borrowsResults = true
   /** The number of commands that have not been answered yet. */
   waiting = 0
   /** The number of unanswered commands that count towards backpressure: all but lease requests, which only wait. */

@@ -2,11 +2,12 @@
 import { CommandView, type RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { WriteView } from '#node/net/write-view.js'
-import type { CommandResult, DeferredResult } from '#node/replication/commands/command-result.js'
+import type { CommandResult } from '#node/replication/commands/command-result.js'
 import { Executor } from '#node/replication/executor.js'
 import { pooledObjects } from '#node/replication/object-pool.js'
 import { copyBytes } from '#node/store/memory/copy-bytes.js'
 import { seededRandom } from '../../../sim/random.ts'
+import { withoutPoison } from '../../../support/self-checks.ts'
 import { SmallNet } from '../small-net.ts'
 
 interface Answer {
@@ -17,9 +18,7 @@ interface Answer {
 
 /** A client of node 'a' that reuses one command and one buffer, as a session does. */
 class Client {
-  readonly borrowsResults = true
   readonly sent: { key: string; value: string; answers: Answer[] }[] = []
-  readonly deferred = new Set<DeferredResult>()
   readonly net: SmallNet
   readonly #executor: Executor
   readonly #command = new CommandView()
@@ -49,7 +48,6 @@ class Client {
     else {
       begun.id = id
       begun.deliverTo(this)
-      this.deferred.add(begun)
     }
   }
 
@@ -95,7 +93,8 @@ for (const copies of [1, 2, 3])
     }
   })
 
-test('writes reuse their callbacks, and those beyond the size of the pool get new ones', async (t) => {
+test('writes beyond the size of the pool get new objects', async (t) => {
+  withoutPoison(t)
   const client = new Client(2)
   const count = pooledObjects + 100
   for (let round = 0; round < 2; round++) {
@@ -104,8 +103,6 @@ test('writes reuse their callbacks, and those beyond the size of the pool get ne
   }
   const answers = client.sent.flatMap(({ answers }) => answers.map(({ type, copies }) => `${type} ${copies}`))
   t.same(answers, [...Array(count).fill('created 2'), ...Array(count).fill('replaced 2')])
-  // One callback is always held ready for the next command.
-  t.equal(client.deferred.size, count + 100)
 })
 
 test("the view for a socket follows the writer's buffer and length", async (t) => {

@@ -19,7 +19,6 @@ import type { Sender } from '../../observability/slow-log.ts'
 import { nowhere } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import { HitSink, ttlMsLeft } from '../hit-sink.ts'
-import { ObjectPool } from '../object-pool.ts'
 import { ForwardedReader } from '../wire/forwarded.ts'
 import type { PeerReply, PeerRequest } from '../wire/messages.ts'
 import { type CommandResult, DeferredResult, declined, HIT_IN_SINK, type ResultReceiver } from './command-result.ts'
@@ -44,9 +43,8 @@ export class BatchExecution {
   readonly #command = new CommandView()
   readonly #writer = new FrameWriter(0)
   readonly #sink = new AnswerSink(this.#writer)
-  readonly #deferredPool: ObjectPool<DeferredResult> = new ObjectPool(() => new DeferredResult(this.#deferredPool))
   /** The callback for the next write that has to wait for replicas. */
-  #deferred = this.#deferredPool.take()
+  #deferred = new DeferredResult()
 
   constructor({ context, tryExecute }: BatchExecutionOptions) {
     this.#context = context
@@ -98,7 +96,7 @@ export class BatchExecution {
     if (result === 'must-wait') return declined
     if (result === HIT_IN_SINK) return sink.isDeferred ? declined : undefined
     if (result === undefined) {
-      this.#deferred = this.#deferredPool.take()
+      this.#deferred = new DeferredResult()
       answers.missing++
       done.id = command.id
       done.deliverTo(answers)
@@ -112,7 +110,6 @@ export class BatchExecution {
 
 /** Collects the results of a batch of forwarded commands, and sends them in one reply. */
 class Answers implements ResultReceiver {
-  readonly borrowsResults = true
   /** The number of writes that are waiting for replicas, plus one until all commands have started. */
   missing = 1
   readonly #reply: (reply: PeerReply) => void

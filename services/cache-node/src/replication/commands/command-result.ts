@@ -5,7 +5,6 @@
 
 import type { CommandView, Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { CommandTimer } from '../../observability/command-timer.ts'
-import type { ObjectPool } from '../object-pool.ts'
 
 /** A command's outcome, and the name of the node that executed it. */
 export interface CommandResult {
@@ -13,8 +12,6 @@ export interface CommandResult {
   readonly by: string
   /** Set if a replica answered a hedged read from its own copy. */
   readonly isHedged?: true
-  /** Set if the result is valid only during the call that delivers it (see `CommandCallback.borrowsResults`). */
-  readonly isBorrowed?: true
 }
 
 /**
@@ -37,8 +34,6 @@ export function isDeclined({ type }: Outcome): boolean {
 export interface CommandCallback {
   succeed(executed: CommandResult): void
   fail(error: RingholdError): void
-  /** Whether `succeed` keeps no reference to the result or its outcome, so that both objects may be reused. */
-  readonly borrowsResults?: boolean
   /** Notes for the slow log what the command waits for. */
   readonly waitsFor?: CommandTimer['waitsFor']
   /** Notes for the slow log how long the command itself has run. */
@@ -46,7 +41,7 @@ export interface CommandCallback {
 }
 
 /** Receives the results of any number of commands, and tells them apart by the second argument. */
-export interface ResultReceiver extends Pick<CommandCallback, 'borrowsResults'> {
+export interface ResultReceiver {
   succeed(executed: CommandResult, deferred: DeferredResult): void
   fail(error: RingholdError, deferred: DeferredResult): void
 }
@@ -61,17 +56,6 @@ export class DeferredResult extends CommandTimer implements CommandCallback {
   type: CommandView['type'] = 'get'
   #done: ResultReceiver | undefined = undefined
   #onEnd: (() => void)[] | undefined = undefined
-  readonly #pool: ObjectPool<DeferredResult> | undefined
-
-  /** The object returns to `pool` after it has delivered a borrowed result, so its receiver must not keep it. */
-  constructor(pool?: ObjectPool<DeferredResult>) {
-    super()
-    this.#pool = pool
-  }
-
-  get borrowsResults(): boolean {
-    return this.#done?.borrowsResults === true
-  }
 
   /** Sets the callback that receives the result. Call it synchronously, because an earlier result is not stored. */
   deliverTo(done: ResultReceiver): void {
@@ -87,11 +71,6 @@ export class DeferredResult extends CommandTimer implements CommandCallback {
     this.stopTimer(result.outcome)
     this.#done?.succeed(result, this)
     this.#end()
-    if (result.isBorrowed !== true) return
-    this.#done = undefined
-    this.#onEnd = undefined
-    this.resetTimer()
-    this.#pool?.give(this)
   }
 
   fail(error: RingholdError): void {

@@ -243,9 +243,8 @@ export class ForwardBatches {
         this.#route(batch, id, { type: 'reply', reply: { type: 'refused', error: outcome } })
       else if (isDeclined(outcome)) this.#route(batch, id, 'declined')
       else if (pending.length > 0) this.#route(batch, id, { type: 'reply', reply: { type: 'outcome', outcome } })
-      else if (batch.isWrite && done.borrowsResults) done.succeed({ outcome, by: owner, isBorrowed: true })
       else done.succeed({ outcome, by: owner })
-      // The callback may be reused for another client, so a second answer with this id must not reach it.
+      // A second answer with this id must not complete the command again.
       callbacks[id] = undefined
     }
   }

@@ -97,7 +97,6 @@ export class Writes {
   readonly #budget: ModifyBudget
   readonly #late: LateWrites
   readonly #pool = new ObjectPool(() => new Write(this.#onReplicaResult))
-  readonly #borrowed: CommandResult & { readonly outcome: { type: Applied; version: Version; copies: number } }
   #size = 0
   #readsWaitUntil = Number.NEGATIVE_INFINITY
 
@@ -111,8 +110,6 @@ export class Writes {
     this.#groups = new GroupCommit(options.replicas)
     this.#budget = new ModifyBudget(options.context, options.replicas)
     this.#late = new LateWrites(options.context, slots)
-    const outcome = { type: 'created' as Applied, version: Number.NaN, copies: 1 }
-    this.#borrowed = { outcome, by: options.context.self, isBorrowed: true }
   }
 
   /**
@@ -385,15 +382,7 @@ export class Writes {
     this.#release(write)
   }
 
-  /** Returns the result of a replicated write, in a reused object if the write's callback allows that. */
-  readonly #acknowledgement = (write: Write): CommandResult => {
-    if (write.derived !== undefined || write.done?.borrowsResults !== true) return this.#resultOf(outcomeOf(write))
-    const { outcome } = this.#borrowed
-    outcome.type = write.applied as Applied
-    outcome.version = write.change.version
-    outcome.copies = write.copies
-    return this.#borrowed
-  }
+  readonly #acknowledgement = (write: Write): CommandResult => this.#resultOf(outcomeOf(write))
 
   #untrack(write: Write): void {
     const { slot, location } = write

@@ -169,8 +169,6 @@ export abstract class GuardedStep extends KeyStep {
 
 /** An unconditional set or delete. */
 export class PlainWrite extends GuardedStep {
-  readonly borrowsResults = true
-
   constructor(command: CommandView) {
     super(command.token, true)
     this.command = command
