@@ -6,6 +6,7 @@
 
 import type { PeerMessage } from '#node/membership/membership.js'
 import { gossipProtocol } from '#node/peers/gossip-protocol.js'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
 import { PeerWriter } from '#node/replication/wire/peer-writer.js'
@@ -14,7 +15,6 @@ import type { Member } from '#sdk/membership/index.js'
 import {
   allCapabilities,
   type ByteCommand,
-  CommandView,
   defaultLimits,
   FrameWriter,
   type Outcome,
@@ -167,7 +167,7 @@ export const requests: Readonly<Record<string, PeerRequest>> = {
 export const forwarded = { client: 450_110_401, sequence: 9, leftMs: 900, reserved: version - 1_000 }
 const forwardedWrite: PeerRequest = {
   type: 'command',
-  command: Object.assign(CommandView.of({ type: 'set', ...place, ...text }), forwarded),
+  command: Object.assign(NodeCommand.of({ type: 'set', ...place, ...text }), forwarded),
 }
 
 export const replies: Readonly<Record<string, PeerReply>> = {

@@ -34,18 +34,8 @@ export class CommandView {
   bytes: Uint8Array = nothing
   from = 0
   to = 0
-  /**
-   * Whether the caller reuses the key's and the value's buffers as soon as it has started the command. The node must then
-   * copy the bytes that it needs later.
-   */
-  isBorrowed = false
   /** The ring token of the key, or -1 if it has not been computed yet. */
   token = -1
-  /**
-   * The key's position in the store's prefetch batch, which lets the store reuse its earlier lookup of the key. It is
-   * -1 if the key was not prefetched.
-   */
-  ticket = -1
   /**
    * For a get: whether the client wants invalidation messages for the key. `version` is then the version in the
    * client's near cache, or 0 if it has none.
@@ -64,11 +54,6 @@ export class CommandView {
   ttlMs: number | undefined = undefined
   /** Whether the caller asked explicitly for no expiry, so that the default TTL of the cache does not apply. */
   neverExpires = false
-  /**
-   * For a set: whether the value is already stored in the cache, so that the cache's size limit does not apply. Only the
-   * node that creates the command sets and reads it.
-   */
-  isMove = false
   tags: Uint8Array | undefined = undefined
   condition: Condition | undefined = undefined
   ack: 'one' | 'none' | undefined = undefined
@@ -91,30 +76,6 @@ export class CommandView {
   /** The send time of a write, on the sender's clock. The write must start within `leftMs` of it. */
   sentMs = 0
   leftMs: number
-  /** The deadline for starting the command, in milliseconds on the node's monotonic clock. */
-  dueAt: number = Number.POSITIVE_INFINITY
-  /**
-   * The version to use when retrying a forwarded write that may already have been executed, or 0 if there is none. It
-   * was chosen before the first attempt, so the retry cannot overwrite newer data.
-   */
-  reserved: number
-  /**
-   * The connection that is waiting for this command's result. It is set only for connections that can close before the
-   * response. The node does not start the command if the connection has been destroyed.
-   */
-  caller: { readonly destroyed: boolean } | undefined = undefined
-  /** For how many milliseconds the node retries after a retryable error, because the client does not. 0: not at all. */
-  retryMs = 0
-  /**
-   * Encoded instructions, such as a Redis APPEND, that the coordinator runs atomically on the key's entry instead of
-   * this get or set. Only nodes create and send them.
-   */
-  operation: Uint8Array | undefined = undefined
-  /**
-   * A precondition that keeps a delayed write from undoing later ones. If the write runs at or after `lateAt`
-   * (monotonic clock), it fails if the key has changed since `version`. Only nodes set and send it.
-   */
-  guard: { readonly version: number; readonly lateAt: number } | undefined = undefined
 
   /**
    * These fields are usually small integers, but not in a forwarded or retried command. With an initializer of 0, V8
@@ -125,13 +86,15 @@ export class CommandView {
     this.lease = 0
     this.sequence = 0
     this.leftMs = 0
-    this.reserved = 0
   }
 
   /** Wraps a plain command object in a view. A command that already is a view is returned unchanged. */
   static of(command: ByteCommand): CommandView {
-    if (command instanceof CommandView) return command
-    const view = new CommandView()
+    return command instanceof CommandView ? command : CommandView.fill(new CommandView(), command)
+  }
+
+  /** Sets the fields of a new view to those of a plain command object, and returns the view. */
+  protected static fill<View extends CommandView>(view: View, command: ByteCommand): View {
     view.type = command.type
     view.cache = command.cache
     view.bytes = command.key
@@ -189,7 +152,11 @@ export class CommandView {
    * Returns a copy of the command that owns its key and value, and so stays valid after the receive buffer is reused.
    */
   kept(): CommandView {
-    const kept = new CommandView()
+    return this.copyTo(new CommandView())
+  }
+
+  /** Copies the fields, the key and the value to a new view, and returns that view. */
+  protected copyTo<View extends CommandView>(kept: View): View {
     kept.type = this.type
     kept.id = this.id
     kept.isDirect = this.isDirect
@@ -200,10 +167,6 @@ export class CommandView {
     kept.isWhole = this.isWhole
     // A get needs the client id too, because it is ordered after that client's earlier writes.
     kept.client = this.client
-    kept.caller = this.caller
-    kept.retryMs = this.retryMs
-    kept.operation = this.operation?.slice()
-    kept.guard = this.guard
     if (this.type === 'get') {
       kept.isWatching = this.isWatching
       kept.isDuplicate = this.isDuplicate
@@ -213,8 +176,6 @@ export class CommandView {
     kept.condition = this.condition
     kept.ack = this.ack
     kept.sequence = this.sequence
-    kept.dueAt = this.dueAt
-    kept.reserved = this.reserved
     kept.ttlMs = this.ttlMs
     kept.neverExpires = this.neverExpires
     kept.valueBytesMax = this.valueBytesMax
@@ -245,7 +206,6 @@ export class CommandView {
     this.from = 0
     this.to = 0
     this.token = -1
-    this.ticket = -1
     if (type < frameTypes.get || type > frameTypes.lease || body + commandHeadBytes > end) return
     const cacheChars = bytes[body] as number
     const keyBytes = (bytes[body + 2] as number) | ((bytes[body + 3] as number) << 8)
@@ -281,9 +241,7 @@ export class CommandView {
     this.id = reader.id
     this.isDirect = (flags & frameFlags.direct) !== 0
     reader.at = this.to
-    this.dueAt = Number.POSITIVE_INFINITY
-    this.client = 0
-    this.sequence = 0
+    this.#clear()
     // Only a get can have the `watch` flag. Other commands use the same bit for `tags` or `reportCopies`.
     this.isWatching = type === frameTypes.get && (flags & frameFlags.watch) !== 0
     if (type === frameTypes.get) {
@@ -301,7 +259,6 @@ export class CommandView {
     this.ttlMs = (flags & frameFlags.ttl) === 0 ? undefined : reader.u53()
     this.condition = (flags & frameFlags.condition) === 0 ? undefined : readCondition(reader)
     this.ack = readAck(flags)
-    this.neverExpires = type === frameTypes.set && (flags & frameFlags.neverExpires) !== 0
     if (type !== frameTypes.set) {
       const returnsValue = type === frameTypes.take || type === frameTypes['get-and-touch']
       this.valueBytesMax = returnsValue && (flags & frameFlags.valueLimit) !== 0 ? reader.u32() : undefined
@@ -311,10 +268,23 @@ export class CommandView {
       reader.done()
       return this
     }
+    this.neverExpires = (flags & frameFlags.neverExpires) !== 0
     this.tags = (flags & frameFlags.tags) === 0 ? undefined : reader.view(reader.u16()).slice()
     this.contentType = readContentType(reader, bytes[at + contentTypeAt] as number)
     reader.valueInto(this, end - reader.at)
     return this
+  }
+
+  /** Resets the fields that not every frame sets, so that nothing of an earlier command remains. */
+  #clear(): void {
+    this.client = this.sequence = this.sentMs = this.leftMs = this.version = this.lease = this.waitMs = 0
+    this.isWhole = this.isDuplicate = this.neverExpires = this.reportsCopies = false
+    this.ttlMs = this.tags = this.condition = this.ack = this.valueBytesMax = this.loadMs = undefined
+    this.initial = this.min = this.max = undefined
+    this.by = 0n
+    this.contentType = ''
+    this.valueBuffer = nothing
+    this.valueAt = this.valueLength = 0
   }
 
   #readLease(reader: FrameReader): void {
@@ -336,9 +306,10 @@ export class CommandView {
 
 /**
  * Decodes the reader's current frame into a plain command object. The key and value are views of the receive buffer.
+ * `view` is overwritten on the way.
  */
-export function readCommand(reader: FrameReader, names: Names): ByteCommand {
-  const view = new CommandView().read(reader, names)
+export function readCommand(reader: FrameReader, names: Names, view: CommandView = new CommandView()): ByteCommand {
+  view.read(reader, names)
   const { type, cache, key, isWhole, value, contentType, ttlMs, tags, condition, ack } = view
   const { by, initial, min, max, lease, waitMs, loadMs, valueBytesMax, reportsCopies } = view
   if (type === 'get' && view.isDuplicate) return { type, cache, key, isWhole, isDuplicate: true }
@@ -408,11 +379,16 @@ export const framesAheadMax = 32
  * Finds the keys of commands that were received but not yet decoded, so that the store can prefetch them. Malformed
  * frames are skipped here and reported when they are decoded.
  */
-export class KeysAhead {
+export class KeysAhead<View extends CommandView = CommandView> {
   /** Number of frames that the last call to `visit()` inspected. */
   frames = 0
   /** The keys of the inspected frames, in order. The key is empty for a frame that is malformed or is not a command. */
-  readonly keys: readonly CommandView[] = Array.from({ length: framesAheadMax }, () => new CommandView())
+  readonly keys: readonly View[]
+
+  /** `newView` creates the views, for a caller that uses a subclass of `CommandView`. */
+  constructor(newView: () => View = () => new CommandView() as View) {
+    this.keys = Array.from({ length: framesAheadMax }, newView)
+  }
 
   /** Finds the keys of the reader's current frame and of the complete frames that follow it in the same chunk. */
   visit(reader: FrameReader, names: Names): void {

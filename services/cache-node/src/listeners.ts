@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { type ByteCommand, CommandView, highestLimits, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, highestLimits, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import type { Authorizer } from './auth/authorizer.ts'
 import { listableCaches } from './auth/listable-caches.ts'
@@ -51,6 +51,7 @@ import type { SlowLog } from './observability/slow-log.ts'
 import type { PeerServer } from './peers/peer-server.ts'
 import type { Replicator } from './peers/replicator.ts'
 import type { PubSub } from './pubsub/pubsub.ts'
+import { NodeCommand } from './replication/commands/node-command.ts'
 import type { Executor } from './replication/executor.ts'
 import { RespListener, type RespListenerOptions } from './resp/listener.ts'
 import { operate } from './resp/operate.ts'
@@ -164,7 +165,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   const admission = new Admission({ backlog, isLocalRead, now: () => performance.now() })
   const withRetryLimit = (command: ByteCommand, { socket }: IncomingMessage): ByteCommand => {
     if (!admission.isOverloaded) return command
-    const view = CommandView.of(command)
+    const view = NodeCommand.of(command)
     view.caller = admission.impatientCaller(socket)
     return view as ByteCommand
   }

@@ -2,7 +2,8 @@ import { test } from 'tap'
 import { forwardedBy } from '#node/observability/command-timer.js'
 import { SlowLog, slowEntriesMax, slowEntriesPerTickMax } from '#node/observability/slow-log.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
-import { CommandView, RingholdError } from '#sdk/protocol/index.js'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { RingholdError } from '#sdk/protocol/index.js'
 
 const sender = forwardedBy('n9')
 const created = { outcome: { type: 'created', version: 1, copies: 2 }, by: 'n1' } as const
@@ -11,8 +12,8 @@ function newLog(): SlowLog {
   return new SlowLog({ thresholdMs: 10, wallMs: () => 0 })
 }
 
-function started(log: SlowLog, type: CommandView['type'] = 'set'): { done: DeferredResult; command: CommandView } {
-  const command = CommandView.of({
+function started(log: SlowLog, type: NodeCommand['type'] = 'set'): { done: DeferredResult; command: NodeCommand } {
+  const command = NodeCommand.of({
     type: 'set',
     cache: 'c',
     key: Buffer.from('k'),

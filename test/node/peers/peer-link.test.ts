@@ -1,9 +1,10 @@
 import { connect, Socket } from 'node:net'
 import { test } from 'tap'
 import { headersTo, requiredCapabilities } from '#node/peers/replication-protocol.js'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply } from '#node/replication/wire/messages.js'
-import { allCapabilities, CommandView, packTags } from '#sdk/protocol/index.js'
+import { allCapabilities, packTags } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { applyOf, recordsIn } from '../replication/wire/apply.ts'
 import { envelope, keyringOf, peerListener, pool, protocolOf, requester } from './peer-listener.ts'
@@ -40,13 +41,13 @@ test('all requests from one event-loop iteration are sent in one write', async (
 test('requests queued before the connection opens keep the fields that need capabilities', async (t) => {
   const heard: unknown[] = []
   const { url } = await peerListener(t, (request, reply) => {
-    if (request.type === 'command') heard.push((request.command as CommandView).sequence)
+    if (request.type === 'command') heard.push((request.command as NodeCommand).sequence)
     heard.push(...recordsIn(request).map(({ type }) => type))
     reply(noted)
   })
   const key = Buffer.from('k')
   const entry = { cache: 'c', key, value: key, contentType: 'text/plain', ttlMs: undefined }
-  const command = Object.assign(CommandView.of({ type: 'set', ...entry }), { client: 7, sequence: 9 })
+  const command = Object.assign(NodeCommand.of({ type: 'set', ...entry }), { client: 7, sequence: 9 })
   const tagged = { type: 'entry' as const, ...entry, version: 5, tags: packTags(['t']) }
   const { ask } = requester(t, url)
   await Promise.all([ask({ type: 'command', command }), ask(applyOf([tagged]))])

@@ -1,5 +1,6 @@
 /** Builds the operations that the Redis port would send, and decodes batches of forwarded commands. */
-import { CommandView, FrameReader, type Outcome, type RingholdError, readAnswer } from '@ringhold/sdk/protocol'
+import { FrameReader, type Outcome, type RingholdError, readAnswer } from '@ringhold/sdk/protocol'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { ForwardedReader } from '#node/replication/wire/forwarded.js'
 import { messageBytesMax } from '#node/replication/wire/layout.js'
 import type { PeerRequest } from '#node/replication/wire/messages.js'
@@ -15,8 +16,8 @@ export function operationOf(
   { cache, key }: { readonly cache: string; readonly key: Uint8Array },
   commands: readonly RedisCommand[],
   isWrite = true,
-): CommandView {
-  const command = CommandView.of({ type: 'get', cache, key })
+): NodeCommand {
+  const command = NodeCommand.of({ type: 'get', cache, key })
   const settings = {
     replyBytesMax: bytesMax,
     valueBytesMax: bytesMax,
@@ -31,13 +32,13 @@ export function operationOf(
 }
 
 /** Returns the commands that a request forwards. In a batch, their position is their id. */
-export function commandsIn(request: PeerRequest): CommandView[] {
-  if (request.type === 'command') return [CommandView.of(request.command)]
+export function commandsIn(request: PeerRequest): NodeCommand[] {
+  if (request.type === 'command') return [NodeCommand.of(request.command)]
   if (request.type !== 'commands') return []
   const reader = new ForwardedReader()
-  const commands: CommandView[] = []
+  const commands: NodeCommand[] = []
   reader.feed(request.frames)
-  for (let view = new CommandView(); reader.nextCommand(view); view = new CommandView()) commands.push(view)
+  for (let view = new NodeCommand(); reader.nextCommand(view); view = new NodeCommand()) commands.push(view)
   return commands
 }
 

@@ -1,5 +1,5 @@
-import { CommandView } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { newPendingCommand } from '#node/replication/commands/waiting.js'
 import { RoundTrips } from '#node/replication/rpc.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
@@ -19,7 +19,7 @@ test('a timeout grows after a late reply, up to a maximum factor, and later retu
 test("a plain HTTP client's command gets more time while peers reply late, up to a maximum factor", async (t) => {
   const roundTrips = new RoundTrips()
   const context = { now: 0, settings: defaultReplicationSettings }
-  const command = CommandView.of({ type: 'get', cache: 'default', key: Uint8Array.of(1) })
+  const command = NodeCommand.of({ type: 'get', cache: 'default', key: Uint8Array.of(1) })
   const done = { succeed: () => {}, fail: () => {} }
   const dueAt = () =>
     newPendingCommand({ command, token: 0, origin: 'plain', done, dueAt: Infinity }, context, roundTrips).dueAt

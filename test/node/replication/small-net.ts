@@ -3,10 +3,11 @@
  * unless the test overrides that. There is no gossip: the test sets each node's membership view.
  */
 import type { Member, Status, View } from '@ringhold/sdk/membership'
-import { type ByteCommand, CommandView, highestLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, highestLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { RingOfView } from '#node/membership/ring-of-view.js'
 import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/command-result.js'
 import { newCounters } from '#node/replication/commands/local-execution.js'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import type { RecordMemory } from '#node/replication/commands/replica-logs.js'
 import type { ReplicationEffect } from '#node/replication/context.js'
 import type { PartsFactory } from '#node/replication/data-parts.js'
@@ -291,7 +292,7 @@ export class SmallNode {
 
 /** Copies a forwarded Redis command as the wire would: its sender changes it for retries, and its receiver never retries. */
 function withoutRetries(request: PeerRequest): PeerRequest {
-  if (request.type !== 'command' || !(request.command instanceof CommandView) || request.command.retryMs === 0)
+  if (request.type !== 'command' || !(request.command instanceof NodeCommand) || request.command.retryMs === 0)
     return request
-  return { ...request, command: Object.assign(new CommandView(), request.command, { retryMs: 0, caller: undefined }) }
+  return { ...request, command: Object.assign(new NodeCommand(), request.command, { retryMs: 0, caller: undefined }) }
 }

@@ -6,6 +6,7 @@ import { accountSizesFor } from '#node/memory/sizes.js'
 import { ConnectionLimit } from '#node/net/connection-limit.js'
 import { sliceMs } from '#node/net/time-slice.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
+import type { NodeCommand } from '#node/replication/commands/node-command.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { retryWindowMs } from '#node/resp/execution/attempts.js'
 import type { Backend } from '#node/resp/execution/backend.js'
@@ -13,7 +14,7 @@ import { operate } from '#node/resp/operate.js'
 import { defaultRespTimeouts } from '#node/resp/timeouts.js'
 import { commandErrorOf } from '#node/resp/wire/errors.js'
 import { requestBytesMax } from '#node/resp/wire/parser.js'
-import { type CommandView, type ErrorCode, errorTable, RingholdError } from '#sdk/protocol/index.js'
+import { type ErrorCode, errorTable, RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../integration/in-process-fleet.ts'
 import { areUnused, fill, smallAccounts, tick } from '../memory/small-accounts.ts'
@@ -219,7 +220,7 @@ test('clients that each send 16 MiB before they read take turns', async (t) => {
 })
 
 test('the keys and values of a very large request stay intact when its buffer is freed', async (t) => {
-  const kept: CommandView[] = []
+  const kept: NodeCommand[] = []
   const begin: Backend['begin'] = (command, ...rest) => {
     kept.push(command)
     return backend.begin(command, ...rest)
@@ -228,7 +229,7 @@ test('the keys and values of a very large request stay intact when its buffer is
   const mset = ['MSET', ...['h1', 'h2', 'h3', 'h4', 'h5'].flatMap((key) => [key, megabyte])]
   const replies = await client.all(mset, 'DEL h3', 'MULTI', mset, 'STRLEN h3', 'EXEC')
   t.strictSame(replies, ['+OK', 1, '+OK', '+QUEUED', '+QUEUED', ['+OK', megabyte.length]])
-  const [{ bytes, from, to, value }] = kept as [CommandView]
+  const [{ bytes, from, to, value }] = kept as [NodeCommand]
   t.strictSame([Buffer.from(bytes.subarray(from, to)).toString(), value.length], ['h1', 0], 'only the key was copied')
   t.ok((await client.all('GET h1', 'GET h2', 'GET h3')).every((stored) => stored === megabyte))
 })

@@ -3,7 +3,7 @@
  * the sender do not affect it. The buffers of a received message are overwritten as soon as its handler returns, which
  * exposes code that keeps them without copying.
  */
-import { CommandView } from '@ringhold/sdk/protocol'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import type { RecordMemory } from '#node/replication/commands/replica-logs.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
@@ -45,7 +45,7 @@ export function copyOfRequest(request: PeerRequest): PeerRequest {
     case 'apply':
       return { ...request, records: request.records.slice() }
     case 'command':
-      return request.command instanceof CommandView ? { ...request, command: read(request.command) } : request
+      return request.command instanceof NodeCommand ? { ...request, command: read(request.command) } : request
     case 'commands':
       return { ...request, frames: request.frames.slice() }
     case 'compare':
@@ -80,7 +80,7 @@ export function copyOfReply(reply: PeerReply): PeerReply {
  * Returns a copy of a command as a peer would decode it. The absolute deadline and the guard are dropped, because they
  * refer to the sender's clock. Only the sender retries the command, so `retryMs` is not sent either.
  */
-function read(command: CommandView): CommandView {
+function read(command: NodeCommand): NodeCommand {
   const copy = command.kept()
   copy.dueAt = Number.POSITIVE_INFINITY
   copy.guard = undefined

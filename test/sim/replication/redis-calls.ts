@@ -6,8 +6,9 @@
  *      set               SET [NX | XX] GET       delete    GET and DEL
  *      take              GETDEL
  */
-import { type ByteCommand, CommandView, type Hit, type Outcome, type RingholdError } from '@ringhold/sdk/protocol'
+import type { ByteCommand, Hit, Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { lateAfterMs } from '#node/replication/commands/late-writes.js'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { retryWindowMs } from '#node/resp/execution/attempts.js'
 import { unexecutedOf } from '#node/resp/execution/unexecuted.js'
 import { decodeResult, unexecutedIn } from '#node/resp/wire/program.js'
@@ -29,12 +30,12 @@ export interface RedisCallOptions {
 /** One command, on the node that has the client's connection. */
 export class RedisCall {
   readonly #options: RedisCallOptions
-  readonly #view: CommandView
+  readonly #view: NodeCommand
 
   constructor(options: RedisCallOptions) {
     const { command, node, isMulti, caller } = options
     const program = programOf(command, isMulti)
-    const view = program ? operationOf(command, program, command.type !== 'get') : CommandView.of(command)
+    const view = program ? operationOf(command, program, command.type !== 'get') : NodeCommand.of(command)
     view.caller = caller
     view.retryMs = retryWindowMs
     if ((command.type === 'set' || command.type === 'delete') && view.condition === undefined)
@@ -74,7 +75,7 @@ export class RedisCall {
 
 /** Returns the Redis commands with the same effect as a command, or undefined if it is sent as it is. */
 function programOf(command: ByteCommand, isMulti: boolean): RedisCommand[] | undefined {
-  const { type, by, value, ttlMs, tags, condition, ack } = CommandView.of(command)
+  const { type, by, value, ttlMs, tags, condition, ack } = NodeCommand.of(command)
   if (ack !== undefined || tags !== undefined) return undefined
   if (type === 'increment') return Array.from({ length: Number(by) }, () => ['INCR'])
   if (type === 'take') return [['GETDEL']]

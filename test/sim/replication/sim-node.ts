@@ -7,7 +7,7 @@
  */
 
 import { isGone, type Member } from '@ringhold/sdk/membership'
-import { type ByteCommand, CommandView, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { type Ring, seedOfFleet } from '@ringhold/sdk/ring'
 import type { MembershipEffect, PeerMessage } from '#node/membership/membership.js'
 import { Membership } from '#node/membership/membership.js'
@@ -15,6 +15,7 @@ import { RingOfView } from '#node/membership/ring-of-view.js'
 import { defaultSettings } from '#node/membership/settings.js'
 import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/command-result.js'
 import { newCounters } from '#node/replication/commands/local-execution.js'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import type { ReplicationEffect } from '#node/replication/context.js'
 import { ReplicationEngine } from '#node/replication/engine.js'
 import type { InvalidationRequest } from '#node/replication/invalidation/invalidations.js'
@@ -88,7 +89,7 @@ export class SimNode implements Server {
   readonly #rings: RingOfView
   readonly #waiting: (() => void)[] = []
   readonly #gossipAnswers = new Map<number, (message: PeerMessage) => void>()
-  readonly #answers = new Map<number, { commands: CommandView[]; reply: (answered: Replied) => void }>()
+  readonly #answers = new Map<number, { commands: NodeCommand[]; reply: (answered: Replied) => void }>()
   readonly #effects: ReplicationEffect[] = []
   #isPerforming = false
   #isZombie = false
@@ -285,7 +286,7 @@ export class SimNode implements Server {
     reply: (answer: Answer) => void,
   ): void {
     this.#input(() => {
-      const view = CommandView.of(command)
+      const view = NodeCommand.of(command)
       if (view.isWrite) {
         view.client = client
         view.sequence = sequence
@@ -298,14 +299,14 @@ export class SimNode implements Server {
   }
 
   /** Handles a Redis client's command. Its messages leave at the end of an event-loop iteration, so batches can form. */
-  pipelined(view: CommandView, reply: (answer: Answer) => void): void {
+  pipelined(view: NodeCommand, reply: (answer: Answer) => void): void {
     this.#input(() => {
       this.#execute(view, 'plain', reply)
       this.#later(iterationMs, () => this.#perform(this.engine.takeEffects()))
     })
   }
 
-  #execute(view: CommandView, origin: Origin, reply: (answer: Answer) => void): void {
+  #execute(view: NodeCommand, origin: Origin, reply: (answer: Answer) => void): void {
     const succeed = ({ outcome, by, isHedged }: CommandResult) => {
       if (by === this.name) this.#world.oracle.executed(this, view, outcome)
       reply({ type: 'outcome', outcome, by, ring: this.ring.checksum, isHedged: isHedged === true })
@@ -566,14 +567,14 @@ export class SimNode implements Server {
   }
 
   /** Tells the invariant checker about the outcomes in the reply to forwarded commands. */
-  #noteExecuted(commands: readonly CommandView[], reply: PeerReply): void {
+  #noteExecuted(commands: readonly NodeCommand[], reply: PeerReply): void {
     const { oracle } = this.#world
-    if (reply.type === 'outcome') oracle.executed(this, commands[0] as CommandView, reply.outcome)
+    if (reply.type === 'outcome') oracle.executed(this, commands[0] as NodeCommand, reply.outcome)
     if (reply.type !== 'answers') return
     const answers = answersIn(reply.frames)
     if (answers.size !== commands.length) oracle.breach(`${this.name} left a command of a batch without an answer`)
     for (const [id, answer] of answers) {
-      const command = commands[id] as CommandView
+      const command = commands[id] as NodeCommand
       if (answer instanceof RingholdError) continue
       if (answer.type === 'held') this.#world.count('declined in a batch')
       else oracle.executed(this, command, answer, command.isWrite && commands.length > 1)

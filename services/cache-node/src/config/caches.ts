@@ -8,7 +8,6 @@
  * store it.
  */
 import {
-  type CommandView,
   defaultLimits,
   highestLimits,
   isTtlMs,
@@ -16,6 +15,7 @@ import {
   RingholdError,
   timestampMarginMs,
 } from '@ringhold/sdk/protocol'
+import type { NodeCommand } from '../replication/commands/node-command.ts'
 
 /** The settings of one cache. Omitted settings take the defaults that apply to all caches. */
 export interface CacheSettings {
@@ -168,7 +168,7 @@ export function limitsOf(caches: Caches): Limits {
  * Applies a cache's value size limit and default TTL to a client's write, and returns the modified command. Throws
  * RINGHOLD_VALUE_TOO_LARGE.
  */
-export function applyCacheSettings(caches: Caches, command: CommandView): CommandView {
+export function applyCacheSettings(caches: Caches, command: NodeCommand): NodeCommand {
   const settings = caches.size === 0 ? undefined : caches.get(command.cache)
   const { type, valueLength, cache } = command
   const valueBytesMax = settings?.valueBytesMax ?? defaultLimits.valueBytesMax

@@ -3,8 +3,9 @@
  * has anyway extends this class, and the time comes from the replication engine, so timing costs no object and no clock
  * read.
  */
-import type { CommandView, Outcome } from '@ringhold/sdk/protocol'
+import type { Outcome } from '@ringhold/sdk/protocol'
 import type { ByteRange } from '@ringhold/sdk/ring'
+import type { NodeCommand } from '../replication/commands/node-command.ts'
 import type { Sender, SlowLog, WaitCause } from './slow-log.ts'
 
 /** A key whose bytes stay valid until its command has ended. */
@@ -52,7 +53,7 @@ export class CommandTimer {
   }
 
   /** Starts timing a command that the replication engine has just accepted. A lease waits on purpose, and is ignored. */
-  startTimer(log: SlowLog, command: CommandView, sender: Sender): void {
+  startTimer(log: SlowLog, command: NodeCommand, sender: Sender): void {
     if (command.type === 'lease') return
     if (this.#key === undefined) this.waitsFor(command.isWrite ? 'replica' : 'event-loop', copyOfKey(command))
     this.#log = log
@@ -111,7 +112,7 @@ export class CommandTimer {
 }
 
 /** Logs a forwarded command that has completed at once, if it ran for long. `sinceUs` is `log.executedUs` before it. */
-export function logIfExecutedLong(log: SlowLog, command: CommandView, { client }: Sender, sinceUs: number): void {
+export function logIfExecutedLong(log: SlowLog, command: NodeCommand, { client }: Sender, sinceUs: number): void {
   const durationMs = ((log.executedUs - sinceUs) | 0) / 1_000
   if (command.operation === undefined || durationMs < log.thresholdMs || !log.admits('execution')) return
   const entry = { command: nameOf(command), cache: command.cache, key: keyTextOf(command), bytes: sentBytesOf(command) }
@@ -124,7 +125,7 @@ export function forwardedBy(name: string): Sender {
 }
 
 /** Returns the size of a command's value, or of its encoded Redis commands. */
-export function sentBytesOf({ operation, type, valueLength }: CommandView): number {
+export function sentBytesOf({ operation, type, valueLength }: NodeCommand): number {
   return operation?.length ?? (type === 'set' ? valueLength : 0)
 }
 
@@ -136,11 +137,11 @@ export function keyTextOf({ bytes, from, to }: ByteRange): string {
   return decoder.decode(bytes.subarray(from, to))
 }
 
-function nameOf({ operation, type }: CommandView): string {
+function nameOf({ operation, type }: NodeCommand): string {
   return operation === undefined ? type : 'operation'
 }
 
-function copyOfKey({ cache, key }: CommandView): StableKey {
+function copyOfKey({ cache, key }: NodeCommand): StableKey {
   return { cache, bytes: new Uint8Array(key), from: 0, to: key.length }
 }
 

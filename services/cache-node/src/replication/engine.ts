@@ -16,13 +16,14 @@
  * the I/O layer to perform.
  */
 
-import { type ByteCommand, CommandView, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { type ByteCommand, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { SlowLog } from '../observability/slow-log.ts'
 import type { LocalScanRequest, ScanPage, ScanRequest } from '../scans/scan.ts'
 import type { Watches } from '../watches/watches.ts'
 import { type CommandCallback, type CommandResult, declined, type HIT_IN_SINK } from './commands/command-result.ts'
 import { CommandCheck } from './commands/local-execution.ts'
+import { NodeCommand } from './commands/node-command.ts'
 import { newPendingCommand } from './commands/waiting.ts'
 import type { ReplicationContext, ReplicationEffect } from './context.ts'
 import { dataParts, type PartsFactory } from './data-parts.ts'
@@ -134,7 +135,7 @@ export class ReplicationEngine {
   ): CommandResult | typeof HIT_IN_SINK | undefined {
     this.#begin(moment)
     const { waiting, execution, ownership, batches, routing, rpc } = this.#parts
-    const command = CommandView.of(input)
+    const command = NodeCommand.of(input)
     this.#prepare(command)
     const { token } = command
     const isNext = waiting.order.blockingQueue(command, origin) === undefined
@@ -393,7 +394,7 @@ export class ReplicationEngine {
   }
 
   /** Validates a command and computes its ring token. Throws if it is invalid, or if its client no longer waits. */
-  #prepare(command: CommandView): void {
+  #prepare(command: NodeCommand): void {
     const { now, self, ring } = this.#context
     this.#parts.background.noteCommand()
     this.#check.check(command)
@@ -429,7 +430,7 @@ export class ReplicationEngine {
   }
 
   /** Answers a hedged read from this replica's copy, or declines it. */
-  #readAsReplica(command: CommandView, done: CommandCallback): CommandResult | undefined {
+  #readAsReplica(command: NodeCommand, done: CommandCallback): CommandResult | undefined {
     const unanswered = { outcome: declined, by: this.#context.self }
     if (command.type !== 'get' || !this.#parts.replicaReads.mayAnswer(command.token)) return unanswered
     this.#parts.replicaReads.read(command.isBorrowed ? command.kept() : command, (result) =>

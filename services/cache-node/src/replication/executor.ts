@@ -6,13 +6,14 @@
  * DeferredResult or a promise.
  */
 
-import { type ByteCommand, CommandView, KeysAhead, type Version } from '@ringhold/sdk/protocol'
+import { type ByteCommand, KeysAhead, type Version } from '@ringhold/sdk/protocol'
 import { applyCacheSettings, type Caches } from '../config/caches.ts'
 import { keyTextOf, returnedBytesOf, sentBytesOf } from '../observability/command-timer.ts'
 import type { CommandSamples } from '../observability/hot-keys.ts'
 import type { Sender, SlowLog } from '../observability/slow-log.ts'
 import type { ByteStore } from '../store/byte-store.ts'
 import { type CommandResult, DeferredResult } from './commands/command-result.ts'
+import { NodeCommand } from './commands/node-command.ts'
 import type { Moment, ReplicationEngine } from './engine.ts'
 import type { HitSink } from './hit-sink.ts'
 import type { Origin } from './ownership/decide.ts'
@@ -41,7 +42,7 @@ export interface ExecutorOptions {
 /** Prefetches the store's memory for a batch of commands that are about to be executed. */
 export interface CommandPrefetcher {
   /** The buffer into which a session parses the keys of its upcoming commands. */
-  readonly keysAhead: KeysAhead
+  readonly keysAhead: KeysAhead<NodeCommand>
   /**
    * Computes the tokens of the keys in `keysAhead` and prefetches their store slots in one pass. This is only an
    * optimization.
@@ -59,7 +60,7 @@ const wallReadEveryMs = 1
 const timedBytes = 65_536
 
 export class Executor implements CommandPrefetcher {
-  readonly keysAhead = new KeysAhead()
+  readonly keysAhead = new KeysAhead(() => new NodeCommand())
   readonly #options: ExecutorOptions
   readonly #slowLog: SlowLog
   readonly #moment: { now: number; wallMs: number } & Moment = { now: 0, wallMs: 0 }
@@ -116,7 +117,7 @@ export class Executor implements CommandPrefetcher {
     sender?: Sender,
   ): CommandResult | DeferredResult | undefined {
     const { samples } = this.#options
-    const view = CommandView.of(input)
+    const view = NodeCommand.of(input)
     const weight = samples === undefined ? 0 : samples.hotKeys.next()
     if (samples === undefined || weight === 0) return this.#execute(view, origin, sink, receivedAt, sender)
     const startedAt = receivedAt ?? this.#options.now()
@@ -140,7 +141,7 @@ export class Executor implements CommandPrefetcher {
   }
 
   #execute(
-    view: CommandView,
+    view: NodeCommand,
     origin: Origin,
     sink: HitSink | undefined,
     receivedAt: number | undefined,
@@ -162,7 +163,7 @@ export class Executor implements CommandPrefetcher {
     return executed
   }
 
-  #defer(command: CommandView, sender: Sender | undefined): DeferredResult {
+  #defer(command: NodeCommand, sender: Sender | undefined): DeferredResult {
     const deferred = this.#deferred
     this.#deferred = new DeferredResult()
     if (sender === undefined) return deferred
@@ -172,12 +173,12 @@ export class Executor implements CommandPrefetcher {
   }
 
   /** Rules out most commands with three comparisons. */
-  #mayBeSlow(command: CommandView, bytes: number): boolean {
+  #mayBeSlow(command: NodeCommand, bytes: number): boolean {
     return bytes >= timedBytes || command.operation !== undefined || this.#moment.now >= this.#slowLog.lateAt
   }
 
   /** Measures how long a command has taken on this node so far, including its wait for the event loop. */
-  #timeExecution(command: CommandView, sender: Sender, returnedBytes: number, deferred?: DeferredResult): void {
+  #timeExecution(command: NodeCommand, sender: Sender, returnedBytes: number, deferred?: DeferredResult): void {
     const log = this.#slowLog
     const begunAt = this.#moment.now
     const bytes = Math.max(sentBytesOf(command), returnedBytes)
@@ -200,7 +201,7 @@ export class Executor implements CommandPrefetcher {
     const { ring } = engine
     const { keys, frames } = this.keysAhead
     for (let at = 0; at < frames; at++) {
-      const key = keys[at] as CommandView
+      const key = keys[at] as NodeCommand
       if (key.to === 0) continue
       key.token = ring.tokenOfRange(key)
       // Do not prefetch for a replicated set yet, because it reaches the store only after a replica has replied.

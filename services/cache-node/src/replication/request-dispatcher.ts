@@ -1,10 +1,11 @@
 /** Passes each request of a peer to the component that serves it, and sends the reply. */
-import { CommandView, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { RingholdError, type Version } from '@ringhold/sdk/protocol'
 import { forwardedBy, logIfExecutedLong } from '../observability/command-timer.ts'
 import type { Sender } from '../observability/slow-log.ts'
 import type { Scan } from '../scans/scan.ts'
 import { answerBytesMax, type BatchExecution } from './commands/batch-execution.ts'
 import { type CommandCallback, type CommandResult, DeferredResult, HIT_IN_SINK } from './commands/command-result.ts'
+import { NodeCommand } from './commands/node-command.ts'
 import type { ReplicaWrites } from './commands/replica-writes.ts'
 import type { ReplicationContext } from './context.ts'
 import type { DataParts } from './data-parts.ts'
@@ -30,7 +31,7 @@ export interface RequestDispatcherOptions {
   readonly failovers: Failover
   /** Executes a single command, like `ReplicationEngine.execute`. */
   readonly execute: (
-    command: CommandView,
+    command: NodeCommand,
     origin: Origin,
     done: CommandCallback,
   ) => CommandResult | typeof HIT_IN_SINK | undefined
@@ -103,7 +104,7 @@ export class RequestDispatcher {
     const { now, wallMs, slowLog } = context
     const sinceUs = slowLog.executedUs
     try {
-      const view = CommandView.of(command)
+      const view = NodeCommand.of(command)
       const sentAtMs = now - context.clock.agoMs(sentAt, wallMs)
       if (view.sequence !== 0) view.dueAt = sentAtMs + view.leftMs
       if (guard !== undefined) view.guard = { version: guard.version, lateAt: sentAtMs + guard.leftMs }

@@ -8,15 +8,9 @@
  */
 
 import { setImmediate as nextIteration } from 'node:timers/promises'
-import {
-  type ByteCommand,
-  CommandView,
-  checkCacheName,
-  defaultLimits,
-  encodeTag,
-  RingholdError,
-} from '@ringhold/sdk/protocol'
+import { type ByteCommand, checkCacheName, defaultLimits, encodeTag, RingholdError } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
+import { NodeCommand } from '../replication/commands/node-command.ts'
 import type { Moment, ReplicationEngine } from '../replication/engine.ts'
 import type { InvalidationRequest } from '../replication/invalidation/invalidations.ts'
 import type { Origin } from '../replication/ownership/decide.ts'
@@ -63,7 +57,7 @@ export interface LocalKeysPage extends Pick<KeysPage, 'cursor'> {
 export type Selection = Pick<KeysRequest, 'cache' | 'prefix'>
 
 /** The client's connection. Once it is destroyed, the node starts no further work for the request. */
-type Requester = CommandView['caller']
+type Requester = NodeCommand['caller']
 
 /** One page of keys. Any page may have fewer keys than requested, or none, without being the last. */
 export interface KeysPage {
@@ -163,7 +157,7 @@ export class Scans {
     const { execute } = this.#options
     if (prefix === undefined) return this.#invalidate({ cache }, caller)
     const remove = async (key: Uint8Array) => {
-      const command = CommandView.of({ type: 'delete', cache, key })
+      const command = NodeCommand.of({ type: 'delete', cache, key })
       command.caller = caller
       await execute(command, 'plain')
     }

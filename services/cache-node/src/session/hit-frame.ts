@@ -1,14 +1,8 @@
 /** Writes cache hits from the store directly into a session's output, with one copy of the value and no garbage. */
-import {
-  CommandView,
-  type FrameWriter,
-  frameFlags,
-  frameOverheadBytesMax,
-  writeError,
-  writeHitHead,
-} from '@ringhold/sdk/protocol'
+import { type FrameWriter, frameFlags, frameOverheadBytesMax, writeError, writeHitHead } from '@ringhold/sdk/protocol'
 import { allowanceBytes } from '../memory/account.ts'
 import { tooLarge } from '../replication/commands/derive.ts'
+import { NodeCommand } from '../replication/commands/node-command.ts'
 import { HitSink, ttlMsLeft } from '../replication/hit-sink.ts'
 import { nowhere } from '../store/store.ts'
 import type { Watch } from '../watches/watches.ts'
@@ -16,7 +10,7 @@ import type { Watch } from '../watches/watches.ts'
 export class HitFrame extends HitSink {
   ttlMs: number | undefined = undefined
   /** The command that is being executed. `onFound` uses its ID and options to write the reply. */
-  command = new CommandView()
+  command = new NodeCommand()
   /** The session's subscription to invalidations, if it has one. */
   watch: Watch | undefined = undefined
   flags = 0

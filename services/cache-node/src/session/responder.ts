@@ -10,7 +10,6 @@
  */
 
 import {
-  type CommandView,
   capabilities,
   type FrameReader,
   type FrameWriter,
@@ -26,6 +25,7 @@ import type { ClientRecord } from '../observability/client-list.ts'
 import { isOversizedWrite } from '../observability/oversized-writes.ts'
 import { type CommandResult, DeferredResult, type ResultReceiver } from '../replication/commands/command-result.ts'
 import { tooLarge } from '../replication/commands/derive.ts'
+import type { NodeCommand } from '../replication/commands/node-command.ts'
 import type { Watch } from '../watches/watches.ts'
 import type { SessionHandler } from './handler.ts'
 import { HitFrame } from './hit-frame.ts'
@@ -82,7 +82,7 @@ export class Responder implements ResultReceiver {
    */
   #refusedKeys: RefusedKeys | undefined
   /** A `get` command that is waiting for a buffer for its large value. */
-  blocked: CommandView | undefined
+  blocked: NodeCommand | undefined
   #isClosed = false
 
   constructor({ handler, record, reader, names, writer, onReply, onInvalidation, hasRoom, mayWait }: ResponderOptions) {
@@ -116,7 +116,7 @@ export class Responder implements ResultReceiver {
    * Decodes the reader's current frame into `view` and executes the command. `receivedAt` is the frame's approximate
    * arrival time. Throws if the frame is malformed.
    */
-  respond(view: CommandView, receivedAt: number): void {
+  respond(view: NodeCommand, receivedAt: number): void {
     const command = view.read(this.#reader, this.#names)
     if (this.#record !== undefined) this.#record.commands++
     if (!this.#mayWait) command.waitMs = 0
@@ -182,7 +182,7 @@ export class Responder implements ResultReceiver {
     })
   }
 
-  #execute(command: CommandView, receivedAt: number, isHedge = false): void {
+  #execute(command: NodeCommand, receivedAt: number, isHedge = false): void {
     const { id, isDirect } = command
     const origin = isHedge ? 'hedge' : isDirect ? 'direct' : 'plain'
     const refusal = isHedge ? undefined : this.#refusedKeys?.errorFor(command)
@@ -204,7 +204,7 @@ export class Responder implements ResultReceiver {
     }
   }
 
-  #wait(id: number, deferred: DeferredResult, type: CommandView['type']): void {
+  #wait(id: number, deferred: DeferredResult, type: NodeCommand['type']): void {
     this.waiting++
     if (type !== 'lease') this.inFlight++
     deferred.id = id
@@ -223,13 +223,13 @@ export class Responder implements ResultReceiver {
     this.#completed(type)
   }
 
-  #completed(type: CommandView['type']): void {
+  #completed(type: NodeCommand['type']): void {
     this.waiting--
     if (type !== 'lease') this.inFlight--
     this.#onReply()
   }
 
-  #countIfOversized(type: CommandView['type'], error: unknown): void {
+  #countIfOversized(type: NodeCommand['type'], error: unknown): void {
     if (isOversizedWrite(type, error)) this.#handler.onOversizedWrite?.(this.#record)
   }
 
@@ -241,7 +241,7 @@ export class Responder implements ResultReceiver {
     } else writeOutcome(this.#writer, id, outcome)
   }
 
-  #refuse(id: number, thrown: unknown, unstarted?: CommandView): void {
+  #refuse(id: number, thrown: unknown, unstarted?: NodeCommand): void {
     if (this.#isClosed) return
     const error = codedError(thrown, this.#handler)
     this.#refusedKeys?.sent(error, unstarted)
@@ -280,7 +280,7 @@ export class ClientClock {
   #seenAt = 0
 
   /** Returns the time on this node's clock after which the write must not be started. */
-  dueAt({ sentMs, leftMs }: Pick<CommandView, 'sentMs' | 'leftMs'>, receivedAt: number): number {
+  dueAt({ sentMs, leftMs }: Pick<NodeCommand, 'sentMs' | 'leftMs'>, receivedAt: number): number {
     const offset = (Math.trunc(receivedAt) - sentMs) | 0
     let lateMs = (offset - (this.#offset ?? offset)) | 0
     const driftMs = Math.trunc((receivedAt - this.#seenAt) / msPerDriftMs)

@@ -10,7 +10,6 @@
  */
 
 import {
-  type CommandView,
   FrameReader,
   FrameWriter,
   frameFlags,
@@ -34,6 +33,7 @@ import { acceptBurst } from '../net/accept-burst.ts'
 import { followUps } from '../net/follow-ups.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
 import type { ClientRecord } from '../observability/client-list.ts'
+import type { NodeCommand } from '../replication/commands/node-command.ts'
 import { FrameBuffer } from './frame-buffer.ts'
 import type { SessionHandler } from './handler.ts'
 import { codedError, Responder } from './responder.ts'
@@ -229,7 +229,7 @@ export class Session {
         frames = this.#prefetch()
         taken = 0
       }
-      this.#takeFrame(keys[taken++] as CommandView)
+      this.#takeFrame(keys[taken++] as NodeCommand)
       this.#reader.release()
       if (--left > 0 && bytes < bytesBetweenChecks) continue
       if (this.#slice.isExhausted(this.#checkedAt)) return true
@@ -285,7 +285,7 @@ export class Session {
     return false
   }
 
-  #takeFrame(view: CommandView): void {
+  #takeFrame(view: NodeCommand): void {
     const reader = this.#reader
     const { type } = reader
     if (this.#client === undefined) {
@@ -306,7 +306,7 @@ export class Session {
     else throw reader.bad('nodes do not accept this frame type from clients')
   }
 
-  #takeCommand(view: CommandView): void {
+  #takeCommand(view: NodeCommand): void {
     const { commandsMax = Number.POSITIVE_INFINITY } = this.#options
     if (++this.#frameBuffer.commands > commandsMax)
       throw this.#reader.bad(`a request may contain at most ${commandsMax} commands`)

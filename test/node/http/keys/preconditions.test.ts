@@ -1,10 +1,11 @@
-import { CommandView, conditionVersionsMax } from '@ringhold/sdk/protocol'
+import { conditionVersionsMax } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { executeWithAnyCondition, longConditionAttemptsMax } from '#node/http/keys/preconditions.js'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 
 test('a write with a very long condition gives up when its key keeps changing', async (t) => {
   const condition = { type: 'not-version', versions: Array(conditionVersionsMax + 1).fill(0) } as const
-  const command = CommandView.of({ type: 'delete', cache: 'default', key: Buffer.from('k'), condition })
+  const command = NodeCommand.of({ type: 'delete', cache: 'default', key: Buffer.from('k'), condition })
   let version = 0
   const execute = () => ({ outcome: { type: 'condition-failed', version: ++version }, by: 'n1' }) as const
   await t.rejects(executeWithAnyCondition(command, execute), { code: 'RINGHOLD_OVERLOADED', executed: 'no' })

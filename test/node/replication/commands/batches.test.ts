@@ -1,9 +1,10 @@
 /** Tests how the commands of clients that do not know the ring are forwarded in batches. */
-import { type ByteCommand, CommandView, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { answerBytesMax } from '#node/replication/commands/batch-execution.js'
 import { batchedBytesMax } from '#node/replication/commands/forward-batches.js'
 import { lateAfterMs } from '#node/replication/commands/late-writes.js'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { commandsIn, operationOf } from '../operations.ts'
 import { type Answer, SmallNet } from '../small-net.ts'
@@ -111,7 +112,7 @@ test('a guarded write that arrives late loses to a later write, but runs if its 
     const guard = { version: c.engine.versionAt(c.moment.wallMs), lateAt: net.now + lateAfterMs }
     net.fate = () => 2 * lateAfterMs
     const boxes = c.pipeline(
-      [changed, unchanged].map((key) => Object.assign(CommandView.of(set(key, value)), { guard })),
+      [changed, unchanged].map((key) => Object.assign(NodeCommand.of(set(key, value)), { guard })),
     )
     net.fate = () => 1
     net.run(lateAfterMs)

@@ -1,11 +1,12 @@
 import { test } from 'tap'
 import { CommandCheck } from '#node/replication/commands/local-execution.js'
-import { CommandView, defaultLimits } from '#sdk/protocol/index.js'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { defaultLimits } from '#sdk/protocol/index.js'
 
 test('an empty cache name or content type is rejected, even in the first command that a node checks', async (t) => {
   const key = Buffer.from('k')
-  const get = (cache: string) => CommandView.of({ type: 'get', cache, key })
-  const set = (contentType: string) => CommandView.of({ type: 'set', cache: 'default', key, value: key, contentType })
+  const get = (cache: string) => NodeCommand.of({ type: 'get', cache, key })
+  const set = (contentType: string) => NodeCommand.of({ type: 'set', cache: 'default', key, value: key, contentType })
   const check = new CommandCheck(defaultLimits)
   t.throws(() => check.check(get('')), { code: 'RINGHOLD_BAD_CACHE' })
   t.throws(() => check.check(set('')), { code: 'RINGHOLD_BAD_CONTENT' })

@@ -1,7 +1,8 @@
 /** Tests the read-modify-write commands: increment, touch, get-and-touch and take. */
 
-import { type ByteCommand, CommandView, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNode } from '../small-net.ts'
 import { recordsIn } from '../wire/apply.ts'
@@ -23,7 +24,7 @@ let sequence = 0
  * simulates a retry.
  */
 function run(net: SmallNet, node: SmallNode, key: string, rest: Rest<Other>, number = ++sequence): Outcome | string {
-  const command = CommandView.of({ cache: 'default', key: Buffer.from(key), ...rest } as Other)
+  const command = NodeCommand.of({ cache: 'default', key: Buffer.from(key), ...rest } as Other)
   command.client = 1
   command.sequence = number
   const box = node.execute(command)

@@ -3,9 +3,10 @@
  */
 import fc from 'fast-check'
 import { test } from 'tap'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { dataParts } from '#node/replication/data-parts.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
-import { type ByteCommand, CommandView, packTags, RingholdError } from '#sdk/protocol/index.js'
+import { type ByteCommand, packTags, RingholdError } from '#sdk/protocol/index.js'
 import { holds } from '../../../property.ts'
 import { sampledRuns } from '../../../sample.ts'
 import { type Answer, SmallNet, type SmallNode } from '../small-net.ts'
@@ -26,7 +27,7 @@ function commandOf(kind: Kind, key: string, value: string): ByteCommand {
 function clientOf(node: SmallNode, key: string, client = 4_711) {
   let sequence = 0
   return (kind: Kind, value = '') => {
-    const command = CommandView.of(commandOf(kind, key, value))
+    const command = NodeCommand.of(commandOf(kind, key, value))
     command.client = client
     if (command.isWrite) command.sequence = ++sequence
     return node.execute(command)
@@ -69,7 +70,7 @@ test("writes that are queued behind slow ones time out only at their client's de
   const key = net.keyOf('b', ['b', 'a'])
   net.fate = ({ request }) => (request.type === 'command' ? 0.3 * settings.commandTimeoutMs : 1)
   const writes = [10, 10, 10, 1].map((timeouts, at) => {
-    const command = CommandView.of(commandOf('set', key, `value ${at}`))
+    const command = NodeCommand.of(commandOf('set', key, `value ${at}`))
     Object.assign(command, { client: 4_711, sequence: at + 1, dueAt: net.now + timeouts * settings.commandTimeoutMs })
     return net.node('a').execute(command, 'direct')
   })
@@ -99,7 +100,7 @@ test('a command queued behind a write that must be retried does not execute befo
   const receive = coordinator.receive.bind(coordinator)
   const error = new RingholdError('RINGHOLD_NOT_READY')
   coordinator.receive = (requestId, envelope, request, moment) =>
-    request.type === 'command' && CommandView.of(request.command).tags !== undefined
+    request.type === 'command' && NodeCommand.of(request.command).tags !== undefined
       ? [{ type: 'reply', requestId, envelope, reply: { type: 'refused', error } }]
       : receive(requestId, envelope, request, moment)
   const first = send('tagged', 'first')

@@ -1,17 +1,18 @@
 /** Tests how routing retries the commands of Redis clients, which do not retry themselves. */
-import { CommandView } from '@ringhold/sdk/protocol'
+
 import { test } from 'tap'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { retryWindowMs } from '#node/resp/execution/attempts.js'
 import { commandsIn, operationOf } from '../operations.ts'
 import { SmallNet, type SmallNetOptions } from '../small-net.ts'
 
 const placeOf = (key: string) => ({ cache: 'default', key: Buffer.from(key) })
-const retried = (command: CommandView, more: Partial<CommandView> = {}) =>
+const retried = (command: NodeCommand, more: Partial<NodeCommand> = {}) =>
   Object.assign(command, { retryMs: retryWindowMs }, more)
-const incr = (key: string, more?: Partial<CommandView>) => retried(operationOf(placeOf(key), [['INCR']]), more)
-const set = (key: string, more?: Partial<CommandView>) =>
-  retried(CommandView.of({ type: 'set', ...placeOf(key), value: Buffer.from('x'), contentType: 'text/plain' }), more)
+const incr = (key: string, more?: Partial<NodeCommand>) => retried(operationOf(placeOf(key), [['INCR']]), more)
+const set = (key: string, more?: Partial<NodeCommand>) =>
+  retried(NodeCommand.of({ type: 'set', ...placeOf(key), value: Buffer.from('x'), contentType: 'text/plain' }), more)
 const hit = { outcome: { type: 'hit' } }
 
 function fleet(options: SmallNetOptions['settings'] = {}) {

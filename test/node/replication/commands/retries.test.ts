@@ -1,6 +1,7 @@
 /** Tests the replies to retried writes, and how a node reports writes that did not reach every replica. */
-import { type ByteCommand, CommandView, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { dataParts } from '#node/replication/data-parts.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNetOptions, type SmallNode } from '../small-net.ts'
@@ -18,7 +19,7 @@ function fleet(names: string[], options: SmallNetOptions = {}) {
   net.run(1_500)
   const key = net.keyOf('a', names.slice(0, 2))
   const commandOf = (fields: Fields, sequence: number, client = 1) => {
-    const command = CommandView.of({ cache: 'default', key: Buffer.from(key), ...fields } as ByteCommand)
+    const command = NodeCommand.of({ cache: 'default', key: Buffer.from(key), ...fields } as ByteCommand)
     return Object.assign(command, { client, sequence })
   }
   const send = (node: SmallNode, ...rest: Parameters<typeof commandOf>): Outcome | RingholdError => {

@@ -1,13 +1,14 @@
 /** Plain writes reuse their objects and read their values from reused buffers. No write may see another's state. */
-import { CommandView, type RingholdError } from '@ringhold/sdk/protocol'
+import type { RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { WriteView } from '#node/net/write-view.js'
 import type { CommandResult } from '#node/replication/commands/command-result.js'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { Executor } from '#node/replication/executor.js'
 import { pooledObjects } from '#node/replication/object-pool.js'
 import { copyBytes } from '#node/store/memory/copy-bytes.js'
+import { withoutPoison } from '#support/self-checks.js'
 import { seededRandom } from '../../../sim/random.ts'
-import { withoutPoison } from '../../../support/self-checks.ts'
 import { SmallNet } from '../small-net.ts'
 
 interface Answer {
@@ -21,7 +22,7 @@ class Client {
   readonly sent: { key: string; value: string; answers: Answer[] }[] = []
   readonly net: SmallNet
   readonly #executor: Executor
-  readonly #command = new CommandView()
+  readonly #command = new NodeCommand()
   readonly #buffer = Buffer.alloc(512)
 
   constructor(copies: number) {

@@ -1,6 +1,6 @@
 import { test } from 'tap'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
-import { CommandView } from '#sdk/protocol/index.js'
 import { SmallNet, type SmallNetOptions, type SmallNode } from '../small-net.ts'
 
 function fleet(names: string[], options: SmallNetOptions = {}): SmallNet {
@@ -246,7 +246,7 @@ test('a command is not started after its caller has disconnected', async (t) => 
   const net = fleet(['a', 'b', 'c'])
   const key = net.keyOf('c', ['a', 'b'])
   const content = { value: Buffer.from('x'), contentType: 'text/plain' }
-  const command = CommandView.of({ type: 'set', cache: 'default', key: Buffer.from(key), ...content })
+  const command = NodeCommand.of({ type: 'set', cache: 'default', key: Buffer.from(key), ...content })
   const caller = { destroyed: false }
   command.caller = caller
   net.fate = ({ to }) => (to === 'a' ? 'lost' : 1)

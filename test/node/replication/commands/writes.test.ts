@@ -1,5 +1,6 @@
-import { type ByteCommand, CommandView, type Condition } from '@ringhold/sdk/protocol'
+import type { ByteCommand, Condition } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { largeRecordBytes } from '#node/replication/commands/replica-logs.js'
 import { dataParts } from '#node/replication/data-parts.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
@@ -30,9 +31,9 @@ test('a write is readable only once a replica has it, and is acknowledged once a
 })
 
 /** Returns a set command with an idempotency key. Using the same sequence number again simulates a retry. */
-function numbered(key: string, value: string, sequence: number, condition?: Condition): CommandView {
+function numbered(key: string, value: string, sequence: number, condition?: Condition): NodeCommand {
   const set = { type: 'set' as const, cache: 'default', key: Buffer.from(key), condition }
-  const command = CommandView.of({ ...set, value: Buffer.from(value), contentType: 'text/plain' })
+  const command = NodeCommand.of({ ...set, value: Buffer.from(value), contentType: 'text/plain' })
   command.client = 4_711
   command.sequence = sequence
   return command
@@ -51,7 +52,7 @@ test('the retry of a write that changed nothing gets the same reply, and leaves 
     const net = fleet(['a', 'b'])
     const key = net.keyOf('a', ['a'])
     const send = (fields: object, sequence: number) => {
-      const command = CommandView.of({ cache: 'default', key: Buffer.from(key), ...fields } as unknown as ByteCommand)
+      const command = NodeCommand.of({ cache: 'default', key: Buffer.from(key), ...fields } as unknown as ByteCommand)
       const box = net.node(via).execute(Object.assign(command, { client: 4_711, sequence }))
       net.run(20)
       return box.answer
@@ -99,7 +100,7 @@ test('a client reads its own pending write, and other clients do not wait for th
   a.set(key, 'old')
   net.run(5)
   const get = (client: number) => {
-    const command = CommandView.of({ type: 'get', cache: 'default', key: Buffer.from(key) })
+    const command = NodeCommand.of({ type: 'get', cache: 'default', key: Buffer.from(key) })
     command.client = client
     return a.execute(command)
   }
@@ -143,7 +144,7 @@ test('a write does not start after its deadline, even if it was queued in time',
   const key = net.keyOf('a', ['a', 'b'])
   const write = (condition?: Condition) => {
     const set = { type: 'set' as const, cache: 'default', key: Buffer.from(key), condition }
-    const command = CommandView.of({ ...set, value: Buffer.from('late'), contentType: 'text/plain' })
+    const command = NodeCommand.of({ ...set, value: Buffer.from('late'), contentType: 'text/plain' })
     command.dueAt = net.now + 30
     return command
   }
@@ -392,8 +393,8 @@ function poisoningMemory() {
 const large = 'x'.repeat(largeRecordBytes)
 
 /** Marks a command's buffers as borrowed, as a connection does. */
-function asBorrowed(command: ByteCommand): CommandView {
-  return Object.assign(CommandView.of(command), { isBorrowed: true })
+function asBorrowed(command: ByteCommand): NodeCommand {
+  return Object.assign(NodeCommand.of(command), { isBorrowed: true })
 }
 
 /**

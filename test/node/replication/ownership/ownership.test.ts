@@ -1,6 +1,6 @@
-import { CommandView } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { test } from 'tap'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import { SmallNet, type SmallNode } from '../small-net.ts'
@@ -200,7 +200,7 @@ test('a new node claims a token early when commands queue up for one of its keys
   while (c.engine.ring.token(net.keyOf('c', ['c'], nth)) < tokenCount / 2) nth++
   const key = Buffer.from(net.keyOf('c', ['c'], nth))
   const boxes = Array.from({ length: 200 }, () => {
-    const command = CommandView.of({ type: 'increment', cache: 'default', key, by: 1n })
+    const command = NodeCommand.of({ type: 'increment', cache: 'default', key, by: 1n })
     command.client = 1
     return c.execute(command, 'direct')
   })

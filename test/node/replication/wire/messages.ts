@@ -1,7 +1,8 @@
 /** Random generators (fast-check arbitraries) for the requests and replies that nodes send to each other. */
 
-import { type ByteCommand, type CommandView, FrameWriter, type Outcome, writeOutcome } from '@ringhold/sdk/protocol'
+import { type ByteCommand, FrameWriter, type Outcome, writeOutcome } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
+import type { NodeCommand } from '#node/replication/commands/node-command.js'
 import { type DedupEntry, outcomeTypes } from '#node/replication/dedup/dedup-table.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import { writeForwarded } from '#node/replication/wire/forwarded.js'
@@ -72,7 +73,7 @@ const shortOrLongTokens = fc.oneof(
 const ring = fc.stringMatching(/^[0-9a-f]{0,16}$/)
 
 /** A get or a set that carries a program, which is opaque to the wire format. */
-export const anyOperation: fc.Arbitrary<CommandView> = fc
+export const anyOperation: fc.Arbitrary<NodeCommand> = fc
   .record({ cache, key, isWrite: fc.boolean(), operation: fc.uint8Array({ maxLength: 200 }) })
   .map(({ isWrite, operation, ...place }) => Object.assign(operationOf(place, [], isWrite), { operation }))
 export const anyForwarded: fc.Arbitrary<ByteCommand> = fc.oneof(anyCommand, anyOperation)

@@ -1,6 +1,7 @@
 import assert from 'node:assert'
 import fc from 'fast-check'
 import { test } from 'tap'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import { messageBytesMax, peerFrames } from '#node/replication/wire/layout.js'
 import type { PeerRequest } from '#node/replication/wire/messages.js'
@@ -10,7 +11,6 @@ import { RecordReader, RecordView } from '#node/replication/wire/records.js'
 import {
   allCapabilities,
   type ByteCommand,
-  CommandView,
   capabilities,
   capabilityOf,
   defaultLimits,
@@ -90,7 +90,7 @@ test('only replicated records keep references to the chunk that they were decode
 
 test('a forwarded write carries its reserved version', (t) => {
   const content = { value: Buffer.from('v'), contentType: 'text/plain' }
-  const command = CommandView.of({ type: 'set', cache: 'c', key: Buffer.from('k'), ...content })
+  const command = NodeCommand.of({ type: 'set', cache: 'c', key: Buffer.from('k'), ...content })
   Object.assign(command, { client: 7, sequence: 9, leftMs: 100 })
   const clock = 450_624_681_246_762
   for (const reserved of [0, clock - 1, clock - 4_000_000_000]) {
@@ -107,7 +107,7 @@ test('a forwarded write carries its reserved version', (t) => {
 
 test('an operation keeps its program, and the other commands of its batch get none', async (t) => {
   const essenceOf = (command: ByteCommand) => {
-    const { type, cache, key, operation } = CommandView.of(command)
+    const { type, cache, key, operation } = NodeCommand.of(command)
     return plain({ type, cache, key, operation })
   }
   const arrives = (request: PeerRequest, sent: readonly ByteCommand[]) => {

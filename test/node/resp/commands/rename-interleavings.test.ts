@@ -1,7 +1,8 @@
 /** Runs concurrent renames against a model of the store, in every order of their single-key commands. */
-import type { CommandView, Hit, Outcome } from '@ringhold/sdk/protocol'
+import type { Hit, Outcome } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
+import type { NodeCommand } from '#node/replication/commands/node-command.js'
 import { Rename } from '#node/resp/commands/rename.js'
 import { Key } from '#node/resp/execution/key.js'
 import type { Barrier } from '#node/resp/execution/steps.js'
@@ -90,7 +91,7 @@ class Execution {
       this.#trace.push(`${client}: expire ${source}`)
       finish(false)
     }
-    const begin = (command: CommandView): DeferredResult => {
+    const begin = (command: NodeCommand): DeferredResult => {
       const result = new DeferredResult()
       this.#wait(client, () => {
         const key = Buffer.from(command.key).toString()
@@ -113,7 +114,7 @@ class Execution {
         })
   }
 
-  #execute(key: string, { type, operation, condition, value }: CommandView): Outcome {
+  #execute(key: string, { type, operation, condition, value }: NodeCommand): Outcome {
     const entry = this.#entries.get(key)
     if (type === 'get') return entry ?? ({ type: 'miss' } as Outcome)
     if (operation !== undefined) {
@@ -141,7 +142,7 @@ function keyOf(name: string): Key {
 }
 
 /** Returns the step of a connected client whose commands go to `begin`. */
-function stepOf(begin: (command: CommandView) => DeferredResult): Barrier {
+function stepOf(begin: (command: NodeCommand) => DeferredResult): Barrier {
   const presence = { guard: { version: 0, lateAt: Number.POSITIVE_INFINITY }, wrote: () => {} }
   const host = { backend: { begin, now: () => 0, caches: new Map() }, presence, now: 0 }
   return { host, acceptedAt: 0 } as unknown as Barrier

@@ -1,9 +1,10 @@
 /** Tests `RENAME` on two nodes. test/redis compares the replies with those of a real Redis. */
-import { type CommandView, RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/protocol'
 import tap, { type Test, test } from 'tap'
 import type { CacheNode } from '#node/index.js'
 import { turnsMax } from '#node/memory/account.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
+import type { NodeCommand } from '#node/replication/commands/node-command.js'
 import { renameAttemptsMax, takeOperation } from '#node/resp/commands/rename.js'
 import { until } from '#support/until.js'
 import { fleetOf } from '../../../cli/backup/backup-fleet.ts'
@@ -17,10 +18,10 @@ const range = (length: number): number[] => Array.from({ length }, (_, at) => at
 const noSuchKey = '-ERR no such key'
 
 /** Calls `before` with each command that a node starts during a test. The command waits for a returned promise. */
-function intercept(t: Test, before: (command: CommandView) => unknown, { executor } = first): void {
+function intercept(t: Test, before: (command: NodeCommand) => unknown, { executor } = first): void {
   const { begin } = executor
   executor.begin = (command, origin, ...rest) => {
-    const wait = before(command as CommandView)
+    const wait = before(command as NodeCommand)
     if (!(wait instanceof Promise)) return begin.call(executor, command, origin, ...rest)
     const deferred = new DeferredResult()
     wait
@@ -37,8 +38,8 @@ function intercept(t: Test, before: (command: CommandView) => unknown, { executo
 }
 
 /** Calls `before` once for each command of a type. A slow rename resends a command, which is not a new attempt. */
-function interceptAttempts(t: Test, type: CommandView['type'], before: () => unknown): void {
-  const seen = new Set<CommandView>()
+function interceptAttempts(t: Test, type: NodeCommand['type'], before: () => unknown): void {
+  const seen = new Set<NodeCommand>()
   intercept(t, (command) => command.type === type && !seen.has(command) && seen.add(command) && before())
 }
 

@@ -2,11 +2,12 @@
 import type { Test } from 'tap'
 import type { CacheNode } from '#node/index.js'
 import { type CommandResult, DeferredResult } from '#node/replication/commands/command-result.js'
-import type { CommandView, RingholdError } from '#sdk/protocol/index.js'
+import type { NodeCommand } from '#node/replication/commands/node-command.js'
+import type { RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 
 /** Decides about a command. Undefined lets it run at once. */
-export type Rule = (key: string, command: CommandView) => 'hold' | RingholdError | undefined
+export type Rule = (key: string, command: NodeCommand) => 'hold' | RingholdError | undefined
 
 export class Interceptor {
   rule: Rule | undefined
@@ -18,12 +19,12 @@ export class Interceptor {
   /** Intercepts until the test ends. The node must have no peers, so that its commands complete synchronously. */
   constructor(t: Test, { executor }: CacheNode, rule?: Rule) {
     const { begin } = executor
-    const execute = (command: CommandView): CommandResult => {
+    const execute = (command: NodeCommand): CommandResult => {
       const result = begin.call(executor, command, 'plain') as CommandResult
       this.results.push(result)
       return result
     }
-    const intercept = (command: CommandView): CommandResult | DeferredResult => {
+    const intercept = (command: NodeCommand): CommandResult | DeferredResult => {
       const key = Buffer.from(command.bytes.subarray(command.from, command.to)).toString()
       this.keys.push(key)
       const decision = this.rule?.(key, command)

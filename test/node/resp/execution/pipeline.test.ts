@@ -1,10 +1,10 @@
 import tap, { test } from 'tap'
+import type { NodeCommand } from '#node/replication/commands/node-command.js'
 import { orderedCommandsMax } from '#node/resp/commands/exec.js'
 import { pipelineBytesMax } from '#node/resp/execution/pipeline.js'
 import { stepsMax } from '#node/resp/fair-share.js'
 import { defaultRespTimeouts } from '#node/resp/timeouts.js'
 import { manualBytes } from '#node/runtime/tuning/free.js'
-import type { CommandView } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { addNode } from '../../../integration/in-process-fleet.ts'
 import { fill, smallAccounts } from '../../memory/small-accounts.ts'
@@ -19,7 +19,7 @@ test('a transaction that has begun is completed although its connection is reset
   const timeouts = { ...defaultRespTimeouts, requestMs: 60_000 }
   const listener = await listenerOn(t, node, { timeouts })
   const port = new Interceptor(t, node)
-  let caller: CommandView['caller']
+  let caller: NodeCommand['caller']
   const resetDuringExec = async (count: number): Promise<void> => {
     await redis.one('FLUSHDB')
     port.rule = (_, command) => {
@@ -101,7 +101,7 @@ test('the buffers of large requests and transactions are released however they e
     await released()
   }
   t.ok((await redis.one('GET last')) === value)
-  let held: CommandView | undefined
+  let held: NodeCommand | undefined
   port.rule = (_, command) => {
     held = command
     return 'hold'

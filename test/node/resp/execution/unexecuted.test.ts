@@ -1,12 +1,13 @@
 /** Tests the translation of outcomes that hand a command back. Their bytes are those of version 0.3.0. */
-import { CommandView, type Outcome } from '@ringhold/sdk/protocol'
+import type { Outcome } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { late } from '#node/replication/commands/late-writes.js'
+import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { unexecutedOf } from '#node/resp/execution/unexecuted.js'
 import { Unexecuted } from '#node/resp/wire/program.js'
 
 const clock = { now: () => 100 }
-const commandWith = (fields: Partial<CommandView>) => Object.assign(new CommandView(), fields)
+const commandWith = (fields: Partial<NodeCommand>) => Object.assign(new NodeCommand(), fields)
 const hit = (value: Uint8Array): Outcome => ({ type: 'hit', value, contentType: '', version: 0 })
 
 test('the result of an operation names why it was not executed, and a plain value never does', async (t) => {
@@ -22,7 +23,7 @@ test('the result of an operation names why it was not executed, and a plain valu
 })
 
 test('a late write is told apart from a failed condition', async (t) => {
-  const reasonOf = (fields: Partial<CommandView>) => unexecutedOf(commandWith(fields), late(7), clock)
+  const reasonOf = (fields: Partial<NodeCommand>) => unexecutedOf(commandWith(fields), late(7), clock)
   const condition = { type: 'absent' } as const
   t.strictSame(reasonOf({ guard: { version: 5, lateAt: 200 } }), { type: 'late', version: 7 })
   t.strictSame(reasonOf({ condition, guard: { version: 5, lateAt: 100 } }), { type: 'late', version: 7 })

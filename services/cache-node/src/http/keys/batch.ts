@@ -10,7 +10,6 @@ import {
   type ByteCommand,
   batchBytesMax,
   batchCommandsMax,
-  type CommandView,
   checkCacheName,
   checkKey,
   freshOf,
@@ -25,6 +24,7 @@ import type { Static, TSchema } from 'typebox'
 import * as Type from 'typebox'
 import type { Accounts } from '../../memory/accounts.ts'
 import { quoted } from '../../net/validation-errors.ts'
+import type { NodeCommand } from '../../replication/commands/node-command.ts'
 import type { CommandResult } from '../../replication/executor.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
 import { minCopiesField } from '../header-schemas.ts'
@@ -176,7 +176,7 @@ interface BatchOptions {
   readonly minCopies: number | undefined
   /** Whether the outcome of a get lists the entry's tags. */
   readonly includesTags: boolean
-  readonly execute: (command: CommandView) => CommandResult | Promise<CommandResult>
+  readonly execute: (command: NodeCommand) => CommandResult | Promise<CommandResult>
   readonly problemOf: (error: unknown) => BatchOutcome
 }
 

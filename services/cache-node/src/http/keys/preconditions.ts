@@ -3,7 +3,6 @@
  * read.
  */
 import {
-  type CommandView,
   type Condition,
   conditionVersionsMax,
   type Outcome,
@@ -13,6 +12,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import { quoted } from '../../net/validation-errors.ts'
 import { conditionHolds } from '../../replication/commands/in-flight-write.ts'
+import type { NodeCommand } from '../../replication/commands/node-command.ts'
 import type { CommandResult } from '../../replication/executor.ts'
 
 /**
@@ -57,8 +57,8 @@ export function conditionOf(headers: ConditionHeaders): Condition | undefined {
  * command as a compare-and-set on that version.
  */
 export async function executeWithAnyCondition(
-  command: CommandView,
-  execute: (command: CommandView) => CommandResult | Promise<CommandResult>,
+  command: NodeCommand,
+  execute: (command: NodeCommand) => CommandResult | Promise<CommandResult>,
 ): Promise<Outcome> {
   const { condition } = command
   if (condition === undefined || !('versions' in condition) || condition.versions.length <= conditionVersionsMax) {

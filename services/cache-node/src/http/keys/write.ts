@@ -5,7 +5,6 @@
 import {
   type Ack,
   type ByteCommand,
-  CommandView,
   type Condition,
   type Counted,
   checkTtlMs,
@@ -18,6 +17,7 @@ import * as Type from 'typebox'
 import { whenClosed } from '../../net/connection-end.ts'
 import { sendProblem } from '../../net/problems.ts'
 import { checkCoding } from '../../net/strictness.ts'
+import { NodeCommand } from '../../replication/commands/node-command.ts'
 import type { CommandResult } from '../../replication/executor.ts'
 import { ackOf, type WriteQuery } from '../schema.ts'
 import {
@@ -193,8 +193,8 @@ export class KeyWrites {
 }
 
 /** Builds the command for an HTTP request or for one item of a batch. Throws RINGHOLD_BAD_TTL for an invalid TTL. */
-export function commandOf(target: Target, fields: CommandFields, ack: Ack | undefined): CommandView {
-  const command = CommandView.of(plainCommandOf(target, fields, ack))
+export function commandOf(target: Target, fields: CommandFields, ack: Ack | undefined): NodeCommand {
+  const command = NodeCommand.of(plainCommandOf(target, fields, ack))
   command.neverExpires = fields.ttlMs === null
   return command
 }

@@ -5,7 +5,6 @@
  */
 
 import {
-  CommandView,
   FrameWriter,
   type Outcome,
   RingholdError,
@@ -24,6 +23,7 @@ import type { PeerReply, PeerRequest } from '../wire/messages.ts'
 import { type CommandResult, DeferredResult, declined, HIT_IN_SINK, type ResultReceiver } from './command-result.ts'
 import { lateAfterMs } from './late-writes.ts'
 import type { LocalExecution } from './local-execution.ts'
+import { NodeCommand } from './node-command.ts'
 
 /** The most bytes of values in the reply to one batch. Commands that do not fit must be forwarded again separately. */
 export const answerBytesMax = 262_144
@@ -40,7 +40,7 @@ export class BatchExecution {
   readonly #context: ReplicationContext
   readonly #tryExecute: LocalExecution['tryExecute']
   readonly #reader = new ForwardedReader()
-  readonly #command = new CommandView()
+  readonly #command = new NodeCommand()
   readonly #writer = new FrameWriter(0)
   readonly #sink = new AnswerSink(this.#writer)
   /** The callback for the next write that has to wait for replicas. */
@@ -85,7 +85,7 @@ export class BatchExecution {
    * Executes a command and returns its outcome. Returns undefined if the outcome is already in the reply buffer, or if
    * the command is waiting for replicas.
    */
-  #execute(command: CommandView, answers: Answers, sender: Sender): Outcome | undefined {
+  #execute(command: NodeCommand, answers: Answers, sender: Sender): Outcome | undefined {
     const sink = this.#sink
     sink.id = command.id
     const done = this.#deferred

@@ -2,10 +2,11 @@
  * Read-modify-write commands: increment, touch, get-and-touch and take. Each derives a write and a reply from the key's
  * current entry. For Redis commands, see operation.ts.
  */
-import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import { freshOf } from '../../store/content-types.ts'
 import type { Entry } from '../../store/store.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
+import type { NodeCommand } from './node-command.ts'
 
 /**
  * What a write does to its key's value: a 'touch' changes only the TTL, an 'update' adds to the value or deletes all or
@@ -35,7 +36,7 @@ const numberPattern = /^-?\d{1,19}$/
 const [int64Min, int64Max] = [-(2n ** 63n), 2n ** 63n - 1n]
 
 /** Returns whether a command is a read-modify-write command. */
-export function isDerived({ type, operation }: CommandView): boolean {
+export function isDerived({ type, operation }: NodeCommand): boolean {
   return type === 'set' ? operation !== undefined : type !== 'get' && type !== 'delete' && type !== 'lease'
 }
 
@@ -43,7 +44,7 @@ export function isDerived({ type, operation }: CommandView): boolean {
  * Returns whether retries of a write are deduplicated, which requires an idempotency key. An unconditional
  * get-and-touch is never deduplicated, because repeating it is harmless.
  */
-export function isDeduplicated({ type, sequence, condition }: CommandView): boolean {
+export function isDeduplicated({ type, sequence, condition }: NodeCommand): boolean {
   return sequence !== 0 && (type !== 'get-and-touch' || condition !== undefined)
 }
 
@@ -62,7 +63,7 @@ export function tooLarge(valueBytes: number, valueBytesMax: number): RingholdErr
  * Computes the write for a read-modify-write command, or returns a miss if there is nothing to write. Throws, without
  * changing anything, if the command is refused.
  */
-export function derive(command: CommandView, stored: Entry | undefined, now: number): DerivedWrite | Outcome {
+export function derive(command: NodeCommand, stored: Entry | undefined, now: number): DerivedWrite | Outcome {
   const present = stored && freshOf(stored, now)
   if (command.type === 'increment') return increment(command, present, now)
   if (present === undefined) return miss
@@ -95,7 +96,7 @@ export function derive(command: CommandView, stored: Entry | undefined, now: num
   return { entry, effect: 'touch', isReplySaved: false, outcome: hit(ttlMs) }
 }
 
-function increment(command: CommandView, present: Entry | undefined, now: number): DerivedWrite {
+function increment(command: NodeCommand, present: Entry | undefined, now: number): DerivedWrite {
   const { by, initial = 0n, min = int64Min, max = int64Max, ttlMs } = command
   const value = (present === undefined ? initial : parseInteger(present.value)) + by
   if (value < min || value > max || value < int64Min || value > int64Max) {

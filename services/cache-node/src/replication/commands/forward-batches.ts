@@ -8,14 +8,7 @@
  * A batch has one reply, so its commands must not wait for different things. Reads therefore travel apart from writes,
  * and writes are grouped by the replicas that they wait for.
  */
-import {
-  type CommandView,
-  FrameReader,
-  FrameWriter,
-  RingholdError,
-  readAnswer,
-  type Version,
-} from '@ringhold/sdk/protocol'
+import { FrameReader, FrameWriter, RingholdError, readAnswer, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
 import type { Readiness } from '../ownership/decide.ts'
@@ -27,6 +20,7 @@ import { messageBytesMax } from '../wire/layout.ts'
 import type { RpcResult } from '../wire/messages.ts'
 import { type CommandCallback, isDeclined } from './command-result.ts'
 import type { Counters } from './local-execution.ts'
+import type { NodeCommand } from './node-command.ts'
 import type { Replica, ReplicaLogs } from './replica-logs.ts'
 import { type Routing, replyMarginMs } from './routing.ts'
 import { attemptTimeoutMs, bytesOf, newPendingCommand, type PendingCommand, type WaitingCommands } from './waiting.ts'
@@ -44,7 +38,7 @@ class Batch {
   readonly isWrite: boolean
   /** How long after the batch is sent the coordinator may still start its writes, in milliseconds. */
   readonly leftMs: number
-  readonly commands: CommandView[]
+  readonly commands: NodeCommand[]
   readonly callbacks: (CommandCallback | undefined)[]
   /**
    * Two values per write that make a retry safe: the sequence number by which it is deduplicated, and the version
@@ -59,7 +53,7 @@ class Batch {
   bytes = 0
   sentAt = 0
 
-  constructor(owner: string, first: CommandView, done: CommandCallback, leftMs: number) {
+  constructor(owner: string, first: NodeCommand, done: CommandCallback, leftMs: number) {
     this.owner = owner
     this.isWrite = first.isWrite
     this.leftMs = leftMs
@@ -111,7 +105,7 @@ export class ForwardBatches {
    * Adds a command to the batch for its coordinator. Returns false, and does nothing, if the command must be routed on
    * its own.
    */
-  add(command: CommandView, done: CommandCallback): boolean {
+  add(command: NodeCommand, done: CommandCallback): boolean {
     const { ownership, replicas, waiting, counters, rpc } = this.#options
     const { token, isWrite } = command
     const bytes = bytesOf(command)
@@ -161,7 +155,7 @@ export class ForwardBatches {
    * Returns whether a command can be forwarded in a batch. It cannot if it must stay in order with its client's other
    * commands, has a deadline, is a retry or is already delayed. Leases and writes with large replies are excluded too.
    */
-  #isSimple({ type, client, sequence, reserved, dueAt, guard, valueBytesMax = 0 }: CommandView): boolean {
+  #isSimple({ type, client, sequence, reserved, dueAt, guard, valueBytesMax = 0 }: NodeCommand): boolean {
     if (type === 'lease' || type === 'take' || type === 'get-and-touch' || valueBytesMax > batchedBytesMax) return false
     const isFirstAttempt = client === 0 && sequence === 0 && reserved === 0
     const isLate = guard !== undefined && guard.lateAt <= this.#context.now
@@ -189,7 +183,7 @@ export class ForwardBatches {
         batch.sequences[id] = sequence
         batch.reserved[id] = clock.next(wallMs)
       }
-      writeForwarded(this.#writer, commands[id] as CommandView, {
+      writeForwarded(this.#writer, commands[id] as NodeCommand, {
         id,
         isDirect: false,
         sequence,
@@ -264,7 +258,7 @@ export class ForwardBatches {
   #pendingOf({ commands, callbacks, sentAt }: Batch, id: number): PendingCommand {
     const { waiting, rpc } = this.#options
     const { settings } = this.#context
-    const command = commands[id] as CommandView
+    const command = commands[id] as NodeCommand
     const { token, dueAt } = command
     const done = callbacks[id] as CommandCallback
     const pending = newPendingCommand(

@@ -8,11 +8,12 @@
  * A later value includes the earlier commands. If it could reach a replica without their records, that replica could
  * not recognize their retries after a failover, and would apply them twice.
  */
-import type { CommandView } from '@ringhold/sdk/protocol'
+
 import type { Entry } from '../../store/store.ts'
 import { isSameKey } from '../record.ts'
 import type { Write } from './in-flight-write.ts'
 import { mapWithout } from './map-without.ts'
+import type { NodeCommand } from './node-command.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 
 /**
@@ -57,7 +58,7 @@ export class GroupCommit {
    * Returns the entry that a key will have after its in-flight writes, as input for the next update of the key. Returns
    * undefined if it is unknown or too large. `inFlight` counts all in-flight writes with the key hash `slot`.
    */
-  pendingEntry(command: CommandView, slot: number, inFlight: number): Entry | undefined {
+  pendingEntry(command: NodeCommand, slot: number, inFlight: number): Entry | undefined {
     const run = this.#runs.get(slot)
     if (run === undefined || run.sent + run.deferred.length !== inFlight) return undefined
     const { location, change } = run.last

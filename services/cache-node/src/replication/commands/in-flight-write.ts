@@ -1,9 +1,10 @@
 /** The state of one in-flight write, and the check of its condition. */
-import type { CommandView, Condition, HandedOver, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
+import type { Condition, HandedOver, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
 import { type Change, EntryView, KeyView, nowhere } from '../../store/store.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
 import type { CommandCallback } from './command-result.ts'
 import type { DerivedWrite } from './derive.ts'
+import type { NodeCommand } from './node-command.ts'
 
 /** Called once per replica, when it replies to a write or times out. `isStored` says whether it stored the write. */
 export type ReplicaCallback = (write: Write, isStored: boolean) => void
@@ -64,7 +65,7 @@ export class Write implements IdempotencyKey {
   }
 
   /** Begins the write of a command, in a new or cleared object. */
-  start({ token, cache, bytes, from, to, client }: CommandView, change: Change): void {
+  start({ token, cache, bytes, from, to, client }: NodeCommand, change: Change): void {
     const { location } = this
     location.token = token
     location.cache = cache
@@ -115,12 +116,12 @@ export function conditionHolds(condition: Condition, version: Version | undefine
 }
 
 /** Returns the outcome of a write that changes nothing, because its key has this version or, without one, is absent. */
-export function conflictOf({ type }: CommandView, version: Version | undefined): Outcome {
+export function conflictOf({ type }: NodeCommand, version: Version | undefined): Outcome {
   if (version === undefined && type === 'delete') return { type: 'absent' }
   return version === undefined && needsEntry(type) ? { type: 'miss' } : { type: 'condition-failed', version }
 }
 
 /** Returns whether this type of command always misses on an absent key, regardless of its condition. */
-export function needsEntry(type: CommandView['type']): boolean {
+export function needsEntry(type: NodeCommand['type']): boolean {
   return type === 'touch' || type === 'get-and-touch' || type === 'take'
 }

@@ -2,10 +2,11 @@
  * The coordinator's half of the rule for late writes (see resp/execution/presence.ts). It tells whether a write is late,
  * and whether the value of its key has changed since the write's client was last seen connected.
  */
-import type { CommandView, Outcome, Version } from '@ringhold/sdk/protocol'
+import type { Outcome, Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
+import type { NodeCommand } from './node-command.ts'
 
-export type Guard = NonNullable<CommandView['guard']>
+export type Guard = NonNullable<NodeCommand['guard']>
 
 /**
  * A write counts as late this long after its client was last seen connected, and is then rejected if its key has
@@ -37,7 +38,7 @@ export class LateWrites {
     this.#touches = new Float64Array(2 * slots)
   }
 
-  isLate({ guard }: CommandView): boolean {
+  isLate({ guard }: NodeCommand): boolean {
     return guard !== undefined && guard.lateAt <= this.#context.now
   }
 
@@ -45,7 +46,7 @@ export class LateWrites {
    * Returns the version at which the key of a late write was last written, deleted or cleared, if that is higher than
    * the version in its guard.
    */
-  newerVersion(command: CommandView, slot: number): Version | undefined {
+  newerVersion(command: NodeCommand, slot: number): Version | undefined {
     const { store, now } = this.#context
     const stored = store.version(command, now)
     const written = stored === undefined ? (store.expiredVersion(command) ?? 0) : this.#valueVersion(slot, stored)

@@ -3,7 +3,6 @@
  * store, and writes go through replication (writes.ts).
  */
 import {
-  type CommandView,
   checkCacheName,
   checkContentType,
   checkKeyBytes,
@@ -24,6 +23,7 @@ import type { DedupTable } from '../dedup/dedup-table.ts'
 import { HitSink, ttlMsLeft } from '../hit-sink.ts'
 import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './command-result.ts'
 import { isDeduplicated } from './derive.ts'
+import type { NodeCommand } from './node-command.ts'
 import type { Operations } from './operation.ts'
 import type { Retries } from './retries.ts'
 import type { PendingCommand, WaitingCommands } from './waiting.ts'
@@ -81,7 +81,7 @@ export class LocalExecution {
    * later. Returns 'must-wait', without doing anything, if an in-flight write to the same key has to finish first.
    */
   tryExecute(
-    command: CommandView,
+    command: NodeCommand,
     done: CommandCallback,
     sink?: HitSink,
   ): CommandResult | typeof HIT_IN_SINK | 'must-wait' | undefined {
@@ -93,7 +93,7 @@ export class LocalExecution {
     return result
   }
 
-  #tryExecute(command: CommandView, done: CommandCallback, sink?: HitSink): ReturnType<LocalExecution['tryExecute']> {
+  #tryExecute(command: NodeCommand, done: CommandCallback, sink?: HitSink): ReturnType<LocalExecution['tryExecute']> {
     if (command.type === 'get') return this.#writes.mustReadWait(command) ? 'must-wait' : this.#read(command, sink)
     const hasIdempotencyKey = isDeduplicated(command)
     const number = hasIdempotencyKey ? this.#dedup.find(command) : 0
@@ -124,11 +124,11 @@ export class LocalExecution {
   }
 
   /** Reads a key from the local store, whether or not this node coordinates its token. */
-  readCopy(command: CommandView): CommandResult {
+  readCopy(command: NodeCommand): CommandResult {
     return this.#read(command) as CommandResult
   }
 
-  #lease(command: CommandView, done: CommandCallback): CommandResult | undefined {
+  #lease(command: NodeCommand, done: CommandCallback): CommandResult | undefined {
     const { now, self: by } = this.#context
     const { lease, ttlMs, waitMs, loadMs, client } = command
     const failed = this.#writes.checkCondition(command)
@@ -143,7 +143,7 @@ export class LocalExecution {
     return result === undefined ? undefined : { outcome: leaseOutcomes[result], by }
   }
 
-  #read(command: CommandView, sink: HitSink = this.#copyingSink): CommandResult | typeof HIT_IN_SINK {
+  #read(command: NodeCommand, sink: HitSink = this.#copyingSink): CommandResult | typeof HIT_IN_SINK {
     const { store, now, self } = this.#context
     if (command.operation !== undefined) return { outcome: this.#operations.read(command), by: self }
     sink.now = now
@@ -205,7 +205,7 @@ export class CommandCheck {
    * Throws a RingholdError if the command's cache name, key, TTL, tags, value size or content type is invalid. Shortens
    * a TTL that exceeds `ttlMsMax`.
    */
-  check(command: CommandView): void {
+  check(command: NodeCommand): void {
     const { cache, bytes, from, to } = command
     const { keyBytesMax, valueBytesMax } = this.#limits
     if (cache !== this.#checkedCache) {

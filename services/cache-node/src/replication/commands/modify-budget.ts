@@ -3,11 +3,12 @@
  * plain writes, but a touch or an `APPEND` of a few bytes copies and replicates the whole value. One of them may always
  * be in flight, so that plain writes cannot starve them. Commands on small values, such as counters, never wait.
  */
-import type { CommandView } from '@ringhold/sdk/protocol'
+
 import { EntryHead } from '../../store/entry-head.ts'
 import type { ReplicationContext } from '../context.ts'
 import { isDerived } from './derive.ts'
 import type { Write } from './in-flight-write.ts'
+import type { NodeCommand } from './node-command.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 
 export class ModifyBudget {
@@ -30,7 +31,7 @@ export class ModifyBudget {
   }
 
   /** Returns whether a command would modify a large value while the account is full. */
-  blocks(command: CommandView): boolean {
+  blocks(command: NodeCommand): boolean {
     if (!this.isFull || !isDerived(command)) return false
     const { store, now, settings } = this.#context
     const head = this.#head

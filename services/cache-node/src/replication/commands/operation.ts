@@ -7,7 +7,7 @@
  * as opaque bytes, and replicates the resulting entry as an ordinary write. An operation travels as a `get` command if
  * it only reads, and otherwise as a `set` command. Its reply comes back as the value of a hit.
  */
-import type { CommandView, Outcome, Version } from '@ringhold/sdk/protocol'
+import type { Outcome, Version } from '@ringhold/sdk/protocol'
 import type { LargeCollections } from '../../observability/large-collections.ts'
 import { absenceOf, freshOf } from '../../store/content-types.ts'
 import { EntryHead } from '../../store/entry-head.ts'
@@ -18,6 +18,7 @@ import type { OpenRounds } from '../invalidation/open-rounds.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { DerivedWrite, WriteEffect } from './derive.ts'
 import type { Counters } from './local-execution.ts'
+import type { NodeCommand } from './node-command.ts'
 
 /**
  * A key's entry as input to Redis commands. Reading `value` may copy it out of the store; `valueBytes` copies nothing.
@@ -90,7 +91,7 @@ export class Operations {
   }
 
   /** Runs an operation that only reads. Its outcome has the version that it has read, or 0 for a missing key. */
-  read(command: CommandView): Outcome {
+  read(command: NodeCommand): Outcome {
     const entry = this.#stored(command, this.#peekedHead)
     const result = this.#run(command, entry)
     // Only the result shows whether the commands have used the entry, so a second lookup counts the access.
@@ -104,7 +105,7 @@ export class Operations {
    * `pending` is the entry that the key's in-flight writes will leave. If the commands only read that entry, returns
    * 'must-wait', because a client must not see a value before it is replicated.
    */
-  derive(command: CommandView, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
+  derive(command: NodeCommand, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
     const fresh = pending && freshOf(pending, this.#context.now)
     if (pending !== undefined) this.#absence = fresh === undefined ? absenceOf(pending) : 'deleted'
     const before = pending === undefined ? this.#stored(command, this.#head) : fresh && entryOf(fresh)
@@ -129,7 +130,7 @@ export class Operations {
     }
   }
 
-  #run(command: CommandView, entry: OperationEntry | undefined): OperationResult {
+  #run(command: NodeCommand, entry: OperationEntry | undefined): OperationResult {
     return this.#options.operate(command.operation as Uint8Array, entry, this.#context)
   }
 
@@ -137,7 +138,7 @@ export class Operations {
    * Returns the key's stored entry. For a write, an entry that a running clear or tag invalidation is about to delete
    * counts as absent, because rewriting it with a new version would let it survive (see open-rounds.ts).
    */
-  #stored(command: CommandView, head: EntryHead): StoredEntry | undefined {
+  #stored(command: NodeCommand, head: EntryHead): StoredEntry | undefined {
     const { store, now } = this.#context
     const { ownership, openRounds } = this.#options
     const found = store.readInto(command.token, command, now, head)
@@ -151,7 +152,7 @@ export class Operations {
     return undefined
   }
 
-  #count({ cache, type, isDuplicate }: CommandView, { hits, misses }: OperationResult): void {
+  #count({ cache, type, isDuplicate }: NodeCommand, { hits, misses }: OperationResult): void {
     if (hits + misses === 0) return
     const { counters } = this.#options
     const ofCache = counters.cacheReads.of(cache)
@@ -174,11 +175,11 @@ class StoredEntry implements OperationEntry {
   readonly version: Version
   readonly expiresAt: number | undefined
   readonly tags: Uint8Array | undefined
-  readonly #command: CommandView
+  readonly #command: NodeCommand
   readonly #context: ReplicationContext
   #value: Uint8Array | undefined
 
-  constructor(head: EntryHead, command: CommandView, context: ReplicationContext) {
+  constructor(head: EntryHead, command: NodeCommand, context: ReplicationContext) {
     const fresh = freshOf(head, context.now)
     this.isFresh = fresh !== undefined
     this.valueBytes = head.length

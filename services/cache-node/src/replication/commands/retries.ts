@@ -6,7 +6,7 @@
  * other owners, and counts their acknowledgements as it does for a new write. A record that has expired or been evicted
  * since counts as one copy.
  */
-import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
@@ -14,6 +14,7 @@ import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback } from './command-result.ts'
 import { idempotencyKeyIn } from './hinted-handoff.ts'
 import { conflictOf, Write } from './in-flight-write.ts'
+import type { NodeCommand } from './node-command.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 
 export interface RetriesOptions extends AcknowledgeOptions {
@@ -38,7 +39,7 @@ export class Retries {
    * Checks a write that has no entry in the deduplication table. Throws if the write is so old that its entry may have
    * been evicted. Lease requests are exempt, because the table never records them.
    */
-  checkIsNew(command: CommandView): void {
+  checkIsNew(command: NodeCommand): void {
     if (command.type === 'lease' || !this.#dedup.mayBeForgotten(command)) return
     throw this.#unknown('the write is older than the deduplication window, and may have been executed already')
   }
@@ -47,7 +48,7 @@ export class Retries {
    * Returns the outcome of a retried write's original execution, given the write's entry number in the deduplication
    * table. Returns undefined if no outcome is recorded yet.
    */
-  firstOutcome(number: number, command: CommandView): Outcome | undefined {
+  firstOutcome(number: number, command: NodeCommand): Outcome | undefined {
     const type = this.#dedup.typeOf(number)
     if (type === 'in-flight' || type === 'floor') return undefined
     const version = this.#dedup.versionOf(number)
@@ -66,7 +67,7 @@ export class Retries {
    * replicas, to count the nodes that now hold the write. Returns the outcome, or undefined if `done` will receive it
    * later.
    */
-  confirm(command: CommandView, firstOutcome: Outcome, done: CommandCallback): Outcome | undefined {
+  confirm(command: NodeCommand, firstOutcome: Outcome, done: CommandCallback): Outcome | undefined {
     const { store, now, self: by } = this.#context
     const others = this.#replicas.of(command.token)
     if (others.length === 0 || command.ack !== undefined || !('copies' in firstOutcome)) return firstOutcome
@@ -94,7 +95,7 @@ export class Retries {
    * Rebuilds the reply to a retried get-and-touch from the store. Returns undefined if the entry no longer has the
    * version that the first attempt wrote.
    */
-  #touched(command: CommandView, version: Version): Outcome | undefined {
+  #touched(command: NodeCommand, version: Version): Outcome | undefined {
     const { store, now } = this.#context
     const entry = store.read(command, now)
     if (entry?.version !== version) return undefined

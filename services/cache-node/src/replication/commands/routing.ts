@@ -16,14 +16,7 @@
  * retried after any other retryable error. A write that may have been executed (is in doubt) keeps the key and the
  * reserved version of that attempt, so it takes effect at most once.
  */
-import {
-  type CommandView,
-  type ErrorCode,
-  type Outcome,
-  RingholdError,
-  type Version,
-  withUnknownOutcome,
-} from '@ringhold/sdk/protocol'
+import { type ErrorCode, type Outcome, RingholdError, type Version, withUnknownOutcome } from '@ringhold/sdk/protocol'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
@@ -40,6 +33,7 @@ import type { RpcResult } from '../wire/messages.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
 import { isDerived } from './derive.ts'
 import type { Counters, LocalExecution } from './local-execution.ts'
+import type { NodeCommand } from './node-command.ts'
 import { attemptTimeoutMs, type PendingCommand, type WaitingCommands } from './waiting.ts'
 
 const retryAfterMs = 1_000
@@ -468,6 +462,6 @@ export function isConflict({ type }: Outcome): boolean {
 }
 
 /** Returns whether a command is a write that does not depend on the key's current entry. */
-function isBlindWrite(command: CommandView): boolean {
+function isBlindWrite(command: NodeCommand): boolean {
   return command.isWrite && command.condition === undefined && !isDerived(command)
 }

@@ -3,7 +3,7 @@
  * peer's reply, a backoff or an earlier command from the same client. All of these commands count against one limit,
  * and each has a deadline.
  */
-import { type CommandView, type ErrorCode, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { type ErrorCode, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { Origin } from '../ownership/decide.ts'
 import { isSameKey } from '../record.ts'
@@ -11,6 +11,7 @@ import type { PeerRpc, RoundTrips } from '../rpc.ts'
 import type { TokenSet } from '../token-set.ts'
 import type { KeyReference } from '../wire/messages.ts'
 import type { CommandCallback } from './command-result.ts'
+import type { NodeCommand } from './node-command.ts'
 
 const retryAfterMs = 1_000
 /**
@@ -72,13 +73,13 @@ export class WaitingCommands {
    * Counts a command that is forwarded in a batch against the limit on waiting commands. Returns false if the limit is
    * reached.
    */
-  admitBatched(command: CommandView): boolean {
+  admitBatched(command: NodeCommand): boolean {
     if (!this.#hasCapacityFor(command)) return false
     this.#count(command, 1)
     return true
   }
 
-  dismissBatched(commands: readonly CommandView[]): void {
+  dismissBatched(commands: readonly NodeCommand[]): void {
     for (const command of commands) this.#count(command, -1)
   }
 
@@ -93,14 +94,14 @@ export class WaitingCommands {
    * Returns whether one more command may wait. Deletes have a separate allowance, so that deletes and other commands
    * cannot crowd each other out.
    */
-  #hasCapacityFor(command: CommandView): boolean {
+  #hasCapacityFor(command: NodeCommand): boolean {
     const { waitingMax, waitingBytesMax, extraDeletesMax } = this.#context.settings
     if (isPlainDelete(command) && this.#deletes < extraDeletesMax) return true
     const counted = this.#admitted - Math.min(this.#deletes, extraDeletesMax)
     return counted < waitingMax && this.bytes + bytesOf(command) <= waitingBytesMax
   }
 
-  #count(command: CommandView, change: 1 | -1): void {
+  #count(command: NodeCommand, change: 1 | -1): void {
     this.#admitted += change
     this.bytes += change * bytesOf(command)
     if (isPlainDelete(command)) this.#deletes += change
@@ -199,7 +200,7 @@ const plainTimeoutFactor = 3
  * A write without a deadline keeps the short timeout, which bounds how late that write can take effect.
  */
 export function attemptTimeoutMs(
-  command: CommandView,
+  command: NodeCommand,
   { now, settings }: TimeoutContext,
   roundTrips: RoundTrips,
 ): number {
@@ -257,12 +258,12 @@ export function newPendingCommand(
  * Returns whether a command is an unconditional delete. Such commands are small, so they are exempt from the byte
  * limit.
  */
-function isPlainDelete(command: CommandView): boolean {
+function isPlainDelete(command: NodeCommand): boolean {
   return command.type === 'delete' && command.condition === undefined
 }
 
 /** Returns the size in bytes of a command's key and payload, which is its value or its encoded Redis commands. */
-export function bytesOf(command: CommandView): number {
+export function bytesOf(command: NodeCommand): number {
   return command.to - command.from + (command.operation?.length ?? (command.type === 'set' ? command.valueLength : 0))
 }
 
@@ -277,7 +278,7 @@ export interface ClientQueue extends KeyReference {
 
 /** The routing state of a command that could not be completed synchronously. */
 export interface PendingCommand {
-  readonly command: CommandView
+  readonly command: NodeCommand
   readonly token: number
   readonly origin: Origin
   readonly done: CommandCallback
@@ -336,7 +337,7 @@ export class ClientOrder {
   readonly #queues = new Map<number, ClientQueue[]>()
 
   /** Returns the queue in which a command must wait, or undefined if it can run now. */
-  blockingQueue(command: CommandView, origin: Origin): ClientQueue | undefined {
+  blockingQueue(command: NodeCommand, origin: Origin): ClientQueue | undefined {
     const queue = this.#queues.size > 0 && isOrdered(command, origin) ? this.#queueOf(command) : undefined
     return queue !== undefined && (command.isWrite || queue.isWriting || queue.behind.length > 0) ? queue : undefined
   }
@@ -375,7 +376,7 @@ export class ClientOrder {
     return queue.behind.splice(0, queue.inFlight)
   }
 
-  #queueOf(command: CommandView): ClientQueue | undefined {
+  #queueOf(command: NodeCommand): ClientQueue | undefined {
     return this.#queues
       .get(command.token)
       ?.find((queue) => queue.client === command.client && isSameKey(queue, command))
@@ -387,6 +388,6 @@ export class ClientOrder {
  * commands are exempt, because the sending node or the connection orders them. A request for a lease (the exclusive
  * right to load a missing key) is also exempt, because it may be waiting for a later write from the same client.
  */
-function isOrdered({ client, type, retryMs }: CommandView, origin: Origin): boolean {
+function isOrdered({ client, type, retryMs }: NodeCommand, origin: Origin): boolean {
   return client !== 0 && retryMs === 0 && type !== 'lease' && (origin === 'direct' || origin === 'plain')
 }

@@ -13,14 +13,7 @@
  *
  * Keys are grouped into slots by a 16-bit hash. Keys that collide wait for each other, which is harmless.
  */
-import {
-  type CommandView,
-  cachesMax,
-  type Outcome,
-  RingholdError,
-  type Version,
-  withUnknownOutcome,
-} from '@ringhold/sdk/protocol'
+import { cachesMax, type Outcome, RingholdError, type Version, withUnknownOutcome } from '@ringhold/sdk/protocol'
 import { type ByteRange, hash32Range } from '@ringhold/sdk/ring'
 import type { Leases } from '../../leases/leases.ts'
 import { absenceOf } from '../../store/content-types.ts'
@@ -42,6 +35,7 @@ import { LateWrites, late, unlessOverwriting } from './late-writes.ts'
 import type { Counters } from './local-execution.ts'
 import { mapWithout } from './map-without.ts'
 import { ModifyBudget } from './modify-budget.ts'
+import type { NodeCommand } from './node-command.ts'
 import type { Operations } from './operation.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 import type { PendingCommand } from './waiting.ts'
@@ -116,7 +110,7 @@ export class Writes {
    * Returns whether a command must wait for an in-flight write to its key, or for memory (modify-budget.ts). A retried
    * write may have to wait for its own first attempt.
    */
-  mustWait(command: CommandView, isRetry: boolean): boolean {
+  mustWait(command: NodeCommand, isRetry: boolean): boolean {
     const isOrdered =
       command.condition !== undefined ||
       isRetry ||
@@ -131,7 +125,7 @@ export class Writes {
   }
 
   /** Returns whether a write would reach the replicas before older writes of its key, which group commit holds back. */
-  #wouldOvertake(command: CommandView): boolean {
+  #wouldOvertake(command: NodeCommand): boolean {
     return this.#groups.isActive && this.#groups.hasDeferred(slotOf(command))
   }
 
@@ -139,7 +133,7 @@ export class Writes {
    * Returns the entry that a key will have after its in-flight increments and Redis writes, as input for the next such
    * command. Returns undefined if the command must use the stored entry.
    */
-  #pendingEntry(command: CommandView): Entry | undefined {
+  #pendingEntry(command: NodeCommand): Entry | undefined {
     if (this.#size === 0 || !isGrouped(command) || command.condition !== undefined || this.#late.isLate(command))
       return undefined
     const slot = slotOf(command)
@@ -166,7 +160,7 @@ export class Writes {
   }
 
   /** Returns whether a read must wait for a write to its key, such as an earlier one from the same client. */
-  mustReadWait(command: CommandView): boolean {
+  mustReadWait(command: NodeCommand): boolean {
     const { client, token } = command
     if (this.#size === 0 || !this.#options.ownership.hasWritesInFlight(token)) return false
     const slot = slotOf(command)
@@ -195,7 +189,7 @@ export class Writes {
    * Starts a write. Returns its result if it waits for no replica; otherwise returns undefined and calls `done` later.
    * Returns 'must-wait' if in-flight writes to its key must finish first. Throws if the write is refused.
    */
-  begin(command: CommandView, done: CommandCallback): CommandResult | 'must-wait' | undefined {
+  begin(command: NodeCommand, done: CommandCallback): CommandResult | 'must-wait' | undefined {
     const replicas = this.#options.replicas.of(command.token)
     if (command.condition !== undefined) {
       const failed = this.checkCondition(command)
@@ -235,7 +229,7 @@ export class Writes {
    * missed would otherwise take the value of the client's next `set`. A Redis connection sends one write of a key at a
    * time, so its operations and guarded writes need no record.
    */
-  #unchanged(command: CommandView, outcome: Outcome): CommandResult {
+  #unchanged(command: NodeCommand, outcome: Outcome): CommandResult {
     if (isDeduplicated(command) && command.operation === undefined && command.guard === undefined) {
       const version = outcome.type === 'condition-failed' ? outcome.version : undefined
       this.#dedup.add(command, command.token, version ?? 0, 'unchanged')
@@ -243,7 +237,7 @@ export class Writes {
     return this.#resultOf(outcome)
   }
 
-  #derive(command: CommandView, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
+  #derive(command: NodeCommand, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
     if (command.operation !== undefined) return this.#options.operations.derive(command, pending)
     const { store, now } = this.#context
     const entry = pending ?? this.#entryToModify(command)
@@ -259,7 +253,7 @@ export class Writes {
    * Returns the stored entry on which a read-modify-write command builds. An entry that an invalidation in progress is
    * about to delete counts as absent, because a new version would let the entry survive (see open-rounds.ts).
    */
-  #entryToModify(command: CommandView): Entry | undefined {
+  #entryToModify(command: NodeCommand): Entry | undefined {
     const { store, now } = this.#context
     const entry = store.read(command, now)
     if (entry === undefined || command.type === 'take') return entry
@@ -273,7 +267,7 @@ export class Writes {
    * be the cause, so this method throws an error with an unknown outcome. Returns the version to use, or 0 for a
    * new one.
    */
-  #checkInDoubt(command: CommandView, pendingEntry: Entry | undefined): Version {
+  #checkInDoubt(command: NodeCommand, pendingEntry: Entry | undefined): Version {
     const { ownership } = this.#options
     const { clock, now, wallMs } = this.#context
     const { token, type, reserved } = command
@@ -294,21 +288,19 @@ export class Writes {
    * Returns the outcome of a conditional command whose precondition fails, or undefined if the command may run. A
    * missing key takes precedence over a failed precondition, as in RFC 9110 §13.2.1.
    */
-  checkCondition(command: CommandView): Outcome | undefined {
-    const { type, condition } = command
+  checkCondition(command: NodeCommand): Outcome | undefined {
+    const { type, condition, tags } = command
     // A client that refreshes a stale value passes that value's version, so version conditions also see stale entries.
     const present = this.#context.currentVersion(command, condition?.type === 'version' ? 'kept' : 'fresh')
     if (type === 'delete' && present === undefined) return absent
     if (needsEntry(type) && present === undefined) return undefined
     const { now } = this.#context
-    // Command objects are reused, so a command that takes no tags may still hold the tags of an earlier command.
-    const tags = type === 'set' || type === 'lease' ? command.tags : undefined
     const hasLease = condition?.type === 'lease' && this.#leases.isValid(command, condition.versions[0], now, tags)
     if (condition === undefined || hasLease || conditionHolds(condition, present)) return undefined
     return { type: 'condition-failed', version: present }
   }
 
-  #newWrite(command: CommandView, derived: DerivedWrite | undefined, reserved: Version): Write {
+  #newWrite(command: NodeCommand, derived: DerivedWrite | undefined, reserved: Version): Write {
     const write = this.#pool.take()
     const change = this.#change(command, derived, reserved, write.entry)
     write.start(command, change)
@@ -332,7 +324,7 @@ export class Writes {
   }
 
   /** Builds the entry or tombstone that a command writes, and assigns its version. A plain `set` fills in `entry`. */
-  #change(command: CommandView, derived: DerivedWrite | undefined, reserved: Version, entry: EntryView): Change {
+  #change(command: NodeCommand, derived: DerivedWrite | undefined, reserved: Version, entry: EntryView): Change {
     const { store, now, settings } = this.#context
     const version = reserved || this.#context.clock.next(this.#context.wallMs)
     if (derived?.effect === 'touch') {
@@ -348,7 +340,7 @@ export class Writes {
     return entry
   }
 
-  #admit({ type }: CommandView): void {
+  #admit({ type }: NodeCommand): void {
     const { writesMax, extraDeletesMax } = this.#context.settings
     if (this.#size < writesMax + (type === 'delete' ? extraDeletesMax : 0)) return
     const detail = `too many writes (${this.#size}) are waiting for replicas; retry later`
@@ -523,7 +515,7 @@ function outcomeOf({ applied, change: { version }, derived, copies }: Write): Ou
 }
 
 /** Returns whether a write can be replicated in one group with other updates of its key (group-commit.ts). */
-function isGrouped({ type, operation }: CommandView): boolean {
+function isGrouped({ type, operation }: NodeCommand): boolean {
   return type === 'increment' || operation !== undefined
 }
 

@@ -3,9 +3,10 @@
  * is asked too, and the first answer wins (Dean and Barroso, "The Tail at Scale", 2013). While the coordinator is
  * silent, the replica is asked first.
  */
-import { type CommandView, HedgeBudget } from '@ringhold/sdk/protocol'
+import { HedgeBudget } from '@ringhold/sdk/protocol'
 import { type CommandResult, isDeclined } from '../commands/command-result.ts'
 import type { Counters } from '../commands/local-execution.ts'
+import type { NodeCommand } from '../commands/node-command.ts'
 import type { PendingCommand, WaitingCommands } from '../commands/waiting.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { PeerStates } from '../peer-states.ts'
@@ -98,7 +99,7 @@ export class HedgedForwards {
     return this.#peers.stateOf(member) !== 'responding'
   }
 
-  #send(pending: PendingCommand, command: CommandView, replica: string, listener: HedgeListener): void {
+  #send(pending: PendingCommand, command: NodeCommand, replica: string, listener: HedgeListener): void {
     const { waiting, replicaReads, counters } = this.#options
     const { self, settings } = this.#context
     pending.isHedged = true

@@ -5,10 +5,11 @@
  * The withdrawal of a permit may be waiting in a socket when a read arrives through another one. The replica therefore
  * handles the requests that it has already received before it answers, and answers nothing for a while after a stall.
  */
-import type { CommandView } from '@ringhold/sdk/protocol'
+
 import { ReadTarget } from '../../store/store.ts'
 import type { CommandResult } from '../commands/command-result.ts'
 import type { Counters, LocalExecution } from '../commands/local-execution.ts'
+import type { NodeCommand } from '../commands/node-command.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { Readiness } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
@@ -42,7 +43,7 @@ interface Permit {
 }
 
 interface WaitingRead {
-  readonly command: CommandView
+  readonly command: NodeCommand
   /** Called with the result, or with undefined if the replica declines. */
   readonly done: (result: CommandResult | undefined) => void
 }
@@ -127,7 +128,7 @@ export class ReplicaReads {
   }
 
   /** Starts a hedged read. `done` is called during a later call to the engine. */
-  read(command: CommandView, done: WaitingRead['done']): void {
+  read(command: NodeCommand, done: WaitingRead['done']): void {
     this.#next.push({ command, done })
     if (this.#draining.length === 0) this.#drain()
   }
@@ -161,7 +162,7 @@ export class ReplicaReads {
     this.#context.effects.push({ type: 'drain' })
   }
 
-  #answer(command: CommandView): CommandResult | undefined {
+  #answer(command: NodeCommand): CommandResult | undefined {
     const { store, now } = this.#context
     const { execution, evictions, counters } = this.#options
     if (!this.mayAnswer(command.token)) return undefined

@@ -13,10 +13,11 @@
  *
  * A full tag log may drop a missed invalidation early. A version floor then replaces it (store/version-floors.ts).
  */
-import { type CommandView, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { Leases } from '../../leases/leases.ts'
 import { nodeIdsMax } from '../../store/hybrid-clock.ts'
 import type { Watches } from '../../watches/watches.ts'
+import type { NodeCommand } from '../commands/node-command.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { PeerStates } from '../peer-states.ts'
 import type { PeerRpc } from '../rpc.ts'
@@ -34,7 +35,7 @@ export interface InvalidationRequest {
    * The caller's connection. If the connection closes while the invalidation request is still queued, the request is
    * not executed.
    */
-  readonly caller?: CommandView['caller']
+  readonly caller?: NodeCommand['caller']
 }
 
 type InvalidationCallback = (error?: RingholdError) => void

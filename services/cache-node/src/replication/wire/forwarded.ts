@@ -5,7 +5,6 @@
  */
 import {
   type ByteCommand,
-  CommandView,
   FrameReader,
   type FrameWriter,
   frameTypes,
@@ -15,6 +14,7 @@ import {
   type Sending,
   writeCommand,
 } from '@ringhold/sdk/protocol'
+import { NodeCommand } from '../commands/node-command.ts'
 import { messageBytesMax, programFrame } from './layout.ts'
 
 export function writeForwarded(writer: FrameWriter, command: ByteCommand, sending: Sending): void {
@@ -29,7 +29,7 @@ export function writeForwarded(writer: FrameWriter, command: ByteCommand, sendin
 
 /** Returns the encoded Redis commands that a command carries, or undefined if it carries none. */
 export function operationOf(command: ByteCommand): Uint8Array | undefined {
-  return command instanceof CommandView ? command.operation : undefined
+  return command instanceof NodeCommand ? command.operation : undefined
 }
 
 export class ForwardedReader extends FrameReader {
@@ -40,23 +40,23 @@ export class ForwardedReader extends FrameReader {
   }
 
   /** Decodes the next command into `view`. Returns false if there is none, and throws if it is malformed. */
-  nextCommand(view: CommandView): boolean {
+  nextCommand(view: NodeCommand): boolean {
     if (this.unread === 0) return false
-    view.operation = this.#toCommand()
-    view.read(this, this.#names)
+    const operation = this.#toCommand()
+    view.read(this, this.#names).operation = operation
     return true
   }
 
   /**
-   * Decodes the single command in `frames`. Returns a CommandView if it carries Redis commands or a client id, and
+   * Decodes the single command in `frames`. Returns a NodeCommand if it carries Redis commands or a client id, and
    * otherwise a plain object.
    */
   onlyCommand(frames: Uint8Array, client: number): ByteCommand {
     this.feed(frames)
     const operation = this.#toCommand()
     if (this.unread > 0) throw this.bad('expected exactly one nested command')
-    if (operation === undefined && client === 0) return readCommand(this, this.#names)
-    return Object.assign(new CommandView().read(this, this.#names), { operation, client })
+    if (operation === undefined && client === 0) return readCommand(this, this.#names, new NodeCommand())
+    return Object.assign(new NodeCommand().read(this, this.#names), { operation, client })
   }
 
   /** Advances to the next command's frame. Returns the encoded Redis commands (the program) that precede it, if any. */

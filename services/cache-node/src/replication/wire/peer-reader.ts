@@ -6,7 +6,6 @@
  * A malformed frame throws a RingholdError with the configured code, after which the reader cannot be used.
  */
 import {
-  CommandView,
   type ErrorCode,
   FrameReader,
   type FrameRoom,
@@ -17,6 +16,7 @@ import {
   type Version,
 } from '@ringhold/sdk/protocol'
 import { BlockAllocator } from '../block-allocator.ts'
+import { NodeCommand } from '../commands/node-command.ts'
 import { FieldReader } from './fields.ts'
 import { ForwardedReader } from './forwarded.ts'
 import { applyResults, frameFlags, messageBytesMax, peerFrames } from './layout.ts'
@@ -200,8 +200,8 @@ export class PeerReader extends FrameReader {
       client !== 0 && this.end - this.at >= borrowedBytesMin && this.bytes[this.at + typeAt] === frameTypes.set
     if (!isBorrowed) this.keep()
     const command = this.#forwarded.onlyCommand(this.rest(), client)
-    if (command instanceof CommandView) command.isBorrowed = isBorrowed
-    if (command instanceof CommandView && command.sentMs > 0) command.reserved = clock - command.sentMs
+    if (command instanceof NodeCommand) command.isBorrowed = isBorrowed
+    if (command instanceof NodeCommand && command.sentMs > 0) command.reserved = clock - command.sentMs
     const failover = this.#has(frameFlags.failover) && { failover: true }
     return { type: 'command', command, ...failover, ...(this.#has(frameFlags.hedge) && { hedge: true }), ...guard }
   }

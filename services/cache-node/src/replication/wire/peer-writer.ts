@@ -1,5 +1,6 @@
 /** Encodes peer requests and replies into one buffer, so that they can be sent with a single socket write. */
-import { CommandView, FrameWriter, type WriterMemory, writeError, writeOutcome } from '@ringhold/sdk/protocol'
+import { FrameWriter, type WriterMemory, writeError, writeOutcome } from '@ringhold/sdk/protocol'
+import { NodeCommand } from '../commands/node-command.ts'
 import { halved } from '../dedup/dedup-table.ts'
 import type { TokenSet } from '../token-set.ts'
 import {
@@ -149,7 +150,7 @@ export class PeerWriter extends FrameWriter {
   }
 
   #command({ command, failover, hedge, guard }: Extract<PeerRequest, { type: 'command' }>): boolean {
-    const view = command instanceof CommandView ? command : withoutIdempotencyKey
+    const view = command instanceof NodeCommand ? command : withoutIdempotencyKey
     const { client, sequence, leftMs, reserved } = view
     const sentMs = reserved === 0 ? 0 : Math.min(this.#envelope.clock - reserved, 0xffff_ffff)
     const route = (failover ? frameFlags.failover : 0) | (hedge ? frameFlags.hedge : 0)

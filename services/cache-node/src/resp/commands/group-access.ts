@@ -2,8 +2,9 @@
  * Reads and writes members of groups for the commands that the client's node composes, such as a `RENAME` across entries.
  * group-operations.ts is the coordinator's half.
  */
-import type { CommandView, Hit, Outcome } from '@ringhold/sdk/protocol'
+import type { Hit, Outcome } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
+import type { NodeCommand } from '../../replication/commands/node-command.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
 import { outcomeOf, type Role } from '../execution/awaited.ts'
 import { unsupportedError } from '../execution/group-support.ts'
@@ -62,7 +63,7 @@ export async function operateOnGroup(
 export async function outcomeOnKey(
   step: Barrier,
   key: Key,
-  command: CommandView,
+  command: NodeCommand,
   role: Role = 'begins',
 ): Promise<Outcome> {
   const { member } = key

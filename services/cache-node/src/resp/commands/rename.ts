@@ -11,16 +11,9 @@
  * what it has replaced, which may be the copy of the rename that has won. A destination that keeps changing is in the
  * end overwritten, and that copy stays even if the source is gone.
  */
-import {
-  type CommandView,
-  type Condition,
-  freshOf,
-  type Hit,
-  type Miss,
-  type Outcome,
-  type Version,
-} from '@ringhold/sdk/protocol'
+import { type Condition, freshOf, type Hit, type Miss, type Outcome, type Version } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
+import type { NodeCommand } from '../../replication/commands/node-command.ts'
 import { isConflict } from '../../replication/commands/routing.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
 import type { Backend } from '../execution/backend.ts'
@@ -198,13 +191,13 @@ export class Rename {
     return found.type === 'hit' ? { ...copied, ...found, ttlMs: found.ttlMs } : undefined
   }
 
-  #execute(key: Key, command: CommandView): Promise<Outcome> {
+  #execute(key: Key, command: NodeCommand): Promise<Outcome> {
     return outcomeOnKey(this.#step, key, command, this.#copy === undefined ? 'begins' : 'continues')
   }
 }
 
 /** Returns a command that stores an entry under a key, or deletes the key if there is no entry. */
-function entryCommand(key: Key, entry: Hit | undefined, condition?: Condition): CommandView {
+function entryCommand(key: Key, entry: Hit | undefined, condition?: Condition): NodeCommand {
   const command = key.command(entry === undefined ? 'delete' : 'set')
   command.condition = condition
   if (entry === undefined) return command

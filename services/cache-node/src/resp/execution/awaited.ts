@@ -1,5 +1,6 @@
 /** A promise API for Ringhold's own commands, for Redis commands such as `RENAME` that are made of several. */
-import type { CommandView, Outcome } from '@ringhold/sdk/protocol'
+import type { Outcome } from '@ringhold/sdk/protocol'
+import type { NodeCommand } from '../../replication/commands/node-command.ts'
 import type { Caller } from './backend.ts'
 import { GuardedStep } from './key-steps.ts'
 import type { Barrier } from './steps.ts'
@@ -17,7 +18,7 @@ const persistent: Caller = { destroyed: false, checkHangUp: () => {} }
 export type Role = 'begins' | 'continues' | 'corrects'
 
 /** Executes a command of a barrier, with retries. */
-export function outcomeOf(barrier: Barrier, command: CommandView, role: Role = 'begins'): Promise<Outcome> {
+export function outcomeOf(barrier: Barrier, command: NodeCommand, role: Role = 'begins'): Promise<Outcome> {
   return new Promise((resolve, reject) => new AwaitedCommand({ barrier, command, role }, resolve, reject).start())
 }
 
@@ -28,7 +29,7 @@ class AwaitedCommand extends GuardedStep {
   readonly #role: Role
 
   constructor(
-    { barrier, command, role }: { barrier: Barrier; command: CommandView; role: Role },
+    { barrier, command, role }: { barrier: Barrier; command: NodeCommand; role: Role },
     resolve: (outcome: Outcome) => void,
     reject: (error: unknown) => void,
   ) {
@@ -48,7 +49,7 @@ class AwaitedCommand extends GuardedStep {
   }
 
   start(): void {
-    const command = this.command as CommandView
+    const command = this.command as NodeCommand
     if (this.#role === 'corrects') this.submit(command)
     else this.send(command)
   }

@@ -1,10 +1,11 @@
-import type { CommandView, Version } from '@ringhold/sdk/protocol'
+import type { Version } from '@ringhold/sdk/protocol'
 import type { Caches } from '../../config/caches.ts'
 import type { ClientList } from '../../observability/client-list.ts'
 import type { Sender, SlowLog } from '../../observability/slow-log.ts'
 import type { Broker } from '../../pubsub/broker.ts'
 import type { Outboxes } from '../../pubsub/outboxes.ts'
 import type { CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
+import type { NodeCommand } from '../../replication/commands/node-command.ts'
 import type { Operate } from '../../replication/commands/operation.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Scans } from '../../scans/scans.ts'
@@ -31,7 +32,7 @@ export interface Backend {
   readonly scans: Pick<Scans, 'keys' | 'count' | 'clear'>
   /** Executes a command here or on its coordinator, like `Executor.begin`. */
   readonly begin: (
-    command: CommandView,
+    command: NodeCommand,
     sink?: HitSink,
     receivedAt?: number,
     sender?: Sender,

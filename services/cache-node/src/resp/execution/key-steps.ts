@@ -1,6 +1,5 @@
 /** The steps that use Ringhold's own get, set and delete, and the base class of all steps that can write a key. */
 import {
-  type CommandView,
   type Condition,
   collectionTypeOf,
   freshOf,
@@ -12,6 +11,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import { type CommandCallback, type CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
 import { unlessOverwriting } from '../../replication/commands/late-writes.ts'
+import type { NodeCommand } from '../../replication/commands/node-command.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import { CommandError, wrongType } from '../wire/errors.ts'
 import type { Unexecuted } from '../wire/program.ts'
@@ -46,7 +46,7 @@ export abstract class KeyStep extends Step implements CommandCallback {
   }
 
   /** Starts a command. A hit in the local store is written to `sink`, and only then does the method return true. */
-  protected submit(command: CommandView, sink?: HitSink, receivedAt?: number): boolean {
+  protected submit(command: NodeCommand, sink?: HitSink, receivedAt?: number): boolean {
     const { backend, now } = this.host
     command.caller = this.caller
     command.retryMs = Math.max(1, retryWindowMs - Math.max(0, now - this.acceptedAt)) | 0
@@ -105,7 +105,7 @@ export class Read extends KeyStep {
  */
 export abstract class GuardedStep extends KeyStep {
   /** The command that was submitted last. */
-  protected command: CommandView | undefined = undefined
+  protected command: NodeCommand | undefined = undefined
   /** Whether the step's commands can overwrite the key. If so, the coordinator decides whether they really would. */
   protected mayOverwrite = false
   /** Whether the step's commands can create the key by adding to it, as `INCR` does. */
@@ -113,7 +113,7 @@ export abstract class GuardedStep extends KeyStep {
   #isOvertaken = false
 
   resolve(outcome: Outcome): void {
-    const command = this.command as CommandView
+    const command = this.command as NodeCommand
     const unexecuted = unexecutedOf(command, outcome, this.host.backend)
     if (unexecuted?.type !== 'late') {
       const isOwn = command.isWrite && !this.#isOvertaken && outcome.type !== 'condition-failed'
@@ -124,7 +124,7 @@ export abstract class GuardedStep extends KeyStep {
   }
 
   /** Submits a command, with a guard if it writes. */
-  protected send(command: CommandView): void {
+  protected send(command: NodeCommand): void {
     if (command.isWrite) command.guard = this.host.presence.guard
     this.command = command
     this.#isOvertaken = false
@@ -152,7 +152,7 @@ export abstract class GuardedStep extends KeyStep {
     presence.refusedTokens.add(this.token)
   }
 
-  #resend(command: CommandView, version: Version): void {
+  #resend(command: NodeCommand, version: Version): void {
     const { presence } = this.host
     presence.decide(version, (decision) => {
       this.#isOvertaken = decision === 'overtaken'
@@ -169,7 +169,7 @@ export abstract class GuardedStep extends KeyStep {
 
 /** An unconditional set or delete. */
 export class PlainWrite extends GuardedStep {
-  constructor(command: CommandView) {
+  constructor(command: NodeCommand) {
     super(command.token, true)
     this.command = command
     this.mayOverwrite = command.type === 'set'
@@ -177,7 +177,7 @@ export class PlainWrite extends GuardedStep {
   }
 
   start(): void {
-    this.send(this.command as CommandView)
+    this.send(this.command as NodeCommand)
   }
 
   protected completed({ type }: Outcome): void {

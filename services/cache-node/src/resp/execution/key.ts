@@ -9,7 +9,8 @@
  * Text that looks like an escaped key is escaped too, so that two Redis keys never share an entry.
  */
 import { createHash, hash } from 'node:crypto'
-import { CommandView, defaultLimits, digestChars, isUtf8, shortenedStartOf } from '@ringhold/sdk/protocol'
+import { defaultLimits, digestChars, isUtf8, shortenedStartOf } from '@ringhold/sdk/protocol'
+import { NodeCommand } from '../../replication/commands/node-command.ts'
 import { latin1Of } from '../wire/request.ts'
 
 const escapeBase = 0xf700
@@ -57,8 +58,8 @@ export class Key {
   }
 
   /** Creates a command on this key. */
-  command(type: CommandView['type']): CommandView {
-    const command = new CommandView()
+  command(type: NodeCommand['type']): NodeCommand {
+    const command = new NodeCommand()
     command.type = type
     command.cache = this.cache
     command.bytes = this.bytes

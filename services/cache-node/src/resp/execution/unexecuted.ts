@@ -2,7 +2,8 @@
  * Names the reasons for which a coordinator hands a command back to the Redis port without executing it. Between nodes
  * they travel inside ordinary outcomes, as nodes of version 0.3.0 expect, and this file translates them.
  */
-import type { CommandView, Outcome, Version } from '@ringhold/sdk/protocol'
+import type { Outcome, Version } from '@ringhold/sdk/protocol'
+import type { NodeCommand } from '../../replication/commands/node-command.ts'
 import { type Unexecuted, unexecutedIn } from '../wire/program.ts'
 
 /** A write was delayed, and its key has changed to `version` meanwhile (see presence.ts). */
@@ -13,7 +14,7 @@ interface Late {
 
 /** Returns why a command was not executed, or undefined if `outcome` is its result. */
 export function unexecutedOf(
-  { operation, condition, guard }: CommandView,
+  { operation, condition, guard }: NodeCommand,
   outcome: Outcome,
   clock: { now(): number },
 ): Late | Unexecuted | undefined {
