@@ -483,8 +483,8 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'scans/scans#pageEntriesMax',
     ],
   },
-  'node/session/command-stream': {
-    'a stream is closed when its unread replies exceed the limit': ['session/command-stream#outputBytesMax'],
+  'node/net/socket-transport': {
+    'a stream is closed when its unread replies exceed the limit': ['net/socket-transport#outputBytesMax'],
   },
   'node/session/session': {
     'the number of commands in flight is limited': ['session/session#waitingMax'],
@@ -592,7 +592,7 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'resp/connection': ['readsToEndMax'],
   'resp/execution/operating': ['mergedBytesMax'],
   'observability/hot-keys': ['countersMax', 'samplesPerTickMax'],
-  'session/command-stream': ['copiedBytesMax'],
+  'net/socket-transport': ['copiedBytesMax'],
   'store/content-types': ['inlineTypeCharsMax'],
   'store/eviction/eviction': ['passedBytesMax', 'replicasMax', 'reservedMax'],
   'store/eviction/settings': ['passesMax'],

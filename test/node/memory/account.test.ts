@@ -2,20 +2,47 @@
 import { test } from 'tap'
 import { Account, allowanceBytes, Balance, type Need, stalledMs, tickMs, turnsMax } from '#node/memory/account.js'
 import { accountBytesMax, accountSizesFor } from '#node/memory/sizes.js'
+import { brokenInvariantsOf } from '#support/self-checks.js'
 import { fill } from './small-accounts.ts'
 
 const kib = 1_024
 
 function balanceIn(account: Account, hasDeadline = false) {
   const seen = { isNotified: false, isClosed: false, progress: 0 }
+  let end = () => {}
   const balance = new Balance(account, {
     hasDeadline,
     onAvailable: () => Object.assign(seen, { isNotified: true }),
     progress: () => seen.progress,
     close: () => Object.assign(seen, { isClosed: true }),
+    whenClosed: (release) => {
+      end = release
+    },
   })
-  return Object.assign(balance, { seen })
+  return Object.assign(balance, { seen, end })
 }
+
+test('a holder that closes returns its bytes, its turn and its place in the queue, and takes nothing more', async (t) => {
+  const account = new Account(64 * kib, 64 * kib)
+  const balances = Array.from({ length: turnsMax + 2 }, () => balanceIn(account))
+  for (const balance of balances) if (balance.reserve(70 * kib)) balance.hold(30 * kib)
+  account.tick()
+  t.strictSame(account.usage, { bytes: 210 * kib, bytesMax: 64 * kib, waiting: 1, waitedMs: tickMs })
+  for (const balance of balances.reverse()) {
+    balance.end()
+    balance.hold(100 * kib)
+    t.notOk(balance.reserve(100 * kib))
+  }
+  t.strictSame(account.usage, { bytes: 0, bytesMax: 64 * kib, waiting: 0, waitedMs: 0 })
+  t.strictSame([account.sharedBytes, account.turns.size, account.debtors.size], [0, 0, 0])
+})
+
+test('returning more than a balance holds fails an assertion, and changes nothing', async (t) => {
+  const balance = balanceIn(new Account(64 * kib, 64 * kib))
+  balance.hold(kib)
+  t.match(await brokenInvariantsOf(() => balance.add(-2 * kib)), [/negative/])
+  t.equal(balance.account.bytes, kib)
+})
 
 test('a connection always has its allowance, and waits for more while the account is full', async (t) => {
   const { inputBytes, outputBytes, turnBytes } = accountSizesFor(2 ** 40)
@@ -134,6 +161,7 @@ class Modelled {
         this.wasEvicted = true
         this.close()
       },
+      whenClosed: () => {},
     }
     const isAwaited = () => !this.input.isWaiting && (this.output.heldBytes > 0 || this.#needsInput)
     const isExcused = () => this.input.isWaiting && output.waiting.size === 0

@@ -1,11 +1,13 @@
 import fc from 'fast-check'
 import { test } from 'tap'
 import { BufferPool } from '#node/memory/buffer-pool.js'
+import { brokenInvariantsOf, withoutPoison } from '#support/self-checks.js'
 import { holds } from '../../property.ts'
 
 const mebibyte = 2 ** 20
 
 test('a full pool allocates buffers separately instead of making callers wait', async (t) => {
+  withoutPoison(t)
   const pool = new BufferPool(9 * mebibyte)
   const pieces = Array.from({ length: 11 }, () => pool.take(mebibyte))
   t.equal(pool.borrowedBytes, 11 * mebibyte)
@@ -13,11 +15,22 @@ test('a full pool allocates buffers separately instead of making callers wait', 
   for (const piece of pieces) pool.give(piece)
   t.equal(pool.borrowedBytes, 0)
   t.equal(pieces.filter(({ length }) => length === 0).length, 2, 'separately allocated buffers are freed at once')
-  t.throws(() => pool.give(pieces[0] as Uint8Array), TypeError)
-  t.throws(() => pool.give(new Uint8Array(mebibyte)), TypeError)
+  for (const stranger of [pieces[0] as Uint8Array, new Uint8Array(mebibyte)])
+    t.match(await brokenInvariantsOf(() => pool.give(stranger)), [/only a borrowed buffer/])
+  t.equal(pool.borrowedBytes, 0)
+})
+
+test('in tests, a returned buffer is detached, or overwritten if it is small', async (t) => {
+  const pool = new BufferPool(mebibyte)
+  const [large, small] = [pool.take(100_000).fill(1), pool.take(5_000).fill(1)]
+  pool.give(large)
+  pool.give(small)
+  t.throws(() => large.subarray(1), TypeError)
+  t.notOk(small.includes(1))
 })
 
 test('borrowed buffers never overlap, and the block is whole again when all are returned', async (t) => {
+  withoutPoison(t)
   const step = fc.tuple(fc.nat(7), fc.integer({ min: 1, max: 100_000 }))
   const property = fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
     const pool = new BufferPool(mebibyte / 4)

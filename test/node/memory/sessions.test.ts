@@ -107,7 +107,7 @@ class FakeClient {
   destroy(): void {
     this.isDestroyed = true
     for (const { done } of this.#unsent.splice(0)) done?.()
-    this.session.abort()
+    this.session.disconnected()
   }
 }
 

@@ -11,7 +11,13 @@ export function smallAccounts(sizes: Partial<AccountSizes> = {}): Accounts {
 
 /** Takes an account's shared memory and turns, apart from the given ones. Returns a function that gives them back. */
 export function fill(account: Account, { freeBytes = 0, freeTurns = 0 } = {}): () => void {
-  const holder = { hasDeadline: false, onAvailable: () => {}, progress: () => undefined, close: () => {} }
+  const holder = {
+    hasDeadline: false,
+    onAvailable: () => {},
+    progress: () => undefined,
+    close: () => {},
+    whenClosed: () => {},
+  }
   const sizes = [...new Array<number>(turnsMax - freeTurns).fill(2 * account.bytesMax), account.bytesMax - freeBytes]
   const balances = sizes.map((bytes) => {
     const balance = new Balance(account, holder)

@@ -81,7 +81,7 @@ test('a subscriber that has stalled is closed when other connections wait for it
   const tick = () => Array.from({ length: stalledMs / tickMs + 1 }, () => account.tick())
   tick()
   t.notOk(stalled.socket.destroyed)
-  const holder = { hasDeadline: false, onAvailable() {}, progress: () => undefined, close() {} }
+  const holder = { hasDeadline: false, onAvailable() {}, progress: () => undefined, close() {}, whenClosed() {} }
   const waiting = [1, 2, 3].map(() => new Balance(account, holder))
   for (const balance of waiting) balance.reserve(700_000)
   t.ok(waiting[2]?.isWaiting)

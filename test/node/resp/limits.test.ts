@@ -163,7 +163,13 @@ test('a slow reader keeps its reply buffer for a while, unless a client with a d
     tick(accounts, stalledMs / 2)
     t.equal(await new RedisClient(t, listener.port).one('PING'), '+PONG')
     t.equal(listener.stats.connections, sockets.length + 1)
-    const caller = { hasDeadline, onAvailable: () => {}, progress: () => undefined, close: () => {} }
+    const caller = {
+      hasDeadline,
+      onAvailable: () => {},
+      progress: () => undefined,
+      close: () => {},
+      whenClosed: () => {},
+    }
     new Balance(accounts.output, caller).reserve(accounts.output.bytesMax)
     await until(() => {
       tick(accounts, hasDeadline ? 1 : stalledMs)

@@ -40,11 +40,11 @@ test('frames are read intact however owned and borrowed chunks are split, and wh
         const chunk = all.slice(at, at + bytes)
         at += bytes
         if (!isBorrowed) {
-          frameBuffer.receive(chunk)
+          frameBuffer.add(chunk, false)
           readSome(frames)
           continue
         }
-        frameBuffer.receiveBorrowed(chunk)
+        frameBuffer.add(chunk, true)
         readSome(frames)
         frameBuffer.keep()
         chunk.fill(0xff)

@@ -188,7 +188,7 @@ test('the rest of a borrowed chunk is preserved when the time slice runs out', a
   const sent = Array.from({ length: 300 }, (_, at) => `key-${at}`)
   for (const part of [sent.slice(0, 200), sent.slice(200)]) {
     const chunk = new Uint8Array(bytesOf(part.map((key) => commands.get(key))))
-    session.receiveBorrowed(chunk)
+    session.receive(chunk, true)
     chunk.fill(0xff)
   }
   t.ok(keys.length < 200, 'not all in one iteration')
@@ -380,6 +380,6 @@ test('only a get opens a watch, although other commands use the same bit for oth
     writeAsk(writer, 2)
     session.receive(writer.take())
     t.equal(log.includes('send'), isWatching, command.type)
-    session.abort()
+    session.disconnected()
   }
 })

@@ -12,7 +12,11 @@
  *
  * Every wait ends. One of the two turns can always grow, so connections cannot deadlock with half a request each, and
  * a connection that stalls while others need its memory is closed.
+ *
+ * Every balance has one owner, its holder. When the holder closes, its bytes, its turn and its place in the queue
+ * return to the account, so returning them earlier is only an optimization.
  */
+import { violated } from '@ringhold/sdk/protocol'
 
 export const allowanceBytes = 16_384
 /** How many connections may exceed the shared memory at the same time. */
@@ -40,12 +44,25 @@ export interface Holder {
   progress(): number | undefined
   /** Closes the connection, because it has stalled. */
   close(): void
+  /** Calls `release` once, when the holder has ended for any reason and no longer uses its memory. */
+  whenClosed(release: () => void): void
+}
+
+/** The state of an account. When no client is connected, all but `bytesMax` are 0. */
+export interface AccountUsage {
+  readonly bytes: number
+  readonly bytesMax: number
+  /** The number of requests that wait for memory, and the longest time that one of them has waited so far. */
+  readonly waiting: number
+  readonly waitedMs: number
 }
 
 export class Account {
   readonly bytesMax: number
   /** The size beyond which only one of the turns may grow with a batch or read-ahead. */
   readonly turnBytes: number
+  /** The held and reserved bytes of all balances, including their allowances and turns. */
+  bytes = 0
   /** The used part of the shared memory. Memory that cannot wait (`Balance.hold`) can take it beyond `bytesMax`. */
   sharedBytes = 0
   /** The balances that exceed their allowance. */
@@ -66,6 +83,11 @@ export class Account {
     return this.sharedBytes > this.bytesMax / 2
   }
 
+  get usage(): AccountUsage {
+    const [oldest] = this.waiting
+    return { bytes: this.bytes, bytesMax: this.bytesMax, waiting: this.waiting.size, waitedMs: oldest?.waitedMs ?? 0 }
+  }
+
   /** Reserves memory for the waiting balances that can have it now. */
   serve(): void {
     if (this.waiting.size === 0) return
@@ -80,6 +102,9 @@ export class Account {
 
   /** Closes the stalled connections whose memory others need, and returns their number. Call it every `tickMs`. */
   tick(): number {
+    for (const balance of this.waiting) balance.waitedMs += tickMs
+    if (this.debtors.size === 0 && (this.sharedBytes !== 0 || this.turns.size > 0))
+      violated('only a balance that exceeds its allowance has shared memory or a turn')
     if (this.debtors.size === 0) return 0
     const isUrgent = [...this.waiting].some(({ holder }) => holder.hasDeadline)
     const msMax = isUrgent ? stalledMs / urgency : stalledMs
@@ -98,9 +123,13 @@ export class Balance {
   need: Need = 'request'
   /** The memory that the connection may still take. It counts like held memory. */
   reservedBytes = 0
+  waitedMs = 0
+  /** Whether the holder has closed. The balance then counts nothing, and grants no reservation. */
+  isClosed = false
   /** The reservation that the connection waits for, or 0. */
   #wantedBytes = 0
-  /** The held and reserved bytes beyond the allowance. */
+  /** The held and reserved bytes as the account knows them, and their part beyond the allowance. */
+  #countedBytes = 0
   #excessBytes = 0
   #progress: number | undefined
   #idleTicks = 0
@@ -108,6 +137,11 @@ export class Balance {
   constructor(account: Account, holder: Holder) {
     this.account = account
     this.holder = holder
+    holder.whenClosed(() => {
+      this.#setReserved(0)
+      this.hold(0)
+      this.isClosed = true
+    })
   }
 
   get hasTurn(): boolean {
@@ -131,6 +165,8 @@ export class Balance {
 
   /** Records how much memory the connection holds, whether or not that fits. Growth uses up the reservation. */
   hold(bytes: number): void {
+    if (this.isClosed) return
+    if (!(bytes >= 0)) return void violated('a balance never holds a negative number of bytes')
     if (bytes > this.heldBytes) this.reservedBytes = Math.max(0, this.reservedBytes - (bytes - this.heldBytes))
     this.heldBytes = bytes
     if (this.#count()) this.account.serve()
@@ -152,6 +188,7 @@ export class Balance {
    */
   reserve(bytes: number, need: Need = 'request'): boolean {
     const { account } = this
+    if (this.isClosed) return false
     this.need = need
     if (need === 'read-ahead' && this.hasTurn) account.turns.set(this, need)
     if (this.#mayTake(bytes)) this.#setReserved(bytes)
@@ -213,6 +250,7 @@ export class Balance {
   #setReserved(bytes: number): void {
     if (this.isWaiting) this.account.waiting.delete(this)
     this.#wantedBytes = 0
+    this.waitedMs = 0
     this.reservedBytes = bytes
   }
 
@@ -220,7 +258,10 @@ export class Balance {
   #count(): boolean {
     const { account } = this
     const before = this.#excessBytes
-    const excessBytes = Math.max(0, this.heldBytes + this.reservedBytes - allowanceBytes)
+    const bytes = this.heldBytes + this.reservedBytes
+    account.bytes += bytes - this.#countedBytes
+    this.#countedBytes = bytes
+    const excessBytes = Math.max(0, bytes - allowanceBytes)
     if (excessBytes === 0 && before === 0 && account.turns.size === 0) return false
     this.#excessBytes = excessBytes
     if (before === 0) this.#progress = undefined

@@ -2,7 +2,7 @@
  * The accounts for which clients can wait, and the buffers that connections borrow against them. Input and output are
  * separate, so that a client that does not read cannot stop the writes of others.
  */
-import type { FrameRoom, FrameWriter, WriterMemory } from '@ringhold/sdk/protocol'
+import { type FrameRoom, type FrameWriter, violated, type WriterMemory } from '@ringhold/sdk/protocol'
 import { WriteView } from '../net/write-view.ts'
 import { Account, Balance, type Holder } from './account.ts'
 import { BufferPool, stepped } from './buffer-pool.ts'
@@ -39,58 +39,83 @@ export class Accounts {
   }
 }
 
+/** The pooled buffers of one holder, which count against its balance. They return to the pool when the holder closes. */
+export class Buffers {
+  readonly balance: Balance
+  readonly #pool: BufferPool
+  readonly #borrowed = new Set<Uint8Array>()
+
+  constructor(account: Account, pool: BufferPool, holder: Holder) {
+    this.balance = new Balance(account, holder)
+    this.#pool = pool
+    holder.whenClosed(() => {
+      for (const buffer of this.#borrowed) pool.give(buffer)
+      this.#borrowed.clear()
+    })
+  }
+
+  /** Borrows a buffer without waiting. A closed holder gets ordinary memory, which it need not return. */
+  borrow(bytes: number): Uint8Array {
+    if (this.balance.isClosed) return new Uint8Array(bytes)
+    const buffer = this.#pool.take(bytes)
+    this.#borrowed.add(buffer)
+    this.balance.add(bytes)
+    return buffer
+  }
+
+  /** Returns a buffer before the holder closes. Afterwards it does nothing. */
+  give(buffer: Uint8Array): void {
+    if (this.balance.isClosed) return
+    if (!this.#borrowed.delete(buffer)) return void violated('a holder returns only its own buffers, and each once')
+    const { length } = buffer
+    this.#pool.give(buffer)
+    this.balance.add(-length)
+  }
+}
+
 /** Borrows the buffer for a request whose size is known, which is a large frame or an HTTP body. */
-export class InputBuffers implements FrameRoom {
-  readonly #accounts: Accounts
-  readonly #balance: Balance
+export class InputBuffers extends Buffers implements FrameRoom {
+  readonly #replication: ReplicationAccount
   #isAdmitted = false
 
-  constructor(accounts: Accounts, holder: Holder) {
-    this.#accounts = accounts
-    this.#balance = new Balance(accounts.input, holder)
+  constructor({ input, replication, pool }: Accounts, holder: Holder) {
+    super(input, pool, holder)
+    this.#replication = replication
+    holder.whenClosed(() => replication.cancel(holder))
   }
 
-  /** Returns undefined if the request must wait until `onAvailable` is called. */
+  /** Returns undefined if the request must wait until `onAvailable` is called, or if the holder has closed. */
   take(bytes: number): Uint8Array | undefined {
-    const balance = this.#balance
-    this.#isAdmitted ||= this.#accounts.replication.admit(bytes, balance.holder)
+    const { balance } = this
+    this.#isAdmitted ||= balance.isClosed || this.#replication.admit(bytes, balance.holder)
     if (!this.#isAdmitted || !balance.reserve(bytes)) return undefined
     this.#isAdmitted = false
-    balance.add(bytes)
-    return this.#accounts.pool.take(bytes)
-  }
-
-  give(buffer: Uint8Array): void {
-    this.#balance.add(-buffer.length)
-    this.#accounts.pool.give(buffer)
+    return this.borrow(bytes)
   }
 
   /** Stops waiting for a buffer. */
   cancel(): void {
-    this.#accounts.replication.cancel(this.#balance.holder)
-    this.#balance.cancel()
+    this.#replication.cancel(this.balance.holder)
+    this.balance.cancel()
   }
 }
 
 export interface Sender {
   /**
    * Writes bytes to the client and returns whether the caller may reuse them at once. If not, they must stay unchanged
-   * until `done` is called, which also happens when the connection closes.
+   * until `done` is called or the connection has closed.
    */
   send(bytes: Uint8Array, done?: () => void): boolean
 }
 
 /** Borrows the buffers for a connection's replies. Only large values wait, because they can be read again later. */
-export class OutputBuffers implements WriterMemory {
-  readonly balance: Balance
-  readonly #pool: BufferPool
+export class OutputBuffers extends Buffers implements WriterMemory {
   readonly #mayWait: () => boolean
   readonly #view = new WriteView()
 
   /** `mayWait` returns false if the connections that hold the memory may be waiting for this one. */
   constructor({ output, pool }: Accounts, holder: Holder, mayWait = () => true) {
-    this.balance = new Balance(output, holder)
-    this.#pool = pool
+    super(output, pool, holder)
     this.#mayWait = mayWait
   }
 
@@ -100,17 +125,12 @@ export class OutputBuffers implements WriterMemory {
   }
 
   take(bytes: number): Uint8Array {
-    return this.#borrow(bytes > replyStepBytes || this.balance.account.isScarce ? stepped(bytes) : replyStepBytes)
+    return this.borrow(bytes > replyStepBytes || this.balance.account.isScarce ? stepped(bytes) : replyStepBytes)
   }
 
   takeOrWait(bytes: number): Uint8Array | undefined {
     const size = Math.max(bytes, replyStepBytes)
-    return !this.#mayWait() || this.balance.reserve(size) ? this.#borrow(size) : undefined
-  }
-
-  give(buffer: Uint8Array): void {
-    this.balance.add(-buffer.length)
-    this.#pool.give(buffer)
+    return !this.#mayWait() || this.balance.reserve(size) ? this.borrow(size) : undefined
   }
 
   /** Sends what a writer has written. A borrowed buffer is returned when the client has read it. */
@@ -122,10 +142,5 @@ export class OutputBuffers implements WriterMemory {
       if (sender.send(bytes, give)) give()
     } else if (sender.send(this.#view.of(writer))) writer.clear()
     else writer.take()
-  }
-
-  #borrow(bytes: number): Uint8Array {
-    this.balance.add(bytes)
-    return this.#pool.take(bytes)
   }
 }

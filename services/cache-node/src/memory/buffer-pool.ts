@@ -6,9 +6,10 @@
  * separately and freed as soon as they are returned. Callers never wait here: the accounts bound what clients take, and
  * two nodes that waited for each other's buffers would deadlock.
  *
- * Every borrowed buffer must be returned, even when a connection breaks.
+ * Every borrowed buffer must be returned, even when a connection breaks. Clients borrow through `Buffers`
+ * (accounts.ts), which ensures that.
  */
-import type { FrameRoom, WriterMemory } from '@ringhold/sdk/protocol'
+import { type FrameRoom, selfChecks, violated, type WriterMemory } from '@ringhold/sdk/protocol'
 import { allocateManual, free } from '../runtime/tuning/free.ts'
 
 /** Buffers are aligned to this many bytes. */
@@ -16,6 +17,7 @@ const granuleBytes = 4_096
 /** The smallest buffer that a frame writer borrows. */
 const pooledBytesMin = 32_768
 const stepBytes = 262_144
+const poisonByte = 0xdb
 
 interface Range {
   at: number
@@ -43,7 +45,7 @@ export class BufferPool implements FrameRoom {
 
   /** Borrows a buffer of `bytes`, which must be at least 1. It is not zeroed and may hold old data. */
   take(bytes: number): Uint8Array {
-    const range = this.#free.find((each) => each.bytes >= bytes)
+    const range = selfChecks.poisons ? undefined : this.#free.find((each) => each.bytes >= bytes)
     const buffer = range === undefined ? allocateManual(bytes) : this.#cut(range, bytes)
     this.#borrowed.add(buffer)
     this.borrowedBytes += bytes
@@ -52,8 +54,10 @@ export class BufferPool implements FrameRoom {
 
   /** Returns a borrowed buffer to the block, or frees it if it was allocated separately. */
   give(buffer: Uint8Array): void {
-    if (!this.#borrowed.delete(buffer)) throw new TypeError('the buffer is not currently borrowed from this pool')
+    if (!this.#borrowed.delete(buffer)) return void violated('only a borrowed buffer returns to the pool')
     this.borrowedBytes -= buffer.length
+    // A later use finds a large buffer detached. The kernel and the users of a small buffer find wrong bytes.
+    if (selfChecks.poisons) buffer.fill(poisonByte)
     if (buffer.buffer === this.#block) this.#insert(buffer.byteOffset, roundedUp(buffer.length, granuleBytes))
     else free(buffer)
   }

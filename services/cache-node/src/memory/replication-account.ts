@@ -5,7 +5,8 @@
  * Beyond its size, the account admits half as many bytes as the replicas confirm. It does not stop altogether, because
  * writes from other nodes and from Redis clients could then keep it closed.
  */
-import type { Holder } from './account.ts'
+import { violated } from '@ringhold/sdk/protocol'
+import { type AccountUsage, type Holder, tickMs } from './account.ts'
 
 /**
  * The further bytes that are admitted while replication is stalled, as when a replica is paused. Backpressure would
@@ -20,7 +21,7 @@ type Writer = Pick<Holder, 'onAvailable'>
 export class ReplicationAccount {
   readonly #bytesMax: number
   /** The writers that wait, oldest first, with the sizes of their writes. */
-  readonly #waiting = new Map<Writer, number>()
+  readonly #waiting = new Map<Writer, { readonly bytes: number; waitedMs: number }>()
   #bytes = 0
   /** The bytes that may still be admitted. Writers wait while it is not positive. */
   #credit = Number.POSITIVE_INFINITY
@@ -31,10 +32,16 @@ export class ReplicationAccount {
     this.#bytesMax = bytesMax
   }
 
+  get usage(): AccountUsage {
+    const [oldest] = this.#waiting.values()
+    const waitedMs = oldest?.waitedMs ?? 0
+    return { bytes: this.#bytes, bytesMax: this.#bytesMax, waiting: this.#waiting.size, waitedMs }
+  }
+
   /** Returns whether a write may be read now. If not, `onAvailable` is called when the writer should ask again. */
   admit(bytes: number, writer: Writer): boolean {
     if (this.#credit <= 0) {
-      this.#waiting.set(writer, bytes)
+      if (!this.#waiting.has(writer)) this.#waiting.set(writer, { bytes, waitedMs: 0 })
       return false
     }
     this.#credit -= bytes
@@ -48,6 +55,7 @@ export class ReplicationAccount {
 
   /** Records the size of the writes that wait for other nodes. */
   setAwaitedBytes(bytes: number): void {
+    if (!(bytes >= 0)) return void violated('the replication account never holds a negative number of bytes')
     const before = this.#bytes
     const limit = this.#bytesMax
     this.#bytes = bytes
@@ -60,6 +68,7 @@ export class ReplicationAccount {
 
   /** Eases the backpressure if replication has stalled. Call it every `tickMs`. */
   tick(): void {
+    for (const wait of this.#waiting.values()) wait.waitedMs += tickMs
     const excessBytes = this.#bytes - this.#bytesMax
     const isStalled = excessBytes > 0 && this.#confirmedBytes < stalledBelowBytes
     this.#setCredit(isStalled ? Math.max(this.#credit, stalledExtraBytes - excessBytes) : this.#credit)
@@ -69,10 +78,10 @@ export class ReplicationAccount {
   #setCredit(bytes: number): void {
     this.#credit = bytes
     let leftBytes = bytes
-    for (const [writer, wantedBytes] of this.#waiting) {
+    for (const [writer, wait] of this.#waiting) {
       if (leftBytes <= 0) return
       writer.onAvailable()
-      leftBytes -= wantedBytes
+      leftBytes -= wait.bytes
     }
   }
 }

@@ -22,7 +22,7 @@ export function whenClosed(response: ServerResponse, run: () => void): void {
   }
   callbacks.add(once)
   response.once('close', once)
-  if (socket.destroyed) process.nextTick(once)
+  if (isAborted(response)) process.nextTick(once)
 }
 
 /** Records a response as the newest on its connection. Call it for every response, in request order. */

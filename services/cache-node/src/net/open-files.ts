@@ -9,6 +9,7 @@
  */
 import { readFileSync } from 'node:fs'
 import type { Server, Socket } from 'node:net'
+import { isTestedNodeVersion } from '../runtime/tuning/v8-flags.ts'
 
 /**
  * The most connections beyond its connection limit that one port keeps open, so that they can be sent a reply before
@@ -110,9 +111,9 @@ export class OpenFiles {
   }
 }
 
-/** Returns a socket's file descriptor, or -1 if it has none, as on Windows. Node.js has no public property for it. */
+/** Returns a socket's file descriptor, which is a private field, or -1 on Windows and on untested versions of Node.js. */
 function descriptorOf(socket: Socket | Server): number {
-  return (socket as { _handle?: { fd?: number } | null })._handle?.fd ?? -1
+  return isTestedNodeVersion ? ((socket as { _handle?: { fd?: number } | null })._handle?.fd ?? -1) : -1
 }
 
 /** Caches the limit of open files from `process.report`, because that report is too slow to create more than once. */

@@ -80,6 +80,8 @@ export class Outboxes {
     this.#balance = new Balance(account, {
       hasDeadline: false,
       onAvailable: () => {},
+      // The balance lasts as long as the node. Each outbox returns its part when its socket closes.
+      whenClosed: () => {},
       progress: () => {
         this.ticks++
         return this.#oldestProgress()

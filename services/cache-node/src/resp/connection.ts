@@ -3,17 +3,16 @@
  *
  *      socket ─► input ─► requests ─► pipeline ─► output ─► one write per batch of replies
  *
- * A connection uses at most one time slice of an event-loop iteration. It stops executing commands while its client
- * does not read the replies or exceeds its rate limit, and stops reading when it holds too much input.
+ * A connection stops executing commands while its client does not read the replies or exceeds its rate limit, and
+ * stops reading when it holds too much input.
  */
 import type { Socket } from 'node:net'
 import type { Authorizer } from '../auth/authorizer.ts'
 import type { Unreadiness } from '../http/admin/health-routes.ts'
 import { type Accounts, OutputBuffers } from '../memory/accounts.ts'
-import { acceptBurst } from '../net/accept-burst.ts'
-import { followUps } from '../net/follow-ups.ts'
-import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
-import { outputBytesMax, SocketTransport } from '../session/command-stream.ts'
+import { ClientReader } from '../net/client-reader.ts'
+import { outputBytesMax, SocketTransport } from '../net/socket-transport.ts'
+import type { LoopCounter } from '../net/time-slice.ts'
 import { Access } from './access.ts'
 import { Client } from './client.ts'
 import type { ServerInfo } from './commands/command.ts'
@@ -48,11 +47,10 @@ export interface Shared {
   readonly unreadiness: () => Unreadiness
 }
 
-export class Connection implements Caller, Watched {
+export class Connection extends ClientReader<SocketTransport> implements Caller, Watched {
+  protected readonly input: Input
   readonly #shared: Shared
   readonly #socket: Socket
-  readonly #transport: SocketTransport
-  readonly #input: Input
   readonly #client: Client
   readonly #requests: Requests
   readonly #pipeline: Pipeline
@@ -64,7 +62,6 @@ export class Connection implements Caller, Watched {
    * this time.
    */
   #authenticatedAt: number
-  #hasInputEnded = false
   /** The callbacks to call once the socket's pending input has been read (see `readToEnd`). */
   #onReadToEnd: (() => void)[] | undefined
   /** When replies were first held back since the last flush. */
@@ -72,17 +69,13 @@ export class Connection implements Caller, Watched {
   /** Whether the node has given up on the connection, and does not even finish a transaction. */
   #isAbandoned = false
   #isLeaving = false
-  #isScheduled = false
-  #isSliceExhausted = false
-  #isWorking = false
-  /** Whether the connection executes nothing more. The socket may still be open, to deliver the last replies. */
-  #isClosed = false
 
   constructor(socket: Socket, shared: Shared) {
     const { backend, authorizer, accounts, arrivals, share, loop, counters, facts, unreadiness } = shared
     const { now } = backend
-    const transport = new SocketTransport(socket, now)
-    const workSoon = (): void => this.#workSoon()
+    super({ transport: new SocketTransport(socket, now), loop, now })
+    const { transport, slice } = this
+    const workSoon = (): void => this.workSoon()
     const record = backend.clients.of(socket, 'redis')
     const onAccessToken = (name: string | undefined): void => {
       record.accessToken = name
@@ -92,16 +85,15 @@ export class Connection implements Caller, Watched {
       onAdmitted: workSoon,
       onAccessToken,
     })
-    const holder = { hasDeadline: false, onAvailable: workSoon, close: () => this.destroy() }
     const input = new Input({
-      transport,
+      reader: this,
       account: accounts.input,
-      holder: { ...holder, progress: () => this.#inputProgress() },
+      holder: this.holder('input', false),
       parsedBytes: () => this.#requests.memoryBytes,
     })
     // Other clients may read their replies only after this one's turn has ended, so it must not wait for them.
     const mayWait = () => !input.balance.hasTurn
-    const buffers = new OutputBuffers(accounts, { ...holder, progress: () => this.#outputProgress() }, mayWait)
+    const buffers = new OutputBuffers(accounts, this.holder('output', false), mayWait)
     const output = new Output({ transport, buffers, onError: (error) => this.#countError(error), onEmpty: workSoon })
     const subscriptions = new Subscriptions({
       pubsub: backend.pubsub,
@@ -109,58 +101,40 @@ export class Connection implements Caller, Watched {
       output,
       access,
       record,
-      close: holder.close,
+      close: () => this.destroy(),
     })
     const client = new Client({ record, backend, access, facts, unreadiness, workingMemory: input, subscriptions })
     const presence = new Presence(arrivals, this, now)
-    const onChange = (): void => this.#stepChanged()
+    const onChange = (): void => this.workSoon(this.#pipeline.size === 1)
     const pipeline = new Pipeline({ output, presence, record, share, backend, caller: this, onChange })
-    const slice = new TimeSlice({ loop, now })
     this.#shared = shared
     this.#socket = socket
-    this.#transport = transport
     this.#authenticatedAt = now()
-    this.#input = input
+    this.input = input
     this.#client = client
     this.#requests = new Requests({ parser: input.parser, client, pipeline, loop, slice, counters })
     this.#pipeline = pipeline
     this.#output = output
     this.#presence = presence
-    const receive = (chunk: Uint8Array): void => this.#receive(chunk)
-    const reader = {
-      receive,
-      receiveBorrowed: receive,
-      drained: () => this.#work(),
-      finish: () => {
-        this.#hasInputEnded = true
-        this.#presence.gone()
-        this.#work()
-      },
-      abort: () => {
-        access.close()
-        if (this.destroyed) this.#close()
-        else this.#finishTransaction()
-      },
-    }
-    transport.listen(reader, () => input.isNextReadShort)
+    transport.listen(this, () => input.isNextReadShort)
   }
 
   /** Whether the socket is closed, and no transaction is left half done. */
   get destroyed(): boolean {
-    return this.#socket.destroyed && (this.#isClosed || this.#isAbandoned || !this.#requests.isInExec)
+    return this.#socket.destroyed && (this.isClosed || this.#isAbandoned || !this.#requests.isInExec)
   }
 
   get hasGone(): boolean {
-    return this.#hasInputEnded || this.#socket.destroyed
+    return this.hasInputEnded || this.#socket.destroyed
   }
 
   /** Bytes waiting in the socket's output buffer. */
   get unsentBytes(): number {
-    return this.#transport.unsentBytes
+    return this.transport.unsentBytes
   }
 
   checkHangUp(): void {
-    if (this.#hasInputEnded) this.destroy()
+    if (this.hasInputEnded) this.destroy()
   }
 
   readToEnd(done: () => void): void {
@@ -170,9 +144,9 @@ export class Connection implements Caller, Watched {
     }
     const waiting = [done]
     this.#onReadToEnd = waiting
-    this.#workSoon()
+    this.workSoon()
     const check = (bytes: number, attempts: number): void => {
-      const { receivedBytes } = this.#input
+      const { receivedBytes } = this
       if (bytes !== receivedBytes && !this.hasGone && attempts > 0) {
         setImmediate(() => setImmediate(check, receivedBytes, attempts - 1))
         return
@@ -187,27 +161,27 @@ export class Connection implements Caller, Watched {
   /** Closes the connection as soon as it has answered everything that it has received. */
   leave(): void {
     this.#isLeaving = true
-    this.#workSoon()
+    this.workSoon()
   }
 
   /** Starts no further request, and closes the connection when the started ones have been answered. */
   quit(): void {
     this.#client.isQuitting = true
-    this.#workSoon()
+    this.workSoon()
   }
 
-  destroy(): void {
+  override destroy(): void {
     this.#isAbandoned = true
-    if (this.#socket.destroyed) this.#workSoon()
-    else this.#transport.destroy()
+    if (this.#socket.destroyed) this.workSoon()
+    else this.transport.destroy()
   }
 
   /** Closes the connection if its client has fallen silent, and sends replies that were held back. Call it periodically. */
   checkTimeouts(now: number): void {
-    const { parser, balance } = this.#input
-    const silentMs = this.#transport.silentMs(now)
+    const { parser, balance } = this.input
+    const silentMs = this.transport.silentMs(now)
     if (this.#client.access.isAuthenticated) this.#authenticatedAt = now
-    if (this.#heldSince !== undefined) this.#workSoon()
+    if (this.#heldSince !== undefined) this.workSoon()
     // A client that waits for input memory is blocked sending, so it is not expected to read.
     const isAwaited =
       !balance.isWaiting && (this.unsentBytes > 0 || (this.#requests.needsInput && parser.unreadBytes > 0))
@@ -216,20 +190,20 @@ export class Connection implements Caller, Watched {
   }
 
   /** The input memory is freed when the client reads its replies or, if there are none, when it sends the rest. */
-  #inputProgress(): number | undefined {
-    const { balance, receivedBytes, isPaused } = this.#input
-    if (balance.isWaiting) return undefined
-    const sent = this.#transport.sendProgress()
+  protected override inputProgress(): number | undefined {
+    const { receivedBytes, isPaused } = this
+    if (this.input.balance.isWaiting) return undefined
+    const sent = this.transport.sendProgress()
     if (sent !== undefined) return sent + receivedBytes
     return this.#requests.isIdle && this.#requests.needsInput && !isPaused ? receivedBytes : undefined
   }
 
   /** A client that is still sending its pipeline will read when it has finished, so sending counts as progress. */
-  #outputProgress(): number | undefined {
-    const { balance, receivedBytes } = this.#input
-    const sent = this.#transport.sendProgress()
+  protected override outputProgress(): number | undefined {
+    const { balance } = this.input
+    const sent = this.transport.sendProgress()
     if (sent === undefined || (balance.isWaiting && this.#shared.accounts.output.waiting.size === 0)) return undefined
-    return balance.hasTurn ? sent + receivedBytes : sent
+    return balance.hasTurn ? sent + this.receivedBytes : sent
   }
 
   #countError(error: CommandError): void {
@@ -248,44 +222,36 @@ export class Connection implements Caller, Watched {
   }
 
   /** Runs the rest of an `EXEC` whose socket has closed, for as long as any client may leave its replies unread. */
-  #finishTransaction(): void {
+  override disconnected(): void {
+    this.#client.access.close()
+    super.disconnected(!this.destroyed)
+    if (this.isClosed) return
     this.#presence.gone()
-    this.#input.parser.clear()
+    this.input.parser.clear()
     this.quit()
     this.#finishTimer = setTimeout(() => this.destroy(), this.#shared.timeouts.requestMs).unref()
   }
 
-  #receive(chunk: Uint8Array): void {
-    if (this.#isClosed || this.#client.isQuitting) return
+  override receive(chunk: Uint8Array): void {
+    if (this.#client.isQuitting) return
     this.#requests.needsInput = false
-    // If a full read follows, wait for it, so that a short pipeline is received whole before any reply is sent.
-    if (this.#input.receive(chunk)) this.#workSoon()
-    else this.#work()
+    super.receive(chunk)
   }
 
-  #work(): void {
-    if (this.#isWorking || this.#isClosed) return
-    if (this.destroyed) {
-      this.#close()
-      return
-    }
-    if (acceptBurst.isActive) {
-      this.#input.setPaused(true)
-      this.#workSoon()
-      return
-    }
-    this.#isWorking = true
-    try {
-      if (!this.#isSliceExhausted) this.#run()
-      this.#flush()
-      this.#afterRun()
-    } catch (error) {
-      if (error instanceof HttpRequestError) this.#client.access.auditRefusal('HTTP request on the Redis port')
-      else this.#shared.backend.onFault(error)
-      this.destroy()
-    }
-    this.#isWorking = false
-    if (this.destroyed) this.#close()
+  override finish(): void {
+    this.#presence.gone()
+    super.finish()
+  }
+
+  protected override work(): void {
+    if (!this.destroyed) super.work()
+    if (this.destroyed && !this.isWorking) this.close()
+  }
+
+  protected fail(error: unknown): void {
+    if (error instanceof HttpRequestError) this.#client.access.auditRefusal('HTTP request on the Redis port')
+    else this.#shared.backend.onFault(error)
+    this.destroy()
   }
 
   /**
@@ -293,7 +259,7 @@ export class Connection implements Caller, Watched {
    * socket, because writing would provoke a TCP reset that ends the connection before those commands run.
    */
   #flush(): void {
-    const mayHaveClosed = this.#isSliceExhausted || (this.#hasInputEnded && this.#pipeline.first !== undefined)
+    const mayHaveClosed = this.isSliceExhausted || (this.hasInputEnded && this.#pipeline.first !== undefined)
     if ((mayHaveClosed || this.#mayHaveClosedUnseen()) && !this.#output.isLarge) return
     this.#heldSince = undefined
     this.#output.flush()
@@ -301,34 +267,33 @@ export class Connection implements Caller, Watched {
 
   /** Returns whether input waits for memory, behind which the client may have closed its socket. */
   #mayHaveClosedUnseen(): boolean {
-    const { isHeldUp, isPaused, parser } = this.#input
+    const { isHeldUp, parser } = this.input
     const { first, now } = this.#pipeline
     const hasUnread = parser.unreadBytes > 0
-    const isStillBehind = this.#heldSince !== undefined && (isPaused || hasUnread)
+    const isStillBehind = this.#heldSince !== undefined && (this.isPaused || hasUnread)
     if (!(isHeldUp || isStillBehind) || (first === undefined && !hasUnread)) return false
     this.#heldSince ??= now
     return now - this.#heldSince < this.#shared.timeouts.heldRepliesMs
   }
 
-  #run(): void {
+  protected execute(): boolean {
     const now = this.#shared.backend.now()
     this.#pipeline.now = now
-    this.#presence.observe(now, !this.#input.isPaused && !this.hasGone)
-    this.#isSliceExhausted = this.#requests.run()
-    if (this.#isSliceExhausted) this.#workSoon()
+    this.#presence.observe(now, !this.isPaused && !this.hasGone)
+    return this.#requests.run()
   }
 
-  /** Ends the connection if it is finished, and otherwise decides whether it reads more input. */
-  #afterRun(): void {
+  protected regulate(): void {
+    this.#flush()
     const { first, heldBytes } = this.#pipeline
     const { isIdle, isThrottled, needsInput } = this.#requests
     const isOutputFull = !this.#output.hasCapacity()
     if (first?.state !== 'deferred' || isOutputFull) this.#output.balance.cancel()
     if (heldBytes > outputBytesMax) this.destroy()
-    else if (isIdle && (this.#client.isQuitting || (this.#hasInputEnded && needsInput))) this.#end()
+    else if (isIdle && (this.#client.isQuitting || (this.hasInputEnded && needsInput))) this.#end()
     else {
-      const isBatch = this.#client.transaction !== undefined || this.#input.parser.isInBatch
-      this.#input.regulate({
+      const isBatch = this.#client.transaction !== undefined || this.input.parser.isInBatch
+      this.input.regulate({
         isBlocked: isOutputFull || (isIdle && !isThrottled),
         needsInput,
         readsAhead: isOutputFull || this.#onReadToEnd !== undefined,
@@ -346,35 +311,15 @@ export class Connection implements Caller, Watched {
     const requests = this.#requests
     const { parsedBytes } = requests
     const check = (): void => {
-      const isBetweenRequests = this.#input.parser.unreadBytes === 0 && this.#client.transaction === undefined
+      const isBetweenRequests = this.input.parser.unreadBytes === 0 && this.#client.transaction === undefined
       if (isBetweenRequests && !requests.isThrottled && parsedBytes === requests.parsedBytes) this.quit()
     }
     setImmediate(() => setImmediate(check))
   }
 
-  /** Schedules work for the next event-loop iteration, which batches replies that complete separately. */
-  #workSoon(): void {
-    if (this.#isScheduled) return
-    this.#isScheduled = true
-    acceptBurst.whenOver(this.#workScheduled)
-  }
-
-  /** Schedules the work after a step has ended. The reply of the only step has no others to be batched with. */
-  #stepChanged(): void {
-    if (!this.#isScheduled && this.#pipeline.size === 1) this.#isScheduled = followUps.add(this.#workScheduled)
-    this.#workSoon()
-  }
-
-  readonly #workScheduled = (): void => {
-    this.#isScheduled = false
-    this.#isSliceExhausted = false
-    this.#work()
-  }
-
   #end(): void {
     this.#output.flush()
-    this.#close()
-    this.#input.setPaused(false)
+    this.close()
     const end = (): void => void this.#socket.end(() => this.#linger(this.#shared.backend.now()))
     const { outbox } = this.#output
     if (outbox === undefined) end()
@@ -389,7 +334,7 @@ export class Connection implements Caller, Watched {
     const { backend, timeouts } = this.#shared
     const check = (): void => {
       const now = backend.now()
-      const isSending = this.#transport.silentMs(now) < timeouts.lingerMs && now - since < timeouts.closingMs
+      const isSending = this.transport.silentMs(now) < timeouts.lingerMs && now - since < timeouts.closingMs
       if (isSending && !this.destroyed) this.#linger(since)
       else this.destroy()
     }
@@ -398,13 +343,12 @@ export class Connection implements Caller, Watched {
     setTimeout(() => setImmediate(check), timeouts.lingerMs).unref()
   }
 
-  #close(): void {
-    this.#isClosed = true
+  protected discard(): void {
     clearTimeout(this.#finishTimer)
     this.#client.subscriptions.clear()
     this.#requests.close()
     this.#pipeline.close()
     this.#output.close()
-    this.#input.close()
+    this.input.close()
   }
 }

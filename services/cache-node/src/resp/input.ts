@@ -7,16 +7,16 @@
  * because many idle clients can start to send at once.
  */
 import { type Account, Balance, type Holder, type Need } from '../memory/account.ts'
+import type { ClientReader } from '../net/client-reader.ts'
 import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
 import { readBytes, shortReadBytes } from '../runtime/tuning/shared-read-buffer.ts'
-import type { SocketTransport } from '../session/command-stream.ts'
 import { RequestParser, requestBytesMax } from './wire/parser.ts'
 
 /** A client cannot reserve memory just by announcing a large argument. This much of its request must have arrived. */
 const announcedAfterBytes = 4_096
 
 export interface InputOptions {
-  readonly transport: SocketTransport
+  readonly reader: Pick<ClientReader, 'isPaused' | 'isClosed' | 'setPaused'>
   readonly account: Account
   readonly holder: Holder
   /** Returns the memory of the requests that have been parsed and are not answered yet. */
@@ -37,8 +37,6 @@ export interface Demand {
 export class Input {
   readonly parser = new RequestParser()
   readonly balance: Balance
-  receivedBytes = 0
-  isPaused = false
   isNextReadShort = true
   readonly #options: InputOptions
   /** Whether the last read returned all input that had arrived. */
@@ -46,7 +44,6 @@ export class Input {
   /** The working memory of the current command. `#wanted` is a pending request for a larger total. */
   #workingBytes = 0
   #wanted: { readonly bytes: number; readonly need: Need; readonly grant: () => void } | undefined
-  #isClosed = false
 
   constructor(options: InputOptions) {
     this.#options = options
@@ -55,15 +52,17 @@ export class Input {
 
   /** Whether input may be waiting in the socket for lack of memory. */
   get isHeldUp(): boolean {
-    return (this.isPaused || !this.#isDrained) && !this.balance.hasRoom(readBytes, 'request')
+    return (this.#options.reader.isPaused || !this.#isDrained) && !this.balance.hasRoom(readBytes, 'request')
   }
 
-  /** Takes a chunk from the socket. Returns true if the read was short, and a full read continues it at once. */
-  receive(chunk: Uint8Array): boolean {
+  /**
+   * Copies a chunk from the socket. Returns true if the read was short, and a full read continues it at once. Waiting
+   * for that read lets a short pipeline arrive whole before any reply is sent.
+   */
+  add(chunk: Uint8Array): boolean {
     const { parser, isNextReadShort: wasShort } = this
     countCopiedBytes(chunk.length)
     parser.feed(chunk)
-    this.receivedBytes += chunk.length
     this.#count()
     this.#isDrained = chunk.length < (wasShort ? shortReadBytes : readBytes)
     const isReserved = this.balance.reservedBytes >= readBytes
@@ -75,32 +74,26 @@ export class Input {
   regulate({ isBlocked, needsInput, readsAhead, need }: Demand): void {
     const { parser, balance } = this
     const { unreadBytes } = parser
+    const { reader } = this.#options
     this.#count()
     if (!this.#grantWorkingMemory()) {
-      this.setPaused(true)
+      reader.setPaused(true)
       return
     }
     const bytes = Math.max(shortReadBytes, unreadBytes < announcedAfterBytes ? 0 : parser.awaitedBytes)
     const wantsInput = needsInput || unreadBytes < (readsAhead ? requestBytesMax : readBytes)
     // A connection that is not blocked does not wait for memory, because its commands in flight will free some.
-    if (wantsInput && (isBlocked || balance.hasRoom(bytes, need))) this.setPaused(!balance.reserve(bytes, need))
+    if (wantsInput && (isBlocked || balance.hasRoom(bytes, need))) reader.setPaused(!balance.reserve(bytes, need))
     else {
       balance.cancel()
-      this.setPaused(true)
+      reader.setPaused(true)
     }
-  }
-
-  setPaused(isPaused: boolean): void {
-    if (isPaused === this.isPaused) return
-    this.isPaused = isPaused
-    if (isPaused) this.#options.transport.pause()
-    else this.#options.transport.resume()
   }
 
   /** Resolves when the current command may hold `bytes` in total, or when the connection has closed. */
   grow(bytes: number, need: Need = 'batch'): Promise<void> {
     return new Promise((grant) => {
-      if (this.#isClosed) return grant()
+      if (this.#options.reader.isClosed) return grant()
       this.#wanted = { bytes, need, grant }
       this.#grantWorkingMemory()
     })
@@ -109,12 +102,11 @@ export class Input {
   /** Records that the current command now holds `bytes`, without waiting. */
   shrink(bytes: number): void {
     this.#workingBytes = bytes
-    if (!this.#isClosed) this.#count()
+    if (!this.#options.reader.isClosed) this.#count()
   }
 
   /** Discards the unread input, and gives all memory back. */
   close(): void {
-    this.#isClosed = true
     this.#wanted?.grant()
     this.#wanted = undefined
     this.parser.clear()

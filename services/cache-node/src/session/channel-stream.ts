@@ -1,7 +1,7 @@
 /**
  * An SDK client's pub/sub connection: it passes the client's requests to the broker, and writes replies and messages to
- * an outbox. Like a command session, it keeps to its time slice, and stops reading while the client does not read or
- * too many requests are in flight.
+ * an outbox. Like a command session, it stops reading while the client does not read or too many requests are in
+ * flight.
  */
 import type { Socket } from 'node:net'
 import {
@@ -23,14 +23,12 @@ import type { Authorizer } from '../auth/authorizer.ts'
 import { mayUseChannel } from '../auth/channels.ts'
 import type { Principal } from '../auth/principal.ts'
 import { type Accounts, InputBuffers, outputBytes } from '../memory/accounts.ts'
-import { acceptBurst } from '../net/accept-burst.ts'
-import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
+import { ClientReader, type ClientReaderOptions } from '../net/client-reader.ts'
 import type { ClientRecord } from '../observability/client-list.ts'
 import { type Broker, workPerTurn } from '../pubsub/broker.ts'
 import type { Kind, Message, Subscriber } from '../pubsub/message.ts'
 import { type Outbox, type Outboxes, SharedEncoding } from '../pubsub/outboxes.ts'
 import { binaryOf, doneFrame, framesOf, gapFrame, messageFormat } from './channel-frames.ts'
-import { SocketTransport } from './command-stream.ts'
 import { FrameBuffer } from './frame-buffer.ts'
 import { codedError } from './responder.ts'
 import { waitingMax } from './session.ts'
@@ -49,13 +47,11 @@ export interface ChannelHost {
   readonly onFault: (error: unknown) => void
 }
 
-export interface ChannelStreamOptions {
+export interface ChannelStreamOptions extends ClientReaderOptions {
   readonly host: ChannelHost
   readonly socket: Socket
   readonly principal: Principal
   readonly record: ClientRecord
-  readonly loop: LoopCounter
-  readonly now: () => number
 }
 
 const framesBetweenChecks = 32
@@ -64,14 +60,13 @@ const channelNames = new Names()
 const pongFrame = framesOf((writer) => writeSignal(writer, 'pong'))
 const goodbyeFrame = framesOf((writer) => writeSignal(writer, 'goodbye'))
 
-export class ChannelStream extends SocketTransport implements Subscriber {
+export class ChannelStream extends ClientReader implements Subscriber {
   hasHandshake = false
+  protected readonly input: FrameBuffer
   readonly #options: ChannelStreamOptions
   readonly #outbox: Outbox
   readonly #reader: FrameReader
-  readonly #frameBuffer: FrameBuffer
   readonly #inputBuffers: InputBuffers
-  readonly #slice: TimeSlice
   readonly #releaseNode: () => void
   #publisher = 0
   #term = 0
@@ -81,33 +76,20 @@ export class ChannelStream extends SocketTransport implements Subscriber {
   #notReady: RingholdError | undefined
   #inFlight = 0
   #inFlightBytes = 0
-  #receivedBytes = 0
-  #isPaused = false
-  #isScheduled = false
   #isDraining = false
   #hasSaidGoodbye = false
-  #isClosed = false
 
-  /** `head` holds any bytes that arrived after the upgrade request. */
-  constructor(options: ChannelStreamOptions, head: Uint8Array) {
-    super(options.socket, options.now)
+  constructor(options: ChannelStreamOptions) {
+    super(options)
     this.#options = options
     const { pubsub, accounts } = options.host
     this.#outbox = pubsub.outboxes.open(options.socket)
     options.record.outbox = this.#outbox
-    this.#inputBuffers = new InputBuffers(accounts, {
-      hasDeadline: true,
-      onAvailable: () => this.#workSoon(),
-      close: () => this.destroy(),
-      progress: () => (this.#isPaused ? this.sendProgress() : this.#receivedBytes),
-    })
+    this.#inputBuffers = new InputBuffers(accounts, this.holder('input', true))
     const frameBytesMax = messageBytesMax + frameOverheadBytesMax
     this.#reader = new FrameReader({ frameBytesMax, fault: 'RINGHOLD_BAD_REQUEST', room: this.#inputBuffers })
-    this.#frameBuffer = new FrameBuffer(this.#reader)
-    this.#slice = new TimeSlice(options)
+    this.input = new FrameBuffer(this.#reader)
     this.#releaseNode = pubsub.onLeaving(() => this.sendGoodbye())
-    this.listen(this)
-    if (head.length > 0) this.receive(head)
   }
 
   mayReceive(channel: string): boolean {
@@ -132,75 +114,45 @@ export class ChannelStream extends SocketTransport implements Subscriber {
     this.#hasSaidGoodbye = true
   }
 
-  receive(chunk: Uint8Array): void {
-    if (this.#isClosed) return
-    this.#receivedBytes += chunk.length
-    this.#frameBuffer.receive(chunk)
-    this.#work()
-  }
-
-  receiveBorrowed(chunk: Uint8Array): void {
-    if (this.#isClosed) return
-    this.#receivedBytes += chunk.length
-    this.#frameBuffer.receiveBorrowed(chunk)
-    this.#work()
-    this.#frameBuffer.keep()
-  }
-
-  /** Does nothing, because the outbox reports when it is empty. */
-  drained(): void {}
-
-  finish(): void {
+  override finish(): void {
     this.destroy()
   }
 
-  abort(): void {
-    if (this.#isClosed) return
-    this.#isClosed = true
-    this.#options.host.pubsub.broker.remove(this)
-    this.#frameBuffer.clear()
+  protected discard(): void {
+    this.#broker.remove(this)
+    this.input.clear()
     this.#inputBuffers.cancel()
     this.#releaseNode()
   }
 
-  #work(): void {
-    if (this.#isClosed) return
-    if (acceptBurst.isActive) this.#workSoon()
-    try {
-      if (!this.#isScheduled) this.#takeFrames()
-    } catch (error) {
-      // No input after a malformed frame can be trusted.
-      this.#refuse(0, error)
-      this.abort()
-      this.#outbox.end()
-    }
-    const isBehind = !this.#isClosed && this.#frameBuffer.hasMore()
-    if (isBehind === this.#isPaused) return
-    this.#isPaused = isBehind
-    if (isBehind) this.pause()
-    else this.resume()
+  protected fail(error: unknown): void {
+    this.#refuse(0, error)
+    this.close()
+    this.#outbox.end()
   }
 
-  #takeFrames(): void {
+  protected regulate(): void {
+    this.setPaused(this.input.hasMore())
+  }
+
+  protected execute(): boolean {
     const { now } = this.#options
     let checkedAt = now()
-    for (let frames = 1; this.#mayContinue() && this.#frameBuffer.next(); frames++) {
+    for (let frames = 1; this.#mayContinue() && this.input.next(); frames++) {
       const isLarge = this.#reader.end - this.#reader.at > outputBytes / framesBetweenChecks
       const workBefore = this.#broker.work
       this.#takeFrame()
       this.#reader.release()
       const isCostly = this.#broker.work - workBefore > workPerTurn / framesBetweenChecks
       if (frames % framesBetweenChecks !== 0 && !isLarge && !isCostly) continue
-      if (this.#slice.isExhausted(checkedAt)) {
-        this.#workSoon()
-        return
-      }
+      if (this.slice.isExhausted(checkedAt)) return true
       checkedAt = now()
     }
+    return false
   }
 
   #mayContinue(): boolean {
-    if (this.#isClosed) return false
+    if (this.isClosed) return false
     const isUnread = this.#outbox.unsentBytes > outputBytes
     if (!isUnread && this.#inFlight < waitingMax && this.#inFlightBytes < outputBytes) return true
     // Stop waiting for a buffer that this connection cannot use yet, so that it does not hold up others.
@@ -209,7 +161,7 @@ export class ChannelStream extends SocketTransport implements Subscriber {
       this.#isDraining = true
       this.#outbox.whenEmpty(() => {
         this.#isDraining = false
-        this.#workSoon()
+        this.workSoon()
       })
     }
     return false
@@ -218,7 +170,7 @@ export class ChannelStream extends SocketTransport implements Subscriber {
   #takeFrame(): void {
     const reader = this.#reader
     const { type } = reader
-    this.#frameBuffer.commands++
+    this.input.commands++
     if (!this.hasHandshake) this.#open()
     else if (type === channelFrameTypes.publish) this.#publish()
     else if (type === channelFrameTypes.subscribe) this.#subscribe()
@@ -291,7 +243,7 @@ export class ChannelStream extends SocketTransport implements Subscriber {
         this.#inFlight--
         this.#inFlightBytes -= bytes
         this.#write(doneFrame(id, result))
-        if (this.#isPaused) this.#workSoon()
+        if (this.isPaused) this.workSoon()
       })
     } catch (error) {
       this.#inFlight--
@@ -329,15 +281,6 @@ export class ChannelStream extends SocketTransport implements Subscriber {
   }
 
   #write(frames: string): void {
-    if (!this.#isClosed) this.#outbox.write(frames)
-  }
-
-  #workSoon(): void {
-    if (this.#isScheduled) return
-    this.#isScheduled = true
-    acceptBurst.whenOver(() => {
-      this.#isScheduled = false
-      this.#work()
-    })
+    if (!this.isClosed) this.#outbox.write(frames)
   }
 }

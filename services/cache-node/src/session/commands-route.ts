@@ -16,12 +16,12 @@ import {
 import type { FastifyPluginCallback } from 'fastify'
 import * as Type from 'typebox'
 import { outputBytes } from '../memory/accounts.ts'
+import type { Transport } from '../net/client-reader.ts'
 import { abortResponse, whenClosed } from '../net/connection-end.ts'
 import { LoopCounter } from '../net/time-slice.ts'
 import { isFromWire } from '../runtime/tuning/free.ts'
 import { sendProgressOf } from '../runtime/tuning/send-progress.ts'
 import type { SessionHandler } from './handler.ts'
-import type { SessionTransport } from './session.ts'
 import { Session } from './session.ts'
 
 export interface CommandsRouteOptions {
@@ -68,10 +68,7 @@ export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, 
     const now = () => performance.now()
     const record = handler.recordOf?.(request.socket)
     const session = new Session({ handler, record, transport, loop, now, commandsMax: batchCommandsMax })
-    whenClosed(raw, () => {
-      session.abort()
-      transport.closed()
-    })
+    whenClosed(raw, () => session.disconnected())
     session.sendHello()
     let bytes = 0
     request.on('data', (chunk: Buffer) => {
@@ -96,11 +93,9 @@ interface ReplyTransportOptions {
 }
 
 /** A session transport that writes to an HTTP response. It buffers the reply until it is complete or too large. */
-class ReplyTransport implements SessionTransport {
+class ReplyTransport implements Transport {
   readonly #request: IncomingMessage
   readonly #raw: ServerResponse
-  /** The completion callbacks of writes that have not been sent yet. */
-  readonly #writeCallbacks = new Set<() => void>()
   readonly #onSent: () => void
   /**
    * The number of bytes that have been written but not sent yet. Node's own count cannot be used: for a pipelined
@@ -160,22 +155,11 @@ class ReplyTransport implements SessionTransport {
     abortResponse(this.#raw)
   }
 
-  /**
-   * Runs the pending write callbacks after the connection has closed, because Node.js does not call them for discarded
-   * writes.
-   */
-  closed(): void {
-    this.#held = []
-    for (const done of this.#writeCallbacks) done()
-    this.#writeCallbacks.clear()
-  }
-
   #write(bytes: Uint8Array, done?: () => void): void {
     this.#unsentBytes += bytes.length
-    if (done !== undefined) this.#writeCallbacks.add(done)
     this.#raw.write(bytes, () => {
       this.#unsentBytes -= bytes.length
-      if (done !== undefined && this.#writeCallbacks.delete(done)) done()
+      done?.()
       this.#onSent()
     })
   }

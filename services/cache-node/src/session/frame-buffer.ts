@@ -24,25 +24,17 @@ export class FrameBuffer {
     this.#reader = reader
   }
 
-  /** Adds a chunk and takes ownership of it. */
-  receive(chunk: Uint8Array): void {
+  /** Adds a chunk. A borrowed one must stay valid until `keep()` is called, and must not be a Buffer. */
+  add(received: Uint8Array, isBorrowed: boolean): boolean {
     // Use a plain Uint8Array. Each key needs a subarray, and creating a subarray of a Buffer is several times slower.
-    this.#add(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length))
+    const chunk = isBorrowed ? received : new Uint8Array(received.buffer, received.byteOffset, received.length)
+    if (isBorrowed) this.#borrowed = chunk
+    if (this.#chunks.length > 0 || this.#reader.chunk.length > 0) this.#chunks.push(chunk)
+    else this.#reader.feed(chunk)
+    return false
   }
 
-  /**
-   * Adds an input chunk without taking ownership of it. Its bytes must stay valid until `keep()` is called. It must be
-   * a plain Uint8Array, not a Buffer.
-   */
-  receiveBorrowed(chunk: Uint8Array): void {
-    this.#borrowed = chunk
-    this.#add(chunk)
-  }
-
-  /**
-   * Copies the unread remainder of the chunk that was passed to `receiveBorrowed`, so that the caller can reuse the
-   * chunk's memory.
-   */
+  /** Copies the unread remainder of a borrowed chunk, so that the caller can reuse the chunk's memory. */
   keep(): void {
     const borrowed = this.#borrowed
     this.#borrowed = undefined
@@ -74,11 +66,6 @@ export class FrameBuffer {
   clear(): void {
     this.#chunks.length = 0
     this.#reader.close()
-  }
-
-  #add(chunk: Uint8Array): void {
-    if (this.#chunks.length > 0 || this.#reader.chunk.length > 0) this.#chunks.push(chunk)
-    else this.#reader.feed(chunk)
   }
 
   #consumed(chunk: Uint8Array): void {

@@ -4,10 +4,12 @@
  */
 import { performance } from 'node:perf_hooks'
 import type { Duplex } from 'node:stream'
+import type { ClientReaderOptions } from '../net/client-reader.ts'
+import { SocketTransport } from '../net/socket-transport.ts'
 import { LoopCounter } from '../net/time-slice.ts'
 import { ChannelStream, type ChannelStreamOptions } from './channel-stream.ts'
-import { CommandStream } from './command-stream.ts'
 import type { SessionHandler } from './handler.ts'
+import { Session } from './session.ts'
 
 /** The timeouts of a stream, in milliseconds. */
 export interface StreamTimeouts {
@@ -34,11 +36,13 @@ export interface StreamsOptions {
   readonly now?: () => number
 }
 
+type Stream = Session | ChannelStream
+
 export class Streams {
   readonly #timeouts: StreamTimeouts
   readonly #now: () => number
   readonly #loop = new LoopCounter()
-  readonly #open = new Set<CommandStream | ChannelStream>()
+  readonly #open = new Map<Stream, SocketTransport>()
   #checkTimer: NodeJS.Timeout | undefined
   #isClosing = false
 
@@ -55,24 +59,30 @@ export class Streams {
   /** Bytes waiting in the output buffers of all streams. */
   get unsentBytes(): number {
     let bytes = 0
-    for (const stream of this.#open) bytes += stream.unsentBytes
+    for (const { unsentBytes } of this.#open.values()) bytes += unsentBytes
     return bytes
   }
 
   /** Starts a stream on an upgraded socket. `head` holds any bytes that arrived after the upgrade request. */
   add(socket: Duplex, head: Uint8Array, handler: SessionHandler): void {
-    this.#track(socket, new CommandStream({ socket, handler, loop: this.#loop, now: this.#now }, head))
+    this.#start(socket, head, (options) => {
+      const session = new Session({ ...options, handler, record: handler.recordOf?.(socket) })
+      session.sendHello()
+      return session
+    })
   }
 
   /** Starts a pub/sub connection like `add`. Returns a function that closes it after a grace period for the move. */
-  addChannels(options: Omit<ChannelStreamOptions, 'loop' | 'now'>, head: Uint8Array): () => void {
-    const stream = new ChannelStream({ ...options, loop: this.#loop, now: this.#now }, head)
-    this.#track(options.socket, stream)
+  addChannels(options: Omit<ChannelStreamOptions, keyof ClientReaderOptions>, head: Uint8Array): () => void {
+    const stream = this.#start(options.socket, head, (reading) => new ChannelStream({ ...options, ...reading }))
     return () => this.#closeGracefully([stream])
   }
 
-  #track(socket: Duplex, stream: CommandStream | ChannelStream): void {
-    this.#open.add(stream)
+  #start(socket: Duplex, head: Uint8Array, create: (options: ClientReaderOptions) => Stream): Stream {
+    const transport = new SocketTransport(socket, this.#now)
+    const stream = create({ transport, loop: this.#loop, now: this.#now })
+    transport.listen(stream)
+    this.#open.set(stream, transport)
     this.#checkTimer ??= setInterval(() => this.#checkTimeouts(), this.#timeouts.checkMs).unref()
     socket.on('close', () => {
       this.#open.delete(stream)
@@ -80,21 +90,23 @@ export class Streams {
       clearInterval(this.#checkTimer)
       this.#checkTimer = undefined
     })
+    if (head.length > 0) stream.receive(head)
     if (this.#isClosing) stream.sendGoodbye()
+    return stream
   }
 
   /** Notifies all connected clients that the ring has changed. */
   notifyRingChange(ring: string): void {
-    for (const stream of this.#open) stream.notifyRingChange(ring)
+    for (const stream of this.#open.keys()) stream.notifyRingChange(ring)
   }
 
   /** Closes all streams that use `handler`, after a grace period for commands in flight, and then calls `onClosed`. */
   closeAllOf(handler: SessionHandler, onClosed: () => void): void {
-    const ending = [...this.#open].filter((stream) => stream instanceof CommandStream && stream.handler === handler)
+    const ending = [...this.#open.keys()].filter((stream) => stream instanceof Session && stream.handler === handler)
     this.#closeGracefully(ending, onClosed)
   }
 
-  #closeGracefully(ending: readonly (CommandStream | ChannelStream)[], onClosed?: () => void): void {
+  #closeGracefully(ending: readonly Stream[], onClosed?: () => void): void {
     for (const stream of ending) stream.sendGoodbye()
     setTimeout(() => {
       for (const stream of ending) stream.destroy()
@@ -105,20 +117,20 @@ export class Streams {
   /** Asks all clients to stop sending commands and to disconnect once they have their replies. */
   sendGoodbye(): void {
     this.#isClosing = true
-    for (const stream of this.#open) stream.sendGoodbye()
+    for (const stream of this.#open.keys()) stream.sendGoodbye()
   }
 
   /** Closes all open streams immediately. */
   destroy(): void {
-    for (const stream of this.#open) stream.destroy()
+    for (const stream of this.#open.keys()) stream.destroy()
   }
 
   #checkTimeouts(): void {
     const now = this.#now()
     const { handshakeMs, silenceMs } = this.#timeouts
-    for (const stream of this.#open) {
-      const isHandshakeOverdue = !stream.hasHandshake && now - stream.openedMs > handshakeMs
-      if (isHandshakeOverdue || stream.silentMs(now) > silenceMs) stream.destroy()
+    for (const [stream, transport] of this.#open) {
+      const isHandshakeOverdue = !stream.hasHandshake && now - transport.openedMs > handshakeMs
+      if (isHandshakeOverdue || transport.silentMs(now) > silenceMs) stream.destroy()
     }
   }
 }

@@ -1,12 +1,12 @@
 /** POST /v1/channels/{channel} publishes the request body. */
-import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import { checkContentType, defaultContentType, messageBytesMax, RingholdError } from '@ringhold/sdk/protocol'
+import type { FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
 import type { Accounts } from '../../memory/accounts.ts'
-import { isAborted, whenClosed } from '../../net/connection-end.ts'
+import { isAborted } from '../../net/connection-end.ts'
 import { checkCoding } from '../../net/strictness.ts'
-import { type Body, readBody } from '../keys/body.ts'
+import { type Body, bodyReaderOf, type ReadBody } from '../keys/body.ts'
 import { anyValue, NoQuery } from '../schema.ts'
 import { afterEarlierRequests, type ChannelRouteOptions, channelOf, channelUrl } from './requests.ts'
 
@@ -29,14 +29,9 @@ export const publishRoute: FastifyPluginCallbackTypebox<ChannelRouteOptions & { 
   { pubsub, authorizer, httpClients, accounts },
   done,
 ) => {
-  app.removeAllContentTypeParsers()
-  app.addContentTypeParser('*', (_request: unknown, request: IncomingMessage) => readMessage(request, accounts))
+  const readBody = bodyReaderOf(app, accounts)
+  app.addContentTypeParser('*', (request: FastifyRequest) => readMessage(request, readBody))
   app.addHook('onRequest', afterEarlierRequests)
-  app.addHook('preValidation', ({ body }, { raw }, next) => {
-    // A request can be refused before its handler runs.
-    if (body !== undefined) whenClosed(raw, (body as Body).release)
-    next()
-  })
 
   app.post(channelUrl, { schema }, async ({ raw, headers, body }, reply) => {
     const bytes = (body as Body | undefined)?.bytes
@@ -49,7 +44,6 @@ export const publishRoute: FastifyPluginCallbackTypebox<ChannelRouteOptions & { 
     authorizer.checkChannel(principal, 'publish', channel)
     authorizer.rateLimits.take(principal)
     httpClients.countCommand(raw)
-    // The buffer of an abandoned request has been released, and may hold other data.
     if (isAborted(reply.raw)) return { receivers: 0 }
     const publication = { channel, payload, contentType, isSharded: false, publisher: 0, term: 0 }
     const receivers = await new Promise<number>((resolve) => pubsub.broker.publish(publication, resolve))
@@ -59,10 +53,10 @@ export const publishRoute: FastifyPluginCallbackTypebox<ChannelRouteOptions & { 
   done()
 }
 
-async function readMessage(request: IncomingMessage, accounts: Accounts): Promise<Body> {
-  checkCoding(request)
+async function readMessage(request: FastifyRequest, readBody: ReadBody): Promise<Body> {
+  checkCoding(request.raw)
   try {
-    return await readBody({ request, accounts, bytesMax: messageBytesMax })
+    return await readBody(request, messageBytesMax)
   } catch (error) {
     if (!(error instanceof RingholdError) || error.code !== 'RINGHOLD_VALUE_TOO_LARGE') throw error
     const detail = `the message exceeds the limit of ${messageBytesMax} bytes`

@@ -5,48 +5,61 @@
  *      Content-Length ─► too large? ─► a small buffer ─► full? ─► wait for a pooled buffer that fits the whole body
  */
 import { isUtf8 } from 'node:buffer'
-import type { IncomingMessage } from 'node:http'
-import { RingholdError } from '@ringhold/sdk/protocol'
-import type { FastifyInstance } from 'fastify'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { assert, RingholdError } from '@ringhold/sdk/protocol'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { allowanceBytes, type Holder } from '../../memory/account.ts'
 import { type Accounts, InputBuffers } from '../../memory/accounts.ts'
+import { abortResponse, isAborted, whenClosed } from '../../net/connection-end.ts'
 import { checkCoding } from '../../net/strictness.ts'
 import { free, isFromWire } from '../../runtime/tuning/free.ts'
 
 const nothing = new Uint8Array(0)
 
-/** A complete request body. Its bytes are valid until `release()` is called. */
+/** A complete request body. Its request owns its buffer, which returns to the pool when the response closes. */
 export interface Body {
+  /** The bytes, which must be used at once. Throws RINGHOLD_BAD_REQUEST if the response has closed. */
   readonly bytes: Uint8Array
+  /** Returns the buffer early. */
   release(): void
 }
 
-export interface BodyOptions {
-  readonly request: IncomingMessage
+/**
+ * Reads a request's whole body. Rejects with RINGHOLD_VALUE_TOO_LARGE if it exceeds `bytesMax`, and with
+ * RINGHOLD_BAD_REQUEST if the connection closes first.
+ */
+export type ReadBody = (request: FastifyRequest, bytesMax: number) => Promise<Body>
+
+/** Removes the content type parsers of a Fastify plugin, and returns the function with which its own ones read bodies. */
+export function bodyReaderOf(app: FastifyInstance, accounts: Accounts): ReadBody {
+  app.removeAllContentTypeParsers()
+  // Fastify does not pass the reply to a parser.
+  app.decorateRequest('response')
+  app.addHook('onRequest', (request, reply, next) => {
+    request.setDecorator('response', reply.raw)
+    next()
+  })
+  return (request, bytesMax) =>
+    new Promise((resolve, reject) => {
+      const response = request.getDecorator<ServerResponse>('response')
+      new BodyReader({ request: request.raw, response, accounts, bytesMax, resolve, reject })
+    })
+}
+
+export interface JsonBodyOptions {
   readonly accounts: Accounts
   /** The largest body that is accepted, in bytes. */
   readonly bytesMax: number
-}
-
-/**
- * Reads a whole request body. Rejects with RINGHOLD_VALUE_TOO_LARGE if it exceeds `bytesMax`, and with
- * RINGHOLD_BAD_REQUEST if the connection closes first.
- */
-export function readBody(options: BodyOptions): Promise<Body> {
-  return new Promise((resolve, reject) => new BodyReader(options, resolve, reject))
-}
-
-export interface JsonBodyOptions extends Omit<BodyOptions, 'request'> {
   /** Called with the parsed body and its source text, before the body is validated. It may modify the body. */
   readonly onParsed?: (body: unknown, text: string) => void
 }
 
 /** Makes the routes of a Fastify plugin accept JSON bodies, and reject all others with RINGHOLD_BAD_CONTENT. */
 export function acceptOnlyJson(app: FastifyInstance, { accounts, bytesMax, onParsed }: JsonBodyOptions): void {
-  app.removeAllContentTypeParsers()
-  app.addContentTypeParser('application/json', async (_request: unknown, request: IncomingMessage) => {
-    checkCoding(request)
-    const body = await readBody({ request, accounts, bytesMax })
+  const readBody = bodyReaderOf(app, accounts)
+  app.addContentTypeParser('application/json', async (request: FastifyRequest) => {
+    checkCoding(request.raw)
+    const body = await readBody(request, bytesMax)
     try {
       // Treat an empty body as absent, because generated clients send a Content-Type even without a body.
       if (body.bytes.length === 0) return undefined
@@ -85,33 +98,30 @@ function jsonIn(bytes: Uint8Array): { readonly value: unknown; readonly text: st
   }
 }
 
-class BodyReader implements Holder {
+interface BodyReaderOptions extends Omit<JsonBodyOptions, 'onParsed'> {
+  readonly request: IncomingMessage
+  readonly response: ServerResponse
+  readonly resolve: (body: Body) => void
+  readonly reject: (error: Error) => void
+}
+
+class BodyReader implements Body, Holder {
   readonly hasDeadline = true
-  readonly #request: IncomingMessage
-  readonly #accounts: Accounts
-  readonly #bytesMax: number
-  readonly #resolve: (body: Body) => void
-  readonly #reject: (error: Error) => void
+  readonly #options: BodyReaderOptions
   /** The Content-Length, or the maximum size for a chunked body. */
   readonly #expected: number
   #buffers: InputBuffers | undefined
-  #memory: Uint8Array = nothing
+  /** Undefined once the body has been released. */
+  #memory: Uint8Array | undefined = nothing
   #length = 0
   /** A received chunk that is waiting for a buffer from the pool. */
   #rest: Uint8Array | undefined
   #isEnded = false
   #isDone = false
 
-  constructor(
-    { request, accounts, bytesMax }: BodyOptions,
-    resolve: (body: Body) => void,
-    reject: (error: Error) => void,
-  ) {
-    this.#request = request
-    this.#accounts = accounts
-    this.#bytesMax = bytesMax
-    this.#resolve = resolve
-    this.#reject = reject
+  constructor(options: BodyReaderOptions) {
+    const { request, bytesMax } = options
+    this.#options = options
     const { 'content-length': announced } = request.headers
     this.#expected = announced === undefined ? bytesMax : Number(announced)
     if (this.#expected > bytesMax) {
@@ -123,15 +133,18 @@ class BodyReader implements Holder {
       this.#isEnded = true
       this.#resolveIfComplete()
     })
-    const onDisconnect = () => {
-      // A complete request emits 'close' too, possibly while its last chunk is still waiting for a buffer.
-      if (this.#isEnded) return
-      // The client will not see this error. Its 4xx code keeps it from being logged as a bug in the node.
-      const detail = 'the connection closed before the request body was complete'
-      this.#fail(new RingholdError('RINGHOLD_BAD_REQUEST', { detail }))
-    }
-    request.on('error', onDisconnect)
-    request.on('close', onDisconnect)
+    this.whenClosed(() => this.#isDone || this.#fail(disconnected()))
+  }
+
+  get bytes(): Uint8Array {
+    if (isAborted(this.#options.response)) throw disconnected()
+    assert(this.#memory !== undefined, 'a request body is not read after its release')
+    return this.#memory.subarray(0, this.#length)
+  }
+
+  release(): void {
+    if (this.#memory !== undefined && this.#memory.length > allowanceBytes) this.#buffers?.give(this.#memory)
+    this.#memory = undefined
   }
 
   onAvailable(): void {
@@ -141,7 +154,7 @@ class BodyReader implements Holder {
       this.#rest = undefined
       this.#take(rest)
       if (this.#rest !== undefined) return
-      this.#request.resume()
+      this.#options.request.resume()
       this.#resolveIfComplete()
     })
   }
@@ -151,58 +164,63 @@ class BodyReader implements Holder {
   }
 
   close(): void {
-    this.#request.destroy()
+    abortResponse(this.#options.response)
+  }
+
+  whenClosed(release: () => void): void {
+    whenClosed(this.#options.response, release)
   }
 
   #take(chunk: Uint8Array): void {
     if (this.#isDone) return
+    const { request, bytesMax } = this.#options
     const length = this.#length + chunk.length
-    if (length > this.#bytesMax) {
-      this.#fail(tooLarge(this.#bytesMax))
+    if (length > bytesMax) {
+      this.#fail(tooLarge(bytesMax))
       return
     }
-    if (length > this.#memory.length && !this.#grow(length)) {
+    const memory = this.#memoryFor(length)
+    if (memory === undefined) {
       this.#rest = chunk
-      this.#request.pause()
+      request.pause()
       return
     }
-    this.#memory.set(chunk, this.#length)
+    memory.set(chunk, this.#length)
     this.#length = length
-    if (isFromWire(this.#request)) free(chunk)
+    if (isFromWire(request)) free(chunk)
   }
 
   /**
-   * Grows the body buffer to hold `length` bytes. Returns false if it must wait. A body starts in a small buffer, so a
-   * client cannot occupy memory just by sending a large Content-Length.
+   * Returns the body's buffer, grown to hold `length` bytes, or undefined if it must wait. A body starts in a small
+   * buffer, so a client cannot occupy memory just by sending a large Content-Length.
    */
-  #grow(length: number): boolean {
+  #memoryFor(length: number): Uint8Array | undefined {
+    const memory = this.#memory as Uint8Array
+    if (length <= memory.length) return memory
     const small = Math.min(this.#expected, allowanceBytes)
-    if (length > small) this.#buffers ??= new InputBuffers(this.#accounts, this)
+    if (length > small) this.#buffers ??= new InputBuffers(this.#options.accounts, this)
     const larger = this.#buffers === undefined ? new Uint8Array(small) : this.#buffers.take(this.#expected)
-    if (larger === undefined) return false
-    larger.set(this.#memory.subarray(0, this.#length))
-    this.#memory = larger
-    return true
+    larger?.set(memory.subarray(0, this.#length))
+    this.#memory = larger ?? memory
+    return larger
   }
 
   #resolveIfComplete(): void {
     if (!this.#isEnded || this.#rest !== undefined || this.#isDone) return
     this.#isDone = true
-    this.#resolve({ bytes: this.#memory.subarray(0, this.#length), release: () => this.#release() })
+    this.#options.resolve(this)
   }
 
   #fail(error: Error): void {
-    if (this.#isDone) return
     this.#isDone = true
-    this.#buffers?.cancel()
-    this.#release()
-    this.#reject(error)
+    this.release()
+    this.#options.reject(error)
   }
+}
 
-  #release(): void {
-    if (this.#memory.length > allowanceBytes) this.#buffers?.give(this.#memory)
-    this.#memory = nothing
-  }
+/** The client will not see this error. Its 4xx code keeps it from being logged as a bug in the node. */
+function disconnected(): RingholdError {
+  return new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'the connection closed before the request was executed' })
 }
 
 function tooLarge(bytesMax: number): RingholdError {

@@ -18,7 +18,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import type { FastifySchema } from 'fastify'
 import * as Type from 'typebox'
-import { allowanceBytes } from '../../memory/account.ts'
+import { allowanceBytes, Balance } from '../../memory/account.ts'
 import type { Accounts } from '../../memory/accounts.ts'
 import type { AcceptBacklog } from '../../net/accept-backlog.ts'
 import { abortResponse, detectHangUp, isAborted, isNew } from '../../net/connection-end.ts'
@@ -46,7 +46,7 @@ import {
 import { acquireLease, leaseMsMax, leaseMsOf } from './leases.ts'
 import { type PreconditionResult, preconditionCheckOf } from './preconditions.ts'
 import { entryHeaders, failedCondition, hit as hitReply, miss, nodeHeaders } from './replies.ts'
-import { balanceOf } from './unsent-replies.ts'
+import { holderOf } from './unsent-replies.ts'
 import { ValueSink } from './value-sink.ts'
 
 export interface KeyReadsOptions extends ReplyingNode {
@@ -301,7 +301,7 @@ export class KeyReads implements FastPath {
     response.writeHead(200, headers)
     // A value from another node is already in memory, so it is counted without waiting.
     if (!(hit instanceof ValueSink) && hit.length > allowanceBytes)
-      balanceOf(response, this.#options.accounts.output).hold(hit.length)
+      new Balance(this.#options.accounts.output, holderOf(response)).hold(hit.length)
     response.end(hit.value)
   }
 

@@ -2,7 +2,7 @@
  * PUT and DELETE of a key. The raw body is the value, and all options are headers. Reads are in read.ts, and
  * read-modify-write commands in changes.ts.
  */
-import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import {
   type Ack,
@@ -19,7 +19,7 @@ import type { Accounts } from '../../memory/accounts.ts'
 import { quoted } from '../../net/validation-errors.ts'
 import { tagsField, writeFields } from '../header-schemas.ts'
 import { anyValue, validTtlMs, WriteQuery } from '../schema.ts'
-import { type Body, readBody } from './body.ts'
+import { type Body, bodyReaderOf } from './body.ts'
 import { keyUrl, minCopiesIn, ttlMsIn } from './exchange.ts'
 import { leaseConditionOf } from './leases.ts'
 import { conditionOf } from './preconditions.ts'
@@ -80,18 +80,13 @@ const noBytes = Buffer.alloc(0)
 
 export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, options, done) => {
   const { writes, valueBytesMaxOf, accounts } = options
-  app.removeAllContentTypeParsers()
-  app.addContentTypeParser('*', ({ params }: FastifyRequest, payload: IncomingMessage) =>
-    readBody({ request: payload, accounts, bytesMax: valueBytesMaxOf((params as { cache: string }).cache) }),
+  const readBody = bodyReaderOf(app, accounts)
+  app.addContentTypeParser('*', (request: FastifyRequest) =>
+    readBody(request, valueBytesMaxOf((request.params as { cache: string }).cache)),
   )
   app.addHook('onRequest', (request, reply, next) => {
     writes.begin(request, reply)
     next()
-  })
-  // Release the body's buffer here too, because a request can be rejected before its handler runs.
-  app.addHook('onResponse', (request, _reply, over) => {
-    release(request)
-    over()
   })
 
   app.put(keyUrl, { schema: putSchema }, async (request, reply) => {
@@ -103,18 +98,18 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
     }
     checkMinCopies(headers, query)
     writes.warnOfMisspelledTtl(request, reply)
-    const value = (request.body as Body | undefined)?.bytes ?? noBytes
+    const body = request.body as Body | undefined
     const executed = await writes.run(
       request,
       () => ({
         type: 'set',
-        value,
+        value: body?.bytes ?? noBytes,
         contentType: headers['content-type'] ?? defaultContentType,
         ttlMs: ttlMsOf(headers),
         tags: tagsOf(headers[headerNames.tags]),
         condition: leaseConditionOf(headers) ?? conditionOf(headers),
       }),
-      () => release(request),
+      () => body?.release(),
     )
     return writes.answer(reply, executed)
   })
@@ -130,10 +125,6 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
     return writes.answer(reply, executed)
   })
   done()
-}
-
-function release(request: FastifyRequest): void {
-  ;(request.body as Body | undefined)?.release()
 }
 
 /**

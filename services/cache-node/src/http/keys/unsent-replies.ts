@@ -4,32 +4,23 @@
  */
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, onRequestHookHandler, onSendHookHandler } from 'fastify'
-import { type Account, allowanceBytes, Balance } from '../../memory/account.ts'
+import { type Account, allowanceBytes, Balance, type Holder } from '../../memory/account.ts'
 import { abortResponse, isAborted, whenClosed } from '../../net/connection-end.ts'
 import { sendProgressOf } from '../../runtime/tuning/send-progress.ts'
 
-/** Returns a balance that lasts until the response has been sent, or its connection has closed. */
-export function balanceOf(
-  response: ServerResponse,
-  account: Account,
-  onAvailable = () => {},
-  hasDeadline = true,
-): Balance {
+/** Returns the owner of a reply's memory, which closes when the response has been sent or its connection has closed. */
+export function holderOf(response: ServerResponse, onAvailable = () => {}, hasDeadline = true): Holder {
   const { req: request } = response
-  const balance: Balance = new Balance(account, {
+  return {
     hasDeadline,
     onAvailable,
     progress: () => {
-      if (balance.heldBytes > 0) return sendProgressOf(request.socket)
+      if (response.headersSent) return sendProgressOf(request.socket)
       return request.complete || request.isPaused() ? undefined : request.socket.bytesRead
     },
     close: () => abortResponse(response),
-  })
-  whenClosed(response, () => {
-    balance.cancel()
-    balance.hold(0)
-  })
-  return balance
+    whenClosed: (release) => whenClosed(response, release),
+  }
 }
 
 /** Applies the account to the routes that match `hasLargeReply` and are registered after this call. */
@@ -49,7 +40,7 @@ export function countLargeReplies(
   const admit: onRequestHookHandler = (_request, { raw: response }, next) => {
     const resumeSoon = () => setImmediate(resume, response)
     replies.set(response, {
-      balance: replies.get(response)?.balance ?? balanceOf(response, account, resumeSoon, false),
+      balance: replies.get(response)?.balance ?? new Balance(account, holderOf(response, resumeSoon, false)),
       next,
     })
     // A pipelined response gets the socket when all earlier ones have been sent.
@@ -57,7 +48,7 @@ export function countLargeReplies(
     else resume(response)
   }
   const count: onSendHookHandler = (_request, { raw: response }, payload, done) => {
-    const balance = isAborted(response) ? undefined : replies.get(response)?.balance
+    const balance = replies.get(response)?.balance
     balance?.hold(typeof payload === 'string' || payload instanceof Uint8Array ? payload.length : 0)
     balance?.cancel()
     done()

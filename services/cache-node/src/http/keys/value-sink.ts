@@ -7,13 +7,13 @@
  */
 import type { ServerResponse } from 'node:http'
 import { freshOf, type Miss, type Version } from '@ringhold/sdk/protocol'
-import { allowanceBytes, type Balance } from '../../memory/account.ts'
-import type { Accounts } from '../../memory/accounts.ts'
+import { allowanceBytes } from '../../memory/account.ts'
+import { type Accounts, Buffers } from '../../memory/accounts.ts'
 import { whenClosed } from '../../net/connection-end.ts'
 import { HitSink, ttlMsLeft } from '../../replication/hit-sink.ts'
 import { nowhere } from '../../store/store.ts'
 import type { PreconditionResult } from './preconditions.ts'
-import { balanceOf } from './unsent-replies.ts'
+import { holderOf } from './unsent-replies.ts'
 
 export interface ValueSinkOptions {
   readonly accounts: Accounts
@@ -32,7 +32,7 @@ export class ValueSink extends HitSink {
   /** The miss to report if the entry is stale or is a cached "not found". Only `getOrSet` may serve such entries. */
   miss: Miss | undefined = undefined
   readonly #options: ValueSinkOptions
-  #balance: Balance | undefined
+  #buffers: Buffers | undefined
   #tryAgain = () => {}
 
   constructor(options: ValueSinkOptions) {
@@ -52,13 +52,10 @@ export class ValueSink extends HitSink {
 
   #borrow(): Uint8Array {
     const { accounts, response } = this.#options
-    this.#balance ??= balanceOf(response, accounts.output, () => this.#tryAgain())
-    this.isDeferred = !this.#balance.reserve(this.length)
-    if (this.isDeferred) return nowhere
-    this.#balance.hold(this.length)
-    const buffer = accounts.pool.take(this.length)
-    whenClosed(response, () => accounts.pool.give(buffer))
-    return buffer
+    const onAvailable = () => this.#tryAgain()
+    this.#buffers ??= new Buffers(accounts.output, accounts.pool, holderOf(response, onAvailable))
+    this.isDeferred = !this.#buffers.balance.reserve(this.length)
+    return this.isDeferred ? nowhere : this.#buffers.borrow(this.length)
   }
 
   /**
@@ -90,6 +87,6 @@ export class ValueSink extends HitSink {
 
   /** Stops waiting for memory, once the read has a buffer or no longer needs one. */
   stopWaiting(): void {
-    this.#balance?.cancel()
+    this.#buffers?.balance.cancel()
   }
 }

@@ -4,11 +4,12 @@
  * That is a quarter of the node's CPU time for a single command.
  *
  * `net.connect()` has the `onread` option for this, but as of Node 24 accepted connections have no equivalent. This
- * module therefore sets the internal socket fields that the option would set. If a Node.js version lacks them, chunks
+ * module therefore sets the internal socket fields that the option would set. On an untested version of Node.js, chunks
  * arrive as 'data' events, so callers must handle those too.
  */
 import { type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { isTestedNodeVersion } from './v8-flags.ts'
 
 /** The default read size of Node.js sockets. */
 export const readBytes = 65_536
@@ -52,7 +53,7 @@ export function useSharedReadBuffer(
   isNextShort?: () => boolean,
 ): boolean {
   const internals = socket as SocketInternals
-  const { _handle: handle } = internals
+  const handle = isTestedNodeVersion ? internals._handle : undefined
   if (bufferKey === undefined || callbackKey === undefined || typeof handle?.useUserBuffer !== 'function') return false
   internals[bufferKey] = buffer
   internals[callbackKey] = (length: number) => {

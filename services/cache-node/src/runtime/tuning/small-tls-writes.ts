@@ -3,6 +3,7 @@
  * socket closes. Every connection of a client's pool would thus hold as much memory as the largest value it has read.
  */
 import type { Duplex } from 'node:stream'
+import { isTestedNodeVersion } from './v8-flags.ts'
 
 export const tlsPieceBytes = 32_768
 
@@ -10,6 +11,7 @@ type Chunks = Parameters<NonNullable<Duplex['_writev']>>[0]
 type Done = (error?: Error | null) => void
 
 export function useSmallTlsWrites(socket: Duplex): void {
+  if (!isTestedNodeVersion) return
   const write = socket._write.bind(socket)
   const writev = (socket._writev as NonNullable<Duplex['_writev']>).bind(socket)
   const writePieces = (chunks: Chunks, done: Done): void => {

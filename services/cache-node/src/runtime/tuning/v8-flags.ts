@@ -6,7 +6,7 @@ import { setFlagsFromString } from 'node:v8'
 
 export const testedNodeVersions: readonly string[] = ['20', '22', '24', '26']
 
-/** Whether this version of Node.js gets V8 flags. Without them, a process takes more memory. */
+/** Whether the node sets V8 flags and uses private fields of Node.js. Without them, it takes more memory and time. */
 export const isTestedNodeVersion = testedNodeVersions.includes(process.versions.node.split('.')[0] as string)
 
 /** Sets a flag, unless this version of Node.js is untested. */

@@ -1,11 +1,8 @@
-/** Runs a binary protocol session over an upgraded socket. Redis connections use the same transport. */
+/** A client's socket, with backpressure and the measurements that its timeouts need. */
 import type { Duplex } from 'node:stream'
-import type { LoopCounter } from '../net/time-slice.ts'
 import { sendProgressOf } from '../runtime/tuning/send-progress.ts'
 import { useSharedReadBuffer } from '../runtime/tuning/shared-read-buffer.ts'
-import type { SessionHandler } from './handler.ts'
-import type { SessionTransport } from './session.ts'
-import { Session } from './session.ts'
+import type { ClientReader, Transport } from './client-reader.ts'
 
 /**
  * The connection is closed if this many bytes are unsent. Replies to commands already in flight can pile up despite
@@ -16,18 +13,7 @@ export const outputBytesMax = 67_108_864
 /** Replies up to this size are copied if they must queue in the socket, so that the writer can reuse its buffer. */
 const copiedBytesMax = 4_096
 
-export interface CommandStreamOptions {
-  readonly socket: Duplex
-  readonly handler: SessionHandler
-  readonly loop: LoopCounter
-  readonly now: () => number
-}
-
-/** Receives the events of a socket. */
-export type SocketReader = Pick<Session, 'receive' | 'receiveBorrowed' | 'drained' | 'finish' | 'abort'>
-
-/** A client's socket, with backpressure and the measurements that its timeouts need. */
-export class SocketTransport implements SessionTransport {
+export class SocketTransport implements Transport {
   readonly openedMs: number
   readonly #socket: Duplex
   readonly #now: () => number
@@ -43,23 +29,20 @@ export class SocketTransport implements SessionTransport {
   }
 
   /** Starts passing the socket's events to a reader. For `isNextReadShort`, see `useSharedReadBuffer`. */
-  listen(reader: SocketReader, isNextReadShort?: () => boolean): void {
+  listen(reader: ClientReader, isNextReadShort?: () => boolean): void {
     const socket = this.#socket
-    socket.on('data', (chunk: Uint8Array) => {
+    const receive = (chunk: Uint8Array, isBorrowed = false): void => {
       this.#activeMs = this.#now()
-      reader.receive(chunk)
-    })
-    const receiveBorrowed = (chunk: Uint8Array): void => {
-      this.#activeMs = this.#now()
-      reader.receiveBorrowed(chunk)
+      reader.receive(chunk, isBorrowed)
     }
-    useSharedReadBuffer(socket, receiveBorrowed, isNextReadShort)
+    socket.on('data', receive)
+    useSharedReadBuffer(socket, (chunk) => receive(chunk, true), isNextReadShort)
     // Wait for the callbacks of the writes, which return their buffers.
     socket.on('drain', () => process.nextTick(() => reader.drained()))
     socket.on('end', () => reader.finish())
     // Socket errors need no handling, because a `close` event always follows.
     socket.on('error', () => {})
-    socket.on('close', () => reader.abort())
+    socket.on('close', () => reader.disconnected())
   }
 
   /**
@@ -117,32 +100,5 @@ export class SocketTransport implements SessionTransport {
 
   destroy(): void {
     this.#socket.destroy()
-  }
-}
-
-export class CommandStream extends SocketTransport {
-  readonly session: Session
-  readonly handler: SessionHandler
-
-  /** `head` holds any bytes that arrived after the upgrade request. */
-  constructor({ socket, handler, loop, now }: CommandStreamOptions, head: Uint8Array) {
-    super(socket, now)
-    this.handler = handler
-    this.session = new Session({ handler, transport: this, loop, now, record: handler.recordOf?.(socket) })
-    this.listen(this.session)
-    this.session.sendHello()
-    if (head.length > 0) this.session.receive(head)
-  }
-
-  get hasHandshake(): boolean {
-    return this.session.client !== undefined
-  }
-
-  notifyRingChange(ring: string): void {
-    this.session.notifyRingChange(ring)
-  }
-
-  sendGoodbye(): void {
-    this.session.sendGoodbye()
   }
 }

@@ -1,10 +1,6 @@
 import { Duplex } from 'node:stream'
 import { test } from 'tap'
-import { LoopCounter } from '#node/net/time-slice.js'
-import { CommandStream, outputBytesMax } from '#node/session/command-stream.js'
-import { defaultLimits } from '#sdk/protocol/index.js'
-import { smallAccounts } from '../memory/small-accounts.ts'
-import { handlerDefaults } from './handler-defaults.ts'
+import { outputBytesMax, SocketTransport } from '#node/net/socket-transport.js'
 
 const answer = new Uint8Array(1_000_000)
 
@@ -23,24 +19,12 @@ function slowStream() {
   })
   Object.defineProperty(socket, 'bytesWritten', { get: () => readBytes + socket.writableLength })
   const clock = { now: 0 }
-  const handler = {
-    ...{ self: 'n1', limits: defaultLimits, accounts: smallAccounts(), ...handlerDefaults },
-    execute: () => ({ outcome: { type: 'miss' as const }, by: 'n1' }),
-    ringChecksum: () => 'r1',
-    onFault: (error: unknown) => {
-      throw error
-    },
-  }
-  const stream = new CommandStream(
-    { socket, handler, loop: new LoopCounter(), now: () => clock.now },
-    new Uint8Array(0),
-  )
+  const stream = new SocketTransport(socket, () => clock.now)
   return { stream, socket, clock, read: () => written.shift()?.() }
 }
 
 test('a client that reads is not silent, even if its unsent bytes stay constant', async (t) => {
   const { stream, clock, read } = slowStream()
-  read()
   for (let count = 0; count < 3; count++) stream.send(answer)
   for (clock.now = 0; clock.now < 60_000; clock.now += 1_000) {
     t.equal(stream.silentMs(clock.now), 0)
@@ -53,7 +37,6 @@ test('a client that reads is not silent, even if its unsent bytes stay constant'
 
 test('a client counts as silent from when it stops reading, even if more is sent to it', async (t) => {
   const { stream, clock, read } = slowStream()
-  read()
   for (clock.now = 2_000; clock.now <= 12_000; clock.now += 1_000) {
     stream.send(answer)
     t.equal(stream.silentMs(clock.now), clock.now - 2_000)
@@ -65,8 +48,7 @@ test('a client counts as silent from when it stops reading, even if more is sent
 })
 
 test('a client does not count as silent while the node has paused reading', async (t) => {
-  const { stream, clock, read } = slowStream()
-  read()
+  const { stream, clock } = slowStream()
   t.equal(stream.silentMs(1_000), 1_000)
   stream.pause()
   t.equal(stream.silentMs(100_000), 0)
