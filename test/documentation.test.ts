@@ -22,7 +22,8 @@ const releasedLinks = [
   ...['configuration.md', 'configuration.md#memory', 'configuration.md#single-caches', 'getting-started.md'],
   ...['getting-started.md#other-ways-to-install', 'getting-started.md#use-it-from-nodejs', 'http-api.md', 'loading.md'],
   ...['migrating-from-redis.md', 'operations.md', 'sdk.md', 'sdk.md#client-options', 'testing.md', 'values.md'],
-  'values.md#codecs',
+  ...['values.md#codecs', 'deploy.md', 'monitoring.md', 'redis-clients.md#haproxy', 'using-the-sdk.md'],
+  ...['internals/file-formats.md', 'internals/redis-port.md'],
 ].map((link) => `docs/${link}`)
 
 /** Returns a document's text without its code blocks. */

@@ -20,8 +20,10 @@ export const releases = {
   withTags: '1fa058695483d3f4c4ed16e3795f3906b02ec7c6',
   /** Version 0.2.0. The CLI can still back up a fleet of this version. */
   withRedis: 'bbf6fac3d30a0538d7c6e4941c476fb40d69041e',
-  /** Version 0.3.0, from which a fleet can upgrade node by node. */
-  previous: '9ea77fb3e79ae719af62611776a6acbb70fe2945',
+  /** Version 0.3.0, the newest whose nodes are refused as peers. */
+  withScripts: '9ea77fb3e79ae719af62611776a6acbb70fe2945',
+  /** Version 0.4.0, from which a fleet can upgrade node by node. */
+  previous: '0a330bd581ee88bb026bdc5f5b4439e7167884e2',
 }
 
 /** Returns the client class of a released version. */

@@ -1,5 +1,5 @@
 /**
- * A rolling upgrade from the previous version, while clients of four versions write, delete and invalidate, and Redis
+ * A rolling upgrade from the previous version, while clients of five versions write, delete and invalidate, and Redis
  * clients write through old and new nodes. The soak test's model checks the values, and a ledger checks the Redis writes
  * that must take effect exactly once. The memory is never full, so no miss is excused as an eviction.
  */
@@ -44,18 +44,20 @@ test('a rolling upgrade under load fails no SDK call, and neither loses, resurre
   timeout: 10 * patienceMs,
 }, async (t) => {
   const [Oldest, Previous] = [await releasedSdk(releases.withTags), await releasedSdk(releases.previous)]
-  const Older = await releasedSdk(releases.withRedis)
+  const [Older, Old] = [await releasedSdk(releases.withRedis), await releasedSdk(releases.withScripts)]
   const fleet = await RollingFleet.start(t, { env, program: await releasedNode(releases.previous) })
   await fleet.whole()
   const options = { nodes: fleet.urls, timeoutMs, connectTimeoutMs: timeoutMs }
   await using oldestClient = await Oldest.connect(options)
   await using olderClient = await Older.connect(options)
-  await using oldClient = await Previous.connect(options)
+  await using oldClient = await Old.connect(options)
+  await using previousClient = await Previous.connect(options)
   await using newClient = await Ringhold.connect(options)
-  const oldCaller: Caller = { name: 'the client of 0.3.0', cache: oldClient.cache('pages'), lagMs: 0 }
+  const oldCaller: Caller = { name: 'the client of 0.4.0', cache: previousClient.cache('pages'), lagMs: 0 }
   const callers = [
     { name: 'the client of 0.1.0', cache: oldestClient.cache('pages'), lagMs: 0 },
     { name: 'the client of 0.2.0', cache: olderClient.cache('pages'), lagMs: 0 },
+    { name: 'the client of 0.3.0', cache: oldClient.cache('pages'), lagMs: 0 },
     oldCaller,
     { name: 'the new client', cache: newClient.cache('pages'), lagMs: 0 },
   ]
@@ -124,6 +126,7 @@ test('a rolling upgrade under load fails no SDK call, and neither loses, resurre
       'a client of 0.2.0 gets bytes',
     )
     t.strictSame(await newClient.get('set:2:0'), new Set(['a']))
+    t.strictSame(await previousClient.get('set:2:0'), new Set(['a']))
     t.strictSame(await oldClient.get('set:2:0'), Uint8Array.of(1, 0, 0, 0, 97), 'a client of 0.3.0 gets bytes')
     await fleet.replace(0, { env })
     await verify('after a restart of the upgraded fleet')
@@ -143,25 +146,25 @@ async function checkHashes(t: Test, ports: readonly number[], stage: number): Pr
   t.strictSame(new Set(await Promise.all(probes.map(create))), new Set([1]), 'every node creates hashes')
 }
 
-/** Checks that an upgraded node creates sets and sorted sets only when no old node is left, whichever coordinates. */
+/** Checks that old and new nodes create sets and sorted sets on each other. */
 async function checkSets(t: Test, ports: readonly number[], stage: number): Promise<void> {
-  const commands = probes.flatMap((at) => [`SADD set:${stage}:${at} a`, `ZADD zset:${stage}:${at} 1 a`])
-  const replies = await new PlainClient(t, ports[0]).all(...commands)
-  const outcomes = new Set(replies.map((reply) => String(reply).split(':')[0]))
-  t.strictSame(outcomes, new Set([stage === ports.length - 1 ? '1' : '-ERR RINGHOLD_UNSUPPORTED']))
+  const clients = ports.map((port) => new PlainClient(t, port))
+  const create = (at: number) =>
+    clients[at % clients.length]?.all(`SADD set:${stage}:${at} a`, `ZADD zset:${stage}:${at} 1 a`)
+  t.strictSame(new Set((await Promise.all(probes.map(create))).flat()), new Set([1]), 'every node creates sets')
 }
 
 /**
- * Checks that workers which claim a busy counter with `RENAME` get each increment exactly once. All nodes increment and
- * coordinate the counters. Only nodes up to `lastUpgraded` rename, because those of 0.3.0 can give a value to two workers.
+ * Checks that workers which claim a busy counter with `RENAME` get each increment exactly once. All nodes increment,
+ * rename and coordinate the counters.
  */
-async function checkClaims(t: Test, ports: readonly number[], lastUpgraded: number): Promise<void> {
+async function checkClaims(t: Test, ports: readonly number[], stage: number): Promise<void> {
   const rounds = 10
   const writers = ports.map((port) => new PlainClient(t, port))
-  const workers = ports.map((_, at) => new PlainClient(t, ports[Math.min(at, lastUpgraded)]))
+  const workers = ports.map((port) => new PlainClient(t, port))
   const totals: number[] = []
   for (const probe of probes) {
-    const key = `busy:${lastUpgraded}:${probe}`
+    const key = `busy:${stage}:${probe}`
     const claimsOf = (worker: number) => Array.from({ length: rounds }, (_, round) => `${key}:${worker}:${round}`)
     const increment = async (writer: PlainClient) => {
       for (let round = 0; round < rounds; round++) await writer.one(`INCR ${key}`)

@@ -44,7 +44,7 @@ test('a node refuses a peer of version 0.2.0, and logs what to do', async (t) =>
   t.match(current.output, /the peer is older than version 0\.3\.0; stop that node/)
 })
 
-test('a script that publishes fails without effect if a node of version 0.3.0 takes part', async (t) => {
+test('a script publishes once, whether the previous version forwards it or runs it', async (t) => {
   const program = await releasedNode(releases.previous)
   const old = startProcess(t, { program, env: { RINGHOLD_NAME: 'old', RINGHOLD_RESP_PORT: '0' } })
   const seeds = (await old.ready()).peer
@@ -58,24 +58,14 @@ test('a script that publishes fails without effect if a node of version 0.3.0 ta
   const call = (client: RedisClient, key: string) => client.one(['EVAL', script, '1', key])
   const subscriber = new RedisClient(t, await current.respPort())
   await subscriber.one('SUBSCRIBE news')
-  t.match(await call(viaCurrent, onOld), /^-ERR RINGHOLD_UNSUPPORTED: the key's coordinator is older/)
-  await until(
-    async () => /is older and cannot publish/.test(`${await call(viaOld, onCurrent)}`),
-    'the call is forwarded',
-  )
-  t.strictSame(await viaCurrent.one(`MGET ${onOld} ${onCurrent}`), [null, null])
-  t.equal(await call(viaCurrent, onCurrent), 'done')
-  t.strictSame(
-    (await viaCurrent.all('MULTI', `INCR ${onOld}`, 'PUBLISH news 2', `INCR ${onOld}`, 'EXEC')).at(-1),
-    [1, 1, 2],
-  )
-  t.strictSame(
-    [await subscriber.next(), await subscriber.next()],
-    [
-      ['message', 'news', '1'],
-      ['message', 'news', '2'],
-    ],
-  )
+  await until(async () => (await viaOld.one('PUBLISH news ready')) === 1, 'the old node knows the subscriber')
+  t.strictSame(await subscriber.next(), ['message', 'news', 'ready'])
+  for (const key of [onOld, onCurrent]) {
+    for (const [at, client] of [viaCurrent, viaOld].entries()) {
+      t.equal(await call(client, key), 'done')
+      t.strictSame(await subscriber.next(), ['message', 'news', `${at + 1}`])
+    }
+  }
 })
 
 test('a rolling upgrade from the oldest supported version loses no data and fails no call', {
@@ -84,6 +74,7 @@ test('a rolling upgrade from the oldest supported version loses no data and fail
   const First = await releasedSdk(releases.first)
   const WithTags = await releasedSdk(releases.withTags)
   const WithRedis = await releasedSdk(releases.withRedis)
+  const WithScripts = await releasedSdk(releases.withScripts)
   const Previous = await releasedSdk(releases.previous)
   const fleet = await RollingFleet.start(t, { program: await releasedNode(releases.previous) })
   const { urls: nodes } = fleet
@@ -94,12 +85,13 @@ test('a rolling upgrade from the oldest supported version loses no data and fail
   await using byPost = await Ringhold.connect({ ...options, transport: 'post' })
   await using withLeases = await WithTags.connect(options)
   await using withRedis = await WithRedis.connect(options)
+  await using withScripts = await WithScripts.connect(options)
   await using previous = await Previous.connect(options)
   for (let at = 0; at < entries.length; at += batchSize) {
     const filled = () => before.setMany(entries.slice(at, at + batchSize)).then(() => true)
     await until(filled, 'the fleet is filled: nodes that have just started may still be slow')
   }
-  const clients = { before, withLeases, withRedis, previous, today }
+  const clients = { before, withLeases, withRedis, withScripts, previous, today }
   const uses = Object.entries(clients).map(([name, client]) => new Application(client, name, entries))
   for (const at of nodes.keys()) {
     await today.set('tagged', 1, { tags: ['list'] })
@@ -119,6 +111,7 @@ test('a rolling upgrade from the oldest supported version loses no data and fail
   }
   await checkLoads(t, 'after the upgrade', [byPost, withLeases])
   await checkLoads(t, 'after the upgrade, with the previous SDK', [today, previous])
+  await checkLoads(t, 'after the upgrade, with the SDK of 0.3.0', [today, withScripts])
   await checkLoads(t, 'after the upgrade, with the SDK of 0.2.0', [today, withRedis])
   const read = await today.getMany(entries.map(([key]) => key))
   t.strictSame(
