@@ -1,6 +1,6 @@
 /**
- * `npm run bench:access` measures the cost of authentication and TLS. It alternates the load between three-node fleets
- * with different security settings, and reports throughput relative to the unsecured fleet.
+ * `npm run bench -- access` measures the cost of authentication and TLS. It alternates the load between three-node
+ * fleets with different security settings, and reports throughput relative to the unsecured fleet.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,7 +14,7 @@ import { freePorts } from '../test/support/dist/free-ports.js'
 import { NodeProcess } from '../test/support/dist/node-process.js'
 import { until } from '../test/support/dist/until.js'
 
-const values = optionsOf('npm run bench:access [-- --rounds <number>]', { rounds: { type: 'string', default: '8' } })
+const values = optionsOf('npm run bench -- access [--rounds <number>]', { rounds: { type: 'string', default: '8' } })
 const rounds = Number(values.rounds)
 const turnMs = 1_000
 const size = 3

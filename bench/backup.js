@@ -2,7 +2,7 @@
  * Backs up a fleet of three nodes, restores the file into a new fleet of four, and compares every entry. Prints the
  * wall time, CPU time and peak RSS of both commands, and exits with code 1 if an entry differs.
  *
- *      npm run bench:backup -- [entries] [bytes per value]      default: 1,000,000 entries of 100 bytes
+ *      npm run bench -- backup [entries] [bytes per value]      default: 1,000,000 entries of 100 bytes
  *
  * The entries are spread over five caches: JSON, random bytes, text with tags, text with a TTL, and stale values. In
  * addition, one in a hundred expires between the backup and the restore. The nodes need about

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /**
- * `npm run bench:calls` measures the SDK's CPU cost per call without socket I/O: validation, ring lookup, deadline,
+ * `npm run bench -- calls` measures the SDK's CPU cost per call without socket I/O: validation, ring lookup, deadline,
  * frame encoding and decoding, and the promise. It keeps 1,024 calls in flight to five fake nodes that reply in the
  * next event-loop iteration. The fake nodes' own time is subtracted. The baseline is a bare promise resolved by
  * `setImmediate`.

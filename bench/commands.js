@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * `npm run bench:commands` measures a node's CPU cost per command without socket I/O: the session, the executor and the
- * store, in batches of 100 commands with default V8 settings. The baseline is a plain Map behind a minimal frame
+ * `npm run bench -- commands` measures a node's CPU cost per command without socket I/O: the session, the executor and
+ * the store, in batches of 100 commands with default V8 settings. The baseline is a plain Map behind a minimal frame
  * protocol (peers/bare-stream.js). The `cold CPU cache` rows flush the CPU caches before each batch, as happens when
  * other processes share the core.
  */

@@ -1,6 +1,6 @@
 /**
  * Counts the heap bytes and the messages of two replicating nodes per call, and fails if a count is more than a fifth
- * above its recorded value. CI runs it. Usage: `npm run bench:costs [-- COMMIT_OR_FOLDER]`.
+ * above its recorded value. CI runs it. Usage: `npm run bench -- costs [COMMIT_OR_FOLDER]`.
  *
  * The result does not depend on the machine's load. The client sends each batch in one socket write and waits for all
  * of its replies, so the batches are the same on every machine. Timers and code that V8 has not compiled yet can only

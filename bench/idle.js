@@ -2,7 +2,7 @@
  * Prints the CPU use of three idle nodes that each hold many keys, in two copies. It counts CPU time, so other work on
  * the machine changes the result only a little.
  *
- *      npm run bench:idle -- [keys per node] [commit or folder]      default: 1,000,000 keys, and no other build
+ *      npm run bench -- idle [keys per node] [commit or folder]      default: 1,000,000 keys, and no other build
  */
 import { pathToFileURL } from 'node:url'
 import { atRest, atRestTableOf } from './peers/at-rest.js'

@@ -2,7 +2,7 @@
  * Runs `ringhold keys --biggest 20 --by-prefix` on three nodes while another client reads 1,000 keys per second. Exits
  * with code 1 if an answer is wrong, a single command takes more than 10 s, or the reads' p99 reaches 50 ms.
  *
- *      npm run bench:sizes -- [keys] [prefixes]      default: 1,000,000 keys with 10 prefixes
+ *      npm run bench -- sizes [keys] [prefixes]      default: 1,000,000 keys with 10 prefixes
  */
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'

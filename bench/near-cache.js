@@ -1,5 +1,5 @@
 /**
- * `npm run bench:near` measures awaited near-cache hits per second, compared with direct reads from the underlying
+ * `npm run bench -- near` measures awaited near-cache hits per second, compared with direct reads from the underlying
  * lru-cache.
  */
 import { startNode } from '@ringhold/cache-node'

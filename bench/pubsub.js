@@ -1,5 +1,5 @@
 /**
- * `npm run bench:pubsub` measures publish and subscribe.
+ * `npm run bench -- pubsub` measures publish and subscribe.
  *
  * - `rate` alternates one publisher and ten subscribers between three nodes and a Valkey (or Redis) cluster of three.
  * - `fan-out` connects many subscribers to one node, of which 1 % never read, and checks deliveries and memory.
@@ -21,7 +21,7 @@ import { cpuMsOf, host } from './peers/processes.js'
 import { redisVersion, startRedis } from './peers/redis-cluster.js'
 
 const parts = { rate, 'fan-out': fanOut }
-const usage = `npm run bench:pubsub [-- OPTIONS]
+const usage = `npm run bench -- pubsub [OPTIONS]
 
   --parts=A,B          the parts to run (default: all): ${Object.keys(parts).join(', ')}
   --rounds=7           measured rounds of "rate", after up to three rounds of warm-up

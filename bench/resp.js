@@ -1,5 +1,5 @@
 /**
- * `npm run bench:resp` measures the Redis port against Valkey (or Redis). Each row alternates one load between the
+ * `npm run bench -- resp` measures the Redis port against Valkey (or Redis). Each row alternates one load between the
  * servers, and reports throughput relative to the first of them. All clients of a fleet connect to the same node.
  */
 import { execFile, execFileSync } from 'node:child_process'
@@ -57,7 +57,7 @@ const rows = {
   },
 }
 
-const usage = `npm run bench:resp [-- OPTIONS]
+const usage = `npm run bench -- resp [OPTIONS]
 
   --rows=A,B   the rows to measure (default: all): ${Object.keys(rows).join(', ')}
   --rounds=7   measured rounds of each row, after up to three rounds of warm-up

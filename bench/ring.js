@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * `npm run bench:ring` measures the time to build a ring and to look up a key's coordinator. It reports the fastest of
- * many runs, because other activity on the machine can only slow a run down.
+ * `npm run bench -- ring` measures the time to build a ring and to look up a key's coordinator. It reports the fastest
+ * of many runs, because other activity on the machine can only slow a run down.
  */
 import { Ring } from '@ringhold/sdk/ring'
 

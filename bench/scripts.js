@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * `npm run bench:scripts` measures the Lua runtime without a node: the time of a typical script, and the time until a
- * limit stops each runaway script. The CPU time of a first run includes V8's compiler threads.
+ * `npm run bench -- scripts` measures the Lua runtime without a node: the time of a typical script, and the time until
+ * a limit stops each runaway script. The CPU time of a first run includes V8's compiler threads.
  */
 import '../services/cache-node/dist/runtime/tuning/small-heap.js'
 import { runScript } from '../services/cache-node/dist/resp/lua/runtime.js'

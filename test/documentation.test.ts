@@ -117,13 +117,16 @@ test('the manual and the changelog stay within their word limits', async (t) => 
   for (const release of releases) check(`version ${release.split('\n', 1)}`, release, 400)
 })
 
-test('every npm script and every test that a document names exists', async (t) => {
+test('every npm script, benchmark and test that a document names exists', async (t) => {
   const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { scripts: object }
+  const { stdout: benchmarks } = await promisify(execFile)(process.execPath, ['bench/main.js', '--help'], { cwd: root })
   const tests = testFilesIn(readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' }))
   for (const page of pages) {
     const text = readFileSync(join(root, page), 'utf8')
     for (const [, name = ''] of text.matchAll(/npm run ([a-z0-9:]+)/g))
       t.ok(name in scripts, `${page}: npm run ${name}`)
+    for (const [command, name = ''] of text.matchAll(/npm run bench -- ([a-z]+)/g))
+      t.ok(benchmarks.includes(`\n  ${name} `), `${page}: ${command}`)
     for (const [command, area = ''] of text.matchAll(/(?:npm test -- |test\/dist\/)(\w[\w/.-]*)/g))
       t.doesNotThrow(() => filesOfArea(tests, area), `${page}: ${command}`)
   }

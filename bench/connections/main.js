@@ -3,7 +3,7 @@
  * Opens many concurrent connections to one node and uses each of them repeatedly. The connections are spread over
  * several processes to stay below the open-file limit, and the node runs with the system's hard limit.
  *
- *       npm run bench:connections [-- --connections <number>] [--rounds <number>]
+ *       npm run bench -- connections [--connections <number>] [--rounds <number>]
  *
  * Prints the reason and exits with code 1 if a connection is refused or lost, a reply is wrong or missing, memory keeps
  * growing, or the node does not release closed connections.
@@ -16,7 +16,7 @@ import { optionsOf } from '../../chaos/dist/options.js'
 import { freePorts } from '../../test/support/dist/free-ports.js'
 import { until } from '../../test/support/dist/until.js'
 
-const values = optionsOf('npm run bench:connections [-- --connections <number>] [--rounds <number>]', {
+const values = optionsOf('npm run bench -- connections [--connections <number>] [--rounds <number>]', {
   connections: { type: 'string', default: '10000' },
   rounds: { type: 'string', default: '200' },
 })

@@ -21,11 +21,11 @@ import { cases, connectionsOf, loads } from './cases.js'
 import { startFleet } from './fleet.js'
 
 if (process.platform !== 'linux') {
-  console.error('npm run bench:memory needs Linux: it reads the resident set of a process from /proc')
+  console.error('npm run bench -- memory needs Linux: it reads the resident set of a process from /proc')
   process.exit(2)
 }
 
-const usage = `npm run bench:memory [-- --seconds <number>] [--drain <seconds>] [--memory <size,…>] [--tls] [--loads <name,…> | --case <part of its name>]
+const usage = `npm run bench -- memory [--seconds <number>] [--drain <seconds>] [--memory <size,…>] [--tls] [--loads <name,…> | --case <part of its name>]
 Loads: ${Object.keys(loads).join(', ')}`
 const values = optionsOf(usage, {
   seconds: { type: 'string', default: '20' },

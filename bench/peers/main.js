@@ -2,7 +2,7 @@
 /**
  * `npm run bench` compares Ringhold with Valkey or Redis and with memcached, through their Node.js clients and one
  * client process at a time. The first pass uses two copies (the default) against primaries with one replica each. The
- * second uses one copy against primaries without replicas and memcached. `--help` lists the options, and
+ * second uses one copy against primaries without replicas and memcached. `peers --help` lists the options, and
  * docs/performance.md describes the method.
  *
  * The benchmark starts and stops its own servers on free ports, and skips servers that are not installed. "bare

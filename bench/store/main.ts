@@ -1,10 +1,10 @@
 /**
  * Benchmarks the store and compares each result with its target.
  *
- *       npm run bench:store                    everything: about ten minutes and 12 GiB of memory
- *       npm run bench:store -- --quick         one million entries and short runs: about two minutes
- *       npm run bench:store -- --only=memory,hits,pauses,roles,fuzz,flood     selected parts
- *       npm run bench:store -- --traces=<folder>     also replays traces of gzipped 32-bit big-endian object IDs
+ *       npm run bench -- store                 everything: about ten minutes and 12 GiB of memory
+ *       npm run bench -- store --quick         one million entries and short runs: about two minutes
+ *       npm run bench -- store --only=memory,hits,pauses,roles,fuzz,flood     selected parts
+ *       npm run bench -- store --traces=<folder>     also replays traces of gzipped 32-bit big-endian object IDs
  */
 import { readdirSync } from 'node:fs'
 import { giveUp, optionsOf } from '#chaos/options.js'
@@ -14,7 +14,7 @@ import { hitRatios } from './hit-ratios.ts'
 import { sideBySide } from './sides.ts'
 import { fileTrace, syntheticTraces } from './traces.ts'
 
-const usage = 'npm run bench:store [-- --quick] [--only=memory,hits,pauses,roles,fuzz,flood] [--traces=<folder>]'
+const usage = 'npm run bench -- store [--quick] [--only=memory,hits,pauses,roles,fuzz,flood] [--traces=<folder>]'
 const options = optionsOf(usage, {
   quick: { type: 'boolean', default: false },
   only: { type: 'string', default: 'memory,flood,hits,fuzz,pauses,roles' },

@@ -1,6 +1,6 @@
 /**
  * Tests the docker-compose.yml fleet from the host, from image build to cleanup. It needs a container engine, so it
- * runs with `npm run test:docker` instead of `npm test`.
+ * runs with `npm test -- docker` instead of `npm test`.
  */
 import { createConnection } from 'node:net'
 import { type Test, test } from 'tap'

@@ -13,20 +13,20 @@ const timeout = 300_000
 t.setTimeout(1_800_000)
 
 const benchmarks = {
-  access: ['bench/access.js', '--rounds', '1'],
-  calls: ['bench/calls.js'],
-  commands: ['bench/commands.js'],
-  connections: ['bench/connections/main.js', '--connections', '100', '--rounds', '5'],
-  memory: ['bench/memory/main.js', '--seconds', '1', '--memory', '64MiB', '--case', 'over 4 streams'],
-  pubsub: ['bench/pubsub.js', '--rounds', '1', '--seconds', '0.05', '--subscribers', '300'],
-  ring: ['bench/ring.js'],
-  scripts: ['bench/scripts.js'],
-  store: ['--expose-gc', 'bench/dist/store/main.js', '--quick', '--only=flood'],
+  access: ['--rounds', '1'],
+  calls: [],
+  commands: [],
+  connections: ['--connections', '100', '--rounds', '5'],
+  memory: ['--seconds', '1', '--memory', '64MiB', '--case', 'over 4 streams'],
+  pubsub: ['--rounds', '1', '--seconds', '0.05', '--subscribers', '300'],
+  ring: [],
+  scripts: [],
+  store: ['--quick', '--only=flood'],
 }
 
 for (const [name, words] of Object.entries(benchmarks)) {
-  test(`npm run bench:${name} prints measurements`, { timeout }, async (t) => {
-    const { stdout } = await run('env', [...plainNode, ...words], { cwd: root })
+  test(`npm run bench -- ${name} prints measurements`, { timeout }, async (t) => {
+    const { stdout } = await run('env', [...plainNode, 'bench/main.js', name, ...words], { cwd: root })
     t.match(stdout, /\d/)
   })
 }
@@ -40,7 +40,7 @@ interface Compared {
 async function peers(t: Test, folder: string, words: readonly string[]): Promise<Compared> {
   const json = join(folder, 'results.json')
   const brief = ['--only', 'ringhold', '--seconds', '0.02', '--rounds', '1', '--json', json]
-  const { stdout } = await run('env', [...plainNode, 'bench/peers/main.js', ...brief, ...words], { cwd: root })
+  const { stdout } = await run('env', [...plainNode, 'bench/main.js', ...brief, ...words], { cwd: root })
   t.match(stdout, /op\/s +client µs\/op +server µs\/op +p50 ms +p99 ms/)
   return JSON.parse(readFileSync(json, 'utf8')).compared[0]
 }
@@ -95,7 +95,7 @@ test("npm run bench --against runs the other build's SDK and nodes at every secu
 test('npm run bench counts at least three messages for a single replicated write', { timeout }, async (t) => {
   const json = join(t.testdir(), 'results.json')
   const words = ['--parts', 'counts', '--servers', '3', '--scenario', 'writes, 1 in', '--seconds', '0.05']
-  await run('env', [...plainNode, 'bench/peers/main.js', ...words, '--rounds', '1', '--json', json], { cwd: root })
+  await run('env', [...plainNode, 'bench/main.js', ...words, '--rounds', '1', '--json', json], { cwd: root })
   const [{ messages, readsAndWrites, heapBytes }] = JSON.parse(readFileSync(json, 'utf8')).counts
   t.ok(messages >= 3, 'the record, its acknowledgement and the reply')
   t.ok(readsAndWrites >= 6, 'the nodes also read three messages')

@@ -1,4 +1,4 @@
-/** Compares real requests and replies with /openapi.json. `npm run test:contract` does the same with outside tools. */
+/** Compares real requests and replies with /openapi.json. `npm test -- contract` does the same with outside tools. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { tmpdir } from 'node:os'

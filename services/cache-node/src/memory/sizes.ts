@@ -61,7 +61,7 @@ export function totalOf(sizes: AccountSizes): number {
   return sizes.inputBytes + sizes.outputBytes + sizes.replicationBytes + sizes.retainedBytes + sizes.turnBytes
 }
 
-/** The constants of the formula in docs/configuration.md#memory. `npm run bench:memory` checks it against real nodes. */
+/** The constants of the formula in docs/configuration.md#memory. `npm run bench -- memory` checks it on real nodes. */
 export const formula = {
   /** Covers the entries, and the tables that grow with them. */
   factor: 1.15,

@@ -1,4 +1,4 @@
-/** Scripts that only a limit stops, by the name of that limit. `npm run bench:scripts` measures how long that takes. */
+/** Scripts that only a limit stops, by the name of that limit. `npm run bench -- scripts` measures their time. */
 
 const forever = (body: string, setup = ''): string => `${setup} while true do ${body} end`
 /** Defines `s` as a string of 2^doublings repetitions. */

@@ -1,6 +1,6 @@
 /**
  * The CPU costs that are charged to a script's budget for work done in JavaScript, which the WebAssembly metering
- * cannot count. Copying a byte costs one unit. `npm run bench:scripts` compares these costs with measured time.
+ * cannot count. Copying a byte costs one unit. `npm run bench -- scripts` compares these costs with measured time.
  */
 export const costs = {
   /** The cost of one call from WebAssembly into JavaScript. */
