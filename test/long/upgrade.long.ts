@@ -34,14 +34,14 @@ async function checkLoads(t: Test, stage: string, clients: readonly [Ringhold, R
   }
 }
 
-test('a node refuses a peer of version 0.2.0, and logs what to do', async (t) => {
-  const program = await releasedNode(releases.withRedis)
+test('a node refuses a peer of version 0.3.0, and logs what to do', async (t) => {
+  const program = await releasedNode(releases.withScripts)
   const [peerPort] = await freePorts(1)
   const current = startProcess(t, { env: { RINGHOLD_NAME: 'current', RINGHOLD_PEER_PORT: `${peerPort}` } })
   await current.ready()
   startProcess(t, { program, env: { RINGHOLD_NAME: 'old', RINGHOLD_SEEDS: `http://127.0.0.1:${peerPort}` } })
   await until(() => current.output.includes('the peer is older'), 'the node has logged the old peer', { everyMs: 100 })
-  t.match(current.output, /the peer is older than version 0\.3\.0; stop that node/)
+  t.match(current.output, /the peer is older than version 0\.4\.0; stop that node/)
 })
 
 test('a script publishes once, whether the previous version forwards it or runs it', async (t) => {

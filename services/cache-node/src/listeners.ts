@@ -304,7 +304,7 @@ function clientConnectionOptionsOf({
 
 /** Creates the listener for Redis clients. Only tests pass `overrides`. */
 export function respListener(
-  node: CommandParts & ReadinessSource & { readonly replicator: Pick<Replicator, 'memberWithout'> },
+  node: CommandParts & ReadinessSource,
   logger: FastifyBaseLogger,
   timer: Pick<SharedTimer, 'every'>,
   overrides: Partial<RespListenerOptions> = {},
@@ -322,7 +322,6 @@ export function respListener(
       begin: (command, sink, receivedAt, sender) => executor.begin(command, 'plain', sink, receivedAt, sender),
       tokenOf: (key) => node.ring.tokenOfRange(key),
       operate: (program, entry, time) => operate(program, entry, time, node.scripts),
-      memberWithout: (capability) => node.replicator.memberWithout(capability),
       scripts: node.scripts,
       version: () => executor.version,
       now: () => clock.now(),

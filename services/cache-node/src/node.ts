@@ -225,9 +225,9 @@ export class CacheNode {
       readiness: (now) => this.readiness(now),
       memory: this.accounts.pool,
       largeCollections: this.largeCollections,
-      operate: (program, entry, { now, wallMs }) => {
+      operate: (program, entry, time) => {
         const startedAt = performance.now()
-        const result = operate(program, entry, { now, wallMs, peers: this.replicator }, this.scripts)
+        const result = operate(program, entry, time, this.scripts)
         this.slowLog.executed(performance.now() - startedAt)
         if (result.keptDefaultTtlIn !== undefined) this.keptDefaultTtls.record(result.keptDefaultTtlIn)
         countCopiedBytes(result.reply.length + (result.isWritten ? (result.entry?.valueBytes ?? 0) : 0))

@@ -47,14 +47,13 @@ function answerOf(effects: readonly MembershipEffect[]): Gossip {
   return only(effects, 'reply')[0]?.message as Gossip
 }
 
-test('a node that groups by hash tag keeps an older member that it has joined, but admits no other', async (t) => {
+test('a node that groups by hash tag refuses gossip with another setting, even from a member', async (t) => {
   const membership = membershipOf({ fleet: { name: 'test', copies: 2, grouping: 5 } })
-  const old = memberOf('old')
+  const other = memberOf('other')
   const answerTo = (gossip: Gossip) => answerOf(membership.receive(1, gossip, 0))
   membership.start(0)
-  t.match(answerTo(gossipFrom(memberOf('new'), { grouping: 5, rumours: [{ member: old }] })), { grouping: 5 })
-  t.equal(answerTo(gossipFrom(old)).type, 'gossip')
-  for (const gossip of [gossipFrom({ ...old, instance: 'restarted' }), gossipFrom(old, { grouping: 6 })])
+  t.match(answerTo(gossipFrom(memberOf('new'), { grouping: 5, rumours: [{ member: other }] })), { grouping: 5 })
+  for (const gossip of [gossipFrom(other), gossipFrom(other, { grouping: 6 })])
     t.match(answerTo(gossip), { type: 'refusal', code: 'RINGHOLD_WRONG_FLEET' })
 })
 

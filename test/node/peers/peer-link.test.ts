@@ -4,7 +4,7 @@ import { headersTo, requiredCapabilities } from '#node/peers/replication-protoco
 import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply } from '#node/replication/wire/messages.js'
-import { allCapabilities, packTags } from '#sdk/protocol/index.js'
+import { packTags } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { applyOf, recordsIn } from '../replication/wire/apply.ts'
 import { envelope, keyringOf, peerListener, pool, protocolOf, requester } from './peer-listener.ts'
@@ -259,36 +259,34 @@ test('a request is sent only to peers that announce the capability for it', asyn
   t.match(await requester(t, newer.url, { protocol }).ask(reclaim(1)), { type: 'reply', message: { reply: noted } })
 
   const older = await peerListener(t, () => t.fail('the unsupported request was sent'))
-  const { ask, link, problems } = requester(t, older.url, { protocol })
-  t.notOk(link.lacks(futureBit), 'the capabilities are unknown before the handshake')
+  const { ask, problems } = requester(t, older.url, { protocol })
   const unsupported = {
     type: 'reply',
     message: { reply: { type: 'refused', error: { code: 'RINGHOLD_UNSUPPORTED' } } },
   }
   t.match(await ask(reclaim(1)), unsupported, 'before the connection is open')
   t.match(await ask(reclaim(1)), unsupported, 'on an open connection')
-  t.strictSame([link.lacks(futureBit), link.lacks(requiredCapabilities)], [true, false])
   t.strictSame(problems, [])
 })
 
-test('the first request to a peer of version 0.3.0 succeeds, although this node has more capabilities', async (t) => {
-  t.equal(requiredCapabilities, 65_535)
+test('the first request to a peer of version 0.4.0 succeeds, although this node has more capabilities', async (t) => {
+  t.equal(requiredCapabilities, 262_143)
   const current = protocolOf()
   const extensions = { ...(current.extensions as NonNullable<typeof current.extensions>), supported: 2 ** 30 - 1 }
-  const { url } = await peerListener(t, (_request, reply) => reply(noted), { capabilityBits: 65_535 })
+  const { url } = await peerListener(t, (_request, reply) => reply(noted), { capabilityBits: 262_143 })
   const { ask } = requester(t, url, { protocol: { ...current, extensions } })
   t.match(await ask(reclaim(1)), { type: 'reply', message: { reply: noted } })
 })
 
-test('a link refuses peers older than version 0.3.0, and reports only the first within a minute', async (t) => {
+test('a link refuses peers older than version 0.4.0, and reports only the first within a minute', async (t) => {
   const reports: string[] = []
   const protocol = protocolOf(({ message }) => reports.push(message))
-  for (const capabilityBits of [0, 511, 8_191, 16_383]) {
+  for (const capabilityBits of [0, 511, 16_383, 65_535, 131_071]) {
     const { url } = await peerListener(t, () => t.fail('a request was sent'), { capabilityBits })
     t.same(await requester(t, url, { protocol }).ask(reclaim(1)), { type: 'refused' })
   }
   t.equal(reports.length, 1)
-  t.match(reports[0], /stop that node.*upgrade the fleet to version 0\.3\.0 \(commit 9ea77fb3\) first/)
+  t.match(reports[0], /stop that node.*upgrade the fleet to version 0\.4\.0 \(commit 0a330bd5\) first/)
 })
 
 test('a server refuses a peer that announces no capabilities', async (t) => {
@@ -296,14 +294,4 @@ test('a server refuses a peer that announces no capabilities', async (t) => {
   const { ask, problems } = requester(t, url, { headers: { 'ringhold-fleet': 'f', 'ringhold-to': 'b' } })
   t.same(await ask(reclaim(1)), { type: 'refused' })
   t.equal(problems.length, 1)
-})
-
-test('a peer of version 0.3.0 is not sent a combined digest', async (t) => {
-  const request = { type: 'verify', digest: { entries: 1, low: 2, high: 3 }, tokens: TokenSet.of([4]) } as const
-  const replyOf = async (capabilityBits: number) => {
-    const { url } = await peerListener(t, (_request, reply) => reply(noted), { capabilityBits })
-    return requester(t, url).ask(request)
-  }
-  t.match(await replyOf(allCapabilities), { message: { reply: noted } })
-  t.match(await replyOf(requiredCapabilities), { message: { reply: { error: { code: 'RINGHOLD_UNSUPPORTED' } } } })
 })

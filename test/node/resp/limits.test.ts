@@ -36,7 +36,6 @@ const backend: Backend = {
   pubsub: node.pubsub,
   version: () => node.executor.version,
   now: () => node.clock.now(),
-  memberWithout: () => undefined,
   onFault: (error) => tap.error(error),
 }
 

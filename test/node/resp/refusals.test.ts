@@ -146,7 +146,7 @@ test("a script that fails for lack of a part of Redis' Lua is refused under that
   for (const [source, refusal] of rows) t.equal(refusalOf(source), refusal, source)
 })
 
-test('a coordinator sends refusal codes only to a node that can decode them', async (t) => {
+test('a coordinator returns refusal codes, and a program has the flags that version 0.4.0 needs for that', async (t) => {
   const settings = { replyBytesMax: 999, valueBytesMax: 1, defaultTtlMs: undefined, protocol: 2, cache: 'c' } as const
   const append = { request: new Request(Buffer.from('APPENDkvv'), 0, [0, 6, 6, 7, 7, 9]), from: 2, to: 3 }
   const ping = { request: new Request(Buffer.from('PINGk'), 0, [0, 4, 4, 5]), from: 2, to: 2 }
@@ -154,8 +154,7 @@ test('a coordinator sends refusal codes only to a node that can decode them', as
   const refusalsOf = (bytes: Uint8Array): unknown[] =>
     (decodeResult(operate(bytes, undefined, { now: 0, wallMs: 0 }).reply) as CommandError[]).map((each) => each.refusal)
   t.strictSame(refusalsOf(program), ['oversized-write', undefined])
-  // Version 0.3.0 sends no flag in this byte for a program without scripts.
-  t.strictSame(refusalsOf(program.fill(0, 17, 18)), [undefined, undefined])
+  t.equal(program[17], 128 | 64)
 })
 
 test('the first refusal of each name is logged without its arguments, if the client is authenticated', async (t) => {

@@ -18,7 +18,7 @@ export interface SimNode {
   readonly process: SimProcess
   readonly broker: Broker
   readonly views: { readonly at: number; readonly view: View }[]
-  /** Whether the node behaves like version 0.3.0, which declines the protocol. */
+  /** Whether the node declines the protocol, like an unsupported version that has joined the ring. */
   isOld: boolean
 }
 

@@ -2,7 +2,6 @@
  * Keeps nodes with different `groupByHashTag` settings out of one fleet. The setting decides in which entry a Redis key is
  * stored, so a fleet that changed it and changed it back would serve old values. A change therefore takes a new fleet.
  */
-import type { View } from '@ringhold/sdk/membership'
 import { hash32 } from '@ringhold/sdk/ring'
 import type { GossipEnvelope } from './messages/message.ts'
 
@@ -11,16 +10,8 @@ export function groupingOf(caches: readonly string[]): number | undefined {
   return caches.length === 0 ? undefined : hash32(caches.join(), 0) >>> 0
 }
 
-/**
- * Returns why a node must refuse a request, or undefined if the sender has the same setting. A node of version 0.3.0
- * knows no setting and accepts any peer. It may stay a member, but it cannot become one.
- */
-export function groupingMismatch(
-  own: number | undefined,
-  { grouping, from }: GossipEnvelope,
-  view: () => View,
-): string | undefined {
-  if (grouping === own || (grouping === undefined && view().get(from.name)?.instance === from.instance))
-    return undefined
+/** Returns why a node must refuse a request, or undefined if the sender has the same setting. */
+export function groupingMismatch(own: number | undefined, { grouping }: GossipEnvelope): string | undefined {
+  if (grouping === own) return undefined
   return 'The nodes differ in the caches that have groupByHashTag in RINGHOLD_CACHES; to change that setting, stop all nodes and then start them'
 }

@@ -273,8 +273,7 @@ export class Membership {
     if (message.type !== 'gossip' && message.type !== 'probe') {
       return [refusal(requestId, 'RINGHOLD_BAD_REQUEST', 'A membership request must be of type gossip or probe')]
     }
-    const mismatch =
-      this.#fleetMismatch(message) ?? groupingMismatch(this.#core.fleet.grouping, message, () => this.view)
+    const mismatch = this.#fleetMismatch(message) ?? groupingMismatch(this.#core.fleet.grouping, message)
     if (mismatch) return [refusal(requestId, 'RINGHOLD_WRONG_FLEET', mismatch)]
     return this.#handle(now, () => {
       const outdated = this.#messages.merge(message)

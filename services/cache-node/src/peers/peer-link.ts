@@ -91,10 +91,6 @@ export class PeerLink<Request, Reply> {
   /** Requests that older versions do not support. They wait here until the handshake shows what the peer supports. */
   #beforeHandshake: { readonly id: number; readonly request: Request }[] = []
   #capabilities = 0
-  /**
-   * Whether `#capabilities` is up to date. False before the first handshake, and from a peer's restart to the next one.
-   */
-  #areCapabilitiesKnown = false
   #numbers = 0
   #connection: Connection | undefined
   #sessionKeys: SessionKeys | undefined
@@ -137,19 +133,6 @@ export class PeerLink<Request, Reply> {
 
   get url(): string {
     return this.#options.url
-  }
-
-  /** Returns whether a handshake has shown that the peer lacks a capability. */
-  lacks(capability: number): boolean {
-    return this.#areCapabilitiesKnown && (this.#capabilities & capability) === 0
-  }
-
-  /**
-   * Marks the capabilities of a restarted peer as unknown, because it may now run another version. They stay known if a
-   * connection is open.
-   */
-  peerRestarted(): void {
-    this.#areCapabilitiesKnown &&= this.#connection !== undefined
   }
 
   /**
@@ -269,7 +252,6 @@ export class PeerLink<Request, Reply> {
       // Fail the buffered requests if they were encoded with protocol features that this peer turns out to lack.
       if ((this.#capabilities & ~upgraded.knows) !== 0) this.#giveUpWritten('failed')
       this.#capabilities = upgraded.knows
-      this.#areCapabilitiesKnown = true
       this.#writer.peerCapabilities = upgraded.knows
       return this.#open(upgraded)
     }

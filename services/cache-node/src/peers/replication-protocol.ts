@@ -5,11 +5,11 @@
  *       Upgrade: ringhold-peer/1
  *       Ringhold-Fleet: ringhold
  *       Ringhold-To: node-2
- *       Ringhold-Knows: 65535
+ *       Ringhold-Knows: 262143
  *
  * The caller names the fleet and the node that it wants to reach, because addresses get reused and a write replicated
  * to the wrong node must not count as a copy. Both sides announce their capabilities in `Ringhold-Knows`, because a
- * fleet may run two versions at once (see sdk/src/protocol/capabilities.ts). Peers older than version 0.3.0 are
+ * fleet may run two versions at once (see sdk/src/protocol/capabilities.ts). Peers older than version 0.4.0 are
  * refused.
  */
 import type { IncomingHttpHeaders } from 'node:http'
@@ -36,15 +36,15 @@ export interface ReplicationProtocolOptions {
   readonly self: string
   readonly limits: Limits
   readonly pool: BufferPool
-  /** Called when a peer older than version 0.3.0 is refused, at most once a minute. */
+  /** Called when a peer older than version 0.4.0 is refused, at most once a minute. */
   readonly onPeerTooOld: (error: RingholdError, address: string | undefined) => void
 }
 
 /**
- * The bit mask of the protocol features that every peer must support: those of version 0.3.0, whose highest bit is
- * `capabilities.operations`.
+ * The bit mask of the protocol features that every peer must support: those of version 0.4.0, whose highest bit is
+ * `capabilities.combinedDigests`.
  */
-export const requiredCapabilities = 2 * capabilities.operations - 1
+export const requiredCapabilities = 2 * capabilities.combinedDigests - 1
 const tooOldReportGapMs = 60_000
 
 export function replicationProtocol({
@@ -69,8 +69,8 @@ export function replicationProtocol({
         if ((peerCapabilities & requiredCapabilities) === requiredCapabilities) return undefined
         const error = new RingholdError('RINGHOLD_UNSUPPORTED', {
           detail:
-            'the peer is older than version 0.3.0; stop that node, because it can still join the ring, ' +
-            'and upgrade the fleet to version 0.3.0 (commit 9ea77fb3) first',
+            'the peer is older than version 0.4.0; stop that node, because it can still join the ring, ' +
+            'and upgrade the fleet to version 0.4.0 (commit 0a330bd5) first',
         })
         const now = performance.now()
         if (now - reportedAt >= tooOldReportGapMs) {
@@ -79,8 +79,8 @@ export function replicationProtocol({
         }
         return error
       },
-      // A kind of request that version 0.3.0 does not understand must return its capability here.
-      bitsOf: ({ request }) => (request.type === 'verify' ? capabilities.combinedDigests : 0),
+      // A kind of request that version 0.4.0 does not understand must return its capability here.
+      bitsOf: () => 0,
       unsupported: refusalOf(new RingholdError('RINGHOLD_UNSUPPORTED')),
     },
     newReader: (fault) => new PeerReader({ limits, fault, room: pool }),

@@ -8,7 +8,7 @@
  *       node  ─ viewChanged, …►└───────────────────┘── suspect-ring ─► gossip                    │
  *                                        ▲───────────────────────────────────────────────────────┘
  */
-import { isGone, type View } from '@ringhold/sdk/membership'
+import type { View } from '@ringhold/sdk/membership'
 import type { Limits } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
@@ -76,7 +76,6 @@ export class Replicator {
   readonly #links = new Map<string, ReplicationLink>()
   /** The replication engine's I/O actions that are being performed, such as sending a request or a reply. */
   #effects: ReplicationEffect[] | undefined
-  #view: View = new Map()
   readonly #lastMoment = { now: 0, wallMs: 0 }
   #isScheduled = false
   #batchTimer: NodeJS.Timeout | undefined
@@ -150,24 +149,9 @@ export class Replicator {
   }
 
   viewChanged(change: ViewChange): void {
-    for (const [name, link] of this.#links) {
-      const member = change.view.get(name)
-      if (member?.urls.peer !== link.url) this.#closeLink(name, link)
-      else if (member.instance !== this.#view.get(name)?.instance) link.peerRestarted()
-    }
-    this.#view = new Map(change.view)
-    this.#perform(this.#options.engine.viewChanged(change, this.#moment()))
-  }
-
-  /**
-   * Returns the name of a running member whose version is known to lack a protocol feature, or undefined. A node
-   * connects to every member when it takes over its ring tokens, so it knows their features before it coordinates a
-   * key.
-   */
-  memberWithout(capability: number): string | undefined {
     for (const [name, link] of this.#links)
-      if (link.lacks(capability) && !isGone(this.#view.get(name)?.status ?? 'left')) return name
-    return undefined
+      if (change.view.get(name)?.urls.peer !== link.url) this.#closeLink(name, link)
+    this.#perform(this.#options.engine.viewChanged(change, this.#moment()))
   }
 
   /** Starts to fill this joining node with the entries that it will own in the future ring. */

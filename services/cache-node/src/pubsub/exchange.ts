@@ -50,5 +50,5 @@ export interface ExchangeReply extends Progress {
   readonly names: readonly string[]
 }
 
-/** 'refused' means that the process does not listen at its address, or is of a version without pub/sub. */
+/** 'refused' means that the process does not listen at its address. */
 export type ExchangeResult = ExchangeReply | 'refused' | 'failed'

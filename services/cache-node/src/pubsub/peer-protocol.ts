@@ -1,5 +1,5 @@
 /**
- * The wire format of exchange.ts. A node of version 0.3.0 declines the upgrade, and so counts as having no subscribers.
+ * The wire format of exchange.ts.
  *
  *      request    progress · from · to · lacks interest u8 · base u53 · version u53 · added · removed · count u32 · item …
  *      reply      progress · version u53 · queued through u53 · counts · count u32 · name …

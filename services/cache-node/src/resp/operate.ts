@@ -38,7 +38,7 @@ export function operate(
   const program = new Program(bytes)
   const state = new KeyState(program.isGroup ? Group.open(stored, time.now) : stored, program, time)
   const replies: (FlatReply | Publication)[] = []
-  const messages = new ScriptMessages(program.sendsMessages)
+  const messages = new ScriptMessages()
   let { entry, isWritten, hits, misses } = state
   let replyBytes = 0
   const admitsSlow = scripts?.admitsSlow(program) === true
@@ -57,7 +57,7 @@ export function operate(
   return {
     isWritten,
     entry: unlessEmptyGroup(entry),
-    reply: encodeResult(replies, replyBytes, program.readsRefusals),
+    reply: encodeResult(replies, replyBytes),
     hits,
     misses,
     isPeek: state.isPeek,

@@ -1,6 +1,6 @@
 /** Tests groups of keys with one hash tag on two nodes. test/redis compares the replies with those of a real Redis. */
 import { join } from 'node:path'
-import { capabilities, hashFieldsMax } from '@ringhold/sdk/protocol'
+import { hashFieldsMax } from '@ringhold/sdk/protocol'
 import tap, { test } from 'tap'
 import type { CacheNode } from '#node/index.js'
 import type { OperationEntry } from '#node/replication/commands/operation.js'
@@ -226,15 +226,6 @@ test('a backup keeps the type and the TTL of each key', async (t) => {
     ttls.map((ttl) => Math.round(ttl / 1_000)),
     [1, 5, 9],
   )
-})
-
-test('nothing is grouped while a member lacks the capability', async (t) => {
-  for (const { replicator } of nodes)
-    t.capture(replicator, 'memberWithout', (bit: number) => (bit === capabilities.sets ? 'old' : undefined))
-  t.equal(await redis.one('SET old 1'), '+OK')
-  for (const command of ['SET {o}a 1', 'GET {o}a', 'MGET old {o}a', 'RENAME old {o}a', script('return 1', '{o}a')])
-    t.match(await redis.one(command), /^-ERR RINGHOLD_UNSUPPORTED: old is older and does not support groupByHashTag/)
-  t.equal(await sdk.get('{ringhold:group}o'), undefined)
 })
 
 test('a node with another setting cannot join', async (t) => {

@@ -105,23 +105,6 @@ test('other bytes under the content type of a hash give an error in every interf
   t.equal(await redis.one('DEL bad'), 1)
 })
 
-test('no value of a data type is created while a member lacks the capability for it', async (t) => {
-  await redis.one('HSET existing a 1')
-  // Every supported version has hashes, so the test makes them need a capability that no member announces.
-  const futureBit = 2 ** 30
-  for (const { replicator } of nodes) {
-    const memberWithout = replicator.memberWithout.bind(replicator)
-    t.capture(replicator, 'memberWithout', () => memberWithout(futureBit))
-  }
-  const replies = await redis.all('HSET new a 1', 'HINCRBY new a 1', 'EXISTS new', 'HINCRBY existing a 1')
-  t.match(replies, [
-    /^-ERR RINGHOLD_UNSUPPORTED: \S+ is older and does not support hashes/,
-    /^-ERR RINGHOLD_UNSUPPORTED/,
-    0,
-    2,
-  ])
-})
-
 test('the SDK, HTTP and the CLI read a hash as its fields', async (t) => {
   await redis.one(['HSET', 'a/b', ...oddFields])
   const fields = await sdk.get<object>('a/b')

@@ -139,14 +139,13 @@ test('RENAME keeps a value that an opposite RENAME moves back during its last at
   t.strictSame(await redis.all('RENAME from to', 'MGET from to'), ['+OK', [null, '1']])
 })
 
-test('RENAME takes a changed source from a coordinator of version 0.3.0 too', async (t) => {
+test('RENAME keeps both keys and says so if the coordinator refuses to take a changed source', async (t) => {
   const { apply } = takeOperation
   Object.assign(takeOperation, { apply: undefined })
   t.teardown(() => void Object.assign(takeOperation, { apply }))
-  await sdk.set('older', 1, { tags: ['kept'], ttlMs: 900_000 })
-  keepChanging(t, 'older', () => other.all('INCR older', 'PERSIST older'))
-  t.strictSame(await redis.all('RENAME older newer', 'MGET older newer', 'TTL newer'), ['+OK', [null, '2'], -1])
-  t.strictSame((await sdk.exportEntry('newer'))?.tags, ['kept'])
+  await other.all('SET refused 1', 'DEL to')
+  keepChanging(t, 'refused', () => other.one('INCR refused'))
+  t.match(await redis.all('RENAME refused to', 'EXISTS refused to'), [/^-ERR .*The old key may be gone/, 2])
 })
 
 for (const [name, before, rival, after] of [

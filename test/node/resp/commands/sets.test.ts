@@ -1,5 +1,5 @@
 /** Tests sets and sorted sets on two nodes. test/redis compares the replies with those of a real Redis. */
-import { capabilities, collectionTypes, hashFieldsMax } from '@ringhold/sdk/protocol'
+import { collectionTypes, hashFieldsMax } from '@ringhold/sdk/protocol'
 import tap, { test } from 'tap'
 import { type EntryEdit, readEntry, saveEntry } from '#cli/console/entries.js'
 import type { CacheNode } from '#node/index.js'
@@ -118,17 +118,6 @@ test('other bytes under the content type of a set give an error in every interfa
     t.match(await (await membersOf('bad')).json(), { status: 409, code: 'RINGHOLD_NOT_A_SET' })
   }
   t.match(await run('get', 'bad'), { code: 1, stderr: /RINGHOLD_NOT_A_SET/ })
-})
-
-test('no set is created while a member lacks the capability', async (t) => {
-  for (const { replicator } of nodes)
-    t.capture(replicator, 'memberWithout', (bit: number) => (bit === capabilities.sets ? 'old' : undefined))
-  t.match(await redis.all('SADD new a', 'ZINCRBY new 1 a', 'EXISTS new', 'HSET new a 1'), [
-    /^-ERR RINGHOLD_UNSUPPORTED: old is older and does not support sets/,
-    /^-ERR RINGHOLD_UNSUPPORTED: old is older and does not support sorted sets/,
-    0,
-    1,
-  ])
 })
 
 test('the SDK, HTTP and the CLI read the members', async (t) => {

@@ -1,4 +1,4 @@
-/** Tests the translation of outcomes that hand a command back. Their bytes are those of version 0.3.0. */
+/** Tests the translation of outcomes that hand a command back. Their bytes are those of version 0.4.0. */
 import type { Outcome } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { late } from '#node/replication/commands/late-writes.js'

@@ -5,7 +5,6 @@ import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/index.js'
 import { type Script, scriptOf } from '#node/resp/lua/script.js'
 import { unnamedOwner } from '#node/resp/scripts/cache/script-cache.js'
-import type { ScriptMessage } from '#node/resp/scripts/cache/sharing-protocol.js'
 import { until } from '#support/until.js'
 import { stateFolder } from '../../../cli/ringhold.ts'
 import { addNode, agree, settle } from '../../../integration/in-process-fleet.ts'
@@ -115,16 +114,4 @@ test('the scripts of one access token do not evict those of another, on any node
   await nodes[1]?.scripts.sharing.handOver()
   t.ok(nodes.every((node) => !has(node, large[0] as Script) && has(node, large[59] as Script)))
   t.ok(haveAll())
-})
-
-test('a node that does not know owners exchanges scripts without them', async (t) => {
-  const { server, cache } = second.scripts.sharing
-  const answer = server.answer.bind(server)
-  t.capture(server, 'answer', (id: number, reply: ScriptMessage) => answer(id, { ...reply, hasOwners: false }))
-  const added = await addNode(t, [first], 'n4')
-  await agree([first, second, added])
-  await added.scripts.sharing.load(returning(20), 'shop')
-  await until(() => has(first, returning(20)) && has(second, returning(20)), 'both nodes have the script')
-  t.strictSame([...(first.scripts.sharing.cache.peek(returning(20).sha)?.owners ?? [])], [['shop', true]])
-  t.strictSame([...(cache.peek(returning(20).sha)?.owners ?? [])], [[unnamedOwner, true]])
 })

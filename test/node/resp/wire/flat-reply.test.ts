@@ -8,7 +8,7 @@ import { bytesOf, encode, ok, type Protocol, Replies, type Reply } from '#node/r
 /** Returns what a client receives for a reply that has travelled in the result of an operation. */
 function received(reply: Reply, protocol: Protocol): string {
   const flat = flatten(reply, protocol, { work: 0 })
-  const decoded = new Replies(decodeResult(encodeResult([flat], resultBytes(flat), true)))
+  const decoded = new Replies(decodeResult(encodeResult([flat], resultBytes(flat))))
   const writer = new FrameWriter(bytesOf(decoded))
   encode(writer, decoded, protocol)
   return Buffer.from(writer.bytes).toString('latin1').replaceAll('\r\n', ' ')

@@ -35,8 +35,6 @@ export interface OperationEntry extends Omit<Entry, 'version'> {
 export interface OperationTime {
   readonly now: number
   readonly wallMs: number
-  /** Finds a member that lacks a capability, such as an older node. It is set only on the key's coordinator. */
-  readonly peers?: { memberWithout(capability: number): string | undefined }
 }
 
 export interface OperationResult {

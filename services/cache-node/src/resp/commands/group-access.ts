@@ -7,7 +7,6 @@ import { valueBytesMaxOf } from '../../config/caches.ts'
 import type { NodeCommand } from '../../replication/commands/node-command.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
 import { outcomeOf, type Role } from '../execution/awaited.ts'
-import { unsupportedError } from '../execution/group-support.ts'
 import type { Key } from '../execution/key.ts'
 import type { Barrier } from '../execution/steps.ts'
 import { CommandError } from '../wire/errors.ts'
@@ -42,8 +41,6 @@ export async function operateOnGroup(
 ): Promise<{ readonly reply: Reply | undefined; readonly version: Hit['version'] }> {
   const { backend } = step.host
   const { cache } = key
-  const unsupported = unsupportedError(backend)
-  if (unsupported !== undefined) throw unsupported
   const valueBytesMax = valueBytesMaxOf(backend.caches, cache)
   const settings = { replyBytesMax, valueBytesMax, defaultTtlMs: undefined, protocol: 2, cache } as const
   const command = key.command(type)

@@ -2,7 +2,6 @@
 import type { WriteEffect } from '../../replication/commands/derive.ts'
 import type { OperationEntry, OperationTime } from '../../replication/commands/operation.ts'
 import { ttlMsLeft } from '../../replication/hit-sink.ts'
-import { CommandError } from '../wire/errors.ts'
 import type { ProgramSettings } from '../wire/program.ts'
 import { checkSize, contentTypeOf } from './values.ts'
 
@@ -56,30 +55,16 @@ export class KeyState {
   readonly settings: ProgramSettings
   /** The Unix time of the operation, in milliseconds. */
   readonly wallMs: number
-  readonly #peers: OperationTime['peers']
   readonly #now: number
   #unit = 0
   /** The value after the last `append`, and its backing buffer, whose spare capacity the next `append` can use. */
   #appended: { readonly value: Uint8Array; readonly buffer: Uint8Array } | undefined
 
-  constructor(entry: OperationEntry | undefined, settings: ProgramSettings, { now, wallMs, peers }: OperationTime) {
+  constructor(entry: OperationEntry | undefined, settings: ProgramSettings, { now, wallMs }: OperationTime) {
     this.entry = entry
     this.settings = settings
     this.wallMs = wallMs
-    this.#peers = peers
     this.#now = now
-  }
-
-  /**
-   * Throws while a member lacks the capability for a data type. Call it before creating a value of that type, because
-   * an older node would take the value for a string and could damage it.
-   */
-  checkSupported(capability: number, dataType: string): void {
-    const member = this.#peers?.memberWithout(capability)
-    if (member === undefined) return
-    throw new CommandError(
-      `ERR RINGHOLD_UNSUPPORTED: ${member} is older and does not support ${dataType}; upgrade every node before creating them`,
-    )
   }
 
   /**

@@ -179,13 +179,11 @@ export class Rename {
     command.contentType = 'application/octet-stream'
     command.valueBytesMax = messageBytesMax
     const [reply] = decodeResult(((await this.#execute(this.#source, command)) as Hit).value)
-    if (reply === null) return undefined
-    if (reply instanceof Uint8Array) return hitIn(reply)
-    // The coordinator is of version 0.3.0, and has refused the operation. Assume that the tags have not changed.
-    return this.#takeValue(copied)
+    if (reply instanceof CommandError) throw reply
+    return reply === null ? undefined : hitIn(reply as Uint8Array)
   }
 
-  /** Deletes the source and returns its value, with the tags of the earlier copy. */
+  /** Deletes a source that is a member of a group, and returns its value with the tags of the earlier copy. */
   async #takeValue(copied: Hit): Promise<Hit | undefined> {
     const found = (await this.#execute(this.#source, this.#source.command('take'))) as Hit | Miss
     return found.type === 'hit' ? { ...copied, ...found, ttlMs: found.ttlMs } : undefined

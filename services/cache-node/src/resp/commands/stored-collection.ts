@@ -4,7 +4,6 @@
  */
 import {
   type CollectionType,
-  capabilities,
   countElements,
   elementEnd,
   hashFieldsMax,
@@ -96,11 +95,9 @@ export class StoredCollection {
     return { count: names.size, presentCount, named, present, indexes, offsets }
   }
 
-  /** Throws unless the collection may have this many elements and bytes, and every node supports its type. */
+  /** Throws unless the collection may have this many elements and bytes. */
   protected checkChange(size: number, length: number): void {
     const { key, type } = this
-    if (this.size === 0 && type.name === 'hash') key.checkSupported(capabilities.operations, 'hashes')
-    else if (this.size === 0) key.checkSupported(capabilities.sets, `${type.noun}s`)
     if (size > hashFieldsMax) throw tooManyElements(type, `the ${type.noun} would have ${size}`)
     key.checkGrowth(length)
   }

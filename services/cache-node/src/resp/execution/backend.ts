@@ -41,8 +41,6 @@ export interface Backend {
   readonly tokenOf: (key: { readonly bytes: Uint8Array; readonly from: number; readonly to: number }) => number
   /** Runs an encoded batch of Redis commands on a given entry locally, as the key's coordinator would. */
   readonly operate: Operate
-  /** Returns the name of a running member that lacks a capability, if there is one. */
-  readonly memberWithout: (capability: number) => string | undefined
   readonly scripts: Scripts
   readonly pubsub: { readonly broker: Broker; readonly outboxes: Outboxes }
   readonly slowLog: SlowLog

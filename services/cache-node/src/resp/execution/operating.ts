@@ -9,7 +9,7 @@ import { type Condition, type Hit, highestLimits, type Outcome } from '@ringhold
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import type { Publication } from '../../pubsub/message.ts'
 import type { Publisher } from '../access.ts'
-import { CommandError } from '../wire/errors.ts'
+import type { CommandError } from '../wire/errors.ts'
 import {
   commandBytes,
   decodeResult,
@@ -24,7 +24,6 @@ import {
 } from '../wire/program.ts'
 import { noReply, type Protocol, Replies, type Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
-import { unsupportedError } from './group-support.ts'
 import type { Key } from './key.ts'
 import { GuardedStep, overtaken } from './key-steps.ts'
 import { OperationMessages } from './operation-messages.ts'
@@ -47,9 +46,6 @@ const replyBytesPerCommand = 16
 const largeReplyBytes = 65_536
 /** A reply of more bytes may have taken long to compute, so the node serves other clients before computing it again. */
 const costlyReplyBytes = 524_288
-/** The errors of an older coordinator for a command that it lacks, and for a script that publishes. */
-const unknownCommand = /^ERR unknown command '(\w+)'/
-const unknownPublish = /^ERR Unknown Redis command called from script: '(s?publish)'/i
 
 /** A Redis command narrowed to one of its keys, such as one key-value pair of an `MSET`. */
 export interface KeyCommand extends KeyArguments {
@@ -164,9 +160,7 @@ export class Operating extends GuardedStep {
     if (this.#replies.length > 0) output.write(new Replies(this.#replies.splice(0)))
     // Allow an eighth more than the reported reply size, because other clients may be appending to the value.
     const neededBytes = Math.ceil(this.#neededBytes * 1.125)
-    const unsupported = this.#isGroup ? unsupportedError(this.host.backend) : undefined
     if (this.#commands.length === 0) this.#deliver([])
-    else if (unsupported !== undefined) this.reject(unsupported)
     else if (this.list?.hasFailed) this.finish(null)
     else if (neededBytes <= largeReplyBytes) this.#submit(neededBytes)
     else if (output.reserveAlone(neededBytes)) this.#submit(neededBytes)
@@ -275,11 +269,10 @@ export class Operating extends GuardedStep {
     for (const result of results) {
       this.#insert()
       const at = this.#answered++
-      const { total, script, publisher } = this.#commands[at] as KeyCommand
+      const { total, publisher } = this.#commands[at] as KeyCommand
       for (; published?.[next]?.replyAt === at - first; next++)
         this.#outgoing().addOfScript((published[next] as ScriptMessage).publication, publisher as Publisher)
-      if (total === undefined)
-        replies.push(explainedIfUnknown(result, script === undefined ? unknownCommand : unknownPublish))
+      if (total === undefined) replies.push(result)
       else total.add(result)
     }
     this.#insert()
@@ -319,13 +312,4 @@ export class Operating extends GuardedStep {
     this.#release()
     setTimeout(() => this.defer(), 1)
   }
-}
-
-/** Rewords the error of a coordinator that lacks a command. This node has the command, so that coordinator is older. */
-function explainedIfUnknown(reply: Reply, error: RegExp): Reply {
-  const name = reply instanceof CommandError ? error.exec(reply.message)?.[1] : undefined
-  if (name === undefined) return reply
-  return new CommandError(
-    `ERR RINGHOLD_UNSUPPORTED: the key's coordinator is older and does not support ${name.toUpperCase()}; upgrade every node before using it`,
-  )
 }

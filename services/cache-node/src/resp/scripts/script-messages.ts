@@ -3,7 +3,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Publication } from '../../pubsub/message.ts'
 import { operationBytes } from '../execution/operating.ts'
 import { ScriptAbort } from '../lua/limits.ts'
-import { CommandError, commandErrorOf } from '../wire/errors.ts'
+import { commandErrorOf } from '../wire/errors.ts'
 import { messageBytes } from '../wire/program.ts'
 import { publicationOf } from '../wire/push.ts'
 import type { Request } from '../wire/request.ts'
@@ -12,19 +12,9 @@ export class ScriptMessages {
   /** The size of the messages in the result of the operation. */
   bytes = 0
   readonly #list: Publication[] = []
-  readonly #canBeSent: boolean
-
-  /** `canBeSent` is false if the client's node is too old to send messages. */
-  constructor(canBeSent: boolean) {
-    this.#canBeSent = canBeSent
-  }
 
   /** Adds the message of a `PUBLISH` or `SPUBLISH`. Throws a CommandError if it cannot be sent. */
   add(request: Request, isSharded: boolean): void {
-    if (!this.#canBeSent)
-      throw new CommandError(
-        'ERR RINGHOLD_UNSUPPORTED: the node that the client is connected to is older and cannot publish; upgrade every node',
-      )
     try {
       const publication = publicationOf(request, isSharded)
       this.#list.push(publication)

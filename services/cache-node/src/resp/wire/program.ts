@@ -7,12 +7,10 @@
  *      command    count u32 · (bytes u32 · argument) …          the key is left empty; for a script, see script-call.ts
  *      result     (tag u8 · payload) …                          one per command that was executed
  *
- * The program of a group (see commands/group.ts) keeps the keys, and has 0xffffffff before its first command. A node of version
- * 0.3.0 takes that for a truncated command, and so runs nothing on the group's entry.
+ * The program of a group (see commands/group.ts) keeps the keys, and has 0xffffffff before its first command.
  *
  * The payload of a text or of bytes starts with its length (u32). An error with a refusal code is preceded by that
- * code, with the tag `refusal`, but only if the program has `refusalsFlag`. The reply of a script is preceded by its
- * messages, which it can publish only if the program has `messagesFlag`:
+ * code, with the tag `refusal`. The reply of a script is preceded by its messages:
  *
  *      message    tag u8 · is sharded u8 · bytes u32 · channel · bytes u32 · payload
  *
@@ -55,14 +53,12 @@ export interface KeyArguments {
  * the queue for slow scripts (see scripts/fairness.ts).
  */
 export const scriptFlags = { hasScripts: 1, hasSources: 2, wasPostponed: 4 } as const
-/** The flag of a batch whose commands belong to one `MULTI`. Nodes of version 0.3.0 ignore it. */
+/** The flag of a batch whose commands belong to one `MULTI`. */
 export const transactionFlag = 8
 /** The flag of a batch whose commands are on the members of a group. */
 export const groupFlag = 32
-/** The flag of a node that decodes refusal codes. Nodes of version 0.3.0 neither set nor read it. */
-const refusalsFlag = 128
-/** The flag of a node that sends the messages of scripts. Nodes of version 0.3.0 neither set nor read it. */
-const messagesFlag = 64
+/** The flags without which a coordinator of version 0.4.0 returns neither refusal codes nor messages. */
+const fullResultFlags = 128 | 64
 
 const settingsBytes = 19
 const tags = {
@@ -123,7 +119,7 @@ export function encodeProgram(settings: ProgramSettings, commands: readonly KeyA
   writer.u32(settings.valueBytesMax)
   writer.u53(settings.defaultTtlMs ?? 0)
   writer.u8(settings.protocol)
-  writer.u8(flags | refusalsFlag | messagesFlag)
+  writer.u8(flags | fullResultFlags)
   writer.u8(cache.length)
   writer.latin1(cache)
   if (isGroup) writer.u32(0xffff_ffff)
@@ -178,10 +174,6 @@ export class Program implements ProgramSettings {
   readonly scriptFlags: number
   readonly isTransaction: boolean
   readonly isGroup: boolean
-  /** Whether the client's node can decode refusal codes in the result. */
-  readonly readsRefusals: boolean
-  /** Whether the client's node sends the messages in the result. */
-  readonly sendsMessages: boolean
   readonly #bytes: Uint8Array
   #at: number
 
@@ -191,10 +183,8 @@ export class Program implements ProgramSettings {
     this.defaultTtlMs = u32At(bytes, 8) + u32At(bytes, 12) * 2 ** 32 || undefined
     this.protocol = bytes[16] === 3 ? 3 : 2
     const flags = bytes[settingsBytes - 2] as number
-    this.scriptFlags = flags & ~(transactionFlag | groupFlag | refusalsFlag | messagesFlag)
+    this.scriptFlags = flags & ~(transactionFlag | groupFlag | fullResultFlags)
     this.isTransaction = (flags & transactionFlag) !== 0
-    this.readsRefusals = (flags & refusalsFlag) !== 0
-    this.sendsMessages = (flags & messagesFlag) !== 0
     this.isGroup = (flags & groupFlag) !== 0
     this.#bytes = bytes
     this.#at = settingsBytes + (bytes[settingsBytes - 1] as number) + (this.isGroup ? 4 : 0)
@@ -236,18 +226,14 @@ export function messageBytes({ channel, payload }: Publication): number {
 }
 
 /** Encodes the replies and messages of an operation, which take at most `bytes` bytes together. */
-export function encodeResult(
-  replies: readonly (FlatReply | Publication)[],
-  bytes: number,
-  hasRefusals: boolean,
-): Uint8Array {
+export function encodeResult(replies: readonly (FlatReply | Publication)[], bytes: number): Uint8Array {
   const writer = new FrameWriter(bytes)
   for (const reply of replies) {
     if (reply === null || reply === ok) writer.u8(reply === null ? tags.null : tags.ok)
     else if (typeof reply === 'number' || typeof reply === 'bigint') writeInteger(writer, reply)
     else if ('channel' in reply) writeMessage(writer, reply)
     else {
-      if (hasRefusals && reply instanceof CommandError && reply.refusal !== undefined) {
+      if (reply instanceof CommandError && reply.refusal !== undefined) {
         writer.u8(tags.refusal)
         writer.u32(reply.refusal.length)
         writer.latin1(reply.refusal)

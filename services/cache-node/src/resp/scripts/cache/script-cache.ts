@@ -21,7 +21,7 @@ export const scriptsPerShare = Math.floor(cachedScriptBytesMax / overheadBytes)
  */
 export const fullSharesMax = 2
 
-/** The owner of a script if authentication is off, or if the script came from a node that does not report owners. */
+/** The owner of a script if authentication is off. */
 export const unnamedOwner = ''
 
 export interface CachedScript {

@@ -25,8 +25,6 @@ export class ScriptPeer {
   /** The SHA-1 digests of the scripts that the peer may lack. `#flushedAt` is the last flush that it has confirmed. */
   readonly #unsent: Set<string>
   #flushedAt = 0
-  /** Whether the peer can read the owners of scripts. Undefined until its first reply. */
-  #readsOwners: boolean | undefined
   #lastId = 0
   #catchingUp: Promise<Delivery> | undefined
 
@@ -44,10 +42,17 @@ export class ScriptPeer {
 
   /** Sends `scripts` to the peer, requests those with the `wanted` digests, and merges the reply into the cache. */
   async exchange(scripts: readonly CachedScript[], wanted: readonly string[]): Promise<Delivery> {
-    let delivery = scripts.length > 0 && this.#readsOwners === undefined ? await this.#send([], []) : 'reply'
-    if (delivery === 'reply') delivery = await this.#send(scripts, wanted)
-    if (delivery !== 'reply') for (const { script } of scripts) this.#unsent.add(script.sha)
-    return delivery
+    const { clock, flushedAt } = this.#cache
+    const id = ++this.#lastId
+    this.#link.send(id, { clock, flushedAt, scripts, wanted })
+    const result = await new Promise<LinkResult<ScriptMessage>>((resolve) => this.#requests.set(id, resolve))
+    this.#requests.delete(id)
+    if (result.type !== 'failed') this.isUnresponsive = false
+    if (result.type === 'reply') {
+      this.#flushedAt = Math.max(this.#flushedAt, result.message.flushedAt)
+      absorb(this.#cache, result.message)
+    } else for (const { script } of scripts) this.#unsent.add(script.sha)
+    return result.type
   }
 
   /** Sends a script in the background. */
@@ -73,21 +78,6 @@ export class ScriptPeer {
 
   close(): void {
     this.#link.destroy()
-  }
-
-  async #send(scripts: readonly CachedScript[], wanted: readonly string[]): Promise<Delivery> {
-    const { clock, flushedAt } = this.#cache
-    const id = ++this.#lastId
-    this.#link.send(id, { clock, flushedAt, scripts, wanted, hasOwners: this.#readsOwners ?? true })
-    const result = await new Promise<LinkResult<ScriptMessage>>((resolve) => this.#requests.set(id, resolve))
-    this.#requests.delete(id)
-    if (result.type !== 'failed') this.isUnresponsive = false
-    if (result.type === 'reply') {
-      this.#flushedAt = Math.max(this.#flushedAt, result.message.flushedAt)
-      this.#readsOwners = result.message.hasOwners
-      absorb(this.#cache, result.message)
-    }
-    return result.type
   }
 
   #isBehind(): boolean {

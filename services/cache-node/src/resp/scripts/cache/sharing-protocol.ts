@@ -2,11 +2,8 @@
  * The wire protocol with which nodes share scripts. Requests and replies have the same form:
  *
  *      clock u53 · flushed at u53 · count u16 · wanted SHA-1 in hex … · count u16 · script …
- *      script     stamp u53 · is loaded u8 · bytes u32 · source · owners, if the frame has the flag
+ *      script     stamp u53 · is loaded u8 · bytes u32 · source · owners
  *      owners     count u16 · (is loaded u8 · name chars u8 · name) …
- *
- * A node of version 0.3.0 ignores the flag and cannot read owners. A message without scripts is the same in both forms,
- * so a node first sends one with the flag, and sends owners only if the reply has the flag too.
  */
 import {
   FrameReader,
@@ -19,22 +16,21 @@ import {
 import type { MessageReader, MessageWriter, Protocol } from '../../../peers/protocol.ts'
 import { type Script, scriptOf } from '../../lua/script.ts'
 import { shaChars } from '../../wire/script-call.ts'
-import { type CachedScript, cachedScriptBytesMax, type Stamps, unnamedOwner } from './script-cache.ts'
+import { type CachedScript, cachedScriptBytesMax, type Stamps } from './script-cache.ts'
 
 export interface ScriptMessage extends Stamps {
   /** The SHA-1 digests of the scripts that the sender requests. */
   readonly wanted: readonly string[]
   readonly scripts: readonly CachedScript[]
-  /** Whether the owners of the scripts are transmitted. */
-  readonly hasOwners: boolean
 }
 
 const messageType = 129
+/** Every frame has this flag. A node of version 0.4.0 reads and sends owners only if it is set. */
 const ownersFlag = 1
-/** The most bytes of scripts in one message: both shares of an access token. A node of version 0.3.0 accepts 3 MiB. */
+/** The most bytes of scripts in one message: both shares of an access token. */
 export const messageScriptBytesMax = 2 * cachedScriptBytesMax
 
-/** Returns the size of a script in a message that has owners. */
+/** Returns the size of a script in a message. */
 export function encodedBytesOf({ script, owners }: CachedScript): number {
   let bytes = 15 + script.source.length
   for (const owner of owners.keys()) bytes += 2 + owner.length
@@ -59,13 +55,13 @@ class ScriptReader extends FrameReader implements MessageReader<ScriptMessage, S
     if (this.type !== messageType) throw this.bad('the frame type is not a message about scripts')
     const [clock, flushedAt] = [this.#stamp(), this.#stamp()]
     const wanted = Array.from({ length: this.u16() }, () => this.latin1(shaChars))
-    const hasOwners = (this.flags & ownersFlag) !== 0
     const scripts = Array.from({ length: this.u16() }, () => {
-      const [stamp, isLoaded, script] = [this.#stamp(), this.u8() === 1, this.#script()]
-      return { stamp, script, owners: hasOwners ? this.#owners() : new Map([[unnamedOwner, isLoaded]]) }
+      // The skipped byte says whether any owner has loaded the script, which the owners say too.
+      const [stamp, , script] = [this.#stamp(), this.u8(), this.#script()]
+      return { stamp, script, owners: this.#owners() }
     })
     this.done()
-    return { clock, flushedAt, wanted, scripts, hasOwners }
+    return { clock, flushedAt, wanted, scripts }
   }
 
   reply(): ScriptMessage {
@@ -99,9 +95,9 @@ class ScriptReader extends FrameReader implements MessageReader<ScriptMessage, S
 }
 
 class ScriptWriter extends FrameWriter implements MessageWriter<ScriptMessage, ScriptMessage> {
-  request(id: number, { clock, flushedAt, wanted, scripts, hasOwners }: ScriptMessage): boolean {
+  request(id: number, { clock, flushedAt, wanted, scripts }: ScriptMessage): boolean {
     const scriptBytes = scripts.reduce((sum, script) => sum + encodedBytesOf(script), 0)
-    this.begin(messageType, id, hasOwners ? ownersFlag : 0, 20 + shaChars * wanted.length + scriptBytes)
+    this.begin(messageType, id, ownersFlag, 20 + shaChars * wanted.length + scriptBytes)
     this.u53(clock)
     this.u53(flushedAt)
     this.u16(wanted.length)
@@ -112,7 +108,7 @@ class ScriptWriter extends FrameWriter implements MessageWriter<ScriptMessage, S
       this.u8(Number([...owners.values()].includes(true)))
       this.u32(script.source.length)
       this.raw(script.source)
-      if (hasOwners) this.#owners(owners)
+      this.#owners(owners)
     }
     this.end()
     return true

@@ -59,7 +59,7 @@ export class ScriptSharing {
             return bytes <= messageScriptBytesMax
           })
         const { clock, flushedAt } = cache
-        this.server.answer(requestId, { clock, flushedAt, wanted: [], scripts, hasOwners: message.hasOwners })
+        this.server.answer(requestId, { clock, flushedAt, wanted: [], scripts })
       },
       onProblem: this.#onProblem,
     })
