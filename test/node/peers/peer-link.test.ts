@@ -248,27 +248,6 @@ test('both ends return their borrowed buffers when a connection breaks mid-trans
   while (pool.borrowedBytes > 0) await new Promise((resolve) => setImmediate(resolve))
 })
 
-test('a request is sent only to peers that announce the capability for it', async (t) => {
-  const futureBit = 2 ** 30
-  const current = protocolOf()
-  const extensions = { ...(current.extensions as NonNullable<typeof current.extensions>), bitsOf: () => futureBit }
-  const protocol = { ...current, extensions }
-  const newer = await peerListener(t, (_request, reply) => reply(noted), {
-    capabilityBits: requiredCapabilities | futureBit,
-  })
-  t.match(await requester(t, newer.url, { protocol }).ask(reclaim(1)), { type: 'reply', message: { reply: noted } })
-
-  const older = await peerListener(t, () => t.fail('the unsupported request was sent'))
-  const { ask, problems } = requester(t, older.url, { protocol })
-  const unsupported = {
-    type: 'reply',
-    message: { reply: { type: 'refused', error: { code: 'RINGHOLD_UNSUPPORTED' } } },
-  }
-  t.match(await ask(reclaim(1)), unsupported, 'before the connection is open')
-  t.match(await ask(reclaim(1)), unsupported, 'on an open connection')
-  t.strictSame(problems, [])
-})
-
 test('the first request to a peer of version 0.4.0 succeeds, although this node has more capabilities', async (t) => {
   t.equal(requiredCapabilities, 262_143)
   const current = protocolOf()

@@ -88,8 +88,6 @@ export class PeerLink<Request, Reply> {
   /** The number of the batch of requests that are buffered but not yet sent, and how many requests it has. */
   #batch = 0
   #unsent = 0
-  /** Requests that older versions do not support. They wait here until the handshake shows what the peer supports. */
-  #beforeHandshake: { readonly id: number; readonly request: Request }[] = []
   #capabilities = 0
   #numbers = 0
   #connection: Connection | undefined
@@ -140,15 +138,6 @@ export class PeerLink<Request, Reply> {
    * at a time, no other may be in flight.
    */
   send(id: number, request: Request): void {
-    const { extensions } = this.#options.protocol
-    const bits = extensions?.bitsOf(request) ?? 0
-    if (extensions === undefined || bits === 0) this.#enqueue(id, request)
-    else if (this.#connection === undefined) this.#queueForHandshake(id, request)
-    else if ((this.#capabilities & bits) === bits) this.#enqueue(id, request)
-    else setImmediate(this.#options.onCompleted, id, { type: 'reply', message: extensions.unsupported })
-  }
-
-  #enqueue(id: number, request: Request): void {
     const number = this.#options.protocol.isSequential ? 0 : this.#nextNumber()
     if (!this.#mayTakeMore() || !this.#writer.request(number, request)) {
       setImmediate(this.#options.onCompleted, id, { type: 'failed' })
@@ -210,16 +199,6 @@ export class PeerLink<Request, Reply> {
     this.#endBatch()
     this.#writer.clear()
     this.#completeAll(this.#pending.numbers(), 'failed')
-    this.#failBeforeHandshake('failed')
-  }
-
-  #queueForHandshake(id: number, request: Request): void {
-    if (this.#isClosed || this.#beforeHandshake.length >= inFlightMax) {
-      setImmediate(this.#options.onCompleted, id, { type: 'failed' })
-      return
-    }
-    this.#beforeHandshake.push({ id, request })
-    if (this.#beforeHandshake.length === 1) setImmediate(this.#connect)
   }
 
   #nextNumber(): number {
@@ -240,7 +219,7 @@ export class PeerLink<Request, Reply> {
   }
 
   readonly #connect = async (): Promise<void> => {
-    if (this.#isConnecting || this.#isClosed || this.#unsent + this.#beforeHandshake.length === 0) return
+    if (this.#isConnecting || this.#isClosed || this.#unsent === 0) return
     if (this.#failure !== undefined && performance.now() - this.#failure.at < retryGapMs) {
       return this.#giveUpUnsent(this.#failure.type)
     }
@@ -250,7 +229,7 @@ export class PeerLink<Request, Reply> {
     this.#isConnecting = false
     if (upgraded.type === 'upgraded') {
       // Fail the buffered requests if they were encoded with protocol features that this peer turns out to lack.
-      if ((this.#capabilities & ~upgraded.knows) !== 0) this.#giveUpWritten('failed')
+      if ((this.#capabilities & ~upgraded.knows) !== 0) this.#giveUpUnsent('failed')
       this.#capabilities = upgraded.knows
       this.#writer.peerCapabilities = upgraded.knows
       return this.#open(upgraded)
@@ -285,11 +264,6 @@ export class PeerLink<Request, Reply> {
   }
 
   #giveUpUnsent(type: 'refused' | 'failed'): void {
-    this.#giveUpWritten(type)
-    this.#failBeforeHandshake(type)
-  }
-
-  #giveUpWritten(type: 'refused' | 'failed'): void {
     const unsent = this.#pending.numbers(({ batch }) => batch === this.#batch)
     this.#endBatch()
     this.#writer.clear()
@@ -299,10 +273,6 @@ export class PeerLink<Request, Reply> {
   #endBatch(): void {
     this.#batch++
     this.#unsent = 0
-  }
-
-  #failBeforeHandshake(type: 'refused' | 'failed'): void {
-    for (const { id } of this.#beforeHandshake.splice(0)) this.#options.onCompleted(id, { type })
   }
 
   #open({ socket, head, sessionKeys }: Established): void {
@@ -333,7 +303,6 @@ export class PeerLink<Request, Reply> {
       closed: () => this.#lose(),
     })
     if (head.length > 0) this.#connection.receive(head)
-    for (const { id, request } of this.#beforeHandshake.splice(0)) this.send(id, request)
     this.#connection.flush()
   }
 

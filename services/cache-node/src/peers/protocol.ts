@@ -35,11 +35,8 @@ export interface MessageWriter<Request, Reply> extends FrameWriter {
   reply(id: number, reply: Reply): boolean
 }
 
-/**
- * Describes the requests that older versions do not support. Each needs capability bits, and is sent only to peers that
- * announce them.
- */
-export interface ProtocolExtensions<Request, Reply> {
+/** The capabilities that the two sides exchange in the handshake. */
+export interface ProtocolExtensions {
   /** All capability bits that this node supports, as sent in the `ringhold-knows` header of the upgrade response. */
   readonly supported: number
   /** The capability bits that every peer must have. */
@@ -49,10 +46,6 @@ export interface ProtocolExtensions<Request, Reply> {
    * supported. `address` identifies the peer in the log.
    */
   readonly refuseIfTooOld: (peerCapabilities: number, address: string | undefined) => RingholdError | undefined
-  /** Returns the capability bits that a request needs, or 0 if every version supports it. */
-  readonly bitsOf: (request: Request) => number
-  /** The reply that is generated locally when the peer does not support a request. */
-  readonly unsupported: Reply
 }
 
 export interface Protocol<Request, Reply> {
@@ -71,7 +64,7 @@ export interface Protocol<Request, Reply> {
    * target node use 'refused', which means that the node is not at that address.
    */
   readonly declined: 'refused' | 'failed'
-  readonly extensions?: ProtocolExtensions<Request, Reply>
+  readonly extensions?: ProtocolExtensions
   /**
    * Creates a message reader. `fault` is the error code for malformed input, which differs between requests and
    * replies.

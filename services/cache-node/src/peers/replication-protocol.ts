@@ -79,9 +79,6 @@ export function replicationProtocol({
         }
         return error
       },
-      // A kind of request that version 0.4.0 does not understand must return its capability here.
-      bitsOf: () => 0,
-      unsupported: refusalOf(new RingholdError('RINGHOLD_UNSUPPORTED')),
     },
     newReader: (fault) => new PeerReader({ limits, fault, room: pool }),
     newWriter: () => new PeerWriter(pool.writers),
