@@ -30,6 +30,7 @@ import {
   defaultLimits,
   type Limits,
   RingholdError,
+  selfChecks,
 } from './protocol/index.ts'
 import { PubSub, type PubSubStats } from './pubsub/pubsub.ts'
 import { hash32 } from './ring/index.ts'
@@ -208,7 +209,15 @@ export class Engine implements CallDependencies {
   begin(): void {
     if (this.#status === 'ready') return
     if (this.#isClosingOrClosed()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
-    if (this.#status === 'idle') this.#setStatus('connecting')
+    if (this.#status !== 'idle') return
+    this.#setStatus('connecting')
+    selfChecks.listeners.add(this.#reportBug)
+  }
+
+  /** Reports a failed assertion. The warning makes it visible to an application that has no `error` listener. */
+  readonly #reportBug = (failure: RingholdError): void => {
+    this.events.report(failure)
+    this.events.warn(failure.code, failure.message)
   }
 
   /**
@@ -260,6 +269,7 @@ export class Engine implements CallDependencies {
     this.pubsub.destroy()
     this.deadlines.expireAll()
     await this.fleet.destroy()
+    selfChecks.listeners.delete(this.#reportBug)
     this.events.emit('close')
   }
 

@@ -55,7 +55,7 @@ export class Events {
     this.#emitter.off(event, listener as (...args: unknown[]) => void)
   }
 
-  /** Prints a process warning about a likely mistake in the application, once per client and code. */
+  /** Prints a process warning about a bug or a likely mistake in the application, once per client and code. */
   warn(code: string, message: string): void {
     if (this.#warned.has(code)) return
     this.#warned.add(code)

@@ -7,12 +7,15 @@
  *
  * The same object serves as the transport's `Attempt` and as the entry in the deadline list, so a call allocates only
  * this object and its promise. A multi-key call is a list of calls.
+ *
+ * A call begins once, has at most one attempt in flight, and ends once. A step that breaks these rules is reported and
+ * ignored instead of thrown, because it runs in a socket's or a timer's callback. The deadline still ends the call.
  */
 import type { CallSettings } from '../call-options.ts'
 import type { Endpoint, Fleet } from '../fleet/fleet.ts'
 import { noAttempts, type RetryHistory, type Routes } from '../fleet/router.ts'
 import type { NearCaches } from '../near-cache/near-caches.ts'
-import { ackOf, type Command, type Outcome, type OutcomeOf, RingholdError } from '../protocol/index.ts'
+import { ackOf, type Command, type Outcome, type OutcomeOf, RingholdError, violated } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import type { Deadlines, Timed } from '../time/deadlines.ts'
 import { now, Waiters } from '../time/timers.ts'
@@ -126,6 +129,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   skipsQueue = false
   /** The call's result, once it has succeeded. */
   value: R | undefined = undefined
+  #state: 'new' | 'running' | 'ended' = 'new'
   #startedMs = 0
   readonly #dependencies: CallDependencies
   readonly #read: (outcome: OutcomeOf<C>, command: C) => R
@@ -160,6 +164,12 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     reject: (error: unknown, call: this) => void,
     inBatch = false,
   ): void {
+    if (this.#state !== 'new') {
+      reject(violated('a call begins once'), this)
+      return
+    }
+    // The call counts as ended until it is admitted, because it holds nothing that `#leave` could release.
+    this.#state = 'ended'
     const { fleet, admission, deadlines, busyWait, recovery, counters, lateDeletes, near, hedging } = this.#dependencies
     const { order, backlog } = this.#dependencies
     if (backlog.size > 0 && !inBatch && !this.skipsQueue) backlog.startBefore(this.command)
@@ -180,6 +190,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
       this.#failed(admission.refusal())
       return
     }
+    this.#state = 'running'
     admission.enter(this.bytes)
     this.sentMs = now()
     this.#startedMs = this.sentMs
@@ -200,6 +211,10 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
 
   /** Sends one attempt to the given node. */
   send(endpoint: Endpoint, isDirect = true): void {
+    if (this.#state !== 'running' || this.endpoint !== undefined) {
+      violated('only a running call without an attempt in flight is sent')
+      return
+    }
     if (this.sentMs - this.#startedMs >= renumberAfterMs && this.sequence !== 0 && !this.mayHaveRun)
       this.#takeSequence()
     this.endpoint = endpoint
@@ -223,6 +238,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   }
 
   succeed(outcome: Outcome): void {
+    if (!this.#expectsResult()) return
     // If this read has overtaken an earlier write to its key that is waiting for a retry, it may have returned the old
     // value. Discard the result; `withdraw()` repeats the read after that write.
     if (this.queue !== undefined && this.command.type === 'get' && !this.isCancelled && this.withdraw()) return
@@ -237,7 +253,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
 
   /** Ends the call with an outcome, which it decodes for the caller. */
   complete(outcome: Outcome): void {
-    this.#leave(this.endpoint, outcome)
+    if (!this.#leave(this.endpoint, outcome)) return
     try {
       this.value = this.#read(outcome as OutcomeOf<C>, this.command)
     } catch (error) {
@@ -260,6 +276,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   }
 
   fail(failure: AttemptFailure): void {
+    if (!this.#expectsResult()) return
     this.id = 0
     this.carrier = undefined
     void this.#dependencies.recovery.recover(this as unknown as Call, failure)
@@ -276,8 +293,13 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
 
   /** Rejects the call with the given error. */
   end(error: unknown, refusedBy?: Endpoint): void {
-    this.#leave(refusedBy)
-    this.#failed(error)
+    if (this.#leave(refusedBy)) this.#failed(error)
+  }
+
+  #expectsResult(): boolean {
+    if (this.#state === 'running' && this.endpoint !== undefined) return true
+    violated('only an attempt in flight has a result')
+    return false
   }
 
   #takeSequence(): void {
@@ -298,7 +320,13 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     this.#reject(error, this)
   }
 
-  #leave(answeredBy?: Endpoint, outcome?: Outcome): void {
+  /** Releases everything that the running call holds. Returns false, and does nothing, if the call is not running. */
+  #leave(answeredBy?: Endpoint, outcome?: Outcome): boolean {
+    if (this.#state !== 'running') {
+      violated('a call ends once')
+      return false
+    }
+    this.#state = 'ended'
     const { admission, deadlines, near, hedging, order, recovery } = this.#dependencies
     deadlines.remove(this)
     order.remove(this as unknown as Call, outcome)
@@ -309,6 +337,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     if (this.queue !== undefined) recovery.leave(this as unknown as Call, answeredBy)
     admission.leave(this.bytes)
     if (this.#onAbort !== undefined) offAbort(this.settings.signal as AbortSignal, this.#onAbort)
+    return true
   }
 
   /** Returns whether a write that ended with this outcome has left every owner of its key up to date. */
@@ -390,6 +419,12 @@ export class Admission {
   /** Releases the capacity that `enter()` reserved for a call. */
   leave(bytes: number): void {
     this.bytes -= bytes
-    if (--this.calls === 0) this.#idle?.notify()
+    this.calls--
+    if (this.calls < 0 || this.bytes < 0 || (this.calls === 0 && this.bytes !== 0)) {
+      violated('calls release exactly the capacity that they have reserved')
+      this.calls = Math.max(0, this.calls)
+      this.bytes = this.calls === 0 ? 0 : Math.max(0, this.bytes)
+    }
+    if (this.calls === 0) this.#idle?.notify()
   }
 }

@@ -136,7 +136,7 @@ export const errorTable = {
   ),
   RINGHOLD_INTERNAL: entry(
     500,
-    'Internal error in the node',
+    'Internal error in Ringhold',
     'Check the log of the node, and please report this as a bug.',
     false,
     'unknown',

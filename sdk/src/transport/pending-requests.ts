@@ -15,6 +15,7 @@ import {
   readNews,
   readRing,
   receiveAnswer,
+  violated,
 } from '../protocol/index.ts'
 import type { Attempt } from './attempt.ts'
 
@@ -62,6 +63,7 @@ export class PendingRequests {
 
   /** Registers an attempt and assigns it a request id. Ids start at 1. */
   add(attempt: Attempt): number {
+    if (this.#attempts[attempt.id] === attempt) violated('an attempt is registered once')
     const id = this.#free.pop() ?? this.#attempts.length
     this.#attempts[id] = attempt
     this.size++
@@ -82,6 +84,7 @@ export class PendingRequests {
   /** Removes and returns all pending attempts. */
   clear(): Attempt[] {
     const attempts = this.#attempts.filter((attempt) => attempt !== undefined)
+    if (attempts.length !== this.size) violated('the size of the pending requests is their number')
     this.#attempts.length = 1
     this.#free.length = 0
     this.size = 0

@@ -16,6 +16,7 @@ import {
   framesContentType,
   type HttpReply,
   RingholdError,
+  violated,
   writeHello,
   writeResume,
 } from '../protocol/index.ts'
@@ -334,7 +335,11 @@ export class KeysInFlight {
   /** Stops tracking an attempt that was answered or cancelled. */
   delete(attempt: Attempt): void {
     const hash = hashOf(attempt)
-    const inFlight = this.#byHash.get(hash) as CommandsInFlight
+    const inFlight = this.#byHash.get(hash)
+    if (inFlight === undefined) {
+      violated('a command releases its key once')
+      return
+    }
     if (isWrite(attempt)) inFlight.writes--
     if (--inFlight.commands > 0) return
     this.#byHash.delete(hash)

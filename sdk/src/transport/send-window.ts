@@ -11,6 +11,7 @@
  * Pings measure the node's queue, because a pong proves that the node has read all earlier commands. Replies cannot do
  * that, since a command may wait for a lease. This is a pure state machine that takes the time as an argument.
  */
+import { violated } from '../protocol/index.ts'
 import type { Attempt } from './attempt.ts'
 
 /** The smallest window, in commands. It is lower while calls time out, because many clients may share the node. */
@@ -64,6 +65,10 @@ export class SendWindow {
   }
 
   sent(commands: number): void {
+    if (commands < 0) {
+      violated('the number of sent commands never falls')
+      return
+    }
     this.#unread += commands
     this.#sincePing += commands
   }
@@ -79,6 +84,10 @@ export class SendWindow {
     if (ping === undefined) return
     if (this.available === 0) this.#fullAtCheck = this.#checks
     this.#unread -= ping.commands
+    if (this.#pings.length === 0 && this.#unread !== this.#sincePing) {
+      violated('only the commands since the last ping are unread after its pong')
+      this.#unread = this.#sincePing
+    }
     this.#roundTripMs = Math.min(this.#roundTripMs, nowMs - ping.sentMs)
     if (!this.isLimited) return
     const commands = Math.min(ping.commands, this.#size)
