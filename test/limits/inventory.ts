@@ -526,8 +526,12 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'sim/pubsub/broker': {
-    'a short pause loses nothing, unless more than the backlog is published meanwhile': ['pubsub/peer#backlogBytesMax'],
-    'subscribers get a gap for a silent peer that the other members can still reach': ['pubsub/peer#peerSilenceMsMax'],
+    'a short pause loses nothing, unless more than the backlog is published meanwhile': [
+      'pubsub/remote-broker#backlogBytesMax',
+    ],
+    'subscribers get a gap for a silent peer that the other members can still reach': [
+      'pubsub/remote-broker#peerSilenceMsMax',
+    ],
     'a late message of an earlier term is a gap, as long as the node remembers the publisher': [
       'pubsub/broker#publishersMax',
     ],

@@ -208,8 +208,8 @@ function clocks({ health }: Evidence): Finding[] {
 }
 
 function differences({ stats }: Evidence): Finding[] {
-  const releases = groupsOf(stats, ({ release = 'an older version' }) => release)
-  const settings = groupsOf(stats, ({ caches }) => {
+  const releases = nodesBy(stats, ({ release = 'an older version' }) => release)
+  const settings = nodesBy(stats, ({ caches }) => {
     const set = Object.entries(caches).flatMap(([name, { settings }]) => (settings ? [[name, settings] as const] : []))
     return JSON.stringify(set.sort(([a], [b]) => (a < b ? -1 : 1)))
   })
@@ -326,10 +326,10 @@ function largeCollections({ stats }: Evidence): Finding[] {
   return [notice('large-collections', nodes, text, largeCollectionAdvice)]
 }
 
-function groupsOf(stats: Evidence['stats'], keyOf: (stats: NodeStats) => string): Map<string, string[]> {
-  const groups = new Map<string, string[]>()
-  for (const [name, each] of stats) groups.set(keyOf(each), [...(groups.get(keyOf(each)) ?? []), name])
-  return groups
+function nodesBy(stats: Evidence['stats'], keyOf: (stats: NodeStats) => string): Map<string, string[]> {
+  const nodes = new Map<string, string[]>()
+  for (const [name, each] of stats) nodes.set(keyOf(each), [...(nodes.get(keyOf(each)) ?? []), name])
+  return nodes
 }
 
 function namesOf(entries: readonly (readonly [string, unknown])[]): string[] {

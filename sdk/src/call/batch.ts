@@ -5,7 +5,7 @@
  * of them.
  *
  * Each command's timeout starts when the batch starts that command, so a batch of any size succeeds while the nodes
- * keep answering. Once a command has timed out, the batch gives up on the commands that had to wait for their turn.
+ * keep answering. Once a command has timed out, the batch gives up on the commands that had to wait for capacity.
  * Otherwise a silent node would delay the call by one timeout for every `batchInFlightMax` keys.
  */
 import type { CallSettings, ManyOptions } from '../call-options.ts'

@@ -142,7 +142,7 @@ export class Recovery {
     await (isQueued ? this.requeue(call) : this.#sendWhenPossible(call))
   }
 
-  /** Makes a call wait for its turn in its key's queue, and then sends it. */
+  /** Makes a call wait in its key's queue, and then sends it. */
   async requeue(call: Call): Promise<void> {
     call.endpoint = undefined
     if ((await this.#enter(call).wait(call)) === 'alone') await this.#sendWhenPossible(call)

@@ -270,7 +270,7 @@ export interface Move {
 }
 
 /**
- * Returns the tokens whose coordinator differs between two rings, grouped by old and new coordinator. The groups are
+ * Returns the tokens whose coordinator differs between two rings, in one list per old and new coordinator. The lists are
  * sorted by their first token.
  *
  *       before:  0 A   1 B   2 A   3 C          moves:  A → D  [2]

@@ -87,7 +87,7 @@ test('an old value does not return during a sync when the table of fetched keys 
   peers.put('b', key, { version: 20 })
   store.evict(place, 20, peers.now)
   // The store remembers evicted versions only until later evictions displace them.
-  t.capture(store, 'evictionFloor', () => undefined)
+  t.capture(store, 'evictionThreshold', () => undefined)
   t.ok(parts.completeness.isSyncing(place.token))
   fetch()
   t.equal(peers.version('b', key), undefined, 'a second fetch does not restore the old value')

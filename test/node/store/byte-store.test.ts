@@ -206,18 +206,18 @@ test('the store remembers the lowest version in which an evicted key may be rest
   const store = smallStore()
   store.setCoordinatedTokens(() => true)
   writeEntry(store, at('told'), entry('v', undefined, 5), 0)
-  t.equal(store.evictionFloor(at('told')), undefined)
+  t.equal(store.evictionThreshold(at('told')), undefined)
   t.equal(store.evict(at('told'), 4, 0), false)
-  t.equal(store.evictionFloor(at('told')), undefined)
+  t.equal(store.evictionThreshold(at('told')), undefined)
   t.equal(store.evict(at('told'), 5, 0), true)
-  t.equal(store.evictionFloor(at('told')), 5, 'a version evicted at the request of a peer may be restored')
+  t.equal(store.evictionThreshold(at('told')), 5, 'a version evicted at the request of a peer may be restored')
   for (let index = 0; index < filling.count; index++) {
     writeEntry(store, at(`k${index}`), entry(filling.value, undefined, 10 + index), 0)
   }
   const { evicted } = store.takeEvicted()
   t.ok(evicted.length > 0)
-  for (const { location: place, version } of evicted) t.equal(store.evictionFloor(place), version + 1)
-  t.equal(store.evictionFloor(at('never')), undefined)
+  for (const { location: place, version } of evicted) t.equal(store.evictionThreshold(place), version + 1)
+  t.equal(store.evictionThreshold(at('never')), undefined)
 })
 
 test('an entry or tombstone is applied only if its version is higher than the stored one', async (t) => {

@@ -7,8 +7,8 @@ import { isGone, type View } from '@ringhold/sdk/membership'
 import { Broker, type OutgoingRequest } from '#node/pubsub/broker.js'
 import type { ExchangeResult } from '#node/pubsub/exchange.js'
 import type { Kind, Message, Publication, Subscriber } from '#node/pubsub/message.js'
-import { tickMs } from '#node/pubsub/peer.js'
 import { type PeerReply, peerProtocol } from '#node/pubsub/peer-protocol.js'
+import { tickMs } from '#node/pubsub/remote-broker.js'
 import { SimFleet, type SimProcess, urlOf } from '../fleet.ts'
 
 const linkTimeoutMs = 6_000

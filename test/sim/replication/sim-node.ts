@@ -551,7 +551,7 @@ export class SimNode implements Server {
       const gone = [
         store.floors.floor(location.token, cache),
         store.expiredVersion(location),
-        store.evictionFloor(location),
+        store.evictionThreshold(location),
       ]
       if (gone.some((upTo = 0) => version <= upTo)) this.#world.oracle.sentSyntheticTombstone(nameOf(key), version)
     }

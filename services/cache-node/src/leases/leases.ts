@@ -394,7 +394,7 @@ interface CacheRecord {
    * The highest sequence number among the tag invalidations that were dropped to save memory. Any tag without a record
    * is assumed to have been invalidated at this point.
    */
-  floor: number
+  highestDropped: number
 }
 
 /**
@@ -424,7 +424,7 @@ export class InvalidatedTags {
   /** Counts a new load in this cache. Tag invalidations are recorded only for caches that have loads in progress. */
   retain(cache: string): void {
     const record = this.#caches.get(cache)
-    if (record === undefined) this.#caches.set(cache, { loads: 1, tags: new Map(), floor: 0 })
+    if (record === undefined) this.#caches.set(cache, { loads: 1, tags: new Map(), highestDropped: 0 })
     else record.loads++
   }
 
@@ -447,7 +447,7 @@ export class InvalidatedTags {
   /** Returns whether one of the tags may have been invalidated after the invalidation with the number `since`. */
   hasAny(cache: string, tags: readonly number[], since: number): boolean {
     const record = this.#caches.get(cache)
-    return record !== undefined && tags.some((tag) => (record.tags.get(tag) ?? record.floor) > since)
+    return record !== undefined && tags.some((tag) => (record.tags.get(tag) ?? record.highestDropped) > since)
   }
 
   #shrink(growing: CacheRecord): void {
@@ -457,7 +457,7 @@ export class InvalidatedTags {
     for (const [tag, number] of largest.tags) {
       if (largest.tags.size === kept) return
       largest.tags.delete(tag)
-      largest.floor = number
+      largest.highestDropped = number
       this.#size--
     }
   }

@@ -1,6 +1,6 @@
 /**
  * Discovers the fleet through the configured seeds. Each seed's host name is resolved periodically for the life of the
- * node, and every address that does not belong to a live member is contacted. Groups of nodes therefore merge
+ * node, and every address that does not belong to a live member is contacted. Parts of a fleet therefore merge
  * automatically if they started separately, or if they all moved to new addresses while this node was partitioned.
  *
  *       seed ──DNS──► addresses ──push/pull──► a live member          join through it
@@ -172,7 +172,7 @@ export class Seeds {
   /**
    * Returns true if a seed address can be skipped for now. That is the case if the address belongs to a live member, or
    * if a live member recently replied there. A skipped address is checked again later, because a node from a separate
-   * group may take it over.
+   * part of the fleet may take it over.
    */
   #canSkip(address: SeedAddress): boolean {
     const { memberList, isSearching, settings, awake, liveCount } = this.#core

@@ -115,7 +115,7 @@ export interface MembershipSettings {
   readonly aloneRetryMs: number
   /**
    * How long a joining node waits for other nodes when all its seeds resolve to itself. A lower value makes the first
-   * node ready sooner, but makes it more likely that a fleet starts as several separate groups.
+   * node ready sooner, but makes it more likely that a fleet starts as several separate parts.
    */
   readonly aloneAfterMs: number
   /**

@@ -23,14 +23,14 @@ export interface PeerServerOptions<Request, Reply> {
 }
 
 /** The state of one incoming peer connection. */
-interface Peer<Request, Reply> {
+interface Inbound<Request, Reply> {
   readonly connection: Connection
   readonly sessionKeys: SessionKeys | undefined
   readonly writer: MessageWriter<Request, Reply>
 }
 
 interface Pending<Request, Reply> {
-  readonly peer: Peer<Request, Reply>
+  readonly inbound: Inbound<Request, Reply>
   readonly number: number
 }
 
@@ -54,7 +54,7 @@ const outdatedMsMax = 30_000
 
 export class PeerServer<Request, Reply> {
   readonly #options: PeerServerOptions<Request, Reply>
-  readonly #peers = new Set<Peer<Request, Reply>>()
+  readonly #inbound = new Set<Inbound<Request, Reply>>()
   readonly #pending = new OpenRequests<Pending<Request, Reply>>()
   #requests = 0
 
@@ -65,12 +65,12 @@ export class PeerServer<Request, Reply> {
 
   /** The number of open incoming connections. */
   get size(): number {
-    return this.#peers.size
+    return this.#inbound.size
   }
 
   /** Whether any connection has received requests that it has not handled yet. */
   get hasBacklog(): boolean {
-    for (const { connection } of this.#peers) if (connection.hasBacklog) return true
+    for (const { connection } of this.#inbound) if (connection.hasBacklog) return true
     return false
   }
 
@@ -87,12 +87,12 @@ export class PeerServer<Request, Reply> {
   }
 
   destroy(): void {
-    for (const { connection } of this.#peers) connection.destroy()
+    for (const { connection } of this.#inbound) connection.destroy()
   }
 
   #endOutdated(): void {
     const { keyring } = this.#options
-    for (const { sessionKeys, connection } of this.#peers) {
+    for (const { sessionKeys, connection } of this.#inbound) {
       if (sessionKeys !== undefined && !keyring.hasSecretOf(sessionKeys)) connection.destroy()
     }
   }
@@ -139,7 +139,7 @@ export class PeerServer<Request, Reply> {
       isUrgent: protocol.isUrgent,
       onMessage: () => {
         clearTimeout(firstRequestTimer)
-        this.#receive({ peer, number: reader.id }, reader.request())
+        this.#receive({ inbound, number: reader.id }, reader.request())
       },
       failed: (error) => {
         onProblem(error)
@@ -148,29 +148,29 @@ export class PeerServer<Request, Reply> {
       },
       closed: () => {
         clearTimeout(firstRequestTimer)
-        this.#forget(peer)
+        this.#forget(inbound)
       },
     })
-    const peer: Peer<Request, Reply> = { connection, sessionKeys, writer }
-    this.#peers.add(peer)
+    const inbound: Inbound<Request, Reply> = { connection, sessionKeys, writer }
+    this.#inbound.add(inbound)
     if (head.length > 0) connection.receive(head)
   }
 
   #receive(pending: Pending<Request, Reply>, request: Request): void {
     const { protocol, receive } = this.#options
-    const { peer, number } = pending
+    const { inbound, number } = pending
     if (this.#pending.size >= pendingMax) {
-      protocol.refuse(peer.writer, number, new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 1_000 }))
-      peer.connection.flushSoon()
+      protocol.refuse(inbound.writer, number, new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 1_000 }))
+      inbound.connection.flushSoon()
       return
     }
     const requestId = ++this.#requests
     this.#pending.add(requestId, pending)
-    if (protocol.isSequential) peer.connection.hold()
+    if (protocol.isSequential) inbound.connection.hold()
     receive(requestId, request)
   }
 
-  #reply({ peer: { connection, writer }, number }: Pending<Request, Reply>, reply: Reply): void {
+  #reply({ inbound: { connection, writer }, number }: Pending<Request, Reply>, reply: Reply): void {
     const { protocol, onProblem } = this.#options
     if (connection.isClosed) return
     if (!writer.reply(number, reply)) {
@@ -184,9 +184,10 @@ export class PeerServer<Request, Reply> {
     if (protocol.isSequential) connection.release()
   }
 
-  #forget(peer: Peer<Request, Reply>): void {
-    this.#peers.delete(peer)
-    peer.writer.clear()
-    for (const requestId of this.#pending.numbers((pending) => pending.peer === peer)) this.#pending.take(requestId)
+  #forget(inbound: Inbound<Request, Reply>): void {
+    this.#inbound.delete(inbound)
+    inbound.writer.clear()
+    for (const requestId of this.#pending.numbers((pending) => pending.inbound === inbound))
+      this.#pending.take(requestId)
   }
 }

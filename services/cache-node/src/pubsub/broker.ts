@@ -29,13 +29,13 @@ import {
   type Publication,
   type Subscriber,
 } from './message.ts'
-import { Operation, Peer } from './peer.ts'
+import { Operation, RemoteBroker } from './remote-broker.ts'
 import { Subscriptions } from './subscriptions.ts'
 
 /** How many publishing nodes, and how many SDK clients that changed their connection, a node remembers. */
 export const publishersMax = 16_384
 /** A node handles the messages of one peer or connection until they have cost this much work, and then serves others. */
-export const workPerTurn = 50_000
+export const workPerSlice = 50_000
 
 export interface BrokerOptions {
   /** This node's name, and the instance id of its process. */
@@ -73,7 +73,7 @@ export interface BrokerStats {
 export class Broker {
   readonly #options: BrokerOptions
   /** The other live members, by the instance id of their process. */
-  readonly #peers = new Map<string, Peer>()
+  readonly #peers = new Map<string, RemoteBroker>()
   readonly #subscriptions = new Subscriptions((slot) => {
     for (const peer of this.#peers.values()) peer.slotChanged(slot)
   })
@@ -227,7 +227,7 @@ export class Broker {
     const gone = new Map(this.#peers)
     for (const { name, instance, status } of view.values()) {
       if (name === this.#options.self.name || isGone(status) || gone.delete(instance)) continue
-      this.#peers.set(instance, new Peer(this.#subscriptions, this.#sequence))
+      this.#peers.set(instance, new RemoteBroker(this.#subscriptions, this.#sequence))
     }
     for (const instance of gone.keys()) this.#peers.delete(instance)
     for (const peer of gone.values()) peer.close()
@@ -285,7 +285,7 @@ export class Broker {
 
   #handle({ origin, items }: ExchangeRequest): Pick<ExchangeReply, 'counts' | 'names'> {
     const subscriptions = this.#subscriptions
-    const workEnd = subscriptions.work + workPerTurn
+    const workEnd = subscriptions.work + workPerSlice
     const counts: number[] = []
     let names: string[] = []
     let received = this.#received.get(origin) ?? 0

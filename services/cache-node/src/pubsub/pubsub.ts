@@ -12,8 +12,8 @@ import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { Broker, type OutgoingRequest } from './broker.ts'
 import type { ExchangeRequest } from './exchange.ts'
 import { Outboxes } from './outboxes.ts'
-import { tickMs } from './peer.ts'
 import { type PeerReply, peerProtocol } from './peer-protocol.ts'
+import { tickMs } from './remote-broker.ts'
 
 export interface PubSubOptions {
   readonly self: Pick<Member, 'name' | 'instance'>

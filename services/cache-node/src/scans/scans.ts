@@ -119,7 +119,7 @@ export class Scans {
     const from = parseCursor(request.cursor, qualifiedKeyBytes)
     const scan = { cache, prefix: Buffer.from(prefix), from, end, keysMax: limit, includesStale: includeStale === true }
     // The queue serves cache names round-robin. Pages that span all caches use the empty name, which no cache has, so
-    // they get their own turn.
+    // they get their own share.
     const { keys, next } = await this.#queue.run('', () =>
       this.#fill(scan, caller, (step) => engine.scanLocally(step, moment())),
     )

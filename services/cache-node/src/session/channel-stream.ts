@@ -25,7 +25,7 @@ import type { Principal } from '../auth/principal.ts'
 import { type Accounts, InputBuffers, outputBytes } from '../memory/accounts.ts'
 import { ClientReader, type ClientReaderOptions } from '../net/client-reader.ts'
 import type { ClientRecord } from '../observability/client-list.ts'
-import { type Broker, workPerTurn } from '../pubsub/broker.ts'
+import { type Broker, workPerSlice } from '../pubsub/broker.ts'
 import type { Kind, Message, Subscriber } from '../pubsub/message.ts'
 import { type Outbox, type Outboxes, SharedEncoding } from '../pubsub/outboxes.ts'
 import { binaryOf, doneFrame, framesOf, gapFrame, messageFormat } from './channel-frames.ts'
@@ -143,7 +143,7 @@ export class ChannelStream extends ClientReader implements Subscriber {
       const workBefore = this.#broker.work
       this.#takeFrame()
       this.#reader.release()
-      const isCostly = this.#broker.work - workBefore > workPerTurn / framesBetweenChecks
+      const isCostly = this.#broker.work - workBefore > workPerSlice / framesBetweenChecks
       if (frames % framesBetweenChecks !== 0 && !isLarge && !isCostly) continue
       if (this.slice.isExhausted(checkedAt)) return true
       checkedAt = now()

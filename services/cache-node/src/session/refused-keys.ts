@@ -10,8 +10,8 @@
 import type { CommandView, RingholdError } from '@ringhold/sdk/protocol'
 import { hash32Bytes } from '@ringhold/sdk/ring'
 
-/** Keys are hashed into this many groups to bound memory. A refused command blocks all keys of its group. */
-const groupCount = 1_024
+/** Keys are hashed into this many buckets to bound memory. A refused command blocks all keys of its bucket. */
+const bucketCount = 1_024
 
 interface Refusal {
   readonly error: RingholdError
@@ -20,7 +20,7 @@ interface Refusal {
 }
 
 export class RefusedKeys {
-  /** The latest refused read and write for each group of keys, until the client confirms that it has seen the error. */
+  /** The latest refused read and write for each bucket of keys, until the client confirms that it has seen the error. */
   readonly #reads = new Map<number, Refusal>()
   readonly #writes = new Map<number, Refusal>()
   #errorsSent = 0
@@ -28,8 +28,8 @@ export class RefusedKeys {
   /** Returns the error with which a command must be refused, or undefined if it may be executed. */
   errorFor(command: CommandView): RingholdError | undefined {
     if (this.#reads.size + this.#writes.size === 0 || command.type === 'lease') return undefined
-    const group = groupOf(command)
-    return (this.#writes.get(group) ?? (command.isWrite ? this.#reads.get(group) : undefined))?.error
+    const bucket = bucketOf(command)
+    return (this.#writes.get(bucket) ?? (command.isWrite ? this.#reads.get(bucket) : undefined))?.error
   }
 
   /**
@@ -40,23 +40,23 @@ export class RefusedKeys {
     const number = ++this.#errorsSent
     if (command === undefined || command.type === 'lease' || !error.retryable || error.executed !== 'no') return
     const refusals = command.isWrite ? this.#writes : this.#reads
-    const group = groupOf(command)
+    const bucket = bucketOf(command)
     // Delete the old entry first, so that the Map's insertion order stays sorted by error number.
-    refusals.delete(group)
-    refusals.set(group, { error, number })
+    refusals.delete(bucket)
+    refusals.set(bucket, { error, number })
   }
 
   /** Unblocks the keys whose errors the client has received. `errorsSeen` counts its error frames, modulo 2^32. */
   resume(errorsSeen: number): void {
     for (const refusals of [this.#reads, this.#writes]) {
-      for (const [group, { number }] of refusals) {
+      for (const [bucket, { number }] of refusals) {
         if (((errorsSeen - number) | 0) < 0) break
-        refusals.delete(group)
+        refusals.delete(bucket)
       }
     }
   }
 }
 
-function groupOf({ key }: CommandView): number {
-  return hash32Bytes(key, 0) % groupCount
+function bucketOf({ key }: CommandView): number {
+  return hash32Bytes(key, 0) % bucketCount
 }

@@ -194,13 +194,13 @@ export class ByteStore {
    * the key. That is the evicted version + 1 if this node ran short of memory, and the evicted version itself if the
    * eviction was requested through `evict`.
    */
-  evictionFloor(location: KeyLocation): Version | undefined {
-    return this.#reader.evictionFloor(location)
+  evictionThreshold(location: KeyLocation): Version | undefined {
+    return this.#reader.evictionThreshold(location)
   }
 
-  /** Returns the highest `evictionFloor` of all keys that the store no longer remembers, or 0 if there are none. */
-  highestForgottenEvictionFloor(): Version {
-    return this.#engine.highestForgottenEvictionFloor
+  /** Returns the highest `evictionThreshold` of all keys that the store no longer remembers, or 0 if there are none. */
+  highestForgottenEvictionThreshold(): Version {
+    return this.#engine.highestForgottenEvictionThreshold
   }
 
   /** Stores a copy of an entry, or returns 'stale' if its version is not the key's newest (see `removedVersion`). */

@@ -25,10 +25,10 @@ import { type DeletionBudgets, deletionBudgetsOf, VersionFloors } from './versio
  */
 const evictionHistoryShare = 1 / 50
 /**
- * The memory for eviction floors, the per-key minimum versions that stop replication from restoring evicted entries. It
- * is a fraction of the store's memory limit, and is allocated in addition to that limit.
+ * The memory for eviction thresholds, the per-key minimum versions that stop replication from restoring evicted entries.
+ * It is a fraction of the store's memory limit, and is allocated in addition to that limit.
  */
-const evictionFloorsShare = 1 / 128
+const evictionThresholdsShare = 1 / 128
 
 /**
  * The metadata that some entries store before their value: tags, and the text of a content type that is not interned.
@@ -50,10 +50,10 @@ export class StoreEngine {
   readonly types = new ContentTypes()
   readonly evictionHistory: EvictionHistory
   readonly expiredVersions: ExpiredVersions
-  /** The eviction floor of each evicted key: the lowest version that replication may bring back. */
-  readonly evictionFloors: ExpiredVersions
-  /** The highest eviction floor that was displaced from `evictionFloors` for lack of space. */
-  highestForgottenEvictionFloor = 0
+  /** The eviction threshold of each evicted key: the lowest version that replication may bring back. */
+  readonly evictionThresholds: ExpiredVersions
+  /** The highest eviction threshold that was displaced from `evictionThresholds` for lack of space. */
+  highestForgottenEvictionThreshold = 0
   readonly tuner = new Tuner()
   readonly roles = new Roles()
   readonly floors = new VersionFloors()
@@ -83,8 +83,8 @@ export class StoreEngine {
       secret: options.secret[0] ^ options.secret[1],
       sweepTable: (table) => this.freeInvalidated(table),
     })
-    this.evictionFloors = new ExpiredVersions(bytesMax * evictionFloorsShare, (_token, floor) => {
-      this.highestForgottenEvictionFloor = Math.max(this.highestForgottenEvictionFloor, floor)
+    this.evictionThresholds = new ExpiredVersions(bytesMax * evictionThresholdsShare, (_token, threshold) => {
+      this.highestForgottenEvictionThreshold = Math.max(this.highestForgottenEvictionThreshold, threshold)
     })
   }
 
@@ -148,9 +148,9 @@ export class StoreEngine {
    * none. Look the key up first, because an entry that has expired or was invalidated is recorded only when it is freed.
    */
   removedVersion(cache: CacheState, key: KeyRange, hash: number): Version {
-    if (this.expiredVersions.isEmpty && this.evictionFloors.isEmpty) return 0
+    if (this.expiredVersions.isEmpty && this.evictionThresholds.isEmpty) return 0
     const fingerprint = this.fingerprintOf(cache, key, hash)
-    const evicted = (this.evictionFloors.versionOf(fingerprint) ?? 1) - 1
+    const evicted = (this.evictionThresholds.versionOf(fingerprint) ?? 1) - 1
     return Math.max(this.expiredVersions.versionOf(fingerprint) ?? 0, evicted)
   }
 
@@ -161,7 +161,7 @@ export class StoreEngine {
     counters.evictions++
     this.evictionHistory.note(hash, 'retired', counters.entries)
     if (!this.roles.areKnown) return
-    this.evictionFloors.note({ hash, checksum: checksumOf(cache, key) }, version + 1, token, this.now)
+    this.evictionThresholds.note({ hash, checksum: checksumOf(cache, key) }, version + 1, token, this.now)
     const location = { token, cache: cache.name, key: new Uint8Array(key.bytes.subarray(key.from, key.to)) }
     if (this.evicted.isFull) this.evicted.skip()
     else this.evicted.add({ location, version, role: this.roles.coordinates(token) ? 'coordinator' : 'replica' })
@@ -298,7 +298,7 @@ export class StoreEngine {
     this.entryTable.counters.evictions++
     if (!this.roles.areKnown) return
     const version = this.entryTable.fields.version(address)
-    this.evictionFloors.note(
+    this.evictionThresholds.note(
       { hash, checksum: this.entryTable.checksumAt(address) },
       version + 1,
       this.entryTable.fields.token(address),

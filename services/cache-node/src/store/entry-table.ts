@@ -12,7 +12,7 @@ import type { ByteRange } from '@ringhold/sdk/ring'
 import { CacheNames, type CacheState } from './cache-names.ts'
 import { Digests, keyChecksum } from './digests.ts'
 import { DroppedTokens } from './dropped-tokens.ts'
-import { groupOf, Reservations } from './eviction/reservations.ts'
+import { cacheBitOf, Reservations } from './eviction/reservations.ts'
 import { HashIndex, tagOf } from './hash-index.ts'
 import { KeyHash } from './key-hash.ts'
 import { Compaction } from './memory/compaction.ts'
@@ -93,7 +93,7 @@ export class EntryTable {
     this.reservations.replace(reservedByCache)
     // A cache's bit in the segments' masks depends on its reservation. Set all bits, so that eviction skips no segment.
     // The cursors correct each mask when they read the segment.
-    this.segments.groups.fill(0xffff_ffff)
+    this.segments.cacheMasks.fill(0xffff_ffff)
     for (const log of this.logs) log.cursor.rewind()
   }
 
@@ -188,7 +188,7 @@ export class EntryTable {
     this.digests.add(draft.token, checksum, draft.version)
     if (draft.log === tombstones) this.tombstoneDigests.add(draft.token, checksum, draft.version)
     this.#updateCounters(address, cache, 1)
-    this.#noteGroup(address, cache)
+    this.#noteCache(address, cache)
     return address
   }
 
@@ -318,7 +318,7 @@ export class EntryTable {
     const { fields, segments } = this
     const target = log.moveFrom(this.#logOf(address), address, after)
     fields.setLog(target, number)
-    this.#noteGroup(target, this.names.of(fields.cache(target)))
+    this.#noteCache(target, this.names.of(fields.cache(target)))
     if (fields.expires(target)) this.wheel.relocate(address, target)
     const token = fields.token(target)
     const bytes = segments.byteIn(target) + fields.headerLength(target)
@@ -326,10 +326,10 @@ export class EntryTable {
     this.index.replace(token, tagOf(token, hash), address, target)
   }
 
-  #noteGroup(address: number, cache: CacheState): void {
-    const { groups } = this.segments
+  #noteCache(address: number, cache: CacheState): void {
+    const { cacheMasks } = this.segments
     const segment = this.segments.segmentOf(address)
-    groups[segment] = (groups[segment] as number) | groupOf(cache)
+    cacheMasks[segment] = (cacheMasks[segment] as number) | cacheBitOf(cache)
   }
 
   #updateCounters(address: number, cache: CacheState, sign: 1 | -1): void {

@@ -75,8 +75,8 @@ export class StoreReader {
     return engine.removedVersion(cache, key, this.#head.hash)
   }
 
-  evictionFloor(location: KeyLocation): Version | undefined {
-    return this.#versionIn(this.#engine.evictionFloors, location)
+  evictionThreshold(location: KeyLocation): Version | undefined {
+    return this.#versionIn(this.#engine.evictionThresholds, location)
   }
 
   change(location: KeyLocation): Change | undefined {

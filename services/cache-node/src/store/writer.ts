@@ -160,14 +160,19 @@ export class StoreWriter {
   }
 
   evict(location: KeyLocation, version: Version): boolean {
-    const { entryTable, evictionHistory, evictionFloors } = this.#engine
+    const { entryTable, evictionHistory, evictionThresholds } = this.#engine
     const { counters } = entryTable
     const address = this.#engine.findAt(location, this.#head)
     const { hash } = this.#head
     if (address === 0 || this.#head.log === tombstones || this.#head.version !== version) return false
     // Remember the evicted version, so that replication cannot bring back an older one. The same version is still
     // accepted, because the coordinator that requested this eviction may get the entry back and replicate it again.
-    evictionFloors.note({ hash, checksum: entryTable.checksumAt(address) }, version, location.token, this.#engine.now)
+    evictionThresholds.note(
+      { hash, checksum: entryTable.checksumAt(address) },
+      version,
+      location.token,
+      this.#engine.now,
+    )
     entryTable.release(address, hash)
     evictionHistory.note(hash, 'evicted', counters.entries)
     counters.evictions++
@@ -234,7 +239,7 @@ export class StoreWriter {
   #wasOverwritten(cache: CacheState, key: KeyRange, { version }: EntryDraft): boolean {
     const engine = this.#engine
     // Nearly every write is newer than all removed entries, and needs no lookup.
-    if (version >= engine.expiredVersions.highest && version >= engine.evictionFloors.highest) return false
+    if (version >= engine.expiredVersions.highest && version >= engine.evictionThresholds.highest) return false
     return version < engine.removedVersion(cache, key, this.#head.hash)
   }
 

@@ -71,7 +71,7 @@ test('if the list of evictions overflows, replicas evict the unlisted entries af
   core.clock.accept(3)
   store.evict(peers.place(key), 3, peers.now)
   t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
-  t.capture(store, 'evictionFloor', () => undefined)
+  t.capture(store, 'evictionThreshold', () => undefined)
   peers.run(15_000)
   t.equal(peers.version('b', key), undefined)
   t.equal(peers.version('a', key), undefined)
@@ -90,7 +90,7 @@ test('a replica gets a second eviction notice if a delayed record restores the e
   core.clock.accept(3)
   store.evict(peers.place(key), 3, peers.now)
   t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
-  t.capture(store, 'evictionFloor', () => undefined)
+  t.capture(store, 'evictionThreshold', () => undefined)
   t.ok(
     peers.runUntil(() => peers.version('b', key) === undefined, 30_000),
     'once',
@@ -112,7 +112,7 @@ test('a tombstone held only by a replica reaches the coordinator, even if the co
   core.clock.accept(9)
   store.evict(peers.place(key), 3, peers.now)
   t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
-  t.capture(store, 'evictionFloor', () => undefined)
+  t.capture(store, 'evictionThreshold', () => undefined)
   peers.putTombstone('b', key, 5)
   peers.run(15_000)
   t.equal(peers.version('a', key), -5)

@@ -75,7 +75,7 @@ test("a value that would fit only into another cache's share is evicted immediat
     t.same([entriesOf(store, 'sessions'), entriesOf(store, 'files')], [1_500, 9], 'nothing else is evicted for it')
     const { evicted } = store.takeEvicted()
     t.same(evicted, [{ location: { ...place, key: new Uint8Array(place.key) }, version: 2, role }])
-    t.equal(store.evictionFloor(place), 3, 'repair does not bring it back')
+    t.equal(store.evictionThreshold(place), 3, 'repair does not bring it back')
   }
 })
 

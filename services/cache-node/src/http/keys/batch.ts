@@ -271,7 +271,7 @@ function isTooLarge(result: Result): boolean {
 }
 
 /**
- * Returns the next group of commands that can run concurrently. Their keys are distinct, because commands on the same
+ * Returns the next run of commands that can run concurrently. Their keys are distinct, because commands on the same
  * key must execute in order.
  */
 function distinctFrom(commands: readonly BatchCommand[], from: number): readonly BatchCommand[] {

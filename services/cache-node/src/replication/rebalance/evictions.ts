@@ -133,7 +133,9 @@ export class EvictionNotices {
 
   /** Returns whether this node has evicted the key at the given version or a newer one. */
   wasEvictedAtOrAbove(location: KeyLocation, version: Version): boolean {
-    return this.#wasEvicted(location) && version < (this.#context.store.evictionFloor(location) ?? this.#highest + 1)
+    return (
+      this.#wasEvicted(location) && version < (this.#context.store.evictionThreshold(location) ?? this.#highest + 1)
+    )
   }
 
   /**
@@ -144,8 +146,8 @@ export class EvictionNotices {
     if (!this.#wasEvicted(location)) return false
     const { store } = this.#context
     // If the key's floor is forgotten, use its lowest upper bound, so that repair still delivers a recent missed write.
-    const floorMax = Math.min(this.#highestAsReplica + 1, store.highestForgottenEvictionFloor())
-    return version < (store.evictionFloor(location) ?? floorMax)
+    const floorMax = Math.min(this.#highestAsReplica + 1, store.highestForgottenEvictionThreshold())
+    return version < (store.evictionThreshold(location) ?? floorMax)
   }
 
   /** Whether the last tick found no evicted entries and no eviction notices to peers are pending. */

@@ -44,8 +44,8 @@ const commandCommand: Command = withSubcommands(
   ],
 )
 
-/** The commands by the name of their group in Redis' documentation. */
-const groups: Readonly<Record<string, readonly Command[]>> = {
+/** The commands by the name of their section in Redis' documentation. */
+const sections: Readonly<Record<string, readonly Command[]>> = {
   string: [...stringCommands, ...counterCommands],
   hash: hashCommands,
   set: [...setCommands, ...setAlgebraCommands],
@@ -58,7 +58,7 @@ const groups: Readonly<Record<string, readonly Command[]>> = {
   server: [...serverCommands, memoryCommand, commandCommand],
 }
 
-export const commands: readonly Command[] = Object.values(groups).flat()
+export const commands: readonly Command[] = Object.values(sections).flat()
 
 const byName = new Map(commands.flatMap((each) => [each, ...(each.subcommands ?? [])]).map((each) => [each.name, each]))
 /** The commands by the hash of their name, so that a lookup does not have to decode the name into a string. */
@@ -128,7 +128,7 @@ function docsOf(listed: readonly Command[]): Reply {
   return new Map(
     listed.map(({ name, summary, subcommands }) => {
       const [parent] = name.split('|')
-      const group = Object.keys(groups).find((each) => groups[each]?.some((command) => command.name === parent))
+      const group = Object.keys(sections).find((each) => sections[each]?.some((command) => command.name === parent))
       const docs = new Map<string, Reply>(Object.entries({ summary, group: group as string }))
       return [name, subcommands === undefined ? docs : docs.set('subcommands', docsOf(subcommands))]
     }),

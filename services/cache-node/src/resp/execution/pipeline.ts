@@ -2,7 +2,7 @@
  * Executes one connection's steps concurrently, and writes their replies in order.
  *
  *      SET a ───────► GET a ─►        a step waits for earlier steps on its key, unless all of them only read
- *      GET b ─►                       a step on another key starts at once, but its reply waits for its turn
+ *      GET b ─►                       a step on another key starts at once, but its reply waits for the earlier ones
  *      INCR c · INCR c ─►             neighbouring operations on one key are merged
  *      SET d ───────► PUBLISH ─►      a message waits for all earlier writes, and for earlier messages to be sent
  *

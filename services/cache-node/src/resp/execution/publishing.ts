@@ -1,7 +1,7 @@
 /** Publishes a connection's messages in the order of its commands, each after the writes that precede it. */
 import { setImmediate as nextIteration, setTimeout as pause } from 'node:timers/promises'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import { workPerTurn } from '../../pubsub/broker.ts'
+import { workPerSlice } from '../../pubsub/broker.ts'
 import type { Publication } from '../../pubsub/message.ts'
 import { CommandError } from '../wire/errors.ts'
 import { retryWindowMs } from './attempts.ts'
@@ -47,7 +47,7 @@ export class Messages {
     const { backend } = host
     const { broker } = backend.pubsub
     for (; this.#sent < this.#list.length; this.#sent++) {
-      if (host.publishingWork > workPerTurn) {
+      if (host.publishingWork > workPerSlice) {
         host.publishAfter(nextIteration(), step, this)
         return
       }

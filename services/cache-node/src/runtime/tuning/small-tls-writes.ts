@@ -33,7 +33,7 @@ export function useSmallTlsWrites(socket: Duplex): void {
   }
 }
 
-/** Regroups chunks into pieces of `tlsPieceBytes`. Only strings are copied. */
+/** Joins and splits chunks into pieces of `tlsPieceBytes`. Only strings are copied. */
 function* piecesOf(chunks: Chunks): Generator<Chunks, undefined> {
   let piece: Chunks = []
   let freeBytes = tlsPieceBytes

@@ -11,19 +11,19 @@ import type { CacheFilter } from '../memory/log-cursor.ts'
  * The mask bit shared by all caches without reserved memory. Each memory segment has a bit mask that records which
  * caches have entries in the segment.
  */
-const unreservedGroup = 1
+const unreservedBit = 1
 /**
  * The number of mask bits for caches with reserved memory. Each memory segment has a bit mask that records which caches
  * have entries in the segment. Two caches may share a bit, which only slows down eviction scans.
  */
-const reservedGroups = 30
+const reservedBitCount = 30
 
 /**
- * Returns the bit that stands for a cache in `Segments.groups`, the bit masks that record which caches have entries in
- * each segment.
+ * Returns the bit that stands for a cache in `Segments.cacheMasks`, the bit masks that record which caches have
+ * entries in each segment.
  */
-export function groupOf({ id, reservedBytes }: CacheState): number {
-  return reservedBytes === 0 ? unreservedGroup : 2 << (id % reservedGroups)
+export function cacheBitOf({ id, reservedBytes }: CacheState): number {
+  return reservedBytes === 0 ? unreservedBit : 2 << (id % reservedBitCount)
 }
 
 /** Returns whether a non-empty cache uses no more memory than its reserved share. */
@@ -32,8 +32,8 @@ export function isWithinShare({ bytes, reservedBytes }: CacheState): boolean {
 }
 
 export class Reservations implements CacheFilter {
-  /** A bit mask of the caches whose entries may be evicted. Several caches may share a bit (see `groupOf`). */
-  groups = unreservedGroup
+  /** A bit mask of the caches whose entries may be evicted. Several caches may share a bit (see `cacheBitOf`). */
+  cacheMask = unreservedBit
   /**
    * The number of entries that memory reservations protect from eviction. Only entries that this node coordinates are
    * counted.
@@ -69,7 +69,7 @@ export class Reservations implements CacheFilter {
    */
   update(exempt: CacheState | undefined): void {
     this.#exempt = exempt
-    this.groups = unreservedGroup
+    this.cacheMask = unreservedBit
     this.ownEntries = 0
     this.ownBytes = 0
     this.replicaEntries = 0
@@ -81,7 +81,7 @@ export class Reservations implements CacheFilter {
         this.ownEntries += own
         this.ownBytes += (cache.bytes * own) / cache.entries
         this.replicaEntries += cache.replicas
-      } else this.groups |= groupOf(cache)
+      } else this.cacheMask |= cacheBitOf(cache)
     }
   }
 
@@ -90,8 +90,8 @@ export class Reservations implements CacheFilter {
     return !this.#protects(this.#names.of(cache))
   }
 
-  groupOf(cache: number): number {
-    return groupOf(this.#names.of(cache))
+  cacheBitOf(cache: number): number {
+    return cacheBitOf(this.#names.of(cache))
   }
 
   /**

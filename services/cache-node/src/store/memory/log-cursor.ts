@@ -5,7 +5,7 @@
  *       tail ─► [ppppppp] ─► [ppppppp] ─► [p  p  p] ─► [ p eeee] ─► [eepeee ] ◄─ head      p: protected
  *                                                          ^ cursor                        e: may be evicted
  *
- * Every segment has a bit mask of the caches that may have entries in it, with one bit per group of caches. A segment
+ * Every segment has a bit mask of the caches that may have entries in it, and caches may share a bit. A segment
  * of protected entries is therefore skipped without being read. The cursor corrects the mask of each segment that it
  * reads to the end.
  *
@@ -21,11 +21,11 @@ import type { Segments } from './segments.ts'
 export interface CacheFilter {
   /**
    * A bit mask that covers all caches for which `accepts` is true. Each cache maps to one bit, which several caches may
-   * share (see `groupOf`).
+   * share (see `cacheBitOf`).
    */
-  readonly groups: number
+  readonly cacheMask: number
   accepts(cache: number): boolean
-  groupOf(cache: number): number
+  cacheBitOf(cache: number): number
 }
 
 export class LogCursor {
@@ -39,7 +39,7 @@ export class LogCursor {
    * A bit mask of the caches whose entries the cursor has skipped in the current segment. Several caches may share a
    * bit.
    */
-  #skippedGroups = 0
+  #skippedCaches = 0
   #returnedBytes = 0
 
   constructor(log: Log, { segments, fields }: Memory) {
@@ -54,7 +54,7 @@ export class LogCursor {
    */
   next(filter: CacheFilter): number {
     const log = this.#log
-    const { groups, next } = this.#segments
+    const { cacheMasks, next } = this.#segments
     if (log.entries === 0) return 0
     if (this.#returnedBytes > log.bytes) this.rewind()
     if (this.#segment === 0) this.#enter(log.tail)
@@ -64,7 +64,7 @@ export class LogCursor {
         this.#returnedBytes += this.#fields.size(address)
         return address
       }
-      groups[this.#segment] = this.#skippedGroups
+      cacheMasks[this.#segment] = this.#skippedCaches
       if (this.#segment === log.head) return 0
       this.#enter(next[this.#segment] as number)
     }
@@ -87,15 +87,15 @@ export class LogCursor {
   #enter(segment: number): void {
     this.#segment = segment
     this.#offset = this.#segments.start[segment] as number
-    this.#skippedGroups = 0
+    this.#skippedCaches = 0
   }
 
   #nextInSegment(filter: CacheFilter): number {
     const segment = this.#segment
     const end = this.#segments.used[segment] as number
-    const groups = this.#segments.groups[segment] as number
-    if ((groups & filter.groups) === 0) {
-      this.#skippedGroups = groups
+    const cacheMask = this.#segments.cacheMasks[segment] as number
+    if ((cacheMask & filter.cacheMask) === 0) {
+      this.#skippedCaches = cacheMask
       this.#offset = end
     }
     while (this.#offset < end) {
@@ -103,7 +103,7 @@ export class LogCursor {
       if (!this.#fields.isFreed(address)) {
         const cache = this.#fields.cache(address)
         if (filter.accepts(cache)) return address
-        this.#skippedGroups |= filter.groupOf(cache)
+        this.#skippedCaches |= filter.cacheBitOf(cache)
       }
       this.#offset = this.#log.after(address)
     }

@@ -67,7 +67,7 @@ export class Segments {
    * Eviction uses the mask to skip segments that hold only entries protected by a memory reservation (see
    * log-cursor.ts).
    */
-  readonly groups: Uint32Array
+  readonly cacheMasks: Uint32Array
 
   /** The total number of calls of `free`. If it has changed, an address saved earlier may point to reused memory. */
   freeCount = 0
@@ -106,7 +106,7 @@ export class Segments {
     this.start = new Uint32Array(this.#capacity)
     this.live = new Uint32Array(this.#capacity)
     this.spill = new Uint32Array(this.#capacity)
-    this.groups = new Uint32Array(this.#capacity)
+    this.cacheMasks = new Uint32Array(this.#capacity)
   }
 
   /** The number of allocated segments. */
@@ -137,7 +137,7 @@ export class Segments {
     this.start[segment] = 0
     this.live[segment] = 0
     this.spill[segment] = 0
-    this.groups[segment] = 0
+    this.cacheMasks[segment] = 0
     return segment
   }
 

@@ -79,7 +79,7 @@ interface InFlight {
   coversUnconfirmed: boolean
 }
 
-export class Peer {
+export class RemoteBroker {
   /** The peer's interest in this node's messages. */
   readonly interest = new PeerInterest()
   lostThrough: number
