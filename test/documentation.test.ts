@@ -95,6 +95,15 @@ test('every link of a released version still has a target', async (t) => {
   for (const link of releasedLinks) t.ok(hasTarget(link), link)
 })
 
+test("the README's range for the Redis port is that of the table that it links to", async (t) => {
+  const table = /^## Redis protocol$.*?^(\|.*?)\n\n/ms.exec(textOf('docs/performance.md'))?.[1] ?? ''
+  const ratios = (table.match(/(?<=\| )\d\.\d+(?= \|)/g) ?? []).sort()
+  t.match(
+    textOf('README.md'),
+    `[${ratios[0]} to ${ratios.at(-1)} × the throughput](docs/performance.md#redis-protocol)`,
+  )
+})
+
 test('the index lists every page of the manual', async (t) => {
   const index = textOf('docs/README.md')
   const unlisted = manual.filter((name) => name !== 'README.md' && !index.includes(`](${name})`))
