@@ -5,7 +5,7 @@
  */
 import { connect, type Socket } from 'node:net'
 import { keyPath } from '@ringhold/sdk/protocol'
-import { oneOf, type RequestOutcome, type RequestSender, readShare, value } from './request-load.ts'
+import { oneOf, type RequestOutcome, type RequestSender, value } from './request-load.ts'
 
 interface Connection {
   readonly socket: Socket
@@ -37,13 +37,13 @@ export class HttpSender implements RequestSender {
     for (const { all } of this.#pools) for (const { socket } of all) socket.destroy()
   }
 
-  async send(): Promise<RequestOutcome> {
+  async send(action: 'read' | 'write'): Promise<RequestOutcome> {
     const pool = oneOf(this.#pools)
     const connection = pool.idle.pop() ?? (pool.all.size < this.#connectionsMax ? open(pool) : undefined)
     if (connection === undefined) return 'unsent'
     const head = `${oneOf(this.#paths)} HTTP/1.1\r\nHost: ${pool.url.host}\r\n`
     const body = `Content-Type: text/plain\r\nContent-Length: ${value.length}\r\n\r\n${value}`
-    connection.socket.write(Math.random() < readShare ? `GET ${head}\r\n` : `PUT ${head}${body}`)
+    connection.socket.write(action === 'read' ? `GET ${head}\r\n` : `PUT ${head}${body}`)
     const timer = setTimeout(() => connection.socket.destroy(), timeoutMs)
     const outcome = await new Promise<RequestOutcome>((resolve) => {
       connection.end = resolve

@@ -2,7 +2,7 @@
 import { Ringhold, RingholdError } from '@ringhold/sdk'
 import { Connection } from '#support/resp-connection.js'
 import type { Fleet } from './fleet.ts'
-import { oneOf, type RequestOutcome, type RequestSender, readShare, value } from './request-load.ts'
+import { oneOf, type RequestOutcome, type RequestSender, value } from './request-load.ts'
 
 const sdkClients = 4
 /** The most unanswered commands of a Redis connection, like `commandsQueueMaxLength` in node-redis. */
@@ -17,9 +17,9 @@ export async function sdkSender(fleet: Fleet, keys: readonly string[]): Promise<
     return error.code === 'RINGHOLD_OVERLOADED' ? 'refused' : 'unanswered'
   }
   return {
-    send() {
+    send(action) {
       const [client, key] = [oneOf(clients), oneOf(keys)]
-      return (Math.random() < readShare ? client.get(key) : client.set(key, value)).then(() => 'served', outcomeOf)
+      return (action === 'read' ? client.get(key) : client.set(key, value)).then(() => 'served', outcomeOf)
     },
     close: () => Promise.all(clients.map((client) => client.close())),
   }
@@ -29,11 +29,11 @@ export async function sdkSender(fleet: Fleet, keys: readonly string[]): Promise<
 export async function redisSender(ports: readonly number[], keys: readonly string[]): Promise<RequestSender> {
   const clients = await Promise.all(ports.map(async (port) => ({ connection: await Connection.open(port), queued: 0 })))
   return {
-    async send() {
+    async send(action) {
       const [client, key] = [oneOf(clients), oneOf(keys)]
       if (client.queued >= redisQueueLength) return 'unsent'
       client.queued++
-      const reply = await client.connection.send(...(Math.random() < readShare ? ['GET', key] : ['SET', key, value]))
+      const reply = await client.connection.send(...(action === 'read' ? ['GET', key] : ['SET', key, value]))
       client.queued--
       return String(reply).startsWith('-') ? 'refused' : 'served'
     },

@@ -13,17 +13,19 @@ export type OfferResult = RequestCounts & { readonly medianMs: number }
 
 export interface RequestSender {
   /** Reads or writes a random key. */
-  send(): Promise<RequestOutcome>
+  send(action: 'read' | 'write'): Promise<RequestOutcome>
   close(): Promise<unknown>
 }
 
-export const readShare = 0.8
+export const writeShare = 0.2
 export const value = 'x'.repeat(100)
 const tickMs = 5
 
 export class RequestLoad {
   /** The number of requests that have been served so far. */
   served = 0
+  /** The number of writes among them. */
+  servedWrites = 0
   readonly #sender: RequestSender
 
   constructor(sender: RequestSender) {
@@ -62,10 +64,12 @@ export class RequestLoad {
 
   async #request(tally: RequestCounts, latenciesMs?: number[]): Promise<void> {
     const sentAt = performance.now()
-    const outcome = await this.#sender.send()
+    const action = Math.random() < writeShare ? 'write' : 'read'
+    const outcome = await this.#sender.send(action)
     tally[outcome]++
     if (outcome !== 'served') return
     this.served++
+    if (action === 'write') this.servedWrites++
     latenciesMs?.push(performance.now() - sentAt)
   }
 }

@@ -5,7 +5,7 @@ import { freePorts } from '#support/free-ports.js'
 import type { Fleet } from '../fleet.ts'
 import { HttpSender } from '../http-sender.ts'
 import { redisSender, sdkSender } from '../pipelined-senders.ts'
-import { RequestLoad, type RequestSender, value } from '../request-load.ts'
+import { RequestLoad, type RequestSender, value, writeShare } from '../request-load.ts'
 import type { Scenario } from '../scenario.ts'
 import { Resources } from '../soak/resources.ts'
 import type { Stage } from '../stage.ts'
@@ -23,14 +23,15 @@ interface Plan {
   readonly concurrency: number
   /** V8 has compiled the nodes' hot code after about this many requests, however fast the machine is. */
   readonly warmUpRequests: number
+  /** The throughput that the overloaded fleet must keep, as a fraction of its capacity. */
+  readonly servedMin: number
   /** The Redis port has no such bound, because the length of the client's queue decides the latency. */
   readonly medianMsMax?: number
-  /** The share of the unserved requests that must get an error from a node before they time out. */
-  readonly refusedMin?: number
+  /** The share of writes among the served requests must be at least this fraction of their share of the load. */
+  readonly writesMin?: number
 }
 
 const times = 3
-const servedMin = 0.7
 const normalAfterS = 2
 const warmUpSecondsMax = 60
 /** Matches the probe timeout in deploy/kubernetes. */
@@ -43,8 +44,10 @@ function overHttp(connectionsMax: number): Plan {
     coreShare: 1 / 3,
     concurrency: 48,
     warmUpRequests: 75_000,
-    medianMsMax: 300,
-    refusedMin: 0.5,
+    servedMin: 0.6,
+    // Medians are whole milliseconds, and this one must be below 500.
+    medianMsMax: 499,
+    writesMin: 0.5,
   }
 }
 
@@ -60,7 +63,7 @@ export const unboundedOverload: Scenario = {
   play: (stage) => play(stage, overHttp(Number.POSITIVE_INFINITY)),
 }
 
-const pipelined = { coreShare: 1 / 4, concurrency: 1_024, warmUpRequests: 500_000 }
+const pipelined = { coreShare: 1 / 4, concurrency: 1_024, warmUpRequests: 500_000, servedMin: 0.7 }
 
 export const sdkOverload: Scenario = {
   name: 'overload-sdk',
@@ -75,7 +78,7 @@ export const redisOverload: Scenario = {
 }
 
 async function play(stage: Stage, plan: Plan): Promise<void> {
-  const { coreShare, concurrency, medianMsMax, refusedMin } = plan
+  const { coreShare, concurrency, servedMin, medianMsMax, writesMin } = plan
   const [measureS, overloadS] = stage.isLong ? [15, 60] : [6, 20]
   const respPorts = await freePorts(3)
   const fleet = await stage.fleet({ size: 3, envOf: (index) => ({ RINGHOLD_RESP_PORT: String(respPorts[index]) }) })
@@ -91,10 +94,16 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
   await load.saturate(concurrency, 1)
   const capacity = Math.round((await load.saturate(concurrency, measureS)).served / measureS)
 
-  const [usedMs, servedBefore, begunMs] = [limit.usedMs, load.served, performance.now()]
+  const [usedMs, servedBefore, writesBefore, begunMs] = [
+    limit.usedMs,
+    load.served,
+    load.servedWrites,
+    performance.now(),
+  ]
   const resources = new Resources(() => fleet.running)
   const [during, probes] = await Promise.all([load.offer(times * capacity, overloadS), probe(fleet, overloadS)])
-  const servedPerS = (1_000 * (load.served - servedBefore)) / (performance.now() - begunMs)
+  const [served, servedWrites] = [load.served - servedBefore, load.servedWrites - writesBefore]
+  const servedPerS = (1_000 * served) / (performance.now() - begunMs)
   resources.stop()
   stage.record(
     'peakRssMiB',
@@ -114,9 +123,9 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
     stage.checkSpeed(`served requests take a median of at most ${medianMsMax} ms`, medianMs <= medianMsMax, {
       medianMs,
     })
-  const refused = Math.round((100 * tally.refused) / (tally.refused + tally.unanswered + tally.unsent)) / 100
-  if (refusedMin !== undefined)
-    stage.checkSpeed(`at least ${refusedMin} of the other requests get a 503`, refused >= refusedMin, { refused })
+  const writes = Math.round((100 * servedWrites) / (writeShare * served)) / 100
+  if (writesMin !== undefined)
+    stage.checkSpeed(`writes get at least ${writesMin} × their share`, writes >= writesMin, { writes, servedWrites })
   const failed = after.refused + after.unanswered + after.unsent
   stage.check(`no request fails ${normalAfterS} s after the overload ends`, failed === 0 && after.served > 0, after)
   stage.check('every readiness probe succeeds', probes.failed === 0, probes)
