@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { type ByteCommand, highestLimits, RingholdError } from '@ringhold/sdk/protocol'
+import { highestLimits, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import type { Authorizer } from './auth/authorizer.ts'
 import { listableCaches } from './auth/listable-caches.ts'
@@ -28,7 +28,7 @@ import { HttpClients } from './http/http-clients.ts'
 import { type BatchRouteOptions, batchRoute } from './http/keys/batch.ts'
 import { keyChanges } from './http/keys/changes.ts'
 import { collectionRoutes } from './http/keys/collections.ts'
-import { KeyOrder, keyToRead, type RestExecute } from './http/keys/exchange.ts'
+import { KeyOrder, type RestExecute } from './http/keys/exchange.ts'
 import { keysRoutes } from './http/keys/list.ts'
 import { KeyReads } from './http/keys/read.ts'
 import { keyRoutes } from './http/keys/routes.ts'
@@ -51,7 +51,6 @@ import type { SlowLog } from './observability/slow-log.ts'
 import type { PeerServer } from './peers/peer-server.ts'
 import type { Replicator } from './peers/replicator.ts'
 import type { PubSub } from './pubsub/pubsub.ts'
-import { NodeCommand } from './replication/commands/node-command.ts'
 import type { Executor } from './replication/executor.ts'
 import { RespListener, type RespListenerOptions } from './resp/listener.ts'
 import { operate } from './resp/operate.ts'
@@ -158,20 +157,10 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     channelsOffer({ streams, refusal: upgradeRefusal, host, recordOf }),
   ]
   const backlog = new AcceptBacklog(() => performance.now())
-  const isLocalRead = (method: string, url: string) => {
-    const key = keyToRead(method, url)
-    return key !== undefined && node.ring.coordinator(node.ring.token(key)) === self
-  }
-  const admission = new Admission({ backlog, isLocalRead, now: () => performance.now() })
-  const withRetryLimit = (command: ByteCommand, { socket }: IncomingMessage): ByteCommand => {
-    if (!admission.isOverloaded) return command
-    const view = NodeCommand.of(command)
-    view.caller = admission.impatientCaller(socket)
-    return view as ByteCommand
-  }
+  const admission = new Admission(() => performance.now())
   const execute: RestExecute = (request, command, origin, sink) => {
     authorizer.authorize(request, command)
-    return executor.execute(withRetryLimit(command, request), origin, sink, httpClients.countCommand(request))
+    return executor.execute(command, origin, sink, httpClients.countCommand(request))
   }
   const keys = {
     self,
@@ -182,7 +171,6 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   const writes = new KeyWrites(keys)
   const fastPath = new KeyReads({
     ...keys,
-    backlog,
     accounts,
     ownCopy: (request, cache, key) => {
       authorizer.authorize(request, { type: 'get', cache })
@@ -205,7 +193,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     streams.sendGoodbye()
     done()
   })
-  backlog.watch(app.server)
+  app.server.on('connection', () => backlog.accepted())
   // A write must not take effect after its client has abandoned it. If the request may have waited for a long time,
   // first check whether the client has closed the connection.
   app.addHook('preHandler', (request, _reply, done) => {
@@ -241,7 +229,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   })
   const executeAuthorized: BatchRouteOptions['execute'] = (request, command, origin) => {
     authorizer.authorize(request, command)
-    return executor.execute(withRetryLimit(command, request), origin, undefined, httpClients.countCommand(request))
+    return executor.execute(command, origin, undefined, httpClients.countCommand(request))
   }
   app.register(batchRoute, { self, execute: executeAuthorized, accounts, onOversizedWrite })
   app.register(collectionRoutes, { execute: executeAuthorized, order: keys.order })

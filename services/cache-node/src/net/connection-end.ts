@@ -36,11 +36,6 @@ export function hasNewReply(socket: Socket): () => boolean {
   return () => lastReplies.get(socket) !== reply
 }
 
-/** Returns whether the node has sent nothing on a connection yet. */
-export function isNew(socket: Socket): boolean {
-  return socket.bytesWritten === 0
-}
-
 /** Returns the newest response on a connection, or undefined if all responses have been sent. */
 export function lastReplyOf(socket: Socket): ServerResponse | undefined {
   const reply = lastReplies.get(socket)

@@ -7,10 +7,9 @@ import { createServer, type IncomingMessage, type RequestListener, type Server, 
 import type { Socket, Server as TcpServer } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import Fastify, { type FastifyBaseLogger, type FastifyInstance, LogController } from 'fastify'
-import { type EarlyReply, useEarlyReply } from '../runtime/tuning/early-reply.ts'
 import { acceptBurst } from './accept-burst.ts'
 import type { Admission, RequestHandler } from './admission.ts'
-import { beginReply, hasNewReply, isNew, lastReplyOf, repliesSent } from './connection-end.ts'
+import { beginReply, hasNewReply, lastReplyOf, repliesSent } from './connection-end.ts'
 import type { ConnectionLimit } from './connection-limit.ts'
 import {
   answerProblems,
@@ -22,7 +21,6 @@ import {
   rawProblem,
   type ServedPath,
   sendProblem,
-  serialized,
 } from './problems.ts'
 import { checkHead } from './strictness.ts'
 import { sliceMs } from './time-slice.ts'
@@ -161,10 +159,9 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
     // Leave the check for a missing Host header to `checkHead`, because Node's own rejection has no JSON error body.
     requireHostHeader: false,
   }
-  const overload = overloadRefusal(options)
   const handler: RequestHandler = {
     start: (response) => fastPath?.take(response.req, response) || routes(response.req, response),
-    refuse: overload.send,
+    refuse: overloadRefusal(options),
   }
   const listener: RequestListener = (request, response) => {
     beginReply(response)
@@ -185,17 +182,6 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
       : newTlsServer({ ...tls, self, settings, handshakeMs: timeouts.headMs }, listener)
   connectionLimit?.guard(server, tls === undefined ? (error) => rawProblem(error, self) : undefined)
   server.on('connection', () => acceptBurst.accepted())
-  if (admission !== undefined) {
-    // Replies must stay in order, and only the normal path applies backpressure to a client that does not read them.
-    const isIdle = (socket: Socket) => socket.writable && socket.writableLength === 0 && !lastReplyOf(socket)
-    const shed: EarlyReply = {
-      // Only the normal path logs requests, and asks clients to close their connections during a shutdown.
-      isOffered: () => admission.isShedding && log === undefined && server.listening,
-      replyTo: (socket, method, url) =>
-        !isNew(socket) && isIdle(socket) && admission.shed(method, url) ? overload.bytes() : undefined,
-    }
-    server.on(servingEvent(server), (socket: Socket) => useEarlyReply(socket, shed))
-  }
   if (addressLimit !== undefined) limitAddresses(server, addressLimit)
   server.setTimeout(timeouts.silenceMs)
   // Node.js would silently drop headers after the first 2,000, which could lose an If-Match. The 16 KiB header limit
@@ -206,31 +192,18 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
   return server
 }
 
-/**
- * Returns two ways to answer a request with 503 and keep its connection open: through its response, or as bytes for its
- * socket. The reply is built only once, because an overloaded node sends it often.
- */
-function overloadRefusal({ self, logger }: ListenerOptions): { send: RequestHandler['refuse']; bytes(): Buffer } {
+/** Returns a function that answers a request with 503 and keeps its connection open. */
+function overloadRefusal({ self, logger }: ListenerOptions): RequestHandler['refuse'] {
   const detail = 'HTTP requests arrive faster than the node can serve them; send fewer, or add nodes or CPU'
   const error = new RingholdError('RINGHOLD_OVERLOADED', { detail, retryAfterMs: 1_000 })
   const reply = problemReply(error, self)
-  const bytes = serialized(reply)
   let [refusedTotal, warnAt] = [0, 0]
-  const count = () => {
+  return (response) => {
+    sendRefusal(response, reply)
     refusedTotal++
     if (performance.now() < warnAt) return
     warnAt = performance.now() + overloadWarningEveryMs
     logger.warn({ refusedTotal }, detail)
-  }
-  return {
-    send(response) {
-      count()
-      sendRefusal(response, reply)
-    },
-    bytes() {
-      count()
-      return bytes
-    },
   }
 }
 

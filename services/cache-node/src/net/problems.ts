@@ -61,12 +61,8 @@ export function sendProblem(reply: FastifyReply, error: RingholdError, self: str
  */
 export function rawProblem(error: RingholdError, self: string): Buffer {
   const { status, headers, body } = problemReply(error, self)
-  return serialized({ status, headers: { date: new Date().toUTCString(), ...headers, connection: 'close' }, body })
-}
-
-/** Returns a reply as the bytes of an HTTP/1.1 message. */
-export function serialized({ status, headers, body }: ProblemReply): Buffer {
-  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`)
+  const allHeaders = { date: new Date().toUTCString(), ...headers, connection: 'close' }
+  const lines = Object.entries(allHeaders).map(([name, value]) => `${name}: ${value}\r\n`)
   return Buffer.concat([Buffer.from(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}\r\n`), body])
 }
 

@@ -54,17 +54,6 @@ export function keyPathOf(requestTarget: string): KeyPath | undefined {
   return { cache: cache.includes('%') ? decodedName(cache) : cache, key: decodedKey(key), command, query }
 }
 
-/** Returns the key that a request reads, or undefined if it is not a valid GET or HEAD of a key. */
-export function keyToRead(method: string, url: string): string | undefined {
-  if (method !== 'GET' && method !== 'HEAD') return undefined
-  try {
-    const path = keyPathOf(url)
-    return path?.command === undefined ? path?.key : undefined
-  } catch {
-    return undefined
-  }
-}
-
 /** Decodes the last path segment of a request target as a key. Throws RINGHOLD_BAD_KEY if it is not valid UTF-8. */
 export function rawKeyOf(requestTarget: string): string {
   const [path = ''] = requestTarget.split('?', 1)

@@ -20,8 +20,7 @@ import type { FastifySchema } from 'fastify'
 import * as Type from 'typebox'
 import { allowanceBytes, Balance } from '../../memory/account.ts'
 import type { Accounts } from '../../memory/accounts.ts'
-import type { AcceptBacklog } from '../../net/accept-backlog.ts'
-import { abortResponse, detectHangUp, isAborted, isNew } from '../../net/connection-end.ts'
+import { abortResponse, isAborted } from '../../net/connection-end.ts'
 import type { FastPath } from '../../net/listener.ts'
 import { problemReply } from '../../net/problems.ts'
 import { checkCoding, checkHead } from '../../net/strictness.ts'
@@ -53,8 +52,6 @@ export interface KeyReadsOptions extends ReplyingNode {
   /** Executes a command. A local hit is copied straight into the reply buffer (`sink`), and undefined is returned. */
   readonly execute: RestExecute
   readonly order: KeyOrder
-  /** Reports whether the TCP accept backlog is long. Default: assume that it is not. */
-  readonly backlog?: AcceptBacklog
   readonly accounts: Accounts
   /** Returns this node's local copy of a key, without asking the coordinator. */
   readonly ownCopy: (request: IncomingMessage, cache: string, key: string) => OwnCopy
@@ -182,13 +179,10 @@ export class KeyReads implements FastPath {
       { type: 'get', cache, key: Buffer.from(key), isWhole: includesTags(request.headers) },
       response,
     )
-    const { order, backlog } = this.#options
+    const { order } = this.#options
     const keyId = `${cache}/${key}`
     const { socket } = request
-    // After a long wait in the TCP accept backlog, the client may have given up. Check for a closed connection before
-    // executing the read, to avoid wasted work.
-    const mayBeGone = backlog?.isLong && isNew(socket)
-    const before = order.before('read', socket, keyId) ?? (mayBeGone ? detectHangUp(socket) : undefined)
+    const before = order.before('read', socket, keyId)
     const later = before === undefined ? this.#execute(read) : before.then(() => this.#executeLater(read))
     if (later === undefined) return
     order.add('read', socket, keyId, later)
