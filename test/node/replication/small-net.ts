@@ -29,6 +29,7 @@ import { stubParts } from './stub-parts.ts'
 export type Fate = number | 'lost' | 'refused'
 
 export interface Sent {
+  readonly id: number
   readonly from: string
   readonly to: string
   readonly request: PeerRequest
@@ -252,7 +253,7 @@ export class SmallNode {
     const settle = (outcome: RpcResult & { envelope?: PeerEnvelope }) => {
       if (!this.isDown) this.perform(this.engine.requestCompleted(id, outcome, this.moment))
     }
-    const sent = { from: this.name, to, request, isReply: false }
+    const sent = { id, from: this.name, to, request, isReply: false }
     net.sent.push(sent)
     const fate = net.fate(sent)
     const peer = net.nodes.get(to)
@@ -264,7 +265,7 @@ export class SmallNode {
     net.later(fate, () => {
       if (peer.isDown) return settle({ type: 'failed' })
       peer.#serve(envelope, request, (reply) => {
-        const back = net.fate({ from: to, to: this.name, request, isReply: true })
+        const back = net.fate({ id, from: to, to: this.name, request, isReply: true })
         if (typeof back === 'number') net.later(back, () => settle({ type: 'reply', ...reply }))
       })
     })

@@ -42,7 +42,7 @@ function timeoutFactorOf({ type }: PeerRequest): number {
 /** How many timed-out requests are remembered, so that their late replies can still be measured. */
 const overdueKept = 256
 
-const failed: RpcResult = { type: 'failed' }
+export const failed: RpcResult = { type: 'failed' }
 
 export interface PeerRpcOptions {
   readonly context: ReplicationContext

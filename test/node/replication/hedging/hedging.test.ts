@@ -2,7 +2,7 @@ import { test } from 'tap'
 import { dataParts } from '#node/replication/data-parts.js'
 import { hedgedValueBytesMax } from '#node/replication/hedging/replica-reads.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
-import { type Answer, SmallNet, type SmallNetOptions, type SmallNode } from '../small-net.ts'
+import { type Answer, type Sent, SmallNet, type SmallNetOptions, type SmallNode } from '../small-net.ts'
 
 /** Starts nodes a, b and c, and stores 'old' under a key that a coordinates and b replicates. */
 function fleet(options: SmallNetOptions = {}) {
@@ -276,4 +276,38 @@ test('after a short stall, a read waits for a write that a replica may already h
   const read = a.get(key)
   net.run(5)
   t.equal(textOf(read.answer), 'new')
+})
+
+test('a read that its hedge has answered is not retried when the fetch of its key fails afterwards', async (t) => {
+  let failFetch: (() => void) | undefined
+  const parts: SmallNetOptions['parts'] = (shared, memory) => {
+    const data = dataParts(shared, memory)
+    if (shared.context.self !== 'c') return data
+    // Every token that c takes over stays unsynced until the test fails the fetch.
+    shared.completeness.isSyncing = () => isSyncing
+    data.sync.fetchKey = (_location, done) => {
+      failFetch = () => done(false)
+    }
+    return data
+  }
+  let isSyncing = false
+  const { net, c } = fleet({ parts })
+  const key = net.keyOf('c', ['a', 'b'])
+  // The coordinator is slow, and the replica's answer to the hedge is slower.
+  net.fate = ({ from, request, isReply }) => {
+    if (request.type === 'commands') return isReply ? 200 : 1
+    return request.type === 'command' && isReply && from === 'b' ? 300 : 1
+  }
+  const read = c.get(key)
+  net.run(settings.hedgeAfterMs + 40)
+  t.equal(c.counters.hedgedReads, 1)
+  isSyncing = true
+  net.setView({ a: 'dead', b: 'dead', c: 'alive' }, ['c'])
+  const { id } = net.sent.findLast(({ request }) => request.type === 'commands') as Sent
+  c.perform(c.engine.requestCompleted(id, { type: 'refused' }, c.moment))
+  net.run(400)
+  t.match(read.answer, { by: 'b', isHedged: true })
+  t.ok(failFetch)
+  failFetch?.()
+  t.equal(c.engine.status.waiting, 0)
 })

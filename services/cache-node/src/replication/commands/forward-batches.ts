@@ -6,7 +6,7 @@
  *                                       └─► declined, refused, slow or lost ─► routing.ts, one command at a time
  *
  * A batch has one reply, so its commands must not wait for different things. Reads therefore travel apart from writes,
- * and writes are grouped by the replicas that they wait for.
+ * and the writes of a batch wait for the same replicas.
  */
 import { FrameReader, FrameWriter, RingholdError, readAnswer, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
@@ -14,7 +14,7 @@ import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
 import type { Readiness } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { PeerStates } from '../peer-states.ts'
-import type { PeerRpc } from '../rpc.ts'
+import { failed, type PeerRpc } from '../rpc.ts'
 import { writeForwarded } from '../wire/forwarded.ts'
 import { messageBytesMax } from '../wire/layout.ts'
 import type { RpcResult } from '../wire/messages.ts'
@@ -62,8 +62,8 @@ class Batch {
   }
 }
 
-/** The place of the unsent batch for one coordinator's reads, or for the writes with one replica set. */
-interface Outbox {
+/** Holds the unsent batch for one coordinator's reads, or for the writes with one replica set. */
+interface Lane {
   batch: Batch | undefined
 }
 
@@ -83,10 +83,10 @@ export interface ForwardBatchesOptions {
 export class ForwardBatches {
   readonly #options: ForwardBatchesOptions
   readonly #context: ReplicationContext
-  /** The outboxes of reads by their coordinator, and those of writes by their replica set. */
-  readonly #outboxes = new WeakMap<Replica | readonly Replica[], Outbox>()
-  /** The first `#openCount` items are the outboxes that were used since the last flush. */
-  readonly #open: Outbox[] = []
+  /** The lanes of reads by their coordinator, and those of writes by their replica set. */
+  readonly #lanes = new WeakMap<Replica | readonly Replica[], Lane>()
+  /** The first `#openCount` items are the lanes that were used since the last flush. */
+  readonly #open: Lane[] = []
   #openCount = 0
   readonly #writer = new FrameWriter(0)
   readonly #reader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
@@ -113,42 +113,40 @@ export class ForwardBatches {
     const owners = replicas.of(token)
     const [first] = owners
     if (first === undefined || first.name !== this.#context.ring.coordinator(token)) return false
-    const outbox = this.#outboxOf(isWrite ? owners : first)
-    if ((outbox.batch === undefined && !this.#mayBatchFor(first.name)) || !waiting.admitBatched(command)) return false
+    const target = isWrite ? owners : first
+    const lane = this.#lanes.get(target) ?? this.#newLane(target)
+    if ((lane.batch === undefined && !this.#mayBatchFor(first.name)) || !waiting.admitBatched(command)) return false
     counters.forwarded++
     const kept = command.isBorrowed ? command.kept() : command
     done.waitsFor?.('node', kept, first.name)
-    if (outbox.batch === undefined) {
-      outbox.batch = new Batch(first.name, kept, done, attemptTimeoutMs(command, this.#context, rpc.roundTrips))
-      this.#open[this.#openCount++] = outbox
+    if (lane.batch === undefined) {
+      lane.batch = new Batch(first.name, kept, done, attemptTimeoutMs(command, this.#context, rpc.roundTrips))
+      this.#open[this.#openCount++] = lane
     } else {
-      outbox.batch.commands.push(kept)
-      outbox.batch.callbacks.push(done)
+      lane.batch.commands.push(kept)
+      lane.batch.callbacks.push(done)
     }
-    outbox.batch.bytes += bytes
-    if (outbox.batch.commands.length >= commandsMax || outbox.batch.bytes >= bytesMax) this.#flush(outbox)
+    lane.batch.bytes += bytes
+    if (lane.batch.commands.length >= commandsMax || lane.batch.bytes >= bytesMax) this.#flush(lane)
     return true
   }
 
   /** Sends all batches. */
   flush(): void {
-    for (let at = 0; at < this.#openCount; at++) this.#flush(this.#open[at] as Outbox)
+    for (let at = 0; at < this.#openCount; at++) this.#flush(this.#open[at] as Lane)
     this.#openCount = 0
   }
 
-  #flush(outbox: Outbox): void {
-    const { batch } = outbox
-    outbox.batch = undefined
+  #flush(lane: Lane): void {
+    const { batch } = lane
+    lane.batch = undefined
     if (batch !== undefined) this.#send(batch)
   }
 
-  #outboxOf(group: Replica | readonly Replica[]): Outbox {
-    let outbox = this.#outboxes.get(group)
-    if (outbox === undefined) {
-      outbox = { batch: undefined }
-      this.#outboxes.set(group, outbox)
-    }
-    return outbox
+  #newLane(target: Replica | readonly Replica[]): Lane {
+    const lane = { batch: undefined }
+    this.#lanes.set(target, lane)
+    return lane
   }
 
   /**
@@ -214,14 +212,18 @@ export class ForwardBatches {
 
   #completed(batch: Batch, result: RpcResult): void {
     const { waiting } = this.#options
-    const { commands } = batch
+    const { commands, callbacks } = batch
     if (batch.pending.length === 0) waiting.dismissBatched(commands)
     const reply = result.type === 'reply' ? result.reply : undefined
-    if (reply?.type === 'answers') {
-      this.#answered(batch, reply.frames)
-      return
+    try {
+      if (reply?.type === 'answers') this.#answered(batch, reply.frames)
+    } finally {
+      // Drop the rest of malformed answers, which would otherwise be read as the start of the next batch's.
+      this.#reader.close()
+      // A command that the answers have left out may have been executed, as if its reply had been lost.
+      for (let id = 0; id < commands.length; id++)
+        if (callbacks[id] !== undefined) this.#route(batch, id, reply?.type === 'answers' ? failed : result)
     }
-    for (let id = 0; id < commands.length; id++) this.#route(batch, id, result)
   }
 
   #answered(batch: Batch, frames: Uint8Array): void {

@@ -68,16 +68,12 @@ export interface RoutingOptions {
 export class Routing {
   readonly #options: RoutingOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
   readonly #peers: PeerStates
-  readonly #completeness: Completeness
 
   constructor(options: RoutingOptions) {
     this.#options = options
     this.#context = options.context
-    this.#rpc = options.rpc
     this.#peers = options.peers
-    this.#completeness = options.completeness
   }
 
   /**
@@ -214,7 +210,7 @@ export class Routing {
    */
   #fetch(pending: PendingCommand): boolean {
     const { sync, waiting } = this.#options
-    if (pending.isFetched || !this.#completeness.isSyncing(pending.token)) return true
+    if (pending.isFetched || !this.#options.completeness.isSyncing(pending.token)) return true
     waiting.admit(pending)
     const { token, command } = pending
     pending.done.waitsFor?.('ring-change', pending.command)
@@ -298,7 +294,7 @@ export class Routing {
     const isSuspect = this.#peers.isSuspect(owner)
     const leftMs = Math.max(
       1,
-      Math.min(pending.dueAt - now, attemptTimeoutMs(command, this.#context, this.#rpc.roundTrips)),
+      Math.min(pending.dueAt - now, attemptTimeoutMs(command, this.#context, this.#options.rpc.roundTrips)),
     )
     const timeoutMs = isSuspect ? Math.min(leftMs, settings.suspectTimeoutMs) : this.#replyTimeoutMs(pending, leftMs)
     // Set the failover flag when the command skips an unreachable coordinator. The flag allows the receiver to forward
@@ -309,7 +305,7 @@ export class Routing {
     const request = { type: 'command', command, ...(failover && { failover }), ...(guard && { guard }) } as const
     const onResult = (outcome: RpcResult) => this.forwardCompleted(pending, { owner, sentAt: now }, outcome)
     const onSlow = command.isWrite ? undefined : () => this.#options.hedges.slow(pending, owner)
-    this.#rpc.send({ to: owner, request, onResult, timeoutMs, onSlow, sentAt: 0, dueAt: 0 })
+    this.#options.rpc.send({ to: owner, request, onResult, timeoutMs, onSlow, sentAt: 0, dueAt: 0 })
   }
 
   /**
@@ -318,7 +314,7 @@ export class Routing {
    */
   #replyTimeoutMs({ command, origin, dueAt }: PendingCommand, leftMs: number): number {
     if (origin !== 'plain' || !command.isWrite) return leftMs
-    const marginMs = replyMarginMs(this.#context, this.#rpc.roundTrips)
+    const marginMs = replyMarginMs(this.#context, this.#options.rpc.roundTrips)
     return Math.max(leftMs, Math.min(dueAt - this.#context.now, leftMs + marginMs))
   }
 
@@ -399,6 +395,7 @@ export class Routing {
   }
 
   #retry(pending: PendingCommand): void {
+    if (isAnsweredByHedge(pending)) return
     pending.rank = 0
     try {
       this.#options.waiting.backOff(pending)
