@@ -3,6 +3,7 @@
  * the sender do not affect it. The buffers of a received message are overwritten as soon as its handler returns, which
  * exposes code that keeps them without copying.
  */
+import { assert } from '@ringhold/sdk/protocol'
 import { NodeCommand } from '#node/replication/commands/node-command.js'
 import type { RecordMemory } from '#node/replication/commands/replica-logs.js'
 import { TokenSet } from '#node/replication/token-set.js'
@@ -10,12 +11,33 @@ import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 
 const poisonByte = 0x21
 
-/** An allocator that overwrites each buffer on release, to expose use-after-free bugs. */
-export const poisoningMemory: RecordMemory = {
-  take: (bytes) => new Uint8Array(bytes),
-  give: (buffer) => {
-    buffer.fill(poisonByte)
-  },
+/** An allocator that overwrites and detaches each returned buffer, so that a later use has visible effects. */
+export class PoisoningMemory implements RecordMemory {
+  readonly borrowed = new Set<Uint8Array>()
+
+  take(bytes: number): Uint8Array {
+    const buffer = new Uint8Array(bytes)
+    this.borrowed.add(buffer)
+    return buffer
+  }
+
+  give(buffer: Uint8Array): void {
+    assert(this.borrowed.delete(buffer), 'a buffer returns to its pool once')
+    const memory = buffer.fill(poisonByte).buffer as ArrayBuffer
+    structuredClone(memory, { transfer: [memory] })
+  }
+}
+
+/** Calls `take` with a copy of a command whose key and value are overwritten afterwards, as in a client's session. */
+export function withBorrowedCommand<Result>(command: NodeCommand, take: (command: NodeCommand) => Result): Result {
+  const borrowed = command.kept()
+  borrowed.isBorrowed = true
+  try {
+    return take(borrowed)
+  } finally {
+    borrowed.bytes.fill(poisonByte)
+    borrowed.valueBuffer.fill(poisonByte)
+  }
 }
 
 /**

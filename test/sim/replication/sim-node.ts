@@ -7,7 +7,7 @@
  */
 
 import { isGone, type Member } from '@ringhold/sdk/membership'
-import { type ByteCommand, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { assert, type ByteCommand, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { type Ring, seedOfFleet } from '@ringhold/sdk/ring'
 import type { MembershipEffect, PeerMessage } from '#node/membership/membership.js'
 import { Membership } from '#node/membership/membership.js'
@@ -30,7 +30,7 @@ import { answersIn, commandsIn } from '../../node/replication/operations.ts'
 import { recordsIn } from '../../node/replication/wire/apply.ts'
 import { cacheName, fleetName, keysOf } from './keys.ts'
 import type { LocalClock } from './local-clock.ts'
-import { copyOfReply, copyOfRequest, poisoningMemory, withBorrowedBuffers } from './messages.ts'
+import { copyOfReply, copyOfRequest, PoisoningMemory, withBorrowedBuffers, withBorrowedCommand } from './messages.ts'
 import type { Condition, Server } from './network.ts'
 import type { Oracle } from './oracle.ts'
 import { ringOf } from './rings.ts'
@@ -91,6 +91,9 @@ export class SimNode implements Server {
   readonly #gossipAnswers = new Map<number, (message: PeerMessage) => void>()
   readonly #answers = new Map<number, { commands: NodeCommand[]; reply: (answered: Replied) => void }>()
   readonly #effects: ReplicationEffect[] = []
+  readonly #memory = new PoisoningMemory()
+  /** The number of clients' commands that the engine has yet to complete. */
+  #openCommands = 0
   #isPerforming = false
   #isZombie = false
   #frozenAt = 0
@@ -159,7 +162,7 @@ export class SimNode implements Server {
       settings: replicationSettings(plan),
       random,
       readiness: (now) => this.membership.readiness(now),
-      memory: poisoningMemory,
+      memory: this.#memory,
     })
   }
 
@@ -193,6 +196,17 @@ export class SimNode implements Server {
    */
   get isParticipating(): boolean {
     return this.isRunning && this.membership.self.status !== 'left'
+  }
+
+  /** Describes each kind of thing that the node has borrowed or queued for the commands and requests in flight. */
+  get borrowed(): string[] {
+    const counts = {
+      ...this.engine.borrowed,
+      buffers: this.#memory.borrowed.size,
+      openCommands: this.#openCommands,
+      openRequests: this.#answers.size,
+    }
+    return Object.entries(counts).flatMap(([what, count]) => (count === 0 ? [] : `${count} ${what}`))
   }
 
   get transferMs(): number {
@@ -307,13 +321,23 @@ export class SimNode implements Server {
   }
 
   #execute(view: NodeCommand, origin: Origin, reply: (answer: Answer) => void): void {
+    let isCompleted = false
+    this.#openCommands++
+    const complete = (answer: Answer) => {
+      assert(!isCompleted, 'a command completes once')
+      isCompleted = true
+      this.#openCommands--
+      reply(answer)
+    }
     const succeed = ({ outcome, by, isHedged }: CommandResult) => {
       if (by === this.name) this.#world.oracle.executed(this, view, outcome)
-      reply({ type: 'outcome', outcome, by, ring: this.ring.checksum, isHedged: isHedged === true })
+      complete({ type: 'outcome', outcome, by, ring: this.ring.checksum, isHedged: isHedged === true })
     }
-    const fail = (error: RingholdError) => reply({ type: 'error', error, ring: this.ring.checksum })
+    const fail = (error: RingholdError) => complete({ type: 'error', error, ring: this.ring.checksum })
+    const execute = (command: NodeCommand) => this.engine.execute(command, origin, this.#moment, { succeed, fail })
     try {
-      const executed = this.engine.execute(view, origin, this.#moment, { succeed, fail })
+      // A Redis connection keeps its commands, and submits them again if they were late.
+      const executed = view.retryMs > 0 ? execute(view) : withBorrowedCommand(view, execute)
       if (executed !== undefined && executed !== HIT_IN_SINK) succeed(executed)
     } catch (error) {
       if (!(error instanceof RingholdError)) throw error

@@ -9,7 +9,7 @@
  *                                        ▲───────────────────────────────────────────────────────┘
  */
 import type { View } from '@ringhold/sdk/membership'
-import type { Limits } from '@ringhold/sdk/protocol'
+import { isAssertionFailure, type Limits } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
 import type { BufferPool } from '../memory/buffer-pool.ts'
@@ -243,13 +243,17 @@ export class Replicator {
     this.#options.account?.setAwaitedBytes(this.#options.engine.awaitedBytes)
   }
 
+  /** Performs one action. A failed assertion loses only that action, so a request times out like a lost one. */
   #performOne(effect: ReplicationEffect): void {
-    if (effect.type === 'request') this.#send(effect)
-    else if (effect.type === 'reply') this.server.answer(effect.requestId, effect)
-    else this.#performRare(effect)
+    try {
+      if (effect.type === 'request') this.#send(effect)
+      else if (effect.type === 'reply') this.server.answer(effect.requestId, effect)
+      else this.#performRare(effect)
+    } catch (error) {
+      if (!isAssertionFailure(error)) throw error
+    }
   }
 
-  /** It is separate from `#performOne` because its closures would make V8 allocate a context for every message. */
   #performRare(effect: Exclude<ReplicationEffect, { type: 'request' | 'reply' }>): void {
     const { logger, view, onRingSuspect, onSilent, onInvalidated } = this.#options
     switch (effect.type) {

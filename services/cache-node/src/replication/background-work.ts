@@ -6,7 +6,7 @@
  *      urgent     every step starts at once      the work would otherwise miss a deadline (urgency.ts)
  *      idle       the steps are also larger      no client can be delayed
  *
- * A busy peer replies late, and so slows the work down by itself. Claims come first. The other kinds of work take turns,
+ * A busy peer replies late, and so slows the work down by itself. Claims come first. The other kinds of work alternate,
  * so that none starves. Work that a command waits for, such as a key fetch or a claim after a crash, bypasses this class.
  */
 import type { ReplicationContext } from './context.ts'
@@ -97,7 +97,7 @@ export class BackgroundWork {
   }
 
   /**
-   * Queues a request to a peer. `create` is called when the request's turn has come, so that its contents are current.
+   * Queues a request to a peer. `create` is called just before the request is sent, so that its contents are current.
    * It returns undefined if the request is no longer needed, and `onResult` is then not called.
    */
   request(to: string, create: () => PeerRequest | undefined, onResult: (result: RpcResult) => void): void {

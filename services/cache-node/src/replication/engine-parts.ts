@@ -8,14 +8,13 @@ import type { HybridClock } from '../store/hybrid-clock.ts'
 import { BatchExecution } from './commands/batch-execution.ts'
 import { ForwardBatches } from './commands/forward-batches.ts'
 import { HintedHandoff } from './commands/hinted-handoff.ts'
-import type { Counters } from './commands/local-execution.ts'
-import { LocalExecution } from './commands/local-execution.ts'
+import { KeyQueues } from './commands/key-queues.ts'
+import { type Counters, LocalExecution } from './commands/local-execution.ts'
 import { type Operate, Operations } from './commands/operation.ts'
 import { heapMemory, type RecordMemory, ReplicaLogs } from './commands/replica-logs.ts'
 import { ReplicaWrites } from './commands/replica-writes.ts'
 import { Retries } from './commands/retries.ts'
 import { Routing } from './commands/routing.ts'
-import type { PendingCommand } from './commands/waiting.ts'
 import { WaitingCommands } from './commands/waiting.ts'
 import { Writes } from './commands/writes.ts'
 import type { PartsFactory } from './data-parts.ts'
@@ -81,11 +80,11 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const hints = new HintedHandoff({ ...shared, repair, onMissed: (replica) => permits.missed(replica) })
   const permits: Permits = new Permits({ ...shared, onFenceLifted })
   const replicas = new ReplicaLogs({ ...shared, hints, memory })
-  const resume = (pending: PendingCommand): void => routing.resume(pending)
+  const queues: KeyQueues = new KeyQueues({ ...shared, replicas, resume: (pending) => routing.resume(pending) })
   const operations = new Operations({ ...shared, operate: options.operate, largeCollections: options.largeCollections })
-  const writes = new Writes({ ...shared, replicas, operations, evictions, sync, followers, permits, resume })
+  const writes = new Writes({ ...shared, replicas, operations, evictions, sync, followers, permits, queues })
   const retries = new Retries({ ...shared, replicas, permits })
-  const execution = new LocalExecution({ ...shared, writes, operations, retries, waiting })
+  const execution = new LocalExecution({ ...shared, writes, queues, operations, retries, waiting })
   const replicaReads = new ReplicaReads({ ...shared, execution, evictions })
   const hedges = new HedgedForwards({ ...shared, waiting, replicaReads })
   const failovers = new Failover(context)
@@ -96,5 +95,5 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const batchExecution = new BatchExecution({ context, tryExecute })
   const replicaWrites = new ReplicaWrites({ ...shared, claims, fill: data.fill, limits })
   const requests = new RequestDispatcher({ ...common, batchExecution, replicaWrites, execute })
-  return { ...common, hints, replicas, writes, routing, batches, requests, urgency: new Urgency(context, sync) }
+  return { ...common, hints, replicas, queues, routing, batches, requests, urgency: new Urgency(context, sync) }
 }

@@ -83,6 +83,13 @@ export class ReplicationEngine {
     return this.#parts.replicas.unreplicatedBytes + this.#parts.waiting.bytes
   }
 
+  /** What the commands and writes in flight have borrowed. Every count returns to 0 when they have ended. */
+  get borrowed(): Readonly<Record<string, number>> {
+    const { queues, waiting, retained } = this.#parts
+    const commands = { writes: queues.writes, keyQueues: queues.size, largeModifies: queues.budget.inFlight }
+    return { ...commands, waiting: waiting.size, awaitedBytes: this.awaitedBytes, streamBytes: retained.bytes.streams }
+  }
+
   /** The subscriptions to changes of the keys that this node coordinates. */
   get watches(): Watches {
     return this.#parts.watches
@@ -413,7 +420,7 @@ export class ReplicationEngine {
   }
 
   #begin({ now, wallMs }: Moment): void {
-    const { replicas, writes, permits, replicaReads } = this.#parts
+    const { replicas, queues, permits, replicaReads } = this.#parts
     const context = this.#context
     const { stallMs, tickIntervalMs } = context.settings
     const gapMs = now - context.now
@@ -422,7 +429,7 @@ export class ReplicationEngine {
     context.slowLog.now = now
     context.tickDueAt = now
     this.#bufferedBefore = replicas.buffered
-    if (gapMs > 2 * tickIntervalMs) writes.stalled()
+    if (gapMs > 2 * tickIntervalMs) queues.stalled()
     if (now - this.#tickedAt <= stallMs) return
     this.#tickedAt = now
     permits.stalled()

@@ -34,14 +34,12 @@ export interface FloorExchangeOptions {
 }
 
 export class FloorExchange {
+  readonly #options: FloorExchangeOptions
   readonly #context: ReplicationContext
-  readonly #peers: PeerStates
-  readonly #completeness: Completeness
 
-  constructor({ context, peers, completeness }: FloorExchangeOptions) {
-    this.#context = context
-    this.#peers = peers
-    this.#completeness = completeness
+  constructor(options: FloorExchangeOptions) {
+    this.#options = options
+    this.#context = options.context
   }
 
   /** Returns whether this node may have dropped some of a ring token's tombstones before their grace period ended. */
@@ -73,7 +71,7 @@ export class FloorExchange {
    * Peers then get one version below which absent keys count as deleted. Just after a partition, tombstones are always
    * sent, because that rule would also delete entries that only the other side holds.
    */
-  readonly omitsTombstones = (token: number): boolean => this.isInUse(token) && !this.#peers.isMerging
+  readonly omitsTombstones = (token: number): boolean => this.isInUse(token) && !this.#options.peers.isMerging
 
   /**
    * Returns, for each of these ring tokens that has one, the version below which absent keys count as deleted. A peer
@@ -121,7 +119,7 @@ export class FloorExchange {
    */
   merge(floor: TokenFloor): void {
     this.adopt(floor)
-    this.#completeness.markCompleteUpTo(floor.token, floor.version)
+    this.#options.completeness.markCompleteUpTo(floor.token, floor.version)
   }
 
   /**
@@ -167,7 +165,7 @@ export class FloorExchange {
    * Former owners could otherwise bring the deleted entries back.
    */
   claimed(token: number, digests: readonly TokenDigest[]): void {
-    if (!this.#completeness.takeOrphan(token)) return
+    if (!this.#options.completeness.takeOrphan(token)) return
     for (const { floor } of digests) if (floor?.version === 0) this.merge({ ...floor, version: floor.dropped })
   }
 
@@ -178,7 +176,7 @@ export class FloorExchange {
     const ttlMs = Math.max(0, Math.ceil(store.floors.expiresAt - now))
     // The peer will not receive the tombstones up to version `atLeast`, so tell it that absent keys up to there are
     // deleted. Skip that just after a partition, because it would delete entries that only the other side holds.
-    const version = store.floors.floorCovering(token, this.#peers.isMerging ? 0 : atLeast)
+    const version = store.floors.floorCovering(token, this.#options.peers.isMerging ? 0 : atLeast)
     return { token, version, dropped: Math.max(dropped, atLeast), ttlMs }
   }
 }

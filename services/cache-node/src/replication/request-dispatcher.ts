@@ -45,17 +45,12 @@ export class RequestDispatcher {
   }
 
   serve(requestId: number, envelope: PeerEnvelope, request: PeerRequest): void {
-    const { context, replicaWrites } = this.#parts
-    if (request.type !== 'apply') this.#serveOther(requestId, envelope, request)
-    else context.sendReply(requestId, { type: 'applied', results: replicaWrites.apply(request.records, envelope.from) })
-  }
-
-  /** It is separate from `serve` because V8 would otherwise allocate its closure for every batch of writes. */
-  #serveOther(requestId: number, envelope: PeerEnvelope, request: Exclude<PeerRequest, { type: 'apply' }>): void {
-    const { context, data, claims, invalidator, replicaReads, batchExecution, scan, failovers } = this.#parts
+    const { context, data, claims, invalidator, replicaReads, replicaWrites, batchExecution, scan, failovers } =
+      this.#parts
     const { from, clock } = envelope
     const reply = (message: PeerReply) => context.sendReply(requestId, message)
-    if (request.type === 'command') this.#serveCommand(request, clock, forwardedBy(from), reply)
+    if (request.type === 'apply') reply({ type: 'applied', results: replicaWrites.apply(request.records, from) })
+    else if (request.type === 'command') this.#serveCommand(request, clock, forwardedBy(from), reply)
     else if (request.type === 'commands') batchExecution.serve(request, clock, forwardedBy(from), reply)
     else if (request.type === 'claim') this.#serveClaim(request, from, reply)
     else if (request.type === 'follow') reply(data.followers.serve(request, envelope))
@@ -94,7 +89,7 @@ export class RequestDispatcher {
     done.deliverTo({
       succeed: ({ outcome }) => {
         reply({ type: 'outcome', outcome })
-        // Free a large value after the reply is sent. Only a read's value is a  copy; a write's may be saved to
+        // Free a large value after the reply is sent. Only a read's value is a copy; a write's may be saved to
         // answer retries.
         if (command.type === 'get' && outcome.type === 'hit' && outcome.value.length > answerBytesMax)
           context.effects.push({ type: 'free', bytes: outcome.value })

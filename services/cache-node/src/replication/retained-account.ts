@@ -5,7 +5,9 @@
  * use. Saved replies fill any space under load, so they get the rest, and the oldest make way. The shares always leave
  * space for a reply of the largest size.
  */
+
 import { highestLimits } from '@ringhold/sdk/protocol'
+import { reduced } from './counts.ts'
 
 /** The space that saved replies always have: a taken value of the largest size, and some short replies after it. */
 export const replyReserveBytes = highestLimits.valueBytesMax + 65_536
@@ -29,5 +31,9 @@ export class RetainedAccount {
     bytes[user] += addedBytes
     const replyBytesMax = this.#bytesMax - bytes.hints - bytes.fetchedKeys - Math.min(bytes.streams, this.shareBytes)
     while (bytes.replies > replyBytesMax) this.dropOldestReply()
+  }
+
+  remove(user: keyof RetainedAccount['bytes'], removedBytes: number): void {
+    this.bytes[user] = reduced(this.bytes[user], removedBytes, 'retained bytes')
   }
 }

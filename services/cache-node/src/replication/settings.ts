@@ -60,7 +60,7 @@ export interface ReplicationSettings {
   /** The maximum number of writes that may be waiting for replicas. Default: 65,536. */
   readonly writesMax: number
   /**
-   * The size of the writes that may wait for replicas before large read-modify-writes wait (modify-budget.ts).
+   * The size of the writes that may wait for replicas before large read-modify-writes wait (key-queues.ts).
    * Default: 8 MiB.
    */
   readonly replicationBytesMax: number

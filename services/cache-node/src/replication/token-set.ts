@@ -122,7 +122,7 @@ export class TokenSet {
   }
 }
 
-/** Counts the set bits, by adding neighbouring groups of bits within each word (population count). */
+/** Counts the set bits, by adding neighbouring fields of bits within each word (population count). */
 function ones(bits: Int32Array): number {
   let count = 0
   for (let at = 0; at < words; at++) {

@@ -1,7 +1,7 @@
 /** Tests how operations are replicated with group commit, and how their retries are answered. */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { groupedValueBytesMax } from '#node/replication/commands/group-commit.js'
+import { groupCommitBytesMax } from '#node/replication/commands/group-commit.js'
 import { hintedReplyBytesMax } from '#node/replication/commands/hinted-handoff.js'
 import { savedReplyBytesMax } from '#node/replication/commands/operation.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
@@ -47,13 +47,13 @@ test('the writes that arrive while a group is in flight share one round trip to 
 
 test('operations on a value that is too large for group commit take one round trip each', async (t) => {
   const { net, operation, groups, a } = fleet()
-  const appends = ['x'.repeat(groupedValueBytesMax), 'x', 'x', 'x'].map((suffix) => operation(['APPEND', suffix]))
+  const appends = ['x'.repeat(groupCommitBytesMax), 'x', 'x', 'x'].map((suffix) => operation(['APPEND', suffix]))
   const boxes = a.pipeline(appends)
   net.run(10)
   t.strictSame(groups(), [2, 1, 1])
   t.strictSame(
     boxes.map(replyOf),
-    [0, 1, 2, 3].map((more) => groupedValueBytesMax + more),
+    [0, 1, 2, 3].map((more) => groupCommitBytesMax + more),
   )
 })
 

@@ -3,7 +3,11 @@ import fc from 'fast-check'
 import { test } from 'tap'
 import { type DedupEntry, DedupTable, halved } from '#node/replication/dedup/dedup-table.js'
 import { overheadBytes } from '#node/replication/dedup/saved-replies.js'
-import { floorClientsMax, floorKeptMs, SequenceFloors } from '#node/replication/dedup/sequence-floors.js'
+import {
+  SequenceWatermarks,
+  watermarkClientsMax,
+  watermarkKeptMs,
+} from '#node/replication/dedup/sequence-watermarks.js'
 import { RetainedAccount } from '#node/replication/retained-account.js'
 import { dedupWritesFor, defaultReplicationSettings } from '#node/replication/settings.js'
 import { TokenSet } from '#node/replication/token-set.js'
@@ -79,7 +83,7 @@ test('deduplication entries expire by elapsed time, however far versions jump', 
   t.equal(outcomes.exportFor(TokenSet.of([7])).length, 1_000)
   outcomes.tick(keptMs)
   t.strictSame(outcomes.exportFor(TokenSet.of([7])), [
-    { client: 1, sequence: 1_000, token: 0, version: 0, type: 'floor' },
+    { client: 1, sequence: 1_000, token: 0, version: 0, type: 'watermark' },
   ])
 })
 
@@ -132,11 +136,11 @@ test('a handover includes only the newest outcomes of a busy token, without crow
     outcomes.add({ client: 1, sequence }, 7, 1, 'created')
   const handed = outcomes.exportFor(TokenSet.of([7, 8]))
   t.equal(handed.length, handedOverMax + 2)
-  t.match(handed.at(-1), { type: 'floor', client: 1, sequence: 5 }, 'a floor replaces the older outcomes')
+  t.match(handed.at(-1), { type: 'watermark', client: 1, sequence: 5 }, 'a watermark replaces the older outcomes')
   t.match(handed.slice(0, 2), [{ token: 8 }, { token: 7, sequence: 6 }])
 })
 
-test('a recorded write is either found or covered by a floor, even after a shortened handover', async (t) => {
+test('a recorded write is either found or covered by a watermark, even after a shortened handover', async (t) => {
   const anyLimits = fc.record({ dedupWritesMax: fc.integer({ min: 1, max: 600 }), dedupHandoverMax: fc.nat(50) })
   const anyWrites = fc.array(fc.tuple(someClients, fc.nat(3), fc.nat(400)), { maxLength: 700, size: 'max' })
   const neverExecutesTwice = fc.property(anyLimits, anyWrites, (limits, writes) => {
@@ -168,18 +172,18 @@ test('a recorded write is either found or covered by a floor, even after a short
  */
 const spare: DedupEntry = { client: 77, sequence: 1, token: 0, version: 1, type: 'created' }
 
-test('a sequence floor lasts one to two generations, which end by time or by the number of clients', async (t) => {
-  const timed = new SequenceFloors()
+test('a sequence watermark lasts one to two generations, which end by time or by the number of clients', async (t) => {
+  const timed = new SequenceWatermarks()
   timed.raise(1, 5)
-  for (const now of [0, floorKeptMs, floorKeptMs + 1]) timed.tick(now)
+  for (const now of [0, watermarkKeptMs, watermarkKeptMs + 1]) timed.tick(now)
   t.strictSame([timed.covers(1, 5), timed.covers(1, 6)], [true, false])
-  timed.tick(2 * floorKeptMs + 1)
+  timed.tick(2 * watermarkKeptMs + 1)
   t.notOk(timed.covers(1, 5))
-  const crowded = new SequenceFloors()
-  for (let client = 1; client <= 2 * floorClientsMax; client++) crowded.raise(client, 5)
+  const crowded = new SequenceWatermarks()
+  for (let client = 1; client <= 2 * watermarkClientsMax; client++) crowded.raise(client, 5)
   t.ok(crowded.covers(1, 5))
-  crowded.raise(2 * floorClientsMax + 1, 5)
-  t.strictSame([crowded.covers(1, 5), crowded.all().length], [false, floorClientsMax + 1])
+  crowded.raise(2 * watermarkClientsMax + 1, 5)
+  t.strictSame([crowded.covers(1, 5), crowded.all().length], [false, watermarkClientsMax + 1])
 })
 
 test('the deduplication table scales with the memory of the node, within bounds', async (t) => {

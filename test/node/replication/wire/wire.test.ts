@@ -433,7 +433,7 @@ test('a claim reply keeps the newest deduplication entries when not all of them 
   const last = reply.type === 'released' && reply.dedupEntries?.slice(-2)
   t.match(
     last,
-    [{ sequence: 40_000 }, { type: 'floor', sequence: 20_000 }],
-    'a sequence floor replaces the older entries',
+    [{ sequence: 40_000 }, { type: 'watermark', sequence: 20_000 }],
+    'a sequence watermark replaces the older entries',
   )
 })

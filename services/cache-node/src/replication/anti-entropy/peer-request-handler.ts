@@ -69,13 +69,11 @@ type PageOfTokensRequest = Extract<DataRequest, { type: 'list' | 'pull' }>
 export class PeerRequestHandler {
   readonly #options: PeerRequestHandlerOptions
   readonly #context: ReplicationContext
-  readonly #completeness: Completeness
   readonly #floorExchange: FloorExchange
 
   constructor(options: PeerRequestHandlerOptions) {
     this.#options = options
     this.#context = options.context
-    this.#completeness = options.completeness
     this.#floorExchange = options.floorExchange
   }
 
@@ -129,7 +127,7 @@ export class PeerRequestHandler {
         !isPulled ||
         !mayPullFromPeer ||
         !(ownership.holds(token) ? isWorthPulling(theirs) : theirs.entries > 0) ||
-        this.#completeness.isSyncing(token)
+        this.#options.completeness.isSyncing(token)
       )
         continue
       pulls.enqueue({ source: from, digest: theirs, purpose: 'repair', by: pullFilter.pullMethod(token) })
@@ -154,7 +152,7 @@ export class PeerRequestHandler {
 
   /** Records that this replica has the same entries for a token as the coordinator. */
   #confirmComplete(token: number): void {
-    if (this.#options.ownership.state(token) === 'none') this.#completeness.markCompleteNow(token)
+    if (this.#options.ownership.state(token) === 'none') this.#options.completeness.markCompleteNow(token)
   }
 
   #pageEnd(tokens: TokenSet, cursor: number | undefined): PageEnd {

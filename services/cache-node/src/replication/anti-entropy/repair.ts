@@ -76,11 +76,7 @@ export class Repair implements PullListener {
   bytesSent = 0
   readonly #options: RepairOptions
   readonly #context: ReplicationContext
-  readonly #background: BackgroundWork
-  readonly #peers: PeerStates
-  readonly #completeness: Completeness
   readonly #progress: ReplicaProgress
-  readonly #floorExchange: FloorExchange
   readonly #comparisons = new Map<string, Comparison>()
   readonly #restarts: RestartWatcher
   /** Tokens that have received newer records from a pull that is still running. */
@@ -91,11 +87,7 @@ export class Repair implements PullListener {
   constructor(options: RepairOptions) {
     this.#options = options
     this.#context = options.context
-    this.#background = options.background
-    this.#peers = options.peers
-    this.#completeness = options.completeness
     this.#progress = options.progress
-    this.#floorExchange = options.floorExchange
     this.#view = options.context.view
     this.#ring = options.context.ring
     this.#restarts = new RestartWatcher(options.peers)
@@ -124,7 +116,7 @@ export class Repair implements PullListener {
     }
     this.#view = view
     this.#ring = ring
-    const peers = this.#peers.live
+    const peers = this.#options.peers.live
     for (const peer of this.#restarts.takeRestarted(peers)) {
       this.#progress.lost(peer)
       this.#options.differences.forget(peer)
@@ -156,7 +148,7 @@ export class Repair implements PullListener {
    */
   served(peer: string, tokens: TokenSet, page: PagePosition): void {
     const comparison = this.#comparisons.get(peer)
-    if (comparison === undefined || this.#peers.isAway(peer)) return
+    if (comparison === undefined || this.#options.peers.isAway(peer)) return
     this.#progress.pageSent(peer, tokens, page)
     comparison.pulledAt = this.#context.now
   }
@@ -191,7 +183,7 @@ export class Repair implements PullListener {
     this.ringChanged()
     const { now, ring, self } = this.#context
     for (const { name } of ring.members) {
-      if (name === self || this.#peers.isAway(name)) continue
+      if (name === self || this.#options.peers.isAway(name)) continue
       const comparison = this.#comparisonWith(name)
       this.#context.tickBy(comparison.dueAt)
       if (comparison.isInFlight || comparison.dueAt > now) continue
@@ -234,11 +226,11 @@ export class Repair implements PullListener {
     candidates.addAll(comparison.toRecheck)
     let unchanged: TokenSet | undefined
     if (comparison.periodicAt <= now) {
-      candidates.addAll(this.#floorExchange.inUseAmong(shared))
+      candidates.addAll(this.#options.floorExchange.inUseAmong(shared))
       unchanged = this.#beginPeriodic(comparison)?.within(this.#progress.inSyncTokens(peer)).without(candidates)
       candidates.addAll(shared.without(unchanged ?? comparison.agreed))
     }
-    const isComparable = (token: number): boolean => this.#isMine(token) && !this.#completeness.isSyncing(token)
+    const isComparable = (token: number): boolean => this.#isMine(token) && !this.#options.completeness.isSyncing(token)
     const tokens = candidates.within(shared).toArray().filter(isComparable)
     const lacking = tokens.filter((token) => this.#progress.isLacking(token, peer)).length
     comparison.toRecheck.clear()
@@ -274,7 +266,7 @@ export class Repair implements PullListener {
       this.bytesSent += requestBytes + digestBytes + tokens.bits.length
       return { type: 'verify', digest: this.#context.store.combinedDigest(tokens.bits), tokens }
     }
-    this.#background.request(peer, create, (result) => {
+    this.#options.background.request(peer, create, (result) => {
       comparison.isInFlight = false
       if (result.type !== 'reply' || ring !== this.#context.ring.checksum) this.#retry(comparison)
       else if (result.reply.type !== 'noted') this.#compare({ ...round, tokens: [...round.tokens, ...tokens] }, 0)
@@ -294,15 +286,15 @@ export class Repair implements PullListener {
     const { peer, comparison, tokens, ring } = round
     comparison.isInFlight = at < tokens.length
     if (!comparison.isInFlight) return void this.#end(round)
-    const end = at + digestsPerStep * this.#background.stepFactor
+    const end = at + digestsPerStep * this.#options.background.stepFactor
     let digests: TokenDigest[] = []
     const create = (): PeerRequest => {
       const batch = tokens.slice(at, end).filter((token) => this.#isMine(token))
-      digests = batch.map((token) => this.#floorExchange.digest(token, this.#progress.isLacking(token, peer)))
+      digests = batch.map((token) => this.#options.floorExchange.digest(token, this.#progress.isLacking(token, peer)))
       this.bytesSent += requestBytes + digestBytes * digests.length
       return { type: 'compare', digests }
     }
-    this.#background.request(peer, create, (result) => {
+    this.#options.background.request(peer, create, (result) => {
       comparison.isInFlight = false
       const isCompared = result.type === 'reply' && result.reply.type === 'compared'
       if (isCompared && ring === this.#context.ring.checksum) {
@@ -363,8 +355,8 @@ export class Repair implements PullListener {
    * not pull from that replica, because the two transfers would compete.
    */
   #isAwaitingPull(peer: string, theirs: TokenDigest): boolean {
-    const isBehind = theirs.entries < this.#floorExchange.counterpart(theirs).entries
-    return isBehind && this.#progress.isLacking(theirs.token, peer) && !this.#peers.isMerging
+    const isBehind = theirs.entries < this.#options.floorExchange.counterpart(theirs).entries
+    return isBehind && this.#progress.isLacking(theirs.token, peer) && !this.#options.peers.isMerging
   }
 
   /**

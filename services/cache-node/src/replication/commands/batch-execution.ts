@@ -37,8 +37,7 @@ export interface BatchExecutionOptions {
 }
 
 export class BatchExecution {
-  readonly #context: ReplicationContext
-  readonly #tryExecute: LocalExecution['tryExecute']
+  readonly #options: BatchExecutionOptions
   readonly #reader = new ForwardedReader()
   readonly #command = new NodeCommand()
   readonly #writer = new FrameWriter(0)
@@ -46,9 +45,8 @@ export class BatchExecution {
   /** The callback for the next write that has to wait for replicas. */
   #deferred = new DeferredResult()
 
-  constructor({ context, tryExecute }: BatchExecutionOptions) {
-    this.#context = context
-    this.#tryExecute = tryExecute
+  constructor(options: BatchExecutionOptions) {
+    this.#options = options
   }
 
   /** Executes a batch that was sent when the sender's clock was at `sentAt`. Throws if a frame is malformed. */
@@ -58,7 +56,7 @@ export class BatchExecution {
     sender: Sender,
     reply: (reply: PeerReply) => void,
   ): void {
-    const { now, wallMs, clock } = this.#context
+    const { now, wallMs, clock } = this.#options.context
     const command = this.#command
     const writer = this.#writer
     const agoMs = clock.agoMs(sentAt, wallMs)
@@ -90,9 +88,9 @@ export class BatchExecution {
     sink.id = command.id
     const done = this.#deferred
     done.resetTimer()
-    const { slowLog } = this.#context
+    const { slowLog } = this.#options.context
     const sinceUs = slowLog.executedUs
-    const result = this.#tryExecute(command, done, sink)
+    const result = this.#options.tryExecute(command, done, sink)
     if (result === 'must-wait') return declined
     if (result === HIT_IN_SINK) return sink.isDeferred ? declined : undefined
     if (result === undefined) {

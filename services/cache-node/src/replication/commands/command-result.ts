@@ -3,7 +3,13 @@
  * buffer (a HitSink), or later through a callback.
  */
 
-import type { CommandView, Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import {
+  type CommandView,
+  isAssertionFailure,
+  type Outcome,
+  type RingholdError,
+  violated,
+} from '@ringhold/sdk/protocol'
 import { CommandTimer } from '../../observability/command-timer.ts'
 
 /** A command's outcome, and the name of the node that executed it. */
@@ -56,6 +62,7 @@ export class DeferredResult extends CommandTimer implements CommandCallback {
   type: CommandView['type'] = 'get'
   #done: ResultReceiver | undefined = undefined
   #onEnd: (() => void)[] | undefined = undefined
+  #isCompleted = false
 
   /** Sets the callback that receives the result. Call it synchronously, because an earlier result is not stored. */
   deliverTo(done: ResultReceiver): void {
@@ -68,18 +75,24 @@ export class DeferredResult extends CommandTimer implements CommandCallback {
   }
 
   succeed(result: CommandResult): void {
-    this.stopTimer(result.outcome)
-    this.#done?.succeed(result, this)
-    this.#end()
+    this.#complete(result, undefined)
   }
 
   fail(error: RingholdError): void {
-    this.stopTimer(undefined, error.code)
-    this.#done?.fail(error, this)
-    this.#end()
+    this.#complete(undefined, error)
   }
 
-  #end(): void {
+  /** The engine completes many commands in one loop, so a failed assertion in one receiver must not reach it. */
+  #complete(result: CommandResult | undefined, error: RingholdError | undefined): void {
+    if (this.#isCompleted) return void violated('a command completes once')
+    this.#isCompleted = true
+    try {
+      this.stopTimer(result?.outcome, error?.code)
+      if (result !== undefined) this.#done?.succeed(result, this)
+      else this.#done?.fail(error as RingholdError, this)
+    } catch (thrown) {
+      if (!isAssertionFailure(thrown)) throw thrown
+    }
     if (this.#onEnd !== undefined) for (const ended of this.#onEnd) ended()
   }
 }

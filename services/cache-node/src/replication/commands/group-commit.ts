@@ -1,7 +1,7 @@
 /**
  * Group commit for counters and other keys with many read-modify-writes. A command builds on the value of the write in
  * flight before it, but its record is deferred until the replicas have replied to that write. All deferred records then
- * leave in one request, so a hot key costs one round trip per group.
+ * leave in one request, so a hot key costs one round trip for all of them.
  *
  *      sent: 1 2 │ deferred: 3 4 5    ─ the reply to 1 and 2, or its timeout ─►    sent: 3 4 5 │ deferred: 6
  *
@@ -10,8 +10,10 @@
  */
 
 import type { Entry } from '../../store/store.ts'
+import { reduced } from '../counts.ts'
 import { isSameKey } from '../record.ts'
 import type { Write } from './in-flight-write.ts'
+import { slotOf } from './key-queues.ts'
 import { mapWithout } from './map-without.ts'
 import type { NodeCommand } from './node-command.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
@@ -20,7 +22,7 @@ import type { ReplicaLogs } from './replica-logs.ts'
  * The largest unreplicated value that the next update of its key may use as input. This bounds the memory of the writes
  * that wait for the next group commit.
  */
-export const groupedValueBytesMax = 1_024
+export const groupCommitBytesMax = 1_024
 
 /** The in-flight read-modify-writes of one key. */
 interface Run {
@@ -28,11 +30,15 @@ interface Run {
   /** The number of writes that have been sent and are waiting for replicas. */
   sent: number
   /**
-   * The number of replication requests sent before the current group of writes was buffered. While
-   * `ReplicaLogs.requests` still has this value, the group is unsent and more writes can join it.
+   * The number of replication requests sent before the `sent` writes were buffered. While
+   * `ReplicaLogs.requests` still has this value, they have not left yet and more writes can join them.
    */
   requests: number
   readonly deferred: Write[]
+}
+
+export function usesGroupCommit({ type, operation }: NodeCommand): boolean {
+  return type === 'increment' || operation !== undefined
 }
 
 export class GroupCommit {
@@ -44,14 +50,9 @@ export class GroupCommit {
     this.#replicas = replicas
   }
 
-  /** Whether any read-modify-write is in flight. */
-  get isActive(): boolean {
-    return this.#runs.size > 0
-  }
-
-  /** Returns whether writes with the key hash `slot` are waiting to be sent to the replicas. */
-  hasDeferred(slot: number): boolean {
-    return (this.#runs.get(slot)?.deferred.length ?? 0) > 0
+  /** Returns whether writes to a command's key are waiting to be sent. The command must not overtake them. */
+  hasDeferred(command: NodeCommand): boolean {
+    return this.#runs.size > 0 && (this.#runs.get(slotOf(command))?.deferred.length ?? 0) > 0
   }
 
   /**
@@ -62,7 +63,7 @@ export class GroupCommit {
     const run = this.#runs.get(slot)
     if (run === undefined || run.sent + run.deferred.length !== inFlight) return undefined
     const { location, change } = run.last
-    const isSmall = change.type === 'entry' && change.value.length <= groupedValueBytesMax
+    const isSmall = change.type === 'entry' && change.value.length <= groupCommitBytesMax
     return isSmall && isSameKey(location, command) ? change : undefined
   }
 
@@ -83,17 +84,17 @@ export class GroupCommit {
     return true
   }
 
-  /** Records that a write's replication has ended. After the last write of a group, sends the key's next group. */
+  /** Records that a write's replication has ended. After the last one that was sent, sends the deferred writes. */
   ended({ slot }: Write): void {
     const run = this.#runs.get(slot) as Run
-    if (--run.sent > 0) return
+    run.sent = reduced(run.sent, 1, 'the sent writes of a group commit')
+    if (run.sent > 0) return
     const { deferred } = run
     if (deferred.length === 0) {
       this.#runs = mapWithout(this.#runs, slot)
       return
     }
-    // Send the deferred writes as the next group. A group must fit into one request, so stop if a replica's buffer fills up
-    // and is flushed.
+    // The writes must leave in one request, so stop if a replica's buffer fills up and is flushed.
     run.requests = this.#replicas.requests
     const unsent: Write[] = []
     for (; run.sent < deferred.length && run.requests === this.#replicas.requests; run.sent++) {

@@ -130,7 +130,8 @@ export class HintedHandoff {
     const location = { token, cache, key: new Uint8Array(key) }
     const { client, sequence } = write
     const idempotencyKey = sequence === 0 ? undefined : { client, sequence, savedReply }
-    const backlog = this.#backlog(owner)
+    const backlog = this.#backlogs.get(owner) ?? { hints: [], bytes: 0, inFlight: 0 }
+    this.#backlogs.set(owner, backlog)
     backlog.hints.push({ location, version: write.change.version, idempotencyKey, at: this.#context.now, bytes })
     backlog.bytes += bytes
     this.#options.retained.add('hints', bytes)
@@ -149,11 +150,6 @@ export class HintedHandoff {
   replay(owner: string): void {
     const backlog = this.#backlogs.get(owner)
     if (backlog === undefined || backlog.inFlight > 0 || this.#options.peers.isAway(owner)) return
-    this.#replay(owner, backlog)
-  }
-
-  /** It is separate from `replay` because V8 would otherwise allocate its closure's context for every reply. */
-  #replay(owner: string, backlog: HintBacklog): void {
     const records: ReplicatedRecord[] = []
     const locations: KeyLocation[] = []
     let bytes = 0
@@ -245,7 +241,7 @@ export class HintedHandoff {
     const taken = backlog.hints.splice(from, count)
     const bytes = taken.reduce((sum, hint) => sum + hint.bytes, 0)
     backlog.bytes -= bytes
-    this.#options.retained.bytes.hints -= bytes
+    this.#options.retained.remove('hints', bytes)
     this.#size -= taken.length
     if (backlog.hints.length > 0) return taken
     this.#backlogs.delete(owner)
@@ -260,14 +256,5 @@ export class HintedHandoff {
     // still hold an older version.
     if (change === undefined) return this.#options.floorExchange.tombstoneFor(location)
     return recordOf(location, change, now, idempotencyKeyIn(change, { version, idempotencyKey }))
-  }
-
-  #backlog(owner: string): HintBacklog {
-    let backlog = this.#backlogs.get(owner)
-    if (backlog === undefined) {
-      backlog = { hints: [], bytes: 0, inFlight: 0 }
-      this.#backlogs.set(owner, backlog)
-    }
-    return backlog
   }
 }

@@ -2,6 +2,7 @@
 import type { Condition, HandedOver, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
 import { type Change, EntryView, KeyView, nowhere } from '../../store/store.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
+import type { Pooled } from '../object-pool.ts'
 import type { CommandCallback } from './command-result.ts'
 import type { DerivedWrite } from './derive.ts'
 import type { NodeCommand } from './node-command.ts'
@@ -15,9 +16,9 @@ export type Applied = 'created' | 'replaced' | 'deleted' | 'absent'
 /**
  * An in-flight write: the change that it makes, and the progress of its replication. Its key and value first point into
  * the command's buffer, which the caller may reuse, and then into the replication log (see replica-logs.ts).
- * The object is reused for later writes, so code that keeps it beyond the write's end must clear `isReusable`.
+ * The object is reused for later writes, so no code may keep it after the write has been acknowledged.
  */
-export class Write implements IdempotencyKey {
+export class Write implements IdempotencyKey, Pooled {
   readonly location = new KeyView('', nowhere, 0, 0)
   /** The entry of a plain `set`, which is then the write's `change`. */
   readonly entry = new EntryView()
@@ -41,9 +42,9 @@ export class Write implements IdempotencyKey {
    * The new entry and the reply that a read-modify-write, such as an increment, computed. Undefined for plain writes.
    */
   derived: DerivedWrite | undefined = undefined
-  /** Whether the write may be replicated in one group with other updates of its key (group-commit.ts). */
-  isGrouped = false
-  /** The 16-bit hash of the key, by which writes.ts orders writes to the same key. */
+  /** Whether the write may be replicated together with other updates of its key (group-commit.ts). */
+  usesGroupCommit = false
+  /** The 16-bit hash of the key, by which key-queues.ts orders writes to the same key. */
   slot = 0
   /** Whether the write is counted as in flight. A write without replicas completes before it is counted. */
   isTracked = false
@@ -51,14 +52,14 @@ export class Write implements IdempotencyKey {
   pendingReplicas = 0
   /** The number of nodes that hold the write, counting this one. */
   copies = 1
-  /** The callback that acknowledges the write to the client, if the client is waiting for the replicas. */
+  /** The callback that acknowledges the write to the client, for as long as the client is waiting. */
   done: CommandCallback | undefined = undefined
   /** The result of applying the write to the local store, or undefined until then. */
   applied: Applied | undefined = undefined
   error: RingholdError | undefined = undefined
   /** The encoded write in its own pooled buffer, or undefined if it is small enough for the replication log. */
   largeRecord: HandedOver | undefined = undefined
-  isReusable = true
+  isPooled = false
 
   constructor(onResult: ReplicaCallback) {
     this.onReplicaResult = onResult
@@ -86,8 +87,11 @@ export class Write implements IdempotencyKey {
     this.dedupNumber = 0
     this.isTracked = false
     this.copies = 1
-    this.done = undefined
     this.applied = undefined
+  }
+
+  get parts(): object[] {
+    return [this.location, this.entry]
   }
 
   /** The write's idempotency key, or undefined if it has none. */

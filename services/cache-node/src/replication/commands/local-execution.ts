@@ -23,6 +23,7 @@ import type { DedupTable } from '../dedup/dedup-table.ts'
 import { HitSink, ttlMsLeft } from '../hit-sink.ts'
 import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './command-result.ts'
 import { isDeduplicated } from './derive.ts'
+import type { KeyQueues } from './key-queues.ts'
 import type { NodeCommand } from './node-command.ts'
 import type { Operations } from './operation.ts'
 import type { Retries } from './retries.ts'
@@ -34,6 +35,7 @@ export interface LocalExecutionOptions {
   readonly dedup: DedupTable
   readonly leases: Leases
   readonly writes: Writes
+  readonly queues: KeyQueues
   readonly operations: Operations
   readonly retries: Retries
   readonly waiting: WaitingCommands
@@ -55,25 +57,13 @@ const leaseOutcomes: Record<LeaseResult, Outcome> = {
 const noBytes = new Uint8Array(0)
 
 export class LocalExecution {
+  readonly #options: LocalExecutionOptions
   readonly #context: ReplicationContext
-  readonly #dedup: DedupTable
-  readonly #leases: Leases
-  readonly #writes: Writes
-  readonly #operations: Operations
-  readonly #retries: Retries
-  readonly #waiting: WaitingCommands
-  readonly #counters: Counters
   readonly #copyingSink = new CopyingSink()
 
-  constructor({ context, dedup, leases, writes, operations, retries, waiting, counters }: LocalExecutionOptions) {
-    this.#context = context
-    this.#dedup = dedup
-    this.#leases = leases
-    this.#writes = writes
-    this.#operations = operations
-    this.#retries = retries
-    this.#waiting = waiting
-    this.#counters = counters
+  constructor(options: LocalExecutionOptions) {
+    this.#options = options
+    this.#context = options.context
   }
 
   /**
@@ -94,18 +84,19 @@ export class LocalExecution {
   }
 
   #tryExecute(command: NodeCommand, done: CommandCallback, sink?: HitSink): ReturnType<LocalExecution['tryExecute']> {
-    if (command.type === 'get') return this.#writes.mustReadWait(command) ? 'must-wait' : this.#read(command, sink)
+    const { queues, writes, dedup, retries } = this.#options
+    if (command.type === 'get') return queues.mustReadWait(command) ? 'must-wait' : this.#read(command, sink)
     const hasIdempotencyKey = isDeduplicated(command)
-    const number = hasIdempotencyKey ? this.#dedup.find(command) : 0
-    if (this.#writes.mustWait(command, number !== 0)) return 'must-wait'
-    const known = number === 0 ? undefined : this.#retries.firstOutcome(number, command)
+    const number = hasIdempotencyKey ? dedup.find(command) : 0
+    if (writes.mustWait(command, number !== 0)) return 'must-wait'
+    const known = number === 0 ? undefined : retries.firstOutcome(number, command)
     if (known !== undefined) {
-      const outcome = this.#retries.confirm(command, known, done)
+      const outcome = retries.confirm(command, known, done)
       return outcome && { outcome, by: this.#context.self }
     }
-    if (hasIdempotencyKey && number === 0) this.#retries.checkIsNew(command)
+    if (hasIdempotencyKey && number === 0) retries.checkIsNew(command)
     if (command.type === 'lease') return this.#lease(command, done)
-    return this.#writes.begin(command, done)
+    return writes.begin(command, done)
   }
 
   /**
@@ -115,11 +106,11 @@ export class LocalExecution {
   run(pending: PendingCommand, done: CommandCallback): CommandResult | undefined {
     const result = this.tryExecute(pending.command, done)
     if (result === 'must-wait') {
-      this.#waiting.admit(pending)
-      this.#writes.queue(pending)
+      this.#options.waiting.admit(pending)
+      this.#options.queues.add(pending)
       return undefined
     }
-    this.#waiting.dismiss(pending)
+    this.#options.waiting.dismiss(pending)
     return result as CommandResult | undefined
   }
 
@@ -131,33 +122,35 @@ export class LocalExecution {
   #lease(command: NodeCommand, done: CommandCallback): CommandResult | undefined {
     const { now, self: by } = this.#context
     const { lease, ttlMs, waitMs, loadMs, client } = command
-    const failed = this.#writes.checkCondition(command)
+    const { writes, leases } = this.#options
+    const failed = writes.checkCondition(command)
     if (failed !== undefined) return { outcome: failed, by }
     if (ttlMs === undefined) {
-      if (loadMs === undefined) this.#leases.release(command, lease, now)
-      else this.#leases.register(command, { lease, loadMs, now, client })
+      if (loadMs === undefined) leases.release(command, lease, now)
+      else leases.register(command, { lease, loadMs, now, client })
       return { outcome: leaseOutcomes.given, by }
     }
     const onResult = (result: LeaseResult) => done.succeed({ outcome: leaseOutcomes[result], by })
-    const result = this.#leases.request(command, { lease, ttlMs, waitMs, loadMs, now, client }, onResult)
+    const result = leases.request(command, { lease, ttlMs, waitMs, loadMs, now, client }, onResult)
     return result === undefined ? undefined : { outcome: leaseOutcomes[result], by }
   }
 
   #read(command: NodeCommand, sink: HitSink = this.#copyingSink): CommandResult | typeof HIT_IN_SINK {
     const { store, now, self } = this.#context
-    if (command.operation !== undefined) return { outcome: this.#operations.read(command), by: self }
+    const { operations, counters } = this.#options
+    if (command.operation !== undefined) return { outcome: operations.read(command), by: self }
     sink.now = now
     sink.isWhole = command.isWhole
     const found = store.readInto(command.token, command, now, sink)
-    const ofCache = this.#counters.cacheReads.of(command.cache)
+    const ofCache = counters.cacheReads.of(command.cache)
     if (found !== 'hit') {
-      this.#counters.misses++
+      counters.misses++
       ofCache.misses++
       if (!command.isDuplicate) ofCache.addMisses(found, 1)
       return { outcome: misses[found], by: self }
     }
     if (!sink.isDeferred) {
-      this.#counters.hits++
+      counters.hits++
       ofCache.hits++
       if (!command.isDuplicate) ofCache.total.hits++
     }

@@ -12,12 +12,14 @@
  * A replica that does not reply is skipped (see `PeerStates.admitsWrite`), and gets hints for the writes that it
  * misses.
  */
+
 import { FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { keysAheadMax } from '../../store/prefetcher.ts'
 import { nowhere, valueLengthOf } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
-import { ObjectPool } from '../object-pool.ts'
+import { reduced } from '../counts.ts'
+import { ObjectPool, type Pooled } from '../object-pool.ts'
 import type { Peer, PeerStates } from '../peer-states.ts'
 import { ttlMsOf } from '../record.ts'
 import type { PeerRpc, RpcCall } from '../rpc.ts'
@@ -95,14 +97,14 @@ export class Replica {
 }
 
 /** One request to a replica, with the writes that wait for its reply. The object is reused after the reply. */
-class Batch implements RpcCall {
+class Batch implements RpcCall, Pooled {
+  isPooled = false
   replica: Replica | undefined = undefined
   /** The first `count` items are the writes, in the order of their records. */
   readonly writes: (Write | undefined)[] = []
   count = 0
   to = ''
   request = noRecords
-  bytes = 0
   timeoutMs = 0
   sentAt = Number.NaN
   dueAt = Number.NaN
@@ -126,11 +128,8 @@ export interface ReplicasOptions {
 }
 
 export class ReplicaLogs {
+  readonly #options: ReplicasOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
-  readonly #peers: PeerStates
-  readonly #hints: HintedHandoff
-  readonly #memory: RecordMemory
   readonly #largeWriter: FrameWriter
   readonly #replicas = new Map<string, Replica>()
   /**
@@ -158,14 +157,11 @@ export class ReplicaLogs {
   /** The size of the requests that replicas have not answered yet. */
   unreplicatedBytes = 0
 
-  constructor({ context, rpc, peers, hints, memory }: ReplicasOptions) {
-    this.#context = context
-    this.#rpc = rpc
-    this.#peers = peers
-    this.#hints = hints
-    this.#memory = memory
-    const take = (bytes: number) => memory.take(bytes)
-    this.#largeWriter = new FrameWriter(0, { take, takeOrWait: take, give: (buffer) => memory.give(buffer) })
+  constructor(options: ReplicasOptions) {
+    this.#options = options
+    this.#context = options.context
+    const take = (bytes: number) => options.memory.take(bytes)
+    this.#largeWriter = new FrameWriter(0, { take, takeOrWait: take, give: (buffer) => options.memory.give(buffer) })
   }
 
   ringChanged(): void {
@@ -195,8 +191,8 @@ export class ReplicaLogs {
     const ttlMs = ttlMsOf(change, this.#context.now)
     const bytes = encodedBytes(location, change, idempotencyKey)
     for (const replica of replicas) {
-      if (!this.#peers.admitsWrite(replica.peer)) {
-        this.#hints.add(replica.name, write)
+      if (!this.#options.peers.admitsWrite(replica.peer)) {
+        this.#options.hints.add(replica.name, write)
         continue
       }
       write.pendingReplicas++
@@ -216,7 +212,7 @@ export class ReplicaLogs {
 
   #numberOf(token: number): number {
     const { ring, self } = this.#context
-    const names = ring.owners(token).filter((name) => name !== self && !this.#peers.isAway(name))
+    const names = ring.owners(token).filter((name) => name !== self && !this.#options.peers.isAway(name))
     const key = JSON.stringify(names)
     const known = this.#numbers.get(key)
     if (known !== undefined) return known
@@ -228,7 +224,7 @@ export class ReplicaLogs {
   #replicaNamed(name: string): Replica {
     let replica = this.#replicas.get(name)
     if (replica === undefined) {
-      replica = new Replica(name, this.#peers.get(name))
+      replica = new Replica(name, this.#options.peers.get(name))
       this.#replicas.set(name, replica)
     }
     return replica
@@ -281,30 +277,29 @@ export class ReplicaLogs {
     batch.replica = replica
     batch.to = replica.name
     batch.request = { type: 'apply', records }
-    batch.bytes = records.length
     batch.timeoutMs = this.#context.settings.replicaTimeoutMs
-    this.#rpc.send(batch)
+    this.#options.rpc.send(batch)
   }
 
   readonly #batchCompleted = (batch: Batch, outcome: RpcResult): void => {
     const { writes, count } = batch
     const replica = batch.replica as Replica
-    this.unreplicatedBytes -= batch.bytes
+    this.unreplicatedBytes = reduced(this.unreplicatedBytes, batch.request.records.length, 'unreplicated bytes')
     this.#context.slowLog.replicaReplied(replica.name, batch.sentAt)
     const results = outcome.type === 'reply' && outcome.reply.type === 'applied' ? outcome.reply.results : undefined
-    if (outcome.type !== 'reply') this.#peers.writeFailed(replica.peer)
+    if (outcome.type !== 'reply') this.#options.peers.writeFailed(replica.peer)
     for (let at = 0; at < count; at++) {
       if (at % keysAheadMax === 0) this.#prefetch(batch, at)
       const write = writes[at] as Write
       writes[at] = undefined
       const isStored = results?.[at] === 'stored'
-      if (results === undefined) this.#hints.add(replica.name, write)
-      else if (!isStored) this.#hints.leaveToRepair(replica.name, write.location)
+      if (results === undefined) this.#options.hints.add(replica.name, write)
+      else if (!isStored) this.#options.hints.leaveToRepair(replica.name, write.location)
       if (isStored) write.copies++
-      write.pendingReplicas--
+      write.pendingReplicas = reduced(write.pendingReplicas, 1, "a write's pending replicas")
       const largeRecord = write.pendingReplicas === 0 ? write.largeRecord : undefined
       write.onReplicaResult(write, isStored)
-      if (largeRecord !== undefined) this.#memory.give(largeRecord.buffer)
+      if (largeRecord !== undefined) this.#options.memory.give(largeRecord.buffer)
     }
     batch.replica = undefined
     batch.request = noRecords

@@ -34,10 +34,6 @@ export interface ReplicaWritesOptions {
 export class ReplicaWrites {
   readonly #options: ReplicaWritesOptions
   readonly #context: ReplicationContext
-  readonly #floorExchange: FloorExchange
-  readonly #dedup: DedupTable
-  readonly #leases: Leases
-  readonly #watches: Watches
   readonly #reader: RecordReader
   readonly #views = Array.from({ length: keysAheadMax }, () => new RecordView())
   readonly #entry = new EntryView()
@@ -47,10 +43,6 @@ export class ReplicaWrites {
   constructor(options: ReplicaWritesOptions) {
     this.#options = options
     this.#context = options.context
-    this.#floorExchange = options.floorExchange
-    this.#dedup = options.dedup
-    this.#leases = options.leases
-    this.#watches = options.watches
     this.#reader = new RecordReader(options.limits, 'RINGHOLD_BAD_REQUEST')
   }
 
@@ -103,7 +95,7 @@ export class ReplicaWrites {
     context.observeVersion(version)
     // This write arrived so late that a tombstone for it may have been dropped, so refuse it. If the entry still
     // exists, anti-entropy repair will deliver it later.
-    if (this.#floorExchange.isTooLate(location, record)) return 'full'
+    if (this.#options.floorExchange.isTooLate(location, record)) return 'full'
     let type: OutcomeType = 'replaced'
     let applied: ApplyResult | WriteResult
     if (record.type === 'entry') {
@@ -122,11 +114,11 @@ export class ReplicaWrites {
     // full.
     if (applied === 'caches') return 'full'
     // Hinted handoff or a retry can deliver the same write twice. Keep the outcome of the first delivery.
-    const isNew = record.hasIdempotencyKey && (applied !== 'stale' || !this.#dedup.hasExecuted(record))
-    if (isNew) this.#dedup.add(record, token, version, type)
+    const isNew = record.hasIdempotencyKey && (applied !== 'stale' || !this.#options.dedup.hasExecuted(record))
+    if (isNew) this.#options.dedup.add(record, token, version, type)
     if (applied !== 'stale' && this.#options.ownership.state(token) === 'held') {
-      this.#leases.changed(location)
-      this.#watches.changed(location)
+      this.#options.leases.changed(location)
+      this.#options.watches.changed(location)
       this.#contested ??= new TokenSet()
       this.#contested.add(token)
     }

@@ -25,14 +25,10 @@ export interface RetriesOptions extends AcknowledgeOptions {
 export class Retries {
   readonly #options: RetriesOptions
   readonly #context: ReplicationContext
-  readonly #dedup: DedupTable
-  readonly #replicas: ReplicaLogs
 
   constructor(options: RetriesOptions) {
     this.#options = options
     this.#context = options.context
-    this.#dedup = options.dedup
-    this.#replicas = options.replicas
   }
 
   /**
@@ -40,7 +36,7 @@ export class Retries {
    * been evicted. Lease requests are exempt, because the table never records them.
    */
   checkIsNew(command: NodeCommand): void {
-    if (command.type === 'lease' || !this.#dedup.mayBeForgotten(command)) return
+    if (command.type === 'lease' || !this.#options.dedup.mayBeForgotten(command)) return
     throw this.#unknown('the write is older than the deduplication window, and may have been executed already')
   }
 
@@ -49,12 +45,13 @@ export class Retries {
    * table. Returns undefined if no outcome is recorded yet.
    */
   firstOutcome(number: number, command: NodeCommand): Outcome | undefined {
-    const type = this.#dedup.typeOf(number)
-    if (type === 'in-flight' || type === 'floor') return undefined
-    const version = this.#dedup.versionOf(number)
+    const type = this.#options.dedup.typeOf(number)
+    if (type === 'in-flight' || type === 'watermark') return undefined
+    const version = this.#options.dedup.versionOf(number)
     if (type === 'unchanged') return conflictOf(command, version || undefined)
     if (command.ack === 'none') return { type: 'accepted' }
-    const reply = command.type === 'get-and-touch' ? this.#touched(command, version) : this.#dedup.savedReplyOf(number)
+    const reply =
+      command.type === 'get-and-touch' ? this.#touched(command, version) : this.#options.dedup.savedReplyOf(number)
     if (reply?.type === 'hit' && command.reportsCopies) return { ...reply, copies: 1 }
     if (reply !== undefined) return reply
     const returnsValue = command.type === 'take' || command.type === 'get-and-touch' || command.operation !== undefined
@@ -69,14 +66,14 @@ export class Retries {
    */
   confirm(command: NodeCommand, firstOutcome: Outcome, done: CommandCallback): Outcome | undefined {
     const { store, now, self: by } = this.#context
-    const others = this.#replicas.of(command.token)
+    const others = this.#options.replicas.of(command.token)
     if (others.length === 0 || command.ack !== undefined || !('copies' in firstOutcome)) return firstOutcome
     const { client, sequence } = command
     const { version = 0 } = firstOutcome
     const change = store.change(command, now)
     if (change === undefined || change.version < version) return firstOutcome
     const write = new Write(({ pendingReplicas, copies }) => {
-      if (pendingReplicas === 0) acknowledge(this.#options, write, () => ({ outcome: { ...firstOutcome, copies }, by }))
+      if (pendingReplicas === 0) acknowledge(this.#options, write, { outcome: { ...firstOutcome, copies }, by })
     })
     write.start(command, change)
     write.done = done
@@ -87,7 +84,7 @@ export class Retries {
       write.sequence = sequence
       write.savedReply = savedReply
     }
-    this.#replicas.send(write, others)
+    this.#options.replicas.send(write, others)
     return write.pendingReplicas === 0 ? firstOutcome : undefined
   }
 

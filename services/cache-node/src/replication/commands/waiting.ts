@@ -3,8 +3,10 @@
  * peer's reply, a backoff or an earlier command from the same client. All of these commands count against one limit,
  * and each has a deadline.
  */
+
 import { type ErrorCode, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
+import { reduced } from '../counts.ts'
 import type { Origin } from '../ownership/decide.ts'
 import { isSameKey } from '../record.ts'
 import type { PeerRpc, RoundTrips } from '../rpc.ts'
@@ -102,9 +104,9 @@ export class WaitingCommands {
   }
 
   #count(command: NodeCommand, change: 1 | -1): void {
-    this.#admitted += change
-    this.bytes += change * bytesOf(command)
-    if (isPlainDelete(command)) this.#deletes += change
+    this.#admitted = reduced(this.#admitted, -change, 'waiting commands')
+    this.bytes = reduced(this.bytes, -change * bytesOf(command), 'waiting bytes')
+    if (isPlainDelete(command)) this.#deletes = reduced(this.#deletes, -change, 'waiting deletes')
   }
 
   dismiss(pending: PendingCommand): void {
@@ -364,7 +366,9 @@ export class ClientOrder {
   leave(pending: PendingCommand): PendingCommand[] {
     const { queue, token } = pending
     pending.queue = undefined
-    if (queue === undefined || --queue.inFlight > 0) return []
+    if (queue === undefined) return []
+    queue.inFlight = reduced(queue.inFlight, 1, "a client's running commands")
+    if (queue.inFlight > 0) return []
     const firstWrite = queue.behind.findIndex(({ command }) => command.isWrite)
     queue.isWriting = firstWrite === 0
     queue.inFlight = firstWrite < 0 ? queue.behind.length : Math.max(1, firstWrite)

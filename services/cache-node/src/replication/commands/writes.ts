@@ -6,15 +6,17 @@
  * As long as a replica is available, no client can read a value that a single crash could erase. Without replicas, a
  * write is applied and acknowledged immediately.
  *
- * Unconditional writes to a key may be reordered, and the highest version wins (last-write-wins). A conditional write
- * waits until no write to its key is in flight, and later writes queue behind it. A read waits only for unapplied
- * writes from its own client (read-your-writes), except just after a stall of this node. Increments and
- * operations on one key build on each other without waiting (group-commit.ts).
- *
- * Keys are grouped into slots by a 16-bit hash. Keys that collide wait for each other, which is harmless.
+ * key-queues.ts holds the commands that must wait for the writes in flight to their key. Increments and operations on
+ * one key build on each other without waiting (group-commit.ts).
  */
-import { cachesMax, type Outcome, RingholdError, type Version, withUnknownOutcome } from '@ringhold/sdk/protocol'
-import { type ByteRange, hash32Range } from '@ringhold/sdk/ring'
+import {
+  assert,
+  cachesMax,
+  type Outcome,
+  RingholdError,
+  type Version,
+  withUnknownOutcome,
+} from '@ringhold/sdk/protocol'
 import type { Leases } from '../../leases/leases.ts'
 import { absenceOf } from '../../store/content-types.ts'
 import type { Change, Entry, EntryView, KeyLocation, KeyRange, WriteRefusal, WriteResult } from '../../store/store.ts'
@@ -26,26 +28,20 @@ import { ObjectPool } from '../object-pool.ts'
 import type { EvictionNotices } from '../rebalance/evictions.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
 import { isSameKey } from '../record.ts'
+import type { KeyVersion } from '../wire/messages.ts'
 import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
 import { type DerivedWrite, derive, isDeduplicated, isDerived, savedReplyOf } from './derive.ts'
-import { GroupCommit } from './group-commit.ts'
+import { GroupCommit, usesGroupCommit } from './group-commit.ts'
 import { type Applied, conditionHolds, needsEntry, Write } from './in-flight-write.ts'
+import { type KeyQueues, slotOf, slots } from './key-queues.ts'
 import { LateWrites, late, unlessOverwriting } from './late-writes.ts'
 import type { Counters } from './local-execution.ts'
 import { mapWithout } from './map-without.ts'
-import { ModifyBudget } from './modify-budget.ts'
 import type { NodeCommand } from './node-command.ts'
 import type { Operations } from './operation.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
-import type { PendingCommand } from './waiting.ts'
 
-const slots = 65_536
-/**
- * The seed of the 16-bit key hash by which in-flight writes are grouped into slots. It differs from the ring's seed, so
- * that the keys of one ring token spread over all slots.
- */
-const slotSeed = 0x5107
 const retryAfterMs = 1_000
 const accepted: Outcome = { type: 'accepted' }
 const absent: Outcome = { type: 'absent' }
@@ -62,127 +58,43 @@ export interface WritesOptions extends AcknowledgeOptions {
   /** Streams applied writes to joining nodes (joining/followers.ts). */
   readonly followers: { written(location: KeyLocation & KeyRange, change: Change, key?: IdempotencyKey): void }
   readonly counters: Counters
-  /** Called when a command that was queued behind a write to its key can continue. */
-  readonly resume: (pending: PendingCommand) => void
+  readonly queues: KeyQueues
 }
 
 export class Writes {
   readonly #options: WritesOptions
   readonly #context: ReplicationContext
-  readonly #dedup: DedupTable
-  readonly #openRounds: OpenRounds
-  readonly #leases: Leases
-  readonly #watches: Watches
-  /** The number of in-flight writes for each 16-bit key hash (slot). */
-  readonly #inFlight = new Uint32Array(slots)
-  #queues = new Map<number, PendingCommand[]>()
-  /**
-   * The number of in-flight writes that are not yet applied to the local store, indexed by a hash of key and client.
-   * `#reads` holds the reads that wait for these writes (read-your-writes).
-   */
-  readonly #unapplied = new Uint32Array(slots)
-  #reads = new Map<number, PendingCommand[]>()
+  readonly #queues: KeyQueues
   /**
    * For each key hash (slot) with writes in flight, the newest write that was applied to the store. This record stops
    * an older write from being applied after the newer value has been evicted.
    */
-  #applied = new Map<number, Write>()
-  readonly #groups: GroupCommit
-  readonly #budget: ModifyBudget
+  #applied = new Map<number, KeyVersion>()
+  readonly #groupCommit: GroupCommit
   readonly #late: LateWrites
   readonly #pool = new ObjectPool(() => new Write(this.#onReplicaResult))
-  #size = 0
-  #readsWaitUntil = Number.NEGATIVE_INFINITY
 
   constructor(options: WritesOptions) {
     this.#options = options
     this.#context = options.context
-    this.#dedup = options.dedup
-    this.#openRounds = options.openRounds
-    this.#leases = options.leases
-    this.#watches = options.watches
-    this.#groups = new GroupCommit(options.replicas)
-    this.#budget = new ModifyBudget(options.context, options.replicas)
+    this.#queues = options.queues
+    this.#groupCommit = new GroupCommit(options.replicas)
     this.#late = new LateWrites(options.context, slots)
   }
 
   /**
-   * Returns whether a command must wait for an in-flight write to its key, or for memory (modify-budget.ts). A retried
+   * Returns whether a command must wait for an in-flight write to its key, or for memory (`ModifyBudget`). A retried
    * write may have to wait for its own first attempt.
    */
   mustWait(command: NodeCommand, isRetry: boolean): boolean {
+    if (!isRetry && this.#pendingEntry(command) !== undefined) return false
     const isOrdered =
       command.condition !== undefined ||
       isRetry ||
       isDerived(command) ||
       this.#late.isLate(command) ||
-      this.#wouldOvertake(command)
-    if (!isOrdered && this.#queues.size === 0) return false
-    const slot = slotOf(command)
-    if (!isRetry && this.#pendingEntry(command) !== undefined) return false
-    if (this.#budget.blocks(command)) return true
-    return this.#queues.has(slot) || (isOrdered && (this.#inFlight[slot] as number) > 0)
-  }
-
-  /** Returns whether a write would reach the replicas before older writes of its key, which group commit holds back. */
-  #wouldOvertake(command: NodeCommand): boolean {
-    return this.#groups.isActive && this.#groups.hasDeferred(slotOf(command))
-  }
-
-  /**
-   * Returns the entry that a key will have after its in-flight increments and Redis writes, as input for the next such
-   * command. Returns undefined if the command must use the stored entry.
-   */
-  #pendingEntry(command: NodeCommand): Entry | undefined {
-    if (this.#size === 0 || !isGrouped(command) || command.condition !== undefined || this.#late.isLate(command))
-      return undefined
-    const slot = slotOf(command)
-    if (this.#queues.has(slot)) return undefined
-    const { store, now } = this.#context
-    const last = this.#groups.pendingEntry(command, slot, this.#inFlight[slot] as number)
-    // The store may hold a newer version than the last write in flight. A write that does not wait for replicas is
-    // applied immediately, so it can overtake that one.
-    if (last === undefined || last.version < (store.version(command, now) ?? 0)) return undefined
-    // Such a newer value may already have expired, or been invalidated or evicted.
-    if (last.version < (this.#applied.get(slot)?.change.version ?? 0)) return undefined
-    // Ignore the in-flight value if its key may have been deleted, cleared or invalidated since its write began.
-    if (store.isInvalidated(command.cache, last) || last.version < store.floors.dropped(command.token)) return undefined
-    if (last.tags !== undefined && store.floors.mayBeInvalidated(command.cache, last.version)) return undefined
-    return last.expiresAt === undefined || last.expiresAt > now ? last : undefined
-  }
-
-  /**
-   * Makes reads wait briefly for the writes in flight, after this node has stalled. During the stall, a replica may
-   * have shown those writes to a client, which must not see the older values afterwards.
-   */
-  stalled(): void {
-    if (this.#size > 0) this.#readsWaitUntil = this.#context.now + this.#context.settings.hedgeAfterMs
-  }
-
-  /** Returns whether a read must wait for a write to its key, such as an earlier one from the same client. */
-  mustReadWait(command: NodeCommand): boolean {
-    const { client, token } = command
-    if (this.#size === 0 || !this.#options.ownership.hasWritesInFlight(token)) return false
-    const slot = slotOf(command)
-    if (this.#context.now < this.#readsWaitUntil && (this.#inFlight[slot] as number) > 0) return true
-    if (client === 0) return false
-    if ((this.#unapplied[clientSlotOf(slot, client)] as number) > 0) return true
-    return this.#queues.get(slot)?.some(({ command }) => command.client === client && command.isWrite) ?? false
-  }
-
-  /**
-   * Queues a command until the in-flight writes to its key complete. A read waits only until its own client's writes
-   * are applied.
-   */
-  queue(pending: PendingCommand): void {
-    const { client, isWrite } = pending.command
-    const slot = slotOf(pending.command)
-    const clientSlot = clientSlotOf(slot, client)
-    pending.done.waitsFor?.('replica', pending.command)
-    if (isWrite || this.#unapplied[clientSlot] === 0) enqueue(this.#queues, slot, pending)
-    else enqueue(this.#reads, clientSlot, pending)
-    // Without a write in flight, only the budget can resume this queue.
-    if (this.#inFlight[slot] === 0) this.#budget.waiting.add(slot)
+      this.#groupCommit.hasDeferred(command)
+    return this.#queues.mustWriteWait(command, isOrdered)
   }
 
   /**
@@ -190,11 +102,22 @@ export class Writes {
    * Returns 'must-wait' if in-flight writes to its key must finish first. Throws if the write is refused.
    */
   begin(command: NodeCommand, done: CommandCallback): CommandResult | 'must-wait' | undefined {
-    const replicas = this.#options.replicas.of(command.token)
-    if (command.condition !== undefined) {
-      const failed = this.checkCondition(command)
-      if (failed !== undefined) return this.#unchanged(command, failed)
-    }
+    assert(this.#options.ownership.holds(command.token), 'only the coordinator of a key begins a write')
+    const failed = command.condition === undefined ? undefined : this.checkCondition(command)
+    if (failed !== undefined) return this.#unchanged(command, failed)
+    const write = this.#prepare(command)
+    if (!(write instanceof Write)) return write
+    if (!this.#sendToReplicas(write, command)) return this.#completeAlone(write, command)
+    this.#track(write)
+    if (command.ack !== undefined) return this.#resultOf(command.ack === 'none' ? accepted : this.#applyNow(write))
+    // `#onReplicaResult` applies and acknowledges the write.
+    write.done = done
+    done.waitsFor?.('replica', write.location)
+    return undefined
+  }
+
+  /** Computes a command's change and assigns its version. Returns the result instead if there is nothing to write. */
+  #prepare(command: NodeCommand): Write | CommandResult | 'must-wait' {
     const pendingEntry = this.#pendingEntry(command)
     const reserved = command.reserved > 0 ? this.#checkInDoubt(command, pendingEntry) : 0
     const newer = this.#late.isLate(command) ? this.#late.newerVersion(command, slotOf(command)) : undefined
@@ -204,24 +127,49 @@ export class Writes {
     if (derived !== undefined && 'type' in derived) return this.#unchanged(command, derived)
     if (newer !== undefined && (derived === undefined ? command.type === 'set' : derived.effect === 'overwrite'))
       return this.#resultOf(late(newer))
-    if (replicas.length > 0) this.#admit(command)
-    const write = this.#newWrite(command, derived, reserved)
+    this.#admit(command)
+    return this.#newWrite(command, derived, reserved)
+  }
+
+  /** Returns whether the write has to wait for any replica. */
+  #sendToReplicas(write: Write, command: NodeCommand): boolean {
+    const replicas = this.#options.replicas.of(command.token)
     // The store prefetches a command's key only if the write has no replicas.
     if (replicas.length === 0) write.location.ticket = command.ticket
-    write.isGrouped = isGrouped(command)
-    if (replicas.length > 0 && !write.isGrouped) this.#options.replicas.send(write, replicas)
-    const { ack } = command
-    if (write.isGrouped ? !this.#groups.add(write) : write.pendingReplicas === 0) {
-      const outcome = this.#applyNow(write)
-      this.#options.evictions.notifyOverwrite(write.location, write.change, replicas.length > 0)
-      this.#release(write)
-      return this.#resultOf(ack === 'none' ? accepted : outcome)
-    }
-    this.#trackInFlight(write)
-    if (ack !== undefined) return this.#resultOf(ack === 'none' ? accepted : this.#applyNow(write))
-    write.done = done
-    done.waitsFor?.('replica', write.location)
-    return undefined
+    if (write.usesGroupCommit) return this.#groupCommit.add(write)
+    if (replicas.length > 0) this.#options.replicas.send(write, replicas)
+    return write.pendingReplicas > 0
+  }
+
+  /** Applies and acknowledges a write that waits for no replica. */
+  #completeAlone(write: Write, { ack, token }: NodeCommand): CommandResult {
+    const { evictions, replicas } = this.#options
+    const outcome = this.#applyNow(write)
+    evictions.notifyOverwrite(write.location, write.change, replicas.of(token).length > 0)
+    this.#release(write)
+    return this.#resultOf(ack === 'none' ? accepted : outcome)
+  }
+
+  /**
+   * Returns the entry that a key will have after its in-flight increments and Redis writes, as input for the next such
+   * command. Returns undefined if the command must use the stored entry.
+   */
+  #pendingEntry(command: NodeCommand): Entry | undefined {
+    if (this.#queues.writes === 0 || !usesGroupCommit(command)) return undefined
+    if (command.condition !== undefined || this.#late.isLate(command)) return undefined
+    const slot = slotOf(command)
+    if (this.#queues.hasQueue(slot)) return undefined
+    const { store, now } = this.#context
+    const last = this.#groupCommit.pendingEntry(command, slot, this.#queues.writesIn(slot))
+    // The store may hold a newer version than the last write in flight. A write that does not wait for replicas is
+    // applied immediately, so it can overtake that one.
+    if (last === undefined || last.version < (store.version(command, now) ?? 0)) return undefined
+    // Such a newer value may already have expired, or been invalidated or evicted.
+    if (last.version < (this.#applied.get(slot)?.version ?? 0)) return undefined
+    // Ignore the in-flight value if its key may have been deleted, cleared or invalidated since its write began.
+    if (store.isInvalidated(command.cache, last) || last.version < store.floors.dropped(command.token)) return undefined
+    if (last.tags !== undefined && store.floors.mayBeInvalidated(command.cache, last.version)) return undefined
+    return last.expiresAt === undefined || last.expiresAt > now ? last : undefined
   }
 
   /**
@@ -232,7 +180,7 @@ export class Writes {
   #unchanged(command: NodeCommand, outcome: Outcome): CommandResult {
     if (isDeduplicated(command) && command.operation === undefined && command.guard === undefined) {
       const version = outcome.type === 'condition-failed' ? outcome.version : undefined
-      this.#dedup.add(command, command.token, version ?? 0, 'unchanged')
+      this.#options.dedup.add(command, command.token, version ?? 0, 'unchanged')
     }
     return this.#resultOf(outcome)
   }
@@ -258,7 +206,7 @@ export class Writes {
     const entry = store.read(command, now)
     if (entry === undefined || command.type === 'take') return entry
     const inheritedUpTo = this.#options.ownership.inheritedUpTo(command.token)
-    return this.#openRounds.coversInherited(command.cache, entry, inheritedUpTo) ? undefined : entry
+    return this.#options.openRounds.coversInherited(command.cache, entry, inheritedUpTo) ? undefined : entry
   }
 
   /**
@@ -295,7 +243,8 @@ export class Writes {
     if (type === 'delete' && present === undefined) return absent
     if (needsEntry(type) && present === undefined) return undefined
     const { now } = this.#context
-    const hasLease = condition?.type === 'lease' && this.#leases.isValid(command, condition.versions[0], now, tags)
+    const hasLease =
+      condition?.type === 'lease' && this.#options.leases.isValid(command, condition.versions[0], now, tags)
     if (condition === undefined || hasLease || conditionHolds(condition, present)) return undefined
     return { type: 'condition-failed', version: present }
   }
@@ -307,18 +256,19 @@ export class Writes {
     write.epoch = this.#options.ownership.epoch
     write.slot = slotOf(command)
     write.derived = derived
+    write.usesGroupCommit = usesGroupCommit(command)
     if (isDeduplicated(command)) {
       write.sequence = command.sequence
       write.savedReply = savedReplyOf(derived, change.version)
-      write.dedupNumber = this.#dedup.add(write, command.token, change.version, 'in-flight')
+      write.dedupNumber = this.#options.dedup.add(write, command.token, change.version, 'in-flight')
     }
     return write
   }
 
-  /** Returns the object of a plain `set` to the pool, unless the write has failed or is still referred to. */
+  /** Returns the object of a plain `set` to the pool, unless the write has failed or has yet to be acknowledged. */
   #release(write: Write): void {
     const isPlain = write.change === write.entry && write.largeRecord === undefined
-    if (!isPlain || !write.isReusable || write.error !== undefined) return
+    if (!isPlain || write.done !== undefined || write.error !== undefined) return
     write.clear()
     this.#pool.give(write)
   }
@@ -340,23 +290,18 @@ export class Writes {
     return entry
   }
 
-  #admit({ type }: NodeCommand): void {
+  #admit({ type, token }: NodeCommand): void {
     const { writesMax, extraDeletesMax } = this.#context.settings
-    if (this.#size < writesMax + (type === 'delete' ? extraDeletesMax : 0)) return
-    const detail = `too many writes (${this.#size}) are waiting for replicas; retry later`
+    const { writes } = this.#queues
+    if (writes < writesMax + (type === 'delete' ? extraDeletesMax : 0)) return
+    if (this.#options.replicas.of(token).length === 0) return
+    const detail = `too many writes (${writes}) are waiting for replicas; retry later`
     throw new RingholdError('RINGHOLD_OVERLOADED', { detail, node: this.#context.self, retryAfterMs })
   }
 
-  #trackInFlight(write: Write): void {
-    const { slot, client } = write
-    this.#size++
+  #track(write: Write): void {
     write.isTracked = true
-    this.#budget.count(write, 1)
-    this.#inFlight[slot] = (this.#inFlight[slot] as number) + 1
-    if (client !== 0) {
-      const clientSlot = clientSlotOf(slot, client)
-      this.#unapplied[clientSlot] = (this.#unapplied[clientSlot] as number) + 1
-    }
+    this.#queues.writeBegan(write)
     this.#options.ownership.writeBegan(write.location.token)
   }
 
@@ -367,41 +312,20 @@ export class Writes {
   readonly #onReplicaResult = (write: Write, isStored: boolean): void => {
     if (isStored || write.pendingReplicas === 0) this.#apply(write)
     if (write.pendingReplicas > 0) return
-    acknowledge(this.#options, write, this.#acknowledgement)
+    if (write.done !== undefined) acknowledge(this.#options, write, write.error ?? this.#resultOf(outcomeOf(write)))
     if (write.error === undefined)
       this.#options.evictions.notifyOverwrite(write.location, write.change, write.copies < 2)
     this.#untrack(write)
     this.#release(write)
   }
 
-  readonly #acknowledgement = (write: Write): CommandResult => this.#resultOf(outcomeOf(write))
-
   #untrack(write: Write): void {
     const { slot, location } = write
-    this.#size--
-    this.#inFlight[slot] = (this.#inFlight[slot] as number) - 1
-    if (write.isGrouped) this.#groups.ended(write)
+    this.#queues.writeEnded(write)
+    if (write.usesGroupCommit) this.#groupCommit.ended(write)
     this.#options.ownership.writeEnded(location.token)
-    if (this.#inFlight[slot] === 0 && this.#applied.size > 0) this.#applied = mapWithout(this.#applied, slot)
-    this.#budget.count(write, -1)
-    // Resume the other keys first, so that a hot key cannot keep the budget to itself.
-    if (this.#budget.waiting.size > 0) this.#resumeWhileBudgetLasts()
-    this.#resumeQueue(slot)
-  }
-
-  #resumeWhileBudgetLasts(): void {
-    for (const slot of this.#budget.waiting) {
-      if (this.#budget.isFull) return
-      this.#budget.waiting.delete(slot)
-      this.#resumeQueue(slot)
-    }
-  }
-
-  #resumeQueue(slot: number): void {
-    const queue = this.#inFlight[slot] === 0 && this.#queues.size > 0 ? this.#queues.get(slot) : undefined
-    if (queue === undefined) return
-    this.#queues = mapWithout(this.#queues, slot)
-    for (const pending of queue) this.#options.resume(pending)
+    if (this.#queues.writesIn(slot) === 0 && this.#applied.size > 0) this.#applied = mapWithout(this.#applied, slot)
+    this.#queues.resumeAfter(slot)
   }
 
   /** Applies a write without waiting for its replicas, and returns its outcome. Throws if the store refuses it. */
@@ -415,47 +339,37 @@ export class Writes {
   #apply(write: Write): void {
     if (write.applied !== undefined || write.error !== undefined) return
     const { location, change } = write
+    const { store, now } = this.#context
     try {
       if (change.type === 'tombstone') write.applied = this.#writeTombstone(location, change)
       else if (this.#isSuperseded(write) || this.#isInvalidated(write)) write.applied = this.#stored('stale')
-      else write.applied = this.#put(location.token, location, change)
+      else write.applied = this.#stored(store.writeIfNewer(location.token, location, change, now))
     } catch (error) {
       // A replica may have applied a write that was sent to it, so the outcome of such a write is unknown.
       write.error =
         write.isTracked && error instanceof RingholdError ? withUnknownOutcome(error) : (error as RingholdError)
     }
-    this.#dedup.complete(write.dedupNumber, write.applied)
-    if (write.isTracked && write.client !== 0) this.#resumeClientReads(write)
+    this.#options.dedup.complete(write.dedupNumber, write.applied)
+    if (write.isTracked) this.#queues.writeApplied(write)
     if (write.error !== undefined) return
     this.#keyChanged(location)
     this.#options.followers.written(location, change, write.idempotencyKey)
     this.#noteApplied(write)
   }
 
-  /** Resumes the reads that were waiting for this write from the same client, now that it is applied or has failed. */
-  #resumeClientReads({ slot, client }: Write): void {
-    const clientSlot = clientSlotOf(slot, client)
-    this.#unapplied[clientSlot] = (this.#unapplied[clientSlot] as number) - 1
-    if (this.#reads.size === 0 || this.#unapplied[clientSlot] !== 0) return
-    const reads = this.#reads.get(clientSlot) ?? []
-    this.#reads = mapWithout(this.#reads, clientSlot)
-    for (const pending of reads) this.#options.resume(pending)
-  }
-
   #noteApplied(write: Write): void {
-    if (this.#size === 0) return
-    const { slot, isTracked } = write
-    const otherWrites = (this.#inFlight[slot] as number) - (isTracked ? 1 : 0)
-    if (otherWrites === 0 || this.#hasNewerApplied(slot, write)) return
-    if (!isTracked) write.location.detach()
-    write.isReusable = false
-    this.#applied.set(slot, write)
+    const { slot, isTracked, location, change } = write
+    const otherWrites = this.#queues.writes === 0 ? 0 : this.#queues.writesIn(slot) - (isTracked ? 1 : 0)
+    if (otherWrites === 0 || this.#hasNewerApplied(write)) return
+    // Only the key of a write that was sent to replicas is stable. Any other is still in the client's buffer.
+    if (!isTracked) location.detach()
+    this.#applied.set(slot, { cache: location.cache, key: location.key, version: change.version })
   }
 
   /** Returns whether a newer version of the write's key was applied while the write was in flight. */
-  #hasNewerApplied(slot: number, { change, location }: Write): boolean {
+  #hasNewerApplied({ slot, change, location }: Write): boolean {
     const last = this.#applied.get(slot)
-    return last !== undefined && last.change.version > change.version && isSameKey(last.location, location)
+    return last !== undefined && last.version > change.version && isSameKey(last, location)
   }
 
   /**
@@ -463,7 +377,7 @@ export class Writes {
    * value may have been evicted.
    */
   #isSuperseded(write: Write): boolean {
-    return write.isTracked && this.#applied.size > 0 && this.#hasNewerApplied(write.slot, write)
+    return write.isTracked && this.#applied.size > 0 && this.#hasNewerApplied(write)
   }
 
   /** Returns whether a read-modify-write is based on a value that was invalidated while the write was in flight. */
@@ -471,11 +385,6 @@ export class Writes {
     const { store } = this.#context
     if (derived === undefined || change.type !== 'entry' || change.tags === undefined) return false
     return store.floors.mayBeInvalidated(location.cache, change.version)
-  }
-
-  #put(token: number, key: KeyRange, entry: Entry): Applied {
-    const { store, now } = this.#context
-    return this.#stored(store.writeIfNewer(token, key, entry, now))
   }
 
   #stored(written: WriteResult | 'stale'): Applied {
@@ -500,8 +409,8 @@ export class Writes {
    */
   #keyChanged(location: KeyLocation): void {
     this.#options.sync.written(location)
-    this.#leases.changed(location)
-    this.#watches.changed(location)
+    this.#options.leases.changed(location)
+    this.#options.watches.changed(location)
   }
 
   #resultOf(outcome: Outcome): CommandResult {
@@ -512,25 +421,6 @@ export class Writes {
 /** Returns the reply for an applied write, with the current number of copies. */
 function outcomeOf({ applied, change: { version }, derived, copies }: Write): Outcome {
   return derived?.outcome(version, copies) ?? { type: applied as Applied, version, copies }
-}
-
-/** Returns whether a write can be replicated in one group with other updates of its key (group-commit.ts). */
-function isGrouped({ type, operation }: NodeCommand): boolean {
-  return type === 'increment' || operation !== undefined
-}
-
-function enqueue(queues: Map<number, PendingCommand[]>, slot: number, pending: PendingCommand): void {
-  const queue = queues.get(slot)
-  if (queue === undefined) queues.set(slot, [pending])
-  else queue.push(pending)
-}
-
-function clientSlotOf(slot: number, client: number): number {
-  return (slot + Math.imul(client | 0, 0x9e3779b1)) & (slots - 1)
-}
-
-function slotOf(key: ByteRange): number {
-  return hash32Range(key, slotSeed) & (slots - 1)
 }
 
 function refusal(why: WriteRefusal): RingholdError {

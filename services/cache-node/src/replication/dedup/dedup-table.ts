@@ -8,16 +8,16 @@
  *
  * The buffer grows, up to `dedupWritesMax`, while the entry that it would overwrite is younger than `dedupWindowMs`.
  * For writes that leave the window or the buffer, the table keeps only each client's highest sequence number, called
- * its sequence floor (sequence-floors.ts), so that their retries are refused rather than executed again. The
+ * its sequence watermark (sequence-watermarks.ts), so that their retries are refused rather than executed again. The
  * coordinator and the replicas each record a write. When ring tokens change owner, their outcomes and all sequence
- * floors are passed to the new coordinator.
+ * watermarks are passed to the new coordinator.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 import type { RetainedAccount } from '../retained-account.ts'
 import type { ReplicationSettings } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'
 import { SavedReplies } from './saved-replies.ts'
-import { SequenceFloors } from './sequence-floors.ts'
+import { SequenceWatermarks } from './sequence-watermarks.ts'
 
 export type DedupSettings = Pick<ReplicationSettings, 'dedupWritesMax' | 'dedupWindowMs' | 'dedupHandoverMax'>
 
@@ -26,11 +26,12 @@ const checkpointIntervalMs = 1_000
 
 /**
  * The types of entry in the deduplication table, indexed by their number on the wire. 'in-flight' is a write whose
- * outcome is not known yet. 'floor' is not a write, but the highest sequence number among a client's forgotten writes.
- * It is sent to a ring token's next coordinator. 'unchanged' is a write that found the key missing or in another state
- * than it expected. It is never sent, because version 0.3.0 does not know it.
+ * outcome is not known yet. 'watermark' is not a write, but the highest sequence number among a client's forgotten
+ * writes. It is sent to a ring token's next coordinator. 'unchanged' is a write that found the key missing or in
+ * another state than it expected. It is not sent, so that failed conditions cannot crowd executed writes out of a
+ * handover.
  */
-export const outcomeTypes = ['in-flight', 'created', 'replaced', 'deleted', 'absent', 'floor', 'unchanged'] as const
+export const outcomeTypes = ['in-flight', 'created', 'replaced', 'deleted', 'absent', 'watermark', 'unchanged'] as const
 export type OutcomeType = (typeof outcomeTypes)[number]
 
 /** Identifies a write across retries, whichever node they arrive through. */
@@ -66,7 +67,7 @@ export class DedupTable {
   readonly #settings: DedupSettings
   readonly #sizeMax: number
   readonly #replies: SavedReplies
-  readonly #floors = new SequenceFloors()
+  readonly #watermarks = new SequenceWatermarks()
   /**
    * Periodic samples of the time and the latest entry number, used to find the entries that are older than the
    * deduplication window. A write's version (its hybrid clock timestamp) cannot give its age, because any peer's clock
@@ -77,7 +78,7 @@ export class DedupTable {
   #lastOld = 0
   /**
    * The number of the newest entry that has aged out of the deduplication table. For entries up to this number, the
-   * table keeps only each client's highest sequence number (the client's sequence floor).
+   * table keeps only each client's highest sequence number (the client's sequence watermark).
    */
   #lastRetired = 0
 
@@ -97,13 +98,13 @@ export class DedupTable {
       checkpoints.shift()
     }
     while (this.#lastRetired < this.#lastOld) this.#retireNext()
-    this.#floors.tick(now)
+    this.#watermarks.tick(now)
     this.#replies.forget(this.#last - this.#size)
   }
 
   /** Returns whether a write that is not in the table could have been executed and then dropped from it. */
   mayBeForgotten({ client, sequence }: IdempotencyKey): boolean {
-    return this.#floors.covers(client, sequence)
+    return this.#watermarks.covers(client, sequence)
   }
 
   /** Returns the entry number of the write with this idempotency key, or 0 if it is not in the table. */
@@ -176,7 +177,7 @@ export class DedupTable {
   exportFor(tokens: TokenSet): DedupEntry[] {
     const entries: DedupEntry[] = []
     const counts = new Map<number, number>()
-    const leftOut = new SequenceFloors()
+    const leftOut = new SequenceWatermarks()
     for (const number of this.#numbersOf(tokens)) {
       const at = number & (this.#size - 1)
       const token = this.#tokens[at] as number
@@ -193,12 +194,12 @@ export class DedupTable {
       counts.set(token, count + 1)
       entries.push({ client, sequence, token, version, type, savedReply: this.savedReplyOf(number) })
     }
-    return [...entries.reverse(), ...floorEntries(this.#floors), ...floorEntries(leftOut)]
+    return [...entries.reverse(), ...watermarkEntries(this.#watermarks), ...watermarkEntries(leftOut)]
   }
 
   /**
-   * Returns the numbers of the entries of some ring tokens, newest first. This loop scans the whole table, so it makes no
-   * calls and has a function of its own, which V8 compiles quickly.
+   * Returns the numbers of the entries of some ring tokens, newest first. This loop scans the whole table, so it makes
+   * no calls and has a function of its own, which V8 compiles quickly.
    */
   #numbersOf({ bits }: TokenSet): number[] {
     const numbers: number[] = []
@@ -217,7 +218,7 @@ export class DedupTable {
    */
   importEntries(others: readonly DedupEntry[]): void {
     for (const other of others) {
-      if (other.type === 'floor') this.#floors.raise(other.client, other.sequence)
+      if (other.type === 'watermark') this.#watermarks.raise(other.client, other.sequence)
       else if (!this.hasExecuted(other)) this.add(other, other.token, other.version, other.type)
     }
   }
@@ -225,7 +226,7 @@ export class DedupTable {
   #retireNext(): void {
     const at = ++this.#lastRetired & (this.#size - 1)
     const sequence = this.#sequences[at] as number
-    if (sequence !== 0) this.#floors.raise(this.#clients[at] as number, sequence)
+    if (sequence !== 0) this.#watermarks.raise(this.#clients[at] as number, sequence)
   }
 
   #headOf(client: number, sequence: number): number {
@@ -264,16 +265,16 @@ export class DedupTable {
  * of executing them again.
  */
 export function halved(entries: readonly DedupEntry[]): DedupEntry[] {
-  const outcomes = entries.filter(({ type }) => type !== 'floor')
+  const outcomes = entries.filter(({ type }) => type !== 'watermark')
   if (outcomes.length === 0) return entries.slice(Math.ceil(entries.length / 2))
   const older = outcomes.splice(0, Math.ceil(outcomes.length / 2))
-  const floors = new SequenceFloors()
-  for (const { client, sequence } of [...entries.filter(({ type }) => type === 'floor'), ...older]) {
-    floors.raise(client, sequence)
+  const watermarks = new SequenceWatermarks()
+  for (const { client, sequence } of [...entries.filter(({ type }) => type === 'watermark'), ...older]) {
+    watermarks.raise(client, sequence)
   }
-  return [...outcomes, ...floorEntries(floors)]
+  return [...outcomes, ...watermarkEntries(watermarks)]
 }
 
-function floorEntries(floors: SequenceFloors): DedupEntry[] {
-  return floors.all().map(({ client, sequence }) => ({ client, sequence, token: 0, version: 0, type: 'floor' }))
+function watermarkEntries(watermarks: SequenceWatermarks): DedupEntry[] {
+  return watermarks.all().map(({ client, sequence }) => ({ client, sequence, token: 0, version: 0, type: 'watermark' }))
 }

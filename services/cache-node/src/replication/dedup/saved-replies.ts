@@ -80,7 +80,7 @@ export class SavedReplies {
   }
 
   #dropOldest(): void {
-    this.#retained.bytes.replies -= bytesOf(this.#others.get(this.#oldest))
+    this.#retained.remove('replies', bytesOf(this.#others.get(this.#oldest)))
     this.#others.delete(this.#oldest++)
   }
 }

@@ -35,15 +35,11 @@ interface HedgeListener {
 export class HedgedForwards {
   readonly #options: HedgedForwardsOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
-  readonly #peers: PeerStates
   readonly #budget = new HedgeBudget()
 
   constructor(options: HedgedForwardsOptions) {
     this.#options = options
     this.#context = options.context
-    this.#rpc = options.rpc
-    this.#peers = options.peers
   }
 
   /**
@@ -96,7 +92,7 @@ export class HedgedForwards {
   }
 
   #isSilent(member: string): boolean {
-    return this.#peers.stateOf(member) !== 'responding'
+    return this.#options.peers.stateOf(member) !== 'responding'
   }
 
   #send(pending: PendingCommand, command: NodeCommand, replica: string, listener: HedgeListener): void {
@@ -115,7 +111,7 @@ export class HedgedForwards {
     else {
       const request = { type: 'command', command, hedge: true } as const
       const onResult = (result: RpcResult) => done(answerIn(result, replica))
-      this.#rpc.send({
+      this.#options.rpc.send({
         to: replica,
         request,
         onResult,

@@ -83,9 +83,6 @@ export interface PermitsOptions {
 export class Permits {
   readonly #options: PermitsOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
-  readonly #peers: PeerStates
-  readonly #progress: ReplicaProgress
   readonly #grants = new Map<string, Grant>()
   readonly #barriers = new Set<Barrier>()
   #waiting: (() => void)[] = []
@@ -94,9 +91,6 @@ export class Permits {
   constructor(options: PermitsOptions) {
     this.#options = options
     this.#context = options.context
-    this.#rpc = options.rpc
-    this.#peers = options.peers
-    this.#progress = options.progress
   }
 
   /** Returns whether commands for a token must wait, because a replica may have taken it over during a stall. */
@@ -143,7 +137,7 @@ export class Permits {
     for (const [replica, grant] of this.#grants) {
       // Forget the permit of a replica that is leaving or was declared dead, instead of waiting for it to confirm a
       // withdrawal.
-      if (this.#peers.isAway(replica) || view.get(replica)?.status === 'leaving') this.#grants.delete(replica)
+      if (this.#options.peers.isAway(replica) || view.get(replica)?.status === 'leaving') this.#grants.delete(replica)
       else if (grant.permitted.size > 0) {
         const lost = grant.permitted.without(tokensOf(ring, replica).owned)
         this.#withdraw(replica, grant, lost.size > 0 ? { tokens: lost, isFence: false } : undefined)
@@ -171,14 +165,14 @@ export class Permits {
     for (const { name } of ring.members) {
       if (name === self) continue
       const grant = this.#grants.get(name) ?? this.#newGrant(name)
-      const isDue = grant.changes !== this.#progress.permitChanges || now >= grant.renewAt
+      const isDue = grant.changes !== this.#options.progress.permitChanges || now >= grant.renewAt
       this.#context.tickBy(isDue ? grant.nextAt : grant.renewAt)
       if (!isDue || grant.isInFlight || now < grant.nextAt) continue
-      const permitted = this.#progress.permittedTokens(name)
+      const permitted = this.#options.progress.permittedTokens(name)
       const tokens = permitted ?? new TokenSet()
       const isUnchanged =
         tokens.size === 0 ? grant.permitted.size === 0 : now < grant.renewAt && isEqual(tokens, grant.sent)
-      grant.changes = permitted === undefined ? -1 : this.#progress.permitChanges
+      grant.changes = permitted === undefined ? -1 : this.#options.progress.permitChanges
       grant.nextAt = now + grantGapMs
       if (tokens.size === 0 || !isUnchanged) grant.renewAt = now + settings.permitMs / 2
       if (!isUnchanged) this.#send(name, grant, tokens)
@@ -205,13 +199,13 @@ export class Permits {
     grant.sent = tokens
     grant.number = number
     grant.isInFlight = true
-    const incarnation = this.#peers.incarnationOf(replica) ?? 0
+    const incarnation = this.#options.peers.incarnationOf(replica) ?? 0
     const onResult = (result: RpcResult) => {
       if (grant.number === number) this.#completed(grant, tokens, result)
       if (barrier !== undefined) this.#lift(barrier, result)
     }
     const request = { type: 'permit', ring: ring.checksum, incarnation, number, tokens } as const
-    this.#rpc.request(replica, request, onResult, settings.replicaTimeoutMs)
+    this.#options.rpc.request(replica, request, onResult, settings.replicaTimeoutMs)
   }
 
   #completed(grant: Grant, tokens: TokenSet, result: RpcResult): void {

@@ -61,7 +61,6 @@ export interface ReplicaReadsOptions {
 export class ReplicaReads {
   readonly #options: ReplicaReadsOptions
   readonly #context: ReplicationContext
-  readonly #peers: PeerStates
   readonly #permits = new Map<string, Permit>()
   /** A read target without a buffer, which finds a value's length without copying the value. */
   readonly #lengthOnly = new ReadTarget()
@@ -76,7 +75,6 @@ export class ReplicaReads {
   constructor(options: ReplicaReadsOptions) {
     this.#options = options
     this.#context = options.context
-    this.#peers = options.peers
   }
 
   /**
@@ -114,7 +112,7 @@ export class ReplicaReads {
     const isSameFleet =
       permit.ringChanges === ringChanges &&
       permit.ownIncarnation === incarnation &&
-      !this.#peers.hasRestarted(coordinator, permit.incarnation)
+      !this.#options.peers.hasRestarted(coordinator, permit.incarnation)
     return isSameFleet && now < permit.until && now >= this.#suspendedUntil
   }
 

@@ -37,15 +37,13 @@ export interface BroadcastsOptions {
 }
 
 export class Broadcasts {
+  readonly #options: BroadcastsOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
-  readonly #peers: PeerStates
   readonly #open = new Set<Broadcast>()
 
-  constructor({ context, rpc, peers }: BroadcastsOptions) {
-    this.#context = context
-    this.#rpc = rpc
-    this.#peers = peers
+  constructor(options: BroadcastsOptions) {
+    this.#options = options
+    this.#context = options.context
   }
 
   get size(): number {
@@ -59,7 +57,7 @@ export class Broadcasts {
    */
   toAll(invalidations: readonly ReplicatedInvalidation[], done: BroadcastDone): void {
     const { now } = this.#context
-    const peers = this.#peers.live
+    const peers = this.#options.peers.live
     const dueAt = now + broadcastMsMax
     const broadcast: Broadcast = {
       invalidations,
@@ -77,7 +75,7 @@ export class Broadcasts {
   tick(): void {
     if (this.#open.size === 0) return
     const { now } = this.#context
-    const peers = new Set(this.#peers.live)
+    const peers = new Set(this.#options.peers.live)
     for (const broadcast of [...this.#open]) {
       for (const [name, retryAt] of broadcast.pending) {
         if (!peers.has(name)) {
@@ -101,8 +99,10 @@ export class Broadcasts {
     // A joining member's acknowledgement counts even if its ring differs from this node's. Such a member has handed no
     // entries to other nodes, and may not know the whole ring yet.
     const checked = view.get(name)?.status !== 'joining' ? { ring: ring.checksum } : {}
-    this.#rpc.request(name, { type: 'invalidate', invalidations: broadcast.invalidations, ...checked }, (outcome) =>
-      this.#onResult(broadcast, name, outcome),
+    this.#options.rpc.request(
+      name,
+      { type: 'invalidate', invalidations: broadcast.invalidations, ...checked },
+      (outcome) => this.#onResult(broadcast, name, outcome),
     )
   }
 
@@ -121,7 +121,7 @@ export class Broadcasts {
   }
 
   #endIfConfirmed(broadcast: Broadcast): void {
-    for (const name of this.#peers.live) if (!broadcast.addressed.has(name)) this.#send(broadcast, name)
+    for (const name of this.#options.peers.live) if (!broadcast.addressed.has(name)) this.#send(broadcast, name)
     if (broadcast.pending.size === 0) this.#end(broadcast)
   }
 

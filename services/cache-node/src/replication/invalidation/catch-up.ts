@@ -38,23 +38,19 @@ export interface CatchUpOptions {
 }
 
 export class CatchUp {
+  readonly #options: CatchUpOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
   readonly #peers: PeerStates
-  readonly #apply: (invalidations: readonly ReplicatedInvalidation[]) => void
-  readonly #clears: CatchUpOptions['clears']
   readonly #readers = new Map<string, LogReader>()
   /** Whether the next tick must check for peer logs with unread invalidations. */
   #isDue = false
   /** The read progress for each newly seen peer whose whole tag invalidation log must be read, by member name. */
   readonly #wholeLogs = new Map<string, Pick<LogReader, 'position' | 'retryAt'>>()
 
-  constructor({ context, rpc, peers, apply, clears }: CatchUpOptions) {
-    this.#context = context
-    this.#rpc = rpc
-    this.#peers = peers
-    this.#apply = apply
-    this.#clears = clears
+  constructor(options: CatchUpOptions) {
+    this.#options = options
+    this.#context = options.context
+    this.#peers = options.peers
   }
 
   /**
@@ -111,7 +107,7 @@ export class CatchUp {
     }))
     // Append the cache clears to the last page, but never fill it, because a full page tells the peer that more follow.
     const free = isWholeLog ? 0 : invalidationsPerPage - 1 - sent.length
-    const clears = free > 0 ? this.#clears().slice(-free) : []
+    const clears = free > 0 ? this.#options.clears().slice(-free) : []
     return { type: 'invalidations', invalidations: [...sent, ...clears], position }
   }
 
@@ -120,17 +116,21 @@ export class CatchUp {
       if (!this.#context.view.has(peer)) this.#wholeLogs.delete(peer)
       if (reader.retryAt > this.#context.now || !this.#peers.live.includes(peer) || this.#peers.isAway(peer)) continue
       reader.retryAt = Number.POSITIVE_INFINITY
-      this.#rpc.request(peer, { type: 'missed-invalidations', from: reader.position, isWholeLog: true }, (outcome) => {
-        if (this.#wholeLogs.get(peer) !== reader) return
-        const reply = outcome.type === 'reply' ? outcome.reply : undefined
-        reader.retryAt = this.#context.now + this.#context.settings.claimRetryMs
-        if (reply?.type !== 'invalidations') return
-        // Mark the invalidations as delivered, so that this node does not pass them on. Other nodes that missed them
-        // read the peer's log directly.
-        this.#apply(reply.invalidations.map((invalidation) => ({ ...invalidation, isDelivered: true })))
-        reader.position = reply.position
-        if (reply.invalidations.length < invalidationsPerPage) this.#wholeLogs.delete(peer)
-      })
+      this.#options.rpc.request(
+        peer,
+        { type: 'missed-invalidations', from: reader.position, isWholeLog: true },
+        (outcome) => {
+          if (this.#wholeLogs.get(peer) !== reader) return
+          const reply = outcome.type === 'reply' ? outcome.reply : undefined
+          reader.retryAt = this.#context.now + this.#context.settings.claimRetryMs
+          if (reply?.type !== 'invalidations') return
+          // Mark the invalidations as delivered, so that this node does not pass them on. Other nodes that missed them
+          // read the peer's log directly.
+          this.#options.apply(reply.invalidations.map((invalidation) => ({ ...invalidation, isDelivered: true })))
+          reader.position = reply.position
+          if (reply.invalidations.length < invalidationsPerPage) this.#wholeLogs.delete(peer)
+        },
+      )
     }
   }
 
@@ -152,10 +152,14 @@ export class CatchUp {
     if (reader.isInFlight) return
     reader.isInFlight = true
     const under = this.#incarnations(peer)
-    this.#rpc.request(peer, { type: 'missed-invalidations', from: reader.position, isWholeLog: false }, (outcome) => {
-      reader.isInFlight = false
-      if (this.#readers.get(peer) === reader) this.#received(peer, reader, { outcome, under })
-    })
+    this.#options.rpc.request(
+      peer,
+      { type: 'missed-invalidations', from: reader.position, isWholeLog: false },
+      (outcome) => {
+        reader.isInFlight = false
+        if (this.#readers.get(peer) === reader) this.#received(peer, reader, { outcome, under })
+      },
+    )
   }
 
   #received(peer: string, reader: LogReader, { outcome, under }: { outcome: RpcResult; under: string }): void {
@@ -166,7 +170,7 @@ export class CatchUp {
       this.#isDue = true
       return
     }
-    this.#apply(reply.invalidations)
+    this.#options.apply(reply.invalidations)
     reader.position = reply.position
     const isLast = reply.invalidations.length < invalidationsPerPage
     if (isLast) reader.readUnder = under

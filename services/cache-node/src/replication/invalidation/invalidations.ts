@@ -72,12 +72,8 @@ export interface InvalidatorOptions {
 }
 
 export class Invalidator {
+  readonly #options: InvalidatorOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
-  readonly #peers: PeerStates
-  readonly #openRounds: OpenRounds
-  readonly #leases: Leases
-  readonly #watches: Watches
   readonly #clears = new Map<string, Clear>()
   readonly #broadcasts: Broadcasts
   readonly #catchUp: CatchUp
@@ -86,12 +82,8 @@ export class Invalidator {
   #nextGossipAt = 0
 
   constructor(options: InvalidatorOptions) {
+    this.#options = options
     this.#context = options.context
-    this.#rpc = options.rpc
-    this.#peers = options.peers
-    this.#openRounds = options.openRounds
-    this.#leases = options.leases
-    this.#watches = options.watches
     this.#broadcasts = new Broadcasts(options)
     this.#catchUp = new CatchUp({
       ...options,
@@ -150,20 +142,20 @@ export class Invalidator {
     const { now, settings, store } = this.#context
     this.#broadcasts.tick()
     this.#catchUp.tick()
-    this.#openRounds.tick(now)
+    this.#options.openRounds.tick(now)
     if (this.#queue.length > 0) this.#dropAbandoned()
-    if (!this.#peers.isAnyAbsent) store.floors.noteAllPresent()
+    if (!this.#options.peers.isAnyAbsent) store.floors.noteAllPresent()
     if (this.#clears.size === 0 || now < this.#nextGossipAt) return
     this.#nextGossipAt = now + settings.compareIntervalMs
     for (const [cache, { keptUntil, receivedAt }] of this.#clears) {
       if (keptUntil <= now && store.forgetClear(cache, receivedAt)) this.#clears.delete(cache)
     }
     const { random } = this.#context
-    const peers = this.#peers.live
+    const peers = this.#options.peers.live
     const invalidations = this.#clearsSince(now - gossipedMs)
     const peer = peers[Math.floor(random() * peers.length)]
     if (peer !== undefined && invalidations.length > 0)
-      this.#rpc.request(peer, { type: 'invalidate', invalidations }, () => {})
+      this.#options.rpc.request(peer, { type: 'invalidate', invalidations }, () => {})
   }
 
   #beginRounds(): void {
@@ -196,7 +188,7 @@ export class Invalidator {
     }
     this.#runPhase(requests, { isFirstPhase: true }, (error, isComplete) => {
       if (error !== undefined) return end(error)
-      this.#runPhase(requests, { isDelivered: isComplete && !this.#peers.isAnyAbsent }, end)
+      this.#runPhase(requests, { isDelivered: isComplete && !this.#options.peers.isAnyAbsent }, end)
     })
   }
 
@@ -220,7 +212,7 @@ export class Invalidator {
   #applyPhase(invalidations: readonly ReplicatedInvalidation[]): void {
     const { clock, now } = this.#context
     const isLateDuplicate = invalidations.every((each) => each.isFirstPhase && this.#isFinished(each))
-    if (!isLateDuplicate) this.#openRounds.note(invalidations, clock.last, now)
+    if (!isLateDuplicate) this.#options.openRounds.note(invalidations, clock.last, now)
     this.#apply(invalidations)
   }
 
@@ -230,7 +222,9 @@ export class Invalidator {
    * would include valid writes that have yet to arrive from the other side.
    */
   #applyMissed(invalidations: readonly ReplicatedInvalidation[]): void {
-    this.#apply(this.#peers.isMerging ? invalidations.map((each) => ({ ...each, isDelivered: true })) : invalidations)
+    this.#apply(
+      this.#options.peers.isMerging ? invalidations.map((each) => ({ ...each, isDelivered: true })) : invalidations,
+    )
   }
 
   #apply(invalidations: readonly ReplicatedInvalidation[]): void {
@@ -256,14 +250,14 @@ export class Invalidator {
       }
       // Invalidate the loads that are in progress, because a client may have read its value from the backing
       // data source before the invalidation.
-      this.#leases.invalidated(cache, tag)
+      this.#options.leases.invalidated(cache, tag)
       if (tag === undefined) clearedCaches.add(cache)
       else if (tagsByCache.has(cache)) tagsByCache.get(cache)?.push(tag)
       else tagsByCache.set(cache, [tag])
       if (!isFirstPhase) effects.push({ type: 'invalidated', cache, isOfTag: tag !== undefined })
     }
-    for (const cache of clearedCaches) this.#watches.cleared(cache)
-    for (const [cache, tags] of tagsByCache) this.#watches.cleared(cache, tags)
+    for (const cache of clearedCaches) this.#options.watches.cleared(cache)
+    for (const [cache, tags] of tagsByCache) this.#options.watches.cleared(cache, tags)
   }
 
   /**

@@ -171,7 +171,7 @@ export class Followers {
     retained.add('streams', length)
     rpc.request(name, { type: 'apply', records }, (result) => {
       follower.unconfirmedBytes -= length
-      retained.bytes.streams -= length
+      retained.remove('streams', length)
       memory.give(buffer)
       const results = result.type === 'reply' && result.reply.type === 'applied' ? result.reply.results : []
       for (const [at, token] of loggedTokens.entries()) if (results[at] !== 'stored') follower.tokens.delete(token)

@@ -108,21 +108,14 @@ export interface ClaimsOptions {
 }
 
 export class Claims {
+  readonly #options: ClaimsOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
-  readonly #background: BackgroundWork
   readonly #peers: PeerStates
-  readonly #completeness: Completeness
-  readonly #floorExchange: FloorExchange
-  readonly #dedup: DedupTable
   readonly #ownership: Ownership
-  readonly #sync: ClaimsOptions['sync']
-  readonly #invalidator: ClaimsOptions['invalidator']
-  readonly #readiness: ClaimsOptions['readiness']
   readonly #open = new Set<Claim>()
   /** The ring tokens that this node is to take over, but has not yet asked its peers to release. */
   #queued = new TokenSet()
-  /** Whether the next batch of queued tokens is waiting for its turn as background work. */
+  /** Whether the next batch of queued tokens is waiting to run as background work. */
   #isScheduled = false
   /** The size of the last claim for a waiting command. */
   #demandTokens = 1
@@ -130,30 +123,11 @@ export class Claims {
   #isSlowLogged = false
   #failbackAt = 0
 
-  constructor({
-    context,
-    rpc,
-    background,
-    peers,
-    completeness,
-    floorExchange,
-    dedup,
-    ownership,
-    sync,
-    invalidator,
-    readiness,
-  }: ClaimsOptions) {
-    this.#readiness = readiness
-    this.#invalidator = invalidator
-    this.#context = context
-    this.#rpc = rpc
-    this.#background = background
-    this.#peers = peers
-    this.#completeness = completeness
-    this.#floorExchange = floorExchange
-    this.#dedup = dedup
-    this.#ownership = ownership
-    this.#sync = sync
+  constructor(options: ClaimsOptions) {
+    this.#options = options
+    this.#context = options.context
+    this.#peers = options.peers
+    this.#ownership = options.ownership
   }
 
   /**
@@ -288,17 +262,17 @@ export class Claims {
     }
     this.#abort(claim.tokens)
     const held = this.#exclusivelyHeld(claim.tokens)
-    this.#sync.released(claim.tokens)
+    this.#options.sync.released(claim.tokens)
     this.#ownership.release(claim.tokens, () => {
       // The writes that were in flight have now been applied, so the local copy is complete up to this point.
-      for (const token of held) if (!this.#ownership.holds(token)) this.#completeness.markCompleteNow(token)
-      const dedupEntries = this.#dedup.exportFor(claim.tokens)
+      for (const token of held) if (!this.#ownership.holds(token)) this.#options.completeness.markCompleteNow(token)
+      const dedupEntries = this.#options.dedup.exportFor(claim.tokens)
       reply({
         type: 'released',
         held,
         digests: this.#context.isJoining ? [] : this.#digests(claim.tokens),
         dedupEntries,
-        ...this.#invalidator.forClaim(),
+        ...this.#options.invalidator.forClaim(),
       })
     })
   }
@@ -308,16 +282,16 @@ export class Claims {
    */
   #exclusivelyHeld(tokens: TokenSet): TokenSet {
     const held = new TokenSet()
-    if (this.#readiness(this.#context.now) === 'fenced') return held
+    if (this.#options.readiness(this.#context.now) === 'fenced') return held
     for (const token of tokens)
-      if (this.#ownership.state(token) === 'held' && !this.#completeness.isSyncing(token)) held.add(token)
+      if (this.#ownership.state(token) === 'held' && !this.#options.completeness.isSyncing(token)) held.add(token)
     return held
   }
 
   #digests(tokens: TokenSet): TokenDigest[] {
     const digests: TokenDigest[] = []
     for (const token of tokens) {
-      const digest = this.#floorExchange.digest(token, true)
+      const digest = this.#options.floorExchange.digest(token, true)
       if (digest.entries > 0 || digest.floor !== undefined) digests.push(digest)
     }
     return digests
@@ -351,7 +325,7 @@ export class Claims {
   #scheduleQueued(): void {
     if (this.#isScheduled || this.#queued.size === 0) return
     this.#isScheduled = true
-    this.#background.scheduleFirst((done) => {
+    this.#options.background.scheduleFirst((done) => {
       this.#isScheduled = false
       if (this.#queued.size === 0) done()
       else this.#beginQueued(0, tokenCount, done)
@@ -416,21 +390,21 @@ export class Claims {
       if (!isOpen()) return
       const isUnchanged =
         ringChanges === this.#context.ringChanges && !this.#peers.hasRestarted(name, progress.incarnation)
-      if (isUnchanged) this.#sync.addFallbackSource(name, reply.digests)
+      if (isUnchanged) this.#options.sync.addFallbackSource(name, reply.digests)
       if (this.#open.has(claim)) this.#onReleased(claim, name, reply)
     }
     const onResult = (result: RpcResult) => {
       if (!isOpen()) return
       const reply = result.type === 'reply' ? result.reply : undefined
       if (reply?.type === 'released') {
-        this.#dedup.importEntries(reply.dedupEntries ?? [])
+        this.#options.dedup.importEntries(reply.dedupEntries ?? [])
         // Apply the peer's cache and tag invalidations before serving any of the claimed tokens.
-        this.#invalidator.fromClaim(name, reply, () => onReleased(reply))
+        this.#options.invalidator.fromClaim(name, reply, () => onReleased(reply))
       } else if (this.#open.has(claim) && request === progress.requests) this.#scheduleRetry(progress, name, result)
     }
     // The timeout is long so that the peer's first reply is not lost. The peer releases the tokens on the first
     // request, so its replies to retries no longer say which tokens it held.
-    this.#rpc.request(
+    this.#options.rpc.request(
       name,
       { type: 'claim', ring: ring.checksum, tokens },
       onResult,
@@ -460,7 +434,7 @@ export class Claims {
       // Peers that replied earlier also have the previous coordinator's writes. This node pulls the entries from those
       // peers if the previous coordinator dies during the transfer.
       for (const [other, { digests }] of claim.progressByPeer)
-        if (other !== name) this.#sync.addFallbackSource(other, digests)
+        if (other !== name) this.#options.sync.addFallbackSource(other, digests)
     }
     this.#completeIfReplied(claim)
     if (!this.#open.has(claim)) this.#scheduleQueued()
@@ -493,7 +467,7 @@ export class Claims {
       if (known.length > 0) digests.set(name, known)
     }
     this.#announce(tokens)
-    this.#sync.claimed(tokens, digests, holder)
+    this.#options.sync.claimed(tokens, digests, holder)
     this.#context.log('debug', 'ring tokens claimed', { tokens: tokens.size, left: claim.tokens.size })
   }
 
@@ -513,18 +487,18 @@ export class Claims {
    * delayed, so `done` is called at once.
    */
   announceLeave(done: () => void): void {
-    const peers = this.#background.isPaced ? this.#peers.live : []
+    const peers = this.#options.background.isPaced ? this.#peers.live : []
     let left = peers.length
     if (left === 0) done()
     const { ring } = this.#context
     const ended = (): undefined => void (--left === 0 && done())
     const create = (): PeerRequest | undefined =>
       ring === this.#context.ring ? { type: 'announce', tokens: new TokenSet() } : ended()
-    for (const peer of peers) this.#background.request(peer, create, ended)
+    for (const peer of peers) this.#options.background.request(peer, create, ended)
   }
 
   #announceTo(member: string, tokens: TokenSet): void {
-    if (tokens.size > 0) this.#rpc.request(member, { type: 'announce', tokens }, () => {})
+    if (tokens.size > 0) this.#options.rpc.request(member, { type: 'announce', tokens }, () => {})
   }
 }
 

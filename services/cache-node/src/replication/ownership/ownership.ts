@@ -4,14 +4,18 @@
  *
  *      none ──► claiming ──► held          by asking the peers to release the token (claims.ts)
  *        └──► provisional                  through failover from an unreachable coordinator (commands/routing.ts)
- *      held, provisional ──► none          by releasing the token
+ *      any state ──► none                  by releasing the token
+ *      held, provisional ──► claiming      when other nodes may have taken the token over
  *
  * Releasing a token stops new commands at once, but completes only after the token's last write in flight. The next
  * coordinator therefore sees all writes.
  */
+
+import { violated } from '@ringhold/sdk/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
+import { reduced } from '../counts.ts'
 import { type MemberTokens, tokensOf } from '../ring-tokens.ts'
 import { TokenSet } from '../token-set.ts'
 
@@ -140,6 +144,7 @@ export class Ownership {
 
   /** Moves many tokens at once from the state 'none' to 'claiming'. */
   beginClaiming(tokens: TokenSet): void {
+    if (tokens.within(this.#holding).size > 0) violated('a queued claim has no ring token that the node coordinates')
     this.#byState.claiming.addAll(tokens)
     this.changed.addAll(tokens)
     this.changes += tokens.size
@@ -148,6 +153,8 @@ export class Ownership {
   set(token: number, state: TokenState): void {
     const before = this.state(token)
     if (before === state) return
+    if (state === 'held' && before !== 'claiming') violated('a ring token is held only after a claim')
+    if (state === 'provisional' && before !== 'none') violated("a node fails over only another node's ring token")
     if (state === 'held' || state === 'provisional') {
       this.#holding.add(token)
       this.#inheritedUpTo[token] = this.#context.clock.last
@@ -178,7 +185,7 @@ export class Ownership {
   }
 
   writeEnded(token: number): void {
-    const left = (this.#writes[token] as number) - 1
+    const left = reduced(this.#writes[token] as number, 1, "a ring token's writes in flight")
     this.#writes[token] = left
     if (left > 0 || this.#releases.size === 0) return
     for (const release of this.#releases) {

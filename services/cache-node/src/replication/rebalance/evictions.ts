@@ -35,7 +35,7 @@ const inFlightMax = 4
 const formerRingsKept = 4
 const formerRingMs = 120_000
 
-interface Outbox {
+interface NoticeQueue {
   keyVersions: KeyVersion[]
   inFlight: number
   /** When to resend eviction notices to the peer after a failed request. */
@@ -62,43 +62,33 @@ export class EvictionNotices {
    */
   #highestAsReplica: Version = 0
   #highest: Version = 0
+  readonly #options: EvictionNoticesOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
-  readonly #peers: PeerStates
-  readonly #watches: Watches
-  readonly #ownership: Ownership
-  readonly #outboxes = new Map<string, Outbox>()
+  readonly #queues = new Map<string, NoticeQueue>()
   #isQuiet = true
   #leaving: readonly string[] = []
   /** The membership view from which the list of leaving nodes was computed. */
   #view: View | undefined
-  readonly #followers: EvictionNoticesOptions['followers']
-  readonly #formerOwnersOf: EvictionNoticesOptions['formerOwnersOf']
   /** The current ring, followed by the recent ones. */
   #rings: { readonly ring: Ring; keptUntil: number }[] = []
   /** The members that may still have strays, with the ring tokens that each has owned and no longer owns. */
   #strayHolders: { readonly name: string; readonly tokens: TokenSet }[] = []
 
-  constructor({ context, rpc, peers, watches, ownership, followers, formerOwnersOf }: EvictionNoticesOptions) {
-    this.#followers = followers
-    this.#formerOwnersOf = formerOwnersOf
-    this.#context = context
-    this.#rpc = rpc
-    this.#peers = peers
-    this.#watches = watches
-    this.#ownership = ownership
+  constructor(options: EvictionNoticesOptions) {
+    this.#options = options
+    this.#context = options.context
   }
 
   /** Queues a notice that asks a peer to evict a version of a key. It is sent on the next tick. */
   queueNotice(peer: string, { cache, key, version }: KeyVersion): void {
-    let outbox = this.#outboxes.get(peer)
-    if (outbox === undefined) {
-      outbox = { keyVersions: [], inFlight: 0, retryAt: 0 }
-      this.#outboxes.set(peer, outbox)
+    let queue = this.#queues.get(peer)
+    if (queue === undefined) {
+      queue = { keyVersions: [], inFlight: 0, retryAt: 0 }
+      this.#queues.set(peer, queue)
     }
     // The key is copied because it may point into a receive buffer that is reused.
-    if (outbox.keyVersions.length < queuedNoticesMax)
-      outbox.keyVersions.push({ cache, key: new Uint8Array(key), version })
+    if (queue.keyVersions.length < queuedNoticesMax)
+      queue.keyVersions.push({ cache, key: new Uint8Array(key), version })
   }
 
   /**
@@ -112,7 +102,7 @@ export class EvictionNotices {
     if (lacksReplica && !mayVanish) return
     this.#updateRings()
     const leaving = this.#leavingNodes()
-    let formerOwners = this.#formerOwnersOf(location.token)
+    let formerOwners = this.#options.formerOwnersOf(location.token)
     if (mayVanish) {
       for (const { name, tokens } of this.#strayHolders)
         if (tokens.has(location.token)) formerOwners = [...formerOwners, name]
@@ -152,13 +142,13 @@ export class EvictionNotices {
 
   /** Whether the last tick found no evicted entries and no eviction notices to peers are pending. */
   get isQuiet(): boolean {
-    return this.#isQuiet && this.#outboxes.size === 0
+    return this.#isQuiet && this.#queues.size === 0
   }
 
   tick(): void {
     this.#isQuiet = true
     this.#collect()
-    for (const [peer, outbox] of this.#outboxes) this.#send(peer, outbox)
+    for (const [peer, queue] of this.#queues) this.#send(peer, queue)
   }
 
   #wasEvicted(location: KeyLocation): boolean {
@@ -177,19 +167,20 @@ export class EvictionNotices {
     // upper bound on their versions.
     if (unlisted > 0) {
       this.#highest = clock.last
-      this.#watches.lost()
+      this.#options.watches.lost()
     }
     for (const { location, version, role } of evicted) {
       // Tell near caches to drop the evicted entry, because a later delete by prefix would no longer find the key here.
       // Include entries evicted as a replica, because the store may not know yet that this node now coordinates them.
-      this.#watches.changed(location)
+      this.#options.watches.changed(location)
       this.#highest = Math.max(this.#highest, version)
       if (role === 'replica') this.#highestAsReplica = Math.max(this.#highestAsReplica, version)
-      else if (this.#ownership.holds(location.token)) {
+      else if (this.#options.ownership.holds(location.token)) {
         for (const owner of this.#holdersOf(location.token)) {
-          if (owner !== self && !this.#peers.isAway(owner)) this.queueNotice(owner, { ...location, version })
+          if (owner !== self && !this.#options.peers.isAway(owner)) this.queueNotice(owner, { ...location, version })
         }
-        for (const follower of this.#followers.of(location.token)) this.queueNotice(follower, { ...location, version })
+        for (const follower of this.#options.followers.of(location.token))
+          this.queueNotice(follower, { ...location, version })
       }
     }
   }
@@ -240,16 +231,16 @@ export class EvictionNotices {
     return this.#leaving
   }
 
-  #send(peer: string, outbox: Outbox): void {
-    if (this.#peers.isAway(peer) && !this.#followers.has(peer)) outbox.keyVersions = []
-    const isBackingOff = outbox.retryAt > this.#context.now
-    while (!isBackingOff && outbox.keyVersions.length > 0 && outbox.inFlight < inFlightMax) {
-      const keyVersions = outbox.keyVersions.splice(0, this.#countForOneRequest(outbox.keyVersions))
-      outbox.inFlight++
+  #send(peer: string, queue: NoticeQueue): void {
+    if (this.#options.peers.isAway(peer) && !this.#options.followers.has(peer)) queue.keyVersions = []
+    const isBackingOff = queue.retryAt > this.#context.now
+    while (!isBackingOff && queue.keyVersions.length > 0 && queue.inFlight < inFlightMax) {
+      const keyVersions = queue.keyVersions.splice(0, this.#countForOneRequest(queue.keyVersions))
+      queue.inFlight++
       const { ringChanges } = this.#context
-      this.#rpc.request(peer, { type: 'evict', keyVersions }, (result) => {
-        outbox.inFlight--
-        if (result.type !== 'reply') this.#requeue(outbox, keyVersions)
+      this.#options.rpc.request(peer, { type: 'evict', keyVersions }, (result) => {
+        queue.inFlight--
+        if (result.type !== 'reply') this.#requeue(queue, keyVersions)
         else if (result.reply.type === 'records') {
           const { records } = result.reply
           this.#applyTombstones(decodeRecords(records) ?? [])
@@ -259,7 +250,7 @@ export class EvictionNotices {
         }
       })
     }
-    if (outbox.keyVersions.length === 0 && outbox.inFlight === 0) this.#outboxes.delete(peer)
+    if (queue.keyVersions.length === 0 && queue.inFlight === 0) this.#queues.delete(peer)
   }
 
   /** Applies the tombstones that a peer returned for keys that it was told to evict. */
@@ -271,14 +262,14 @@ export class EvictionNotices {
       this.#context.observeVersion(version)
       const location = { token: ring.tokenOfBytes(key), cache, key }
       store.apply(location, changeOf(record, now), now)
-      this.#watches.changed(location)
+      this.#options.watches.changed(location)
     }
   }
 
-  #requeue(outbox: Outbox, keyVersions: readonly KeyVersion[]): void {
+  #requeue(queue: NoticeQueue, keyVersions: readonly KeyVersion[]): void {
     const { now, settings } = this.#context
-    outbox.retryAt = now + settings.requestTimeoutMs
-    if (outbox.keyVersions.length + keyVersions.length <= queuedNoticesMax) outbox.keyVersions.push(...keyVersions)
+    queue.retryAt = now + settings.requestTimeoutMs
+    if (queue.keyVersions.length + keyVersions.length <= queuedNoticesMax) queue.keyVersions.push(...keyVersions)
   }
 
   #countForOneRequest(keyVersions: readonly KeyVersion[]): number {

@@ -28,20 +28,16 @@ export interface PullFilterOptions {
 }
 
 export class PullFilter {
+  readonly #options: PullFilterOptions
   readonly #context: ReplicationContext
-  readonly #floorExchange: FloorExchange
   readonly #ownership: Ownership
-  readonly #differences: Differences
   readonly #evictions: EvictionNotices
-  readonly #fetched: FetchedKeys
 
-  constructor({ context, floorExchange, ownership, differences, evictions, fetched }: PullFilterOptions) {
-    this.#context = context
-    this.#floorExchange = floorExchange
-    this.#ownership = ownership
-    this.#differences = differences
-    this.#evictions = evictions
-    this.#fetched = fetched
+  constructor(options: PullFilterOptions) {
+    this.#options = options
+    this.#context = options.context
+    this.#ownership = options.ownership
+    this.#evictions = options.evictions
   }
 
   /**
@@ -114,9 +110,9 @@ export class PullFilter {
    * ring token.
    */
   acceptsFetched(location: KeyLocation, record: RecordView): boolean {
-    if (record.type === 'entry' && this.#floorExchange.isBelowFloor(location, record.version)) return false
-    if (this.#fetched.has(location) || this.#isOverwritten(location, record)) return false
-    if (record.type === 'tombstone' || !this.#fetched.mayHaveOverflowed(location)) return true
+    if (record.type === 'entry' && this.#options.floorExchange.isBelowFloor(location, record.version)) return false
+    if (this.#options.fetched.has(location) || this.#isOverwritten(location, record)) return false
+    if (record.type === 'tombstone' || !this.#options.fetched.mayHaveOverflowed(location)) return true
     // The Bloom filter of already fetched keys has false positives, so a match rejects the record only if the key is
     // absent here. A newer record can always replace a stored one.
     return this.#context.store.version(location, this.#context.now) !== undefined
@@ -128,7 +124,7 @@ export class PullFilter {
    */
   #requestEvictionIfDeleted(source: string, location: KeyLocation, keyVersion: KeyVersion): void {
     const { store, now } = this.#context
-    if (!this.#ownership.holds(location.token) || !this.#floorExchange.isInUse(location.token)) return
+    if (!this.#ownership.holds(location.token) || !this.#options.floorExchange.isInUse(location.token)) return
     if (store.missReason(location, now) === 'deleted') this.#requestEviction(source, location, keyVersion)
   }
 
@@ -137,7 +133,7 @@ export class PullFilter {
    * tombstones. If so, a coordinator tells the peer to drop the entry.
    */
   #isDeleted(source: string, location: KeyLocation, keyVersion: Pick<KeyVersion, 'version'>): boolean {
-    if (!this.#floorExchange.isBelowFloor(location, keyVersion.version)) return false
+    if (!this.#options.floorExchange.isBelowFloor(location, keyVersion.version)) return false
     if (this.#ownership.holds(location.token)) this.#requestEviction(source, location, keyVersion)
     return true
   }
@@ -145,7 +141,7 @@ export class PullFilter {
   /** Tells a peer to evict an entry that no longer exists on this node. */
   #requestEviction(source: string, { token, cache, key }: KeyLocation, { version }: Pick<KeyVersion, 'version'>): void {
     this.#evictions.queueNotice(source, { cache, key, version })
-    this.#differences.evictionRequested(source, token)
+    this.#options.differences.evictionRequested(source, token)
   }
 
   /** Returns whether the record was overwritten by a value that has since expired, or was invalidated or evicted here. */
@@ -163,7 +159,7 @@ export class PullFilter {
     const isBlank = !this.#ownership.holds(token) && !this.#evictions.hasEvictedAsReplica
     // Count local tombstones as entries, because a pull of all records would transfer them again. Leave them out if
     // some were dropped early, because the token's tombstones are then not transferred at all.
-    const { entries } = this.#floorExchange.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
+    const { entries } = this.#options.floorExchange.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
     return isBlank && entries === 0 ? 'pages' : 'keys'
   }
 }
@@ -232,11 +228,8 @@ export class FetchedKeys {
 
   /** Records a key. Unless `isFetched`, it goes into the Bloom filter, so that later commands still fetch it. */
   add(location: KeyLocation, isFetched = true): void {
-    let keys = this.#byToken.get(location.token)
-    if (keys === undefined) {
-      keys = { exact: new Set(), bytes: 0, filter: undefined }
-      this.#byToken.set(location.token, keys)
-    }
+    const keys = this.#byToken.get(location.token) ?? { exact: new Set(), bytes: 0, filter: undefined }
+    this.#byToken.set(location.token, keys)
     const text = keyReferenceText(location)
     if (keys.exact.has(text)) return
     const bytes = text.length + overheadBytes
@@ -255,7 +248,7 @@ export class FetchedKeys {
    * different peers.
    */
   forget(token: number): void {
-    this.#retained.bytes.fetchedKeys -= this.#byToken.get(token)?.bytes ?? 0
+    this.#retained.remove('fetchedKeys', this.#byToken.get(token)?.bytes ?? 0)
     this.#byToken.delete(token)
   }
 

@@ -23,17 +23,15 @@ export interface RecordApplierOptions {
 }
 
 export class RecordApplier {
+  readonly #options: RecordApplierOptions
   readonly #context: ReplicationContext
-  readonly #watches: Watches
   readonly #rate = new Rate()
   /** The number of records received, including those that the store already had. */
   entries = 0
-  readonly #onNewerRecord: RecordApplierOptions['onNewerRecord']
 
-  constructor({ context, watches, onNewerRecord }: RecordApplierOptions) {
-    this.#onNewerRecord = onNewerRecord
-    this.#context = context
-    this.#watches = watches
+  constructor(options: RecordApplierOptions) {
+    this.#options = options
+    this.#context = options.context
   }
 
   /** The bytes received during the last second. */
@@ -61,10 +59,10 @@ export class RecordApplier {
       location.token = ring.tokenOfRange(location)
       if (!accepts(location, record) || this.#hidesFloor(location, record)) return
       if (store.apply(location, changeOf(record, now), now) !== 'applied') return
-      this.#watches.changed(location)
+      this.#options.watches.changed(location)
       updated.add(location.token)
     })
-    for (const token of updated) this.#onNewerRecord(token)
+    for (const token of updated) this.#options.onNewerRecord(token)
     this.#context.observeVersion(highest)
     this.#rate.add(records.length, now)
     if (!isValid) this.#context.log('warn', 'a peer sent a malformed record')

@@ -47,8 +47,6 @@ export interface StraysOptions extends Omit<StrayRoundOptions, 'tokens' | 'owner
 
 export class Strays {
   readonly #context: ReplicationContext
-  readonly #peers: PeerStates
-  readonly #ownership: Ownership
   readonly #options: StraysOptions
   /** The number of ring changes when the current cleanup started. Another ring change restarts the cleanup. */
   #ringChanges: number
@@ -61,12 +59,9 @@ export class Strays {
   #ownershipChanges = 0
 
   constructor(options: StraysOptions) {
-    const { context, ownership } = options
-    this.#context = context
-    this.#peers = options.peers
-    this.#ownership = ownership
+    this.#context = options.context
     this.#options = options
-    this.#ringChanges = context.ringChanges
+    this.#ringChanges = options.context.ringChanges
   }
 
   get tokens(): number {
@@ -82,8 +77,8 @@ export class Strays {
     this.#context.tickBy(this.#dueAt)
     if (this.#currentRound !== undefined || this.#context.now < this.#dueAt || this.#context.isJoining) return
     // Wait while ring tokens are changing hands, because their new owners have not begun to copy them.
-    if (this.#ownershipChanges !== this.#ownership.changes) {
-      this.#ownershipChanges = this.#ownership.changes
+    if (this.#ownershipChanges !== this.#options.ownership.changes) {
+      this.#ownershipChanges = this.#options.ownership.changes
       this.#dueAt = this.#context.now + backoffMsMin
       return
     }
@@ -125,7 +120,7 @@ export class Strays {
   }
 
   #strayTokens(): number[] {
-    const ownership = this.#ownership
+    const ownership = this.#options.ownership
     const foreign = TokenSet.all()
       .without(ownership.owned)
       .without(ownership.tokensInState('claiming', 'held', 'provisional'))
@@ -139,12 +134,12 @@ export class Strays {
    * version up to which it has dropped tombstones.
    */
   #isStray(token: number): boolean {
-    if (this.#ownership.isOwner(token) || this.#ownership.state(token) !== 'none') return false
+    if (this.#options.ownership.isOwner(token) || this.#options.ownership.state(token) !== 'none') return false
     return this.#context.store.count(token) > 0 || this.#options.floorExchange.isInUse(token)
   }
 
   /**
-   * Groups the ring tokens that this node holds but no longer owns into batches with the same owners. Skips tokens that
+   * Splits the ring tokens that this node holds but no longer owns into batches with the same owners. Skips tokens that
    * have an unavailable owner.
    */
   #plan(): StrayBatch[] {
@@ -166,7 +161,7 @@ export class Strays {
       batch.tokens.push(token)
       batch.entries += this.#context.store.count(token)
     }
-    return batches.filter(({ owners }) => !owners.some((name) => this.#peers.isAway(name)))
+    return batches.filter(({ owners }) => !owners.some((name) => this.#options.peers.isAway(name)))
   }
 
   #endPass(): void {
@@ -227,8 +222,6 @@ export interface StrayRoundOptions {
 export class StrayRound {
   readonly #options: StrayRoundOptions
   readonly #context: ReplicationContext
-  readonly #completeness: Completeness
-  readonly #floorExchange: FloorExchange
   readonly #digests: TokenDigest[]
   readonly #differing = new TokenSet()
   /**
@@ -249,13 +242,11 @@ export class StrayRound {
   constructor(options: StrayRoundOptions) {
     this.#options = options
     this.#context = options.context
-    this.#completeness = options.completeness
-    this.#floorExchange = options.floorExchange
     this.#ringChanges = options.context.ringChanges
     // Free the invalidated entries now. They count in the tokens' digests but are never listed, so the tokens could not
     // be dropped before the next background sweep. That can be a minute away, and a leaving node would wait for it.
     this.#context.store.freeInvalidated(options.tokens)
-    this.#digests = options.tokens.map((token) => this.#floorExchange.digest(token, true))
+    this.#digests = options.tokens.map((token) => this.#options.floorExchange.digest(token, true))
   }
 
   begin(): void {
@@ -285,7 +276,7 @@ export class StrayRound {
       // entry that the owner could not store.
       for (const theirs of [...(reply?.differing ?? []), ...(reply?.known ?? [])]) {
         this.#differing.add(theirs.token)
-        this.#floorExchange.follow(theirs)
+        this.#options.floorExchange.follow(theirs)
       }
       this.#compare(rank + 1)
     })
@@ -300,7 +291,7 @@ export class StrayRound {
     const equal: number[] = []
     let dropped = 0
     for (const digest of this.#digests) {
-      if (this.#differing.has(digest.token) || !this.#floorExchange.matches(digest)) continue
+      if (this.#differing.has(digest.token) || !this.#options.floorExchange.matches(digest)) continue
       equal.push(digest.token)
       dropped += digest.entries
     }
@@ -318,7 +309,7 @@ export class StrayRound {
    */
   #collectCandidates(): void {
     const { store, now, settings } = this.#context
-    const omitsTombstones = (token: number): boolean => this.#floorExchange.isInUse(token)
+    const omitsTombstones = (token: number): boolean => this.#options.floorExchange.isInUse(token)
     const bytesMax = settings.pageBytesMax * listShare
     let cursor: number | undefined
     do {
@@ -360,15 +351,17 @@ export class StrayRound {
       const location = applier.locationOf(keyVersion)
       if (covers < owners.length || this.#outdated.has(location.token)) continue
       if (!store.discard(location, keyVersion.version, now)) continue
-      this.#completeness.entriesDropped(location.token)
+      this.#options.completeness.entriesDropped(location.token)
       dropped++
     }
     const emptied = [...this.#differing].filter(
       (token) =>
-        this.#floorExchange.isInUse(token) && !this.#outdated.has(token) && store.entriesDigest(token).entries === 0,
+        this.#options.floorExchange.isInUse(token) &&
+        !this.#outdated.has(token) &&
+        store.entriesDigest(token).entries === 0,
     )
-    for (const token of emptied) this.#completeness.entriesDropped(token)
-    const digests = emptied.map((token) => this.#floorExchange.digest(token, true))
+    for (const token of emptied) this.#options.completeness.entriesDropped(token)
+    const digests = emptied.map((token) => this.#options.floorExchange.digest(token, true))
     this.#handOverFloors(digests, 0, dropped)
   }
 
@@ -402,9 +395,10 @@ export class StrayRound {
     const { store, now } = this.#context
     if (!store.floors.isActive) return
     const location = this.#options.applier.locationOf(keyVersion)
-    if (!this.#floorExchange.isInUse(location.token)) return
+    if (!this.#options.floorExchange.isInUse(location.token)) return
     const isOlder = keyVersion.version < (store.version(location, now) ?? 0)
-    if (isOlder || this.#floorExchange.isBelowFloor(location, keyVersion.version)) this.#outdated.add(location.token)
+    if (isOlder || this.#options.floorExchange.isBelowFloor(location, keyVersion.version))
+      this.#outdated.add(location.token)
   }
 
   /**
@@ -420,7 +414,7 @@ export class StrayRound {
       })
       return
     }
-    const unchanged = digests.filter((digest) => this.#floorExchange.matches(digest)).map(({ token }) => token)
+    const unchanged = digests.filter((digest) => this.#options.floorExchange.matches(digest)).map(({ token }) => token)
     if (unchanged.length > 0) store.drop(unchanged)
     this.#options.ended(dropped + unchanged.length)
   }

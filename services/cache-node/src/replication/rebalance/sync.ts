@@ -33,12 +33,10 @@ const unknown = { entries: 0, low: -1, high: -1 }
 const noPeers: readonly string[] = []
 
 interface SyncState {
-  /**
-   * The peers from which the ring token's entries remain to be pulled, in order. Peers with equal digests are grouped.
-   */
+  /** The sources from which the ring token's entries remain to be pulled, in order. */
   readonly sources: SyncSource[]
   /**
-   * Fallback groups of peers, used only if a preferred peer is lost. Their entries may be outdated or already evicted
+   * Fallback sources, used only if a preferred peer is lost. Their entries may be outdated or already evicted
    * elsewhere.
    */
   readonly fallbacks: SyncSource[]
@@ -80,32 +78,26 @@ export interface SyncOptions {
 }
 
 export class TokenSync implements PullListener {
+  readonly #options: SyncOptions
   readonly #context: ReplicationContext
   readonly #peers: PeerStates
   readonly #completeness: Completeness
-  readonly #floorExchange: FloorExchange
-  readonly #ownership: Ownership
   readonly #pulls: Pulls
-  readonly #applier: RecordApplier
   readonly #fetched: FetchedKeys
   readonly #fetches: Fetches
   readonly #syncing = new Map<number, SyncState>()
   readonly #restarts: RestartWatcher
   /** Keys whose fetch failed and is retried on the next tick. */
   #fetchRetries: PendingKeyFetch[] = []
-  readonly #onClaimed: SyncOptions['onClaimed']
 
   constructor(options: SyncOptions) {
-    const { context, ownership, pulls, applier, fetched, acceptsFetched, onClaimed } = options
+    this.#options = options
+    const { context, pulls, fetched, acceptsFetched } = options
     this.#context = context
     this.#peers = options.peers
     this.#completeness = options.completeness
-    this.#floorExchange = options.floorExchange
-    this.#ownership = ownership
     this.#pulls = pulls
-    this.#applier = applier
     this.#fetched = fetched
-    this.#onClaimed = onClaimed
     this.#restarts = new RestartWatcher(options.peers)
     // Ignore a fetched record that arrives after its token has finished syncing. The record is either present already,
     // or was overwritten by a value that has since been evicted.
@@ -125,11 +117,11 @@ export class TokenSync implements PullListener {
   }
 
   get pulledEntries(): number {
-    return this.#applier.entries
+    return this.#options.applier.entries
   }
 
   get pulledBytesPerSecond(): number {
-    return this.#applier.bytesPerSecond
+    return this.#options.applier.bytesPerSecond
   }
 
   /**
@@ -153,7 +145,7 @@ export class TokenSync implements PullListener {
       const reported = [...(sourcesByToken.get(token) ?? []), ...older]
       const sources = holder === undefined ? this.#withoutOutdated(token, reported) : reported
       if (sources.length === 0) this.#completeness.startedWithoutPeers(token)
-      this.#floorExchange.claimed(
+      this.#options.floorExchange.claimed(
         token,
         sources.map(({ digest }) => digest),
       )
@@ -173,7 +165,7 @@ export class TokenSync implements PullListener {
       this.#pull(token)
     }
     this.#pulls.pump()
-    this.#onClaimed(tokens)
+    this.#options.onClaimed(tokens)
   }
 
   /**
@@ -239,8 +231,8 @@ export class TokenSync implements PullListener {
 
   /**
    * Fetches the highest version of a key whose ring token is still syncing, then calls `done`, possibly synchronously.
-   * Peers with equal digests form a group, and one peer of each remaining group must reply. `done` receives false if a
-   * group did not reply within the request timeout. The local entry may then be stale.
+   * One peer of each remaining source must reply. `done` receives false if a source did not reply within the request
+   * timeout. The local entry may then be stale.
    */
   fetchKey(location: KeyLocation, done: (isFetched: boolean) => void): void {
     const { requestTimeoutMs, replicaTimeoutMs } = this.#context.settings
@@ -266,9 +258,9 @@ export class TokenSync implements PullListener {
   /** Cancels the pulls of tokens that this node no longer owns, and moves pulls away from peers that have restarted. */
   ringChanged(): void {
     this.#replaceSources(new Set(this.#restarts.takeRestarted(this.#context.view.keys())))
-    for (const token of this.#syncing.keys()) if (!this.#ownership.holds(token)) this.#abandon(token)
+    for (const token of this.#syncing.keys()) if (!this.#options.ownership.holds(token)) this.#abandon(token)
     if (this.#context.isJoining) return
-    this.#pulls.cancelExcept((token) => this.#ownership.isOwner(token) || this.#ownership.holds(token))
+    this.#pulls.cancelExcept((token) => this.#options.ownership.isOwner(token) || this.#options.ownership.holds(token))
   }
 
   /**
@@ -334,20 +326,21 @@ export class TokenSync implements PullListener {
       while (source.peers[0] !== undefined && this.#peers.isAway(source.peers[0])) source.peers.shift()
       const [peer] = source.peers
       if (peer === undefined) this.#addFallbacks(token, syncing)
-      if (peer !== undefined && !this.#floorExchange.matches(source.digest)) {
+      if (peer !== undefined && !this.#options.floorExchange.matches(source.digest)) {
         const by = syncing.wasEmpty ? 'pages' : 'keys'
         this.#pulls.enqueue({ source: peer, digest: source.digest, purpose: 'sync', by })
         return
       }
-      if (peer !== undefined && source.digest.floor !== undefined) this.#floorExchange.merge(source.digest.floor)
+      if (peer !== undefined && source.digest.floor !== undefined)
+        this.#options.floorExchange.merge(source.digest.floor)
       syncing.sources.shift()
     }
     this.#endSync(token)
-    this.#completeness.syncFinished(token, this.#ownership.holds(token))
+    this.#completeness.syncFinished(token, this.#options.ownership.holds(token))
   }
 
   /**
-   * Returns the groups of peers to fetch a single key from while its ring token is syncing. If a whole group that holds
+   * Returns the sources to fetch a single key from while its ring token is syncing. If a whole source that holds
    * the token's entries is unavailable, the result includes all peers.
    */
   #sourcesOf(token: number, syncing: SyncState): readonly SyncSource[] {
@@ -453,25 +446,18 @@ interface FetchQueue {
  * in flight at a time, and keys needed in the meantime are batched into the next request.
  */
 export class Fetches {
+  readonly #options: FetchesOptions
   readonly #context: ReplicationContext
-  readonly #rpc: PeerRpc
-  readonly #applier: RecordApplier
-  readonly #accepts: RecordFilter
   readonly #queues = new Map<string, FetchQueue>()
 
-  constructor({ context, rpc, applier, accepts }: FetchesOptions) {
-    this.#context = context
-    this.#rpc = rpc
-    this.#applier = applier
-    this.#accepts = accepts
+  constructor(options: FetchesOptions) {
+    this.#options = options
+    this.#context = options.context
   }
 
   fetch(source: string, { reference, done }: Fetch): void {
-    let queue = this.#queues.get(source)
-    if (queue === undefined) {
-      queue = { isInFlight: false, waiting: [] }
-      this.#queues.set(source, queue)
-    }
+    const queue = this.#queues.get(source) ?? { isInFlight: false, waiting: [] }
+    this.#queues.set(source, queue)
     queue.waiting.push({ reference, done })
     this.#sendNext(source, queue)
   }
@@ -489,7 +475,7 @@ export class Fetches {
     const batch = queue.waiting.splice(0, count)
     queue.isInFlight = true
     const request = { type: 'fetch', references: batch.map(({ reference }) => reference) } as const
-    this.#rpc.request(
+    this.#options.rpc.request(
       source,
       request,
       (result) => this.#onResult(source, batch, result),
@@ -502,7 +488,9 @@ export class Fetches {
     queue.isInFlight = false
     const reply = result.type === 'reply' && result.reply.type === 'records' ? result.reply : undefined
     const records =
-      reply && this.#applier.apply(reply.records, this.#accepts) ? decodeRecords(reply.records) : undefined
+      reply && this.#options.applier.apply(reply.records, this.#options.accepts)
+        ? decodeRecords(reply.records)
+        : undefined
     // If the reply reached its size limit, its cursor is the number of requested keys that the peer processed.
     const processed = reply === undefined ? batch.length : Math.max(1, reply.cursor ?? batch.length)
     queue.waiting.unshift(...batch.slice(processed))
@@ -512,8 +500,8 @@ export class Fetches {
 }
 
 /**
- * A group of peers that reported equal digests for a ring token. This node pulls the token's entries from one peer of
- * the group, and the others are fallbacks. Groups with different digests are pulled from one after another.
+ * The peers that reported equal digests for a ring token. This node pulls the token's entries from one of them, and the
+ * others are fallbacks. Sources with different digests are pulled from one after another.
  */
 export interface SyncSource {
   readonly digest: TokenDigest
@@ -521,9 +509,7 @@ export interface SyncSource {
   readonly peers: string[]
 }
 
-/**
- * Groups the peers by the digest that they reported for each ring token. The group with the most entries comes first.
- */
+/** Returns the sources of each ring token, from the peers' digests. The source with the most entries comes first. */
 export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>): Map<number, SyncSource[]> {
   const byToken = new Map<number, SyncSource[]>()
   for (const [peer, ofPeer] of digests) {

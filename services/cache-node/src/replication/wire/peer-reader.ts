@@ -108,7 +108,6 @@ export class PeerReader extends FrameReader {
           tokens: fields.shortTokenSet(),
         }
       case peerFrames.claim:
-        // Version 0.3.0 sets the flag `missedInvalidations` on every claim, where it has no effect.
         return { type: 'claim', ring: fields.text(), tokens: fields.tokenSet() }
       case peerFrames.follow:
         return { type: 'follow', number: fields.number(), tokens: fields.shortTokenSet() }

@@ -1,43 +1,43 @@
 /**
- * A client's sequence floor is the highest sequence number among its writes that the deduplication table no longer
- * covers. A write at or below its client's floor that is not in the table may have been executed already, so it is
+ * A client's sequence watermark is the highest sequence number among its writes that the deduplication table no longer
+ * covers. A write at or below its client's watermark that is not in the table may have been executed already, so it is
  * refused.
  *
- * Floors are kept in two maps, the current and the previous generation. A generation lasts for at least `floorKeptMs`,
- * unless it fills up with `floorClientsMax` clients first. Floors have to expire, because sequence numbers have 32 bits
- * and wrap around.
+ * Watermarks are kept in two maps, the current and the previous generation. A generation lasts for at least
+ * `watermarkKeptMs`, unless it fills up with `watermarkClientsMax` clients first. Watermarks have to expire, because
+ * sequence numbers have 32 bits and wrap around.
  */
 
-/** The maximum number of clients in each of the two generations (current and previous) of `SequenceFloors`. */
-export const floorClientsMax = 16_384
+/** The maximum number of clients in each of the two generations (current and previous) of `SequenceWatermarks`. */
+export const watermarkClientsMax = 16_384
 /**
- * How often `SequenceFloors` discards its older generation of client records. Sequence numbers wrap around, so a
+ * How often `SequenceWatermarks` discards its older generation of client records. Sequence numbers wrap around, so a
  * client's record must expire before that client can send 2^31 more writes.
  */
-export const floorKeptMs = 120_000
+export const watermarkKeptMs = 120_000
 
-export interface SequenceFloor {
+export interface SequenceWatermark {
   readonly client: number
   sequence: number
 }
 
-export class SequenceFloors {
-  #current = new Map<number, SequenceFloor>()
-  #previous = new Map<number, SequenceFloor>()
+export class SequenceWatermarks {
+  #current = new Map<number, SequenceWatermark>()
+  #previous = new Map<number, SequenceWatermark>()
   #rotateAt: number | undefined
   /**
    * Caches the record of the client that was last looked up in `#current`. Consecutive writes usually come from one
    * client, so this saves Map lookups.
    */
-  #recent: SequenceFloor | undefined
+  #recent: SequenceWatermark | undefined
 
   /**
    * Returns whether a write may have aged out of the deduplication table. It may have if a write from the same client
    * with an equal or higher sequence number has aged out.
    */
   covers(client: number, sequence: number): boolean {
-    const floor = this.#inCurrent(client) ?? this.#previous.get(client)
-    return floor !== undefined && !isAfter(sequence, floor.sequence)
+    const watermark = this.#inCurrent(client) ?? this.#previous.get(client)
+    return watermark !== undefined && !isAfter(sequence, watermark.sequence)
   }
 
   /**
@@ -45,26 +45,26 @@ export class SequenceFloors {
    * at least that high is already recorded.
    */
   raise(client: number, sequence: number): void {
-    const floor = this.#inCurrent(client)
-    if (floor !== undefined) {
-      if (isAfter(sequence, floor.sequence)) floor.sequence = sequence
+    const watermark = this.#inCurrent(client)
+    if (watermark !== undefined) {
+      if (isAfter(sequence, watermark.sequence)) watermark.sequence = sequence
     } else if (!this.covers(client, sequence)) {
       this.#previous.delete(client)
-      if (this.#current.size >= floorClientsMax) this.#rotate()
+      if (this.#current.size >= watermarkClientsMax) this.#rotate()
       this.#current.set(client, { client, sequence })
     }
   }
 
-  all(): SequenceFloor[] {
+  all(): SequenceWatermark[] {
     return [...this.#previous.values(), ...this.#current.values()]
   }
 
   tick(now: number): void {
-    this.#rotateAt ??= now + floorKeptMs
+    this.#rotateAt ??= now + watermarkKeptMs
     if (now >= this.#rotateAt) this.#rotate()
   }
 
-  #inCurrent(client: number): SequenceFloor | undefined {
+  #inCurrent(client: number): SequenceWatermark | undefined {
     if (this.#recent?.client !== client) this.#recent = this.#current.get(client)
     return this.#recent
   }
