@@ -32,7 +32,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seed: 2,
     file: '/replication/ownership/claims.js',
     find: "for (const token of all)\n            this.#ownership.set(token, 'claiming');",
-    replace: "for (const token of all) this.#ownership.set(token, 'held');",
+    replace: "for (const token of all) for (const state of ['claiming', 'held']) this.#ownership.set(token, state);",
   },
   {
     name: 'a node grants a claim that was made under a different ring',
@@ -59,7 +59,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a coordinator trusts its local copy while the token is still syncing',
     seed: slowSync,
     file: '/replication/commands/routing.js',
-    find: 'if (pending.isFetched || !this.#completeness.isSyncing(pending.token))',
+    find: 'if (pending.isFetched || !this.#options.completeness.isSyncing(pending.token))',
     replace: 'if (true)',
   },
   {
@@ -80,7 +80,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'replicas are never notified of evictions',
     seed: 2,
     file: '/replication/rebalance/evictions.js',
-    find: 'if (outbox.keyVersions.length < queuedNoticesMax)',
+    find: 'if (queue.keyVersions.length < queuedNoticesMax)',
     replace: 'if (false)',
   },
   {
@@ -142,8 +142,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'a conditional write does not wait for in-flight writes to its key',
     seed: 9,
-    file: '/replication/commands/writes.js',
-    find: 'return this.#queues.has(slot) || (isOrdered && this.#inFlight[slot] > 0);',
+    file: '/replication/commands/key-queues.js',
+    find: 'return this.#queues.has(slot) || (isOrdered && this.writesIn(slot) > 0);',
     replace: 'return false;',
   },
   {
@@ -185,7 +185,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a retried write is executed twice',
     seed: 19,
     file: '/replication/commands/local-execution.js',
-    find: 'const known = number === 0 ? undefined : this.#retries.firstOutcome(number, command);',
+    find: 'const known = number === 0 ? undefined : retries.firstOutcome(number, command);',
     replace: 'const known = undefined;',
   },
   {
@@ -199,7 +199,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a new coordinator does not import the deduplication entries of the tokens that it claims',
     seed: retriesAcrossClaims,
     file: '/replication/ownership/claims.js',
-    find: 'this.#dedup.importEntries(reply.dedupEntries ?? []);',
+    find: 'this.#options.dedup.importEntries(reply.dedupEntries ?? []);',
     replace: 'void 0;',
   },
   {
@@ -234,7 +234,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a lease stays valid after its key is deleted',
     seed: 3,
     file: '/replication/commands/writes.js',
-    find: 'this.#leases.changed(location);',
+    find: 'this.#options.leases.changed(location);',
     replace: '',
   },
   {
@@ -376,6 +376,53 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '/replication/joining/first-copies.js',
     find: 'if (this.#isReplicated(token))',
     replace: 'if (true)',
+  },
+  {
+    name: "a leak: a large record's buffer is not returned if a replica has not stored it",
+    seed: 6,
+    file: '/replication/commands/replica-logs.js',
+    find: 'if (largeRecord !== undefined)',
+    replace: 'if (largeRecord !== undefined && isStored)',
+  },
+  {
+    name: 'a leak: the bytes of a failed request to a replica stay in the replication account',
+    file: '/replication/commands/replica-logs.js',
+    find: 'this.unreplicatedBytes = reduced(',
+    replace: "if (outcome.type === 'reply') this.unreplicatedBytes = reduced(",
+  },
+  {
+    name: "a leak: the buffers of a follower's stream are not returned",
+    seed: brokenStream,
+    file: '/replication/joining/followers.js',
+    find: 'memory.give(buffer);',
+    replace: '',
+  },
+  {
+    name: 'a use after release: a write returns to its pool before it has ended',
+    file: '/replication/commands/writes.js',
+    find: 'this.#untrack(write);',
+    replace: 'this.#release(write); this.#untrack(write); return;',
+  },
+  {
+    name: "a use after release: a large record's buffer is returned before the write is applied",
+    seed: 6,
+    file: '/replication/commands/replica-logs.js',
+    find: 'write.onReplicaResult(write, isStored);',
+    replace:
+      'if (largeRecord) this.#options.memory.give(largeRecord.buffer); write.onReplicaResult(write, isStored); continue;',
+  },
+  {
+    name: "a use after release: a waiting command refers to its client's buffer",
+    file: '/replication/engine.js',
+    find: 'const kept = command.isBorrowed ? command.kept() : command;',
+    replace: 'const kept = command;',
+  },
+  {
+    name: 'a double release: a write ends once for each replica',
+    seed: 2,
+    file: '/replication/commands/writes.js',
+    find: 'if (write.pendingReplicas > 0)',
+    replace: 'if (write.pendingReplicas > 0) this.#untrack(write); if (write.pendingReplicas > 0)',
   },
 ]
 

@@ -4,6 +4,7 @@
  *  start ─► inject faults ─► heal ─► converge ─► traffic without faults ─► converge ─► final checks
  */
 
+import { type RingholdError, selfChecks } from '@ringhold/sdk/protocol'
 import { findDivergence, findLostWrite } from './convergence.ts'
 import type { Plan } from './plan.ts'
 import { World } from './world.ts'
@@ -35,10 +36,16 @@ const messagesPerSecondMax = 80
 
 export function run(plan: Plan, options: { keepsLines?: boolean } = {}): Result {
   const world = new World(plan, options)
+  // The engine survives most failed assertions, so they are collected here.
+  const onFailure = ({ stack, message }: RingholdError) => world.oracle.breach(stack ?? message)
+  selfChecks.poisons = true
+  selfChecks.listeners.add(onFailure)
   try {
     phases(world)
   } catch (error) {
     world.oracle.breach(`thrown: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`)
+  } finally {
+    selfChecks.listeners.delete(onFailure)
   }
   const { oracle, hash, network, now, counts, traffic, lines } = world
   for (const node of world.running) world.count('refutations', node.membership.detectorCounts.refutations)
@@ -89,6 +96,13 @@ function phases(world: World): void {
   deleting.check()
   if (!wait(callMsMax)) return
   checkIdle(world)
+  if (!isBroken()) checkReturned(world)
+}
+
+/** Checks that no node has anything borrowed or queued, now that all clients have been answered. */
+function checkReturned({ running, oracle }: World): void {
+  for (const { name, borrowed } of running)
+    if (borrowed.length > 0) oracle.breach(`${name} is idle, but still has ${borrowed.join(', ')}`)
 }
 
 /**
