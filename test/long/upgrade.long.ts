@@ -44,7 +44,7 @@ test('a node refuses a peer of version 0.3.0, and logs what to do', async (t) =>
   t.match(current.output, /the peer is older than version 0\.4\.0; stop that node/)
 })
 
-test('a script publishes once, whether the previous version forwards it or runs it', async (t) => {
+test('a node shares scripts with the previous version, and a script publishes once whichever runs it', async (t) => {
   const program = await releasedNode(releases.previous)
   const old = startProcess(t, { program, env: { RINGHOLD_NAME: 'old', RINGHOLD_RESP_PORT: '0' } })
   const seeds = (await old.ready()).peer
@@ -65,6 +65,10 @@ test('a script publishes once, whether the previous version forwards it or runs 
       t.equal(await call(client, key), 'done')
       t.strictSame(await subscriber.next(), ['message', 'news', `${at + 1}`])
     }
+  }
+  for (const [at, client] of [viaCurrent, viaOld].entries()) {
+    const sha = await client.one(['SCRIPT', 'LOAD', `return ${at}`])
+    t.equal(await (client === viaOld ? viaCurrent : viaOld).one(`EVALSHA ${sha} 0`), at)
   }
 })
 
