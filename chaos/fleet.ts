@@ -1,5 +1,6 @@
 /** Runs a fleet of real node processes for a chaos scenario, and queries the nodes' statistics and topology. */
 import type { Topology } from '@ringhold/sdk/protocol'
+import { type Balances, leaksOf, loansOf } from '#support/balances.js'
 import { freePorts } from '#support/free-ports.js'
 import { NodeProcess } from '#support/node-process.js'
 import { patienceMs, until } from '#support/until.js'
@@ -29,7 +30,7 @@ interface NodeAddress {
 }
 
 /** The fields of a node's /v1/stats response that the scenarios use. */
-export interface Report {
+export interface Report extends Balances {
   readonly node: string
   readonly ring: string
   readonly entries: number
@@ -126,6 +127,12 @@ export class Fleet {
   /** Fetches the statistics of all running nodes. Rejects if a node does not respond. */
   async reports(): Promise<Report[]> {
     return Promise.all(this.running.map((node) => getJson<Report>(node, '/v1/stats')))
+  }
+
+  /** Resolves with what the running nodes still have borrowed. Call it when their clients have gone. */
+  leaks(): Promise<string[]> {
+    const loans = (report: Report) => loansOf(report).map((loan) => `${report.node} ${loan}`)
+    return leaksOf(async () => (await this.reports()).flatMap(loans))
   }
 
   /** Fetches the topology from every running node that passes the filter. */

@@ -1,5 +1,6 @@
 /** The context of a running scenario. It owns the fleets and clients, and collects checks and measurements. */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
+import { selfChecks } from '@ringhold/sdk/protocol'
 import { CpuLimit } from './cpu-limit.ts'
 import { CpuSampler } from './cpu-sampler.ts'
 import { type FailureGroup, failuresOf } from './failures.ts'
@@ -37,6 +38,7 @@ export class Stage {
   readonly #fleets: Fleet[] = []
   readonly #cleanups: (() => Promise<unknown>)[] = []
   readonly #cores = new CpuSampler(() => this.#fleets.flatMap((fleet) => fleet.pids))
+  readonly #failuresBefore = selfChecks.failures
   readonly #delay = monitorEventLoopDelay({ resolution: 10 })
 
   constructor({ isLong, log }: { readonly isLong: boolean; readonly log: (text: string) => void }) {
@@ -71,8 +73,15 @@ export class Stage {
   async fleet(options: FleetOptions): Promise<Fleet> {
     const fleet = await Fleet.start(options)
     this.#fleets.push(fleet)
-    this.#cleanups.push(() => fleet.end())
+    this.#cleanups.push(() => this.#endFleet(fleet))
     return fleet
+  }
+
+  /** The fleet's clients and loads were created after it, and so have ended before this call. */
+  async #endFleet(fleet: Fleet): Promise<void> {
+    const leaks = await fleet.leaks()
+    if (leaks.length > 0) this.check('nothing stays borrowed when the clients have gone', false, leaks)
+    await fleet.end()
   }
 
   async network(hosts: number): Promise<Network> {
@@ -165,6 +174,8 @@ export class Stage {
     const warnings = Object.entries(Object.assign({}, ...this.#fleets.map((fleet) => fleet.warnings)))
     if (warnings.length > 0) this.record('warnings', Object.fromEntries(warnings.slice(0, warningsMax)))
     for (const end of this.#cleanups.reverse()) await end()
+    const failures = selfChecks.failures - this.#failuresBefore
+    if (failures > 0) this.check('no assertion fails in a node or a client', false, { failures })
     this.#delay.disable()
     this.#cores.stop()
     this.record('othersCores', this.#cores.othersMean)

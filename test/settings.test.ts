@@ -1,4 +1,5 @@
 /** Checks that the node, the CLI and the SDK accept settings in the forms that people type them. */
+
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -13,6 +14,7 @@ import { type RingholdOptions, settingsOf } from '#sdk/options.js'
 import { Credentials } from '#sdk/transport/credentials.js'
 import { until } from '#support/until.js'
 import { called } from './cli/ringhold.ts'
+import { endNode } from './node/end-node.ts'
 
 const mebibyte = 2 ** 20
 const secret = '0123456789abcdef0123456789abcdef'
@@ -187,9 +189,9 @@ test('a node with a commented UTF-16 secret file joins a node that has the secre
   writeFileSync(secretFile, `\ufeff# cache secret for production\r\n${secret}\r\n`, 'utf16le')
   const shared = { port: 0, peerPort: 0, logLevel: 'silent' } as const
   const first = await startNode({ ...shared, name: 'n1', secrets: [secret] })
-  t.teardown(() => first.cut())
+  t.teardown(() => endNode(first))
   const second = await startNode({ ...shared, name: 'n2', secretFile, seeds: [first.peerUrl] })
-  t.teardown(() => second.cut())
+  t.teardown(() => endNode(second))
   await until(() => first.ring.members.length === 2, 'a ring of both nodes')
 })
 
@@ -208,7 +210,7 @@ test('the CLI accepts quotes, spaces and host:port in its flags and variables', 
   const tokens = temporaryFile(t)
   writeFileSync(tokens, `\ufeff${lineOf('shop', token, ['read'])}\r\n`, 'utf16le')
   const node = await startNode({ port: 0, peerPort: 0, logLevel: 'silent', secrets: [secret], tokens })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const { host } = new URL(node.clientUrl)
   const members = ['members', '--timeout', '20s']
   const env = { RINGHOLD_NODES: `"${host} ${host}"`, RINGHOLD_TOKEN: `"${token}"\r`, RINGHOLD_TLS_CA: '""' }

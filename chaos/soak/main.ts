@@ -1,4 +1,5 @@
 /** `npm run soak`: runs three real nodes under sustained, mixed load. Exits with 1 if a requirement is not met. */
+import { selfChecks } from '@ringhold/sdk/protocol'
 import { giveUp, optionsOf } from '../options.ts'
 import { type SoakOptions, SoakRun } from './run.ts'
 import { valueBytesMax } from './values.ts'
@@ -14,6 +15,7 @@ const usage = `npm run soak [-- OPTIONS]
   --tags=1000      tag invalidations per second
   --load=1         factor for the rates of all other operations
   --timeout=30s    time after which a call fails (10s in a strict run)
+  --poison         let the nodes destroy returned buffers and objects, so that a later use fails
   --strict         also fail on low rates, slow restarts and growing RSS (implied by a duration of 10m or more)`
 
 const strictFromMs = 10 * 60_000
@@ -29,6 +31,7 @@ const values = optionsOf(usage, {
   tags: { type: 'string', default: '1000' },
   load: { type: 'string', default: '1' },
   timeout: { type: 'string' },
+  poison: { type: 'boolean', default: false },
   strict: { type: 'boolean', default: false },
 })
 const durationMs = quantityOf('duration', timeUnits)
@@ -46,16 +49,19 @@ const options: SoakOptions = {
 }
 if (options.largestBytes > valueBytesMax) giveUp(usage, `--largest must be at most 8MiB, not ${values.largest}`)
 
+selfChecks.poisons = values.poison
 const interruption = new AbortController()
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interruption.abort())
 
-const flags = Object.entries(values).flatMap(([name, value]) => (name === 'strict' ? [] : `--${name}=${value}`))
-print(`npm run soak -- ${flags.join(' ')}${isStrict ? ' --strict' : ''}`)
+const flags = Object.entries(values).flatMap(([name, value]) =>
+  typeof value === 'boolean' ? [] : `--${name}=${value}`,
+)
+print(`npm run soak -- ${flags.join(' ')}${values.poison ? ' --poison' : ''}${isStrict ? ' --strict' : ''}`)
 const result = await SoakRun.run(options, print, interruption.signal)
 const rows = rowsOf(result, options, isStrict)
 const failed = rows.filter(({ status }) => status === 'FAILED')
 if (failed.length > 0) {
-  for (const text of [...result.logs, ...result.findings.examples]) print(`\n${text}`)
+  for (const text of [...result.logs, ...result.leaks, ...result.findings.examples]) print(`\n${text}`)
   for (const [label, { count, first }] of result.findings.failures) print(`${count} × ${label}, first ${first}`)
   if (result.abortedBy !== undefined) print(`\nThe run was aborted: ${result.abortedBy}`)
 }
@@ -68,7 +74,10 @@ print(failed.length === 0 ? 'soak: passed' : `soak: FAILED: ${failed.map(({ name
 // Exit explicitly once the output is written, because an aborted run may still be waiting for a node that is gone.
 process.stdout.write('', () => process.exit(failed.length === 0 ? 0 : 1))
 
-function quantityOf(name: Exclude<keyof typeof values, 'strict'>, units: Record<string, number> = { '': 1 }): number {
+function quantityOf(
+  name: Exclude<keyof typeof values, 'strict' | 'poison'>,
+  units: Record<string, number> = { '': 1 },
+): number {
   const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)([A-Za-z]*)$/.exec(values[name] ?? '') ?? []
   const quantity = Number(amount) * (units[unit] ?? Number.NaN)
   if (!Number.isNaN(quantity)) return quantity

@@ -31,6 +31,8 @@ export interface SoakResult {
   /** Why the run ended early; undefined if it was completed. */
   abortedBy: string | undefined
   crashes: number
+  /** What the nodes still had borrowed when their clients had gone. */
+  leaks: string[]
   /** Number of keys, tags or calls completed under load, by activity name. `loadMs` is the duration of the load. */
   completed: ReadonlyMap<string, number>
   loadMs: number
@@ -75,6 +77,7 @@ export class SoakRun {
     findings: new Findings(),
     abortedBy: undefined,
     crashes: 0,
+    leaks: [],
     completed: new Map(),
     loadMs: 0,
     redisKeys: 0,
@@ -161,6 +164,8 @@ export class SoakRun {
     await this.#checkMessages(listeners, published)
     this.#log('the load has ended')
     await workload.verify()
+    workload.disconnect()
+    this.#result.leaks = await this.#fleet.leaks()
     for (const index of this.#fleet.nodes.keys()) restartsMs.idle.push(await this.#restart(index, 'SIGTERM'))
     await workload.verify()
   }

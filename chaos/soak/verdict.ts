@@ -1,4 +1,5 @@
 /** Turns the result of a soak run into a table of measurements, each with the requirement that it must meet. */
+import { selfChecks } from '@ringhold/sdk/protocol'
 import { median, rssBoundMiB } from './resources.ts'
 import type { SoakOptions, SoakResult } from './run.ts'
 
@@ -68,6 +69,8 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     { name: 'loads not stored', value: String(findings.unstoredLoads) },
     { name: 'slowest call, s', value: `${seconds([findings.slowestCall.ms])} (${findings.slowestCall.name})` },
     none('crashes', result.crashes),
+    none('failed assertions', selfChecks.failures),
+    none('leaks', result.leaks.length),
     none('failed calls', failed),
     { ...none('retried HTTP requests', findings.httpRetries), status: ifStrict(findings.httpRetries === 0) },
     { ...none('retryable Redis errors', findings.retryableReplies), status: ifStrict(findings.retryableReplies === 0) },

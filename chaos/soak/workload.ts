@@ -100,6 +100,7 @@ const stallMsMax = 12_000
 const redisValueBytesMin = 100
 
 export class Workload {
+  readonly #redisClients: RedisClient[] = []
   readonly #options: WorkloadOptions
   readonly #clients: WorkloadClients
   readonly #random: Random
@@ -135,8 +136,8 @@ export class Workload {
       const disconnect: Send = (commands) => redisClient().sendAndDisconnect(commands, random.pick([1, random.next()]))
       const stall: Send = (commands) => redisClient().sendAndStall(commands, random.below(stallMsMax))
       this.#callers.set(cache, {
-        redis: times(2, (at) => redisCaller(`Redis client ${at + 1}`, redisClient().send)),
-        listing: redisCaller('the Redis client for KEYS', redisClient().send),
+        redis: times(2, (at) => redisCaller(`Redis client ${at + 1}`, this.#lastingRedisClient(name).send)),
+        listing: redisCaller('the Redis client for KEYS', this.#lastingRedisClient(name).send),
         disconnecting: redisCaller('a Redis client that disconnects', disconnect),
         stalling: { ...redisCaller('a Redis client that stops reading', stall), isSlow: true },
         plain: clients.plain.map((client, at) => ({ name: `client ${at + 1}`, cache: client.cache(name), lagMs: 0 })),
@@ -152,7 +153,7 @@ export class Workload {
     this.#collections = new CheckedCache('sessions', findings, { isEvictable: false })
     this.#collectionCallers = times(3, (at) => ({
       name: `Redis client ${at + 1} for collections`,
-      cache: new RedisCollections({ send: this.#redisClient('sessions').send, random, findings }),
+      cache: new RedisCollections({ send: this.#lastingRedisClient('sessions').send, random, findings }),
       lagMs: 0,
     }))
   }
@@ -451,6 +452,17 @@ export class Workload {
 
   #redisClient(cache: string): RedisClient {
     return new RedisClient({ nextNode: this.#clients.nextRedisNode, cache, timeoutMs: this.#options.timeoutMs })
+  }
+
+  #lastingRedisClient(cache: string): RedisClient {
+    const client = this.#redisClient(cache)
+    this.#redisClients.push(client)
+    return client
+  }
+
+  /** Closes the Redis connections, which hold a little memory even when idle. Later calls open new ones. */
+  disconnect(): void {
+    for (const client of this.#redisClients) client.close()
   }
 
   #callersOf(cache: CheckedCache): Callers {

@@ -243,7 +243,15 @@ test('wrong results fail every run, and slowness fails only a strict one', async
   const options = { memoryBytes: 64 * 2 ** 20, deletesPerSecond: 10, tagsPerSecond: 0 } as SoakOptions
   const failedRows = (changes: Partial<SoakResult>): number[] => {
     const result: SoakResult = {
-      ...{ findings: new Findings(), abortedBy: undefined, crashes: 0, evictions: 1, redisKeys: 3, logs: [] },
+      ...{
+        findings: new Findings(),
+        abortedBy: undefined,
+        crashes: 0,
+        leaks: [],
+        evictions: 1,
+        redisKeys: 3,
+        logs: [],
+      },
       messages: { published: 1, wrong: 0 },
       ...{ completed: new Map([['deletes', 10]]), loadMs: 1_000, peakMiB: new Map([['node-1', 200]]) },
       ...{ restartsMs: { loaded: [2], idle: [1], killed: [1] }, steady: [{ growthMiB: 0, cores: 1 }] },
@@ -264,6 +272,7 @@ test('wrong results fail every run, and slowness fails only a strict one', async
   t.strictSame(failedRows({ findings }), [0, 1])
   t.strictSame(failedRows({ redisKeys: 0 }), [1, 1])
   t.strictSame(failedRows({ crashes: 1 }), [1, 1])
+  t.strictSame(failedRows({ leaks: ['node-1 pool: 4096 bytes'] }), [1, 1])
   t.strictSame(failedRows({ abortedBy: 'a restart did not end' }), [1, 1])
   t.strictSame(failedRows({ peakMiB: new Map([['node-1', 214]]) }), [1, 1])
   t.strictSame(failedRows({ loadMs: 2_000 }), [0, 1])

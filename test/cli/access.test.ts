@@ -7,6 +7,7 @@ import { keyHeader } from '#cli/console/request-guard.js'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { startNode } from '#node/index.js'
 import { until } from '#support/until.js'
+import { endNode } from '../node/end-node.ts'
 import { called, startFleet } from './ringhold.ts'
 
 test('a new access token authenticates with --token and with RINGHOLD_TOKEN', async (t) => {
@@ -24,7 +25,7 @@ test('a new access token authenticates with --token and with RINGHOLD_TOKEN', as
 
   const secrets = ['a secret of this very test']
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent', secrets, tokens })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const run = (words: string[], env = {}) => called(['--seeds', node.clientUrl, '--timeout-ms', '20000', ...words], env)
   t.match(await run(['set', 'k', 'v', '--token', token]), { code: 0 })
   t.match(await run(['get', 'k'], { RINGHOLD_TOKEN: token }), { code: 0, stdout: 'v' })
@@ -51,7 +52,7 @@ test('doctor shows a notice for a node with an empty access token file, although
     writeFileSync(tokens, text)
     const secrets = ['a secret of this very test']
     const node = await startNode({ name, port: 0, peerPort: 0, logLevel: 'silent', secrets, tokens, seeds })
-    t.teardown(() => node.cut())
+    t.teardown(() => endNode(node))
     return node
   }
   const open = await start('open', 'anonymous read', [])

@@ -1,10 +1,12 @@
 /** Tests what the restart of a whole fleet relies on: `ringhold wait`, and a backup file that is safely on disk. */
+
 import fs, { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { type Test, test } from 'tap'
 import { startNode } from '#node/index.js'
 import { freePorts } from '#support/free-ports.js'
+import { endNode } from '../node/end-node.ts'
 import { fleetOf } from './backup/backup-fleet.ts'
 import { called, fleetPorts, stateFolder } from './ringhold.ts'
 
@@ -14,7 +16,7 @@ test('wait passes once the fleet has formed, and not while nodes are absent or s
     called(['wait', `${count}`, '--seeds', seeds, '--timeout', timeout, '--json'], {})
   const start = async (name: string, config: object) => {
     const node = await startNode({ name, port: 0, peerPort: 0, logLevel: 'silent', ...config })
-    t.teardown(() => node.cut())
+    t.teardown(() => endNode(node))
     return node
   }
   const waiting = wait(2, '2m')

@@ -1,4 +1,5 @@
 /** Runs the Dockerfile's health check and the Kubernetes probes against nodes in this process. */
+
 import { execFile } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,6 +10,7 @@ import { newNode } from '#node/start-node.js'
 import { freePorts } from '#support/free-ports.js'
 import { until } from '#support/until.js'
 import { addNode } from '../integration/in-process-fleet.ts'
+import { endNode } from '../node/end-node.ts'
 
 const dockerfile = readFileSync(new URL('../../../Dockerfile', import.meta.url), 'utf8').replaceAll('\\\n', '')
 const [program, ...args] = JSON.parse(/^HEALTHCHECK .*?CMD (\[.*\])$/m.exec(dockerfile)?.[1] as string) as string[]
@@ -71,7 +73,7 @@ test('the health check fails while a node is joining, and after it has stopped',
   const joining = { seeds: [`https://127.0.0.1:${seed}`], joinTimeoutMs: 600_000 }
   const node = newNode({ ...joining, port: port as number, peerPort: 0, tls: mutualTls, logLevel: 'silent' })
   node.start().catch(() => {})
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   await until(async () => (await plaintextStatus(`http://127.0.0.1:${port}`, '/readyz')) === 503, 'the node listens')
   t.equal(await healthCheck({ RINGHOLD_PORT: String(port) }), 1)
   await node.cut()

@@ -1,6 +1,7 @@
 import root, { type Test } from 'tap'
 import { type CacheNode, type NodeConfig, startNode } from '#node/index.js'
 import { until } from '#support/until.js'
+import { endNode } from '../node/end-node.ts'
 
 const sharedFleets = new Map<number, Promise<readonly CacheNode[]>>()
 
@@ -35,7 +36,7 @@ export async function addNode(
 ): Promise<CacheNode> {
   const seeds = others.map(({ peerUrl }) => peerUrl)
   const node = await startNode({ name, port: 0, peerPort: 0, seeds, logLevel: 'silent', ...config })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   return node
 }
 

@@ -1,4 +1,5 @@
 /** Tests the Prometheus and Grafana files in deploy/ with a real Prometheus server and two fleets under load. */
+
 import { execFile, spawn } from 'node:child_process'
 import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -11,6 +12,7 @@ import { Fleet } from '#chaos/fleet.js'
 import { startNode } from '#node/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { until } from '#support/until.js'
+import { endNode } from '../node/end-node.ts'
 
 const run = promisify(execFile)
 const deploy = fileURLToPath(new URL('../../../deploy/', import.meta.url))
@@ -36,7 +38,7 @@ test('Prometheus scrapes two fleets, each dashboard query keeps them apart, and 
   const fleet = await Fleet.start({ size: 3, spare: 0 })
   t.teardown(() => fleet.end())
   const other = await startNode({ name: 'n1', fleet: 'other', port: 0, peerPort: 0, logLevel: 'silent' })
-  t.teardown(() => other.cut())
+  t.teardown(() => endNode(other))
   for (const nodes of [fleet.urls, [other.clientUrl]]) {
     const cache = await Ringhold.connect({ nodes })
     t.teardown(() => cache.close())

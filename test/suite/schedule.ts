@@ -35,6 +35,7 @@ export const schedule: Schedule = {
     'k6',
     'node/auth/clients',
     'node/http/wire',
+    'node/memory/abandoned',
     'node/memory/sessions',
     'node/net/listener',
     'node/process/freeze',

@@ -1,8 +1,12 @@
-/** Runs a real node as a child process, configured by environment variables. Signals go only to that process's ID. */
+/**
+ * Runs a real node as a child process, configured by environment variables. Signals go only to that process's ID. The
+ * node poisons what it has borrowed if this process does, and its failed assertions count as failures of this process.
+ */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { selfChecks, violated } from '@ringhold/sdk/protocol'
 import type { Test } from 'tap'
 import { plainNode } from './plain-node.ts'
 import { until } from './until.ts'
@@ -57,11 +61,18 @@ export class NodeProcess {
     if (openFilesMax !== undefined) words.unshift('sh', '-c', `ulimit -n ${openFilesMax} && exec "$@"`, 'sh')
     const [command, ...rest] = namespace === undefined ? words : ['ip', 'netns', 'exec', namespace, ...words]
     this.child = spawn(command as string, rest, {
-      env: { PATH: process.env.PATH, RINGHOLD_PORT, RINGHOLD_PEER_PORT, ...env },
+      env: {
+        PATH: process.env.PATH,
+        ...(selfChecks.poisons && { NODE_DEBUG: 'ringhold' }),
+        RINGHOLD_PORT,
+        RINGHOLD_PEER_PORT,
+        ...env,
+      },
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     for (const stream of ['stdout', 'stderr'] as const) {
       this.child[stream]?.setEncoding('utf8').on('data', (text: string) => {
+        if (text.includes('assertion failed: ')) violated(`in the node ${this.name}: ${text.slice(0, 2_000)}`)
         this[stream] = (this[stream] + text).slice(-outputCharsMax)
       })
     }

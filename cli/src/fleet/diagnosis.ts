@@ -1,4 +1,5 @@
 /** The checks of `ringhold doctor`: pure functions that turn the nodes' responses into findings with advice. */
+import { longWaitMs } from '@ringhold/cache-node/settings'
 import type { Topology } from '@ringhold/sdk/protocol'
 import { bytesText, countText, percentText, plural, secondsText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
@@ -33,6 +34,8 @@ export type FindingCode =
   | 'caches-differ'
   | 'caches-refused'
   | 'too-slow'
+  | 'memory-waits'
+  | 'failed-assertions'
   | 'commands-refused'
   | 'script-limit'
   | 'oversized-writes'
@@ -88,6 +91,8 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...differences(evidence),
     ...refusedSettings(evidence),
     ...load(evidence),
+    ...memoryWaits(evidence),
+    ...failedAssertions(evidence),
     ...refusals(evidence),
     ...scriptLimits(evidence),
     ...oversizedWrites(evidence),
@@ -281,6 +286,29 @@ function refusals({ stats }: Evidence): Finding[] {
     ? ' To allow scripts on keys with one hash tag, set groupByHashTag for their cache in RINGHOLD_CACHES.'
     : ''
   return [notice('commands-refused', namesOf(refusing), text, advice + setting)]
+}
+
+/** A request that still waits is a problem. Earlier long waits are a notice, because their clients have often given up. */
+function memoryWaits({ stats }: Evidence): Finding[] {
+  const advice =
+    'Large requests are delayed. Look for clients that send or read slowly with `ringhold clients --sort unread`, and for slow replicas. If there are none, restart the node and report a bug.'
+  return [...stats].flatMap(([name, { accounts = {} }]) =>
+    Object.entries(accounts).flatMap(([account, { waitedMs, longWaits }]) => {
+      const memory = `${printable(account)} memory on ${name}`
+      const current = `a request has been waiting ${Math.floor(waitedMs / 1_000)} s for ${memory}`
+      if (waitedMs >= longWaitMs) return [problem('memory-waits', [name], current, advice)]
+      const past = `${plural(longWaits, 'request has', 'requests have')} waited ${longWaitMs / 1_000} s or more for ${memory} since it started`
+      return longWaits > 0 ? [notice('memory-waits', [name], past, advice)] : []
+    }),
+  )
+}
+
+function failedAssertions({ stats }: Evidence): Finding[] {
+  const failing = [...stats].filter(([, each]) => each.failedAssertions)
+  if (failing.length === 0) return []
+  const text = `an internal check has failed on ${namesOf(failing).join(', ')}, which indicates a bug in Ringhold`
+  const advice = 'Search the logs for "an assertion failed", and report those lines. Then restart each of these nodes.'
+  return [problem('failed-assertions', namesOf(failing), text, advice)]
 }
 
 function scriptLimits({ stats }: Evidence): Finding[] {

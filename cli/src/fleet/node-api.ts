@@ -47,6 +47,10 @@ export interface NodeStats {
   readonly keptDefaultTtls?: Readonly<Record<string, number>>
   /** Redis hashes and sets that are more than half full or rewritten very often. Absent up to version 0.3.0. */
   readonly largeCollections?: readonly LargeCollection[]
+  /** The memory accounts, by name. Absent up to version 0.4.0. */
+  readonly accounts?: Readonly<Record<string, { readonly waitedMs: number; readonly longWaits: number }>>
+  /** Internal checks that have failed. Absent up to version 0.4.0. */
+  readonly failedAssertions?: number
   /** The node's Ringhold version. Older nodes do not report it. */
   readonly release?: string
   readonly gossip?: { readonly stretch: number }

@@ -1,11 +1,14 @@
 /** Runs a node as a process: reads the configuration from the environment, handles signals and sets the exit code. */
+import { debuglog } from 'node:util'
 import { parentPort } from 'node:worker_threads'
 import { keepTicksFast } from '@ringhold/sdk/lane'
+import { isAssertionFailure, selfChecks } from '@ringhold/sdk/protocol'
 import closeWithGrace from 'close-with-grace'
 import { configOf } from './config/config.ts'
 import { checkContainer, containerLimit, serviceVariables, withParentLimits } from './config/container.ts'
 import { exitCodeOf } from './config/start-failures.ts'
 import { isAuto, secretWarnings } from './config/values.ts'
+import type { CacheNode } from './node.ts'
 import { freeEarly } from './runtime/tuning/free.ts'
 import { isTestedNodeVersion, testedNodeVersions } from './runtime/tuning/v8-flags.ts'
 import { endLog, helpText, newLogger, newNode, oneLine } from './start-node.ts'
@@ -41,28 +44,48 @@ export async function runNode(): Promise<void> {
         )
       if (!isTestedNodeVersion)
         newLogger(config).warn(
-          `Node.js ${process.version} is untested, so the node leaves V8 untuned and may exceed its memory bound; use one of the versions ${testedNodeVersions.join(', ')}`,
+          `Node.js ${process.version} is untested, so the node leaves V8 and Node.js untuned, and may exceed its memory bound and its limit of open files; use one of the versions ${testedNodeVersions.join(', ')}`,
         )
       const ignored = serviceVariables(process.env)
       if (ignored.length > 0)
         newLogger(config).warn({ ignored }, 'ignoring variables injected for Kubernetes Services or Docker links')
       for (const warning of secretWarnings(process.env)) newLogger(config).warn(warning)
+      if (debuglog('ringhold').enabled) {
+        selfChecks.poisons = true
+        selfChecks.listeners.add(({ stack }) => process.stderr.write(`${stack}\n`))
+      }
       keepTicksFast()
       if (config.seeds.length > 0) freeEarly()
       const node = newNode(config, { onFatal: fail })
       // Creating the node has read and validated all of its files.
       if (process.argv.includes('--check')) process.exit(0)
-      closeWithGrace({ delay: config.leaveTimeoutMs + stopMsMax, skip: faultSignals }, async ({ err }) => {
-        if (err) process.stderr.write(`${oneLine(err)}\n`)
-        await node.stop()
-        await endLog()
-      })
+      stopWithProcess(node)
       await node.start()
       parentPort?.postMessage({ client: node.clientUrl, peer: node.peerUrl, respPort: node.respPort })
     } catch (error) {
       fail(error)
     }
   }
+}
+
+/** Stops the node gracefully at a signal or an uncaught error, but not at a failed assertion, which it has logged. */
+function stopWithProcess(node: CacheNode): void {
+  let hasFailed = false
+  let isStopping = false
+  const skip: closeWithGrace.AllEvents[] = [...faultSignals, 'uncaughtException', 'unhandledRejection']
+  const { close } = closeWithGrace({ delay: node.config.leaveTimeoutMs + stopMsMax, skip }, async () => {
+    isStopping = true
+    await node.stop()
+    await endLog()
+    if (hasFailed) process.exit(1)
+  })
+  process.on('uncaughtException', (error) => {
+    if (isAssertionFailure(error)) return
+    process.stderr.write(`${oneLine(error)}\n`)
+    if (isStopping) process.exit(1)
+    hasFailed = true
+    close()
+  })
 }
 
 function fail(error: unknown): void {

@@ -11,7 +11,7 @@ import { getRandomValues, randomBytes, randomUUID } from 'node:crypto'
 import type { Server } from 'node:http'
 import { performance } from 'node:perf_hooks'
 import type { Member, View } from '@ringhold/sdk/membership'
-import { highestLimits, RingholdError } from '@ringhold/sdk/protocol'
+import { highestLimits, RingholdError, selfChecks } from '@ringhold/sdk/protocol'
 import { seedOfFleet } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
 import { Authorizer } from './auth/authorizer.ts'
@@ -147,9 +147,6 @@ export class CacheNode {
   readonly #timer = new SharedTimer()
   readonly #maintenance: Maintenance
   #names: AdvertisedNames | undefined
-  #stopAccountTicks = () => {}
-  #stopNameChecks = () => {}
-  #stopObserving = () => {}
   #stopWatching: (() => void)[] = []
   /** Becomes true when the node has taken ownership of its ring tokens for the first time, and then stays true. */
   #hasClaimed = false
@@ -414,6 +411,7 @@ export class CacheNode {
     const client = { host, port: config.port, variable: 'RINGHOLD_PORT' }
     const resp = { host, port: config.respPort ?? 0, variable: 'RINGHOLD_RESP_PORT' }
     refuseEqualPorts([peer, client, resp])
+    this.#stopWatching.push(logFailedAssertions(logger))
     const isExposed = !(await isLoopback(peer))
     if (this.#keyring.isEmpty && !config.isInsecure && isExposed) throw missingSecretError(host)
     const peerPort = await listenOn(this.#peers.app, peer)
@@ -466,16 +464,9 @@ export class CacheNode {
       },
     })
     this.#maintenance.start()
-    this.#stopAccountTicks = this.#timer.every(accountsTickMs, () => {
-      const connections = this.accounts.tick()
-      if (connections > 0)
-        this.#options.logger.warn(
-          { connections },
-          'closed stalled client connections, because others need their memory',
-        )
-    })
-    this.#stopNameChecks = this.#names.watch(this.#timer)
-    this.#stopObserving = this.#timer.every(observeEveryMs, () => this.#observe())
+    this.#stopWatching.push(this.#timer.every(accountsTickMs, () => this.#tickAccounts()))
+    this.#stopWatching.push(this.#names.watch(this.#timer))
+    this.#stopWatching.push(this.#timer.every(observeEveryMs, () => this.#observe()))
     this.#stopWatching.push(this.#timer.every(clientTickMs, () => this.clients.tick()))
     this.#stopWatching.push(tickSlowLog(this.slowLog, this.#timer, this.clock))
     this.#stopWatching.push(this.#timer.every(sharingTickMs, () => this.scripts.sharing.tick()))
@@ -545,9 +536,6 @@ export class CacheNode {
 
   async #close(listeners: readonly Listener[], drainMs: number): Promise<void> {
     this.#maintenance.stop()
-    this.#stopAccountTicks()
-    this.#stopNameChecks()
-    this.#stopObserving()
     for (const stop of this.#stopWatching) stop()
     this.topologyFeed.close()
     this.replicator.close()
@@ -581,6 +569,12 @@ export class CacheNode {
     this.topologyFeed.changed()
   }
 
+  #tickAccounts(): void {
+    const connections = this.accounts.tick()
+    if (connections === 0) return
+    this.#options.logger.warn({ connections }, 'closed stalled client connections, because others need their memory')
+  }
+
   #observe(): void {
     const { pulledEntries, isSyncing } = this.#engine
     const { evictions } = this.store
@@ -594,6 +588,17 @@ export class CacheNode {
     this.replicator.dropEverything()
     this.#options.logger.warn({ why }, 'dropped all local entries')
   }
+}
+
+/** Logs the first failure of each assertion, until the returned function is called. The statistics count all of them. */
+function logFailedAssertions(logger: FastifyBaseLogger): () => void {
+  const logged = new Set<string>()
+  const log = (err: RingholdError): void => {
+    if (!logged.has(err.message)) logger.error({ err }, 'an assertion failed; repeats are only counted')
+    logged.add(err.message)
+  }
+  selfChecks.listeners.add(log)
+  return () => selfChecks.listeners.delete(log)
 }
 
 function missingSecretError(host: string): RingholdError {

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import type { Member, View } from '@ringhold/sdk/membership'
 import type { Topology } from '@ringhold/sdk/protocol'
-import { collectionTypeOf } from '@ringhold/sdk/protocol'
+import { collectionTypeOf, selfChecks } from '@ringhold/sdk/protocol'
 import { hash32, type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Caches } from './config/caches.ts'
 import type { NodeConfig } from './config/config.ts'
@@ -12,6 +12,7 @@ import type { Unreadiness } from './http/admin/health-routes.ts'
 import type { ProcessMetrics } from './http/admin/metrics-route.ts'
 import { listedMax, type NodeStats } from './http/admin/stats-route.ts'
 import type { OwnCopy } from './http/keys/read.ts'
+import type { Accounts } from './memory/accounts.ts'
 import type { CommandSamples } from './observability/hot-keys.ts'
 import type { LargeCollection, LargeCollections } from './observability/large-collections.ts'
 import type { OversizedWrites } from './observability/oversized-writes.ts'
@@ -50,6 +51,7 @@ export interface StatsSource extends StoreSource {
   readonly gossip: NodeStats['gossip']
   readonly streams: number
   readonly unsentBytes: number
+  readonly accounts: Accounts
   readonly cachesFile?: { readonly status: NonNullable<NodeStats['cachesFile']> } | undefined
   readonly resp: RespStats | undefined
   readonly pubsub: PubSub
@@ -92,6 +94,7 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
   const { bytesByKind, hits: _hits, ...store } = details
   const { cacheReads, ...counters } = node.counters
   const { reads, writes } = node.samples
+  const { input, output, replication, pool } = node.accounts
   const { closedSubscribers, heldBytes } = node.pubsub.outboxes
   return {
     node: node.config.name,
@@ -119,6 +122,9 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
     copies,
     streams: node.streams,
     unsentBytes: node.unsentBytes,
+    accounts: { input: input.usage, output: output.usage, replication: replication.usage },
+    borrowedBytes: pool.borrowedBytes,
+    failedAssertions: selfChecks.failures,
     ...counters,
     cacheReads: Object.fromEntries([...cacheReads.counts].filter(([name]) => cache === undefined || name === cache)),
     latency: {

@@ -5,13 +5,14 @@ import { fileURLToPath } from 'node:url'
 import { test } from 'tap'
 import { startNode } from '#node/index.js'
 import { freePorts } from '#support/free-ports.js'
+import { endNode } from '../../node/end-node.ts'
 import { stateFolder } from '../ringhold.ts'
 
 const bin = fileURLToPath(new URL('../../../../cli/bin/ringhold.js', import.meta.url))
 
 test('ringhold console serves any fleet until it is stopped', async (t) => {
   const node = await startNode({ name: 'far-away', port: 0, peerPort: 0, logLevel: 'silent' })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const [port] = await freePorts(1)
   const command = spawn(process.execPath, [bin, 'console', '--nodes', node.clientUrl, '--port', `${port}`], {
     env: { ...process.env, RINGHOLD_STATE_DIR: stateFolder(t) },

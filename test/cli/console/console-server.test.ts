@@ -10,6 +10,7 @@ import { proxyRequest } from '#cli/console/proxy.js'
 import { keyHeader } from '#cli/console/request-guard.js'
 import { startNode } from '#node/index.js'
 import { freePorts } from '#support/free-ports.js'
+import { endNode } from '../../node/end-node.ts'
 import { called } from '../ringhold.ts'
 
 interface Opened {
@@ -36,7 +37,7 @@ interface OpenOptions {
 
 async function open(t: Test, { askSupervisor, ...access }: OpenOptions = {}): Promise<Opened> {
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent', ...access })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const [port = 0] = await freePorts(1)
   const console = await ConsoleServer.open({ port, seeds: () => [node.clientUrl], askSupervisor })
   t.teardown(() => console.close())
@@ -152,7 +153,7 @@ test('changes require the console key and the same origin; reads need no key', a
 
 test('the feed sends a fleet snapshot promptly, and reports when no node responds', async (t) => {
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent' })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const [port = 0] = await freePorts(1)
   const console = await ConsoleServer.open({ port, seeds: () => [node.clientUrl] })
   t.teardown(() => console.close())
@@ -170,7 +171,7 @@ test('the feed reaches nodes through the address map, and shows their advertised
   const [port = 0, nodePort = 0, unusedPort] = await freePorts(3)
   const url = `http://127.0.0.1:${unusedPort}`
   const node = await startNode({ name: 'n1', url, port: nodePort, peerPort: 0, logLevel: 'silent' })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const address = `http://127.0.0.1:${nodePort}`
   const console = await ConsoleServer.open({ port, seeds: () => [address], addressMap: () => address })
   t.teardown(() => console.close())

@@ -2,6 +2,7 @@ import { test } from 'tap'
 import { parseAddressMap } from '#cli/fleet/address-map.js'
 import { startNode } from '#node/index.js'
 import { freePorts } from '#support/free-ports.js'
+import { endNode } from '../../node/end-node.ts'
 import { called } from '../ringhold.ts'
 
 test('an address map substitutes the node name into a URL', (t) => {
@@ -22,7 +23,7 @@ test('commands use the address map when the advertised URLs are unreachable', as
   // The node is named 127.0.0.1, because that is the only name that resolves to this machine on every system.
   const [name, url] = ['127.0.0.1', `http://127.0.0.1:${unusedPort}`]
   const node = await startNode({ name, url, port, peerPort: 0, logLevel: 'silent' })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const env = { RINGHOLD_NODES: `http://127.0.0.1:${port}`, RINGHOLD_ADDRESS_MAP: `http://{name}:${port}` }
   t.match(await called(['set', 'a', 'Ada'], env), { code: 0 })
   t.match(await called(['stats', '--json'], env), { code: 0, stdout: /"entries":1/ })

@@ -46,6 +46,20 @@ function fleetWhere({ member, stats, health }: Changes = {}): Evidence {
   }
 }
 
+test('a long wait for memory is a problem while it lasts and a notice afterwards', async (t) => {
+  const findingsWith = (waitedMs: number, longWaits: number) =>
+    diagnose(fleetWhere({ stats: { accounts: { input: { waitedMs, longWaits } } } }))
+  t.strictSame(findingsWith(3_900, 0), [])
+  const text = 'a request has been waiting 7 s for input memory on c'
+  t.match(findingsWith(7_000, 1), [{ code: 'memory-waits', level: 'problem', nodes: ['c'], text }])
+  t.match(findingsWith(0, 2), [{ code: 'memory-waits', level: 'notice', text: /^2 requests have waited 4 s or more/ }])
+})
+
+test('a failed assertion is a problem', async (t) => {
+  const findings = diagnose(fleetWhere({ stats: { failedAssertions: 1 } }))
+  t.match(findings, [{ code: 'failed-assertions', level: 'problem', nodes: ['c'] }])
+})
+
 test('a healthy fleet has no findings', async (t) => {
   t.strictSame(diagnose(fleetWhere()), [])
 })

@@ -1,4 +1,5 @@
 /** Tests SDK clients against nodes that require access tokens or TLS. */
+
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { type IncomingMessage, request } from 'node:http'
@@ -16,6 +17,7 @@ import { Ringhold } from '#sdk/index.js'
 import { framesContentType } from '#sdk/protocol/index.js'
 import { renewalsMax } from '#sdk/transport/credentials.js'
 import { until } from '#support/until.js'
+import { endNode } from '../end-node.ts'
 import { bytesOf, commands, FrameRecorder, helloBytes } from '../session/frames.ts'
 
 const silent = pino({ level: 'silent' })
@@ -53,7 +55,7 @@ test('each command is authorized separately, over both transports', async (t) =>
   const scopes = ['none', 'read', 'write', 'admin']
   writeFileSync(tokens, scopes.map((scope) => lineOf(scope, `token-${scope}`, ['admin', `k:${scope}`])).join('\n'))
   const node = await startNode({ ...alone, tokens })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   for (const transport of ['stream', 'post'] as const) {
     for (const [at, scope] of scopes.entries()) {
       const client = await connect(t, { nodes: node.clientUrl, transport, token: `token-${scope}` })
@@ -80,7 +82,7 @@ test('an access token can be rotated under load without failures, and removing o
   const [before, after] = [lineOf('before', 'token-1', ['write']), lineOf('after', 'token-2', ['write'])]
   writeFileSync(tokens, before)
   const node = await startNode({ ...alone, tokens })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   let token = 'token-1'
   const client = await connect(t, { nodes: node.clientUrl, token: async () => token })
   const old = await connect(t, { nodes: node.clientUrl, token: 'token-1' })
@@ -109,7 +111,7 @@ for (const transport of ['stream', 'post'] as const) {
     const tokens = join(folderOf(t), 'tokens')
     writeFileSync(tokens, lineOf('app', 'token-0', ['admin']))
     const node = await startNode({ ...alone, tokens })
-    t.teardown(() => node.cut())
+    t.teardown(() => endNode(node))
     let current = 0
     const client = await connect(t, { nodes: node.clientUrl, transport, token: async () => `token-${current}` })
     const calls = [
@@ -132,7 +134,7 @@ test('a stream whose access token is replaced while it connects does not fall ba
   const tokens = join(folderOf(t), 'tokens')
   writeFileSync(tokens, lineOf('app', 'current', ['write']))
   const node = await startNode({ ...alone, tokens })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const outdated: string[] = []
   const client = await connect(t, { nodes: node.clientUrl, token: () => outdated.pop() ?? 'current' })
   outdated.push('outdated')
@@ -144,7 +146,7 @@ test('a token function that returns only rejected access tokens is asked a limit
   const tokens = join(folderOf(t), 'tokens')
   writeFileSync(tokens, lineOf('app', 'right', ['write']))
   const node = await startNode({ ...alone, tokens })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   let calls = 0
   await t.rejects(connect(t, { nodes: node.clientUrl, token: () => `wrong-${++calls}` }), {
     code: 'RINGHOLD_UNAUTHORIZED',
@@ -157,7 +159,7 @@ test('removing an access token ends its streams, subscriptions and long polls, a
   const lines = ['gone', 'kept'].map((name) => lineOf(name, `token-${name}`, ['read']))
   writeFileSync(tokens, lines.join('\n'))
   const node = await startNode({ ...alone, tokens })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const ask = (name: string, path: string, headers: Record<string, string> = {}) =>
     fetch(`${node.clientUrl}${path}`, { headers: { authorization: `Bearer token-${name}`, ...headers } })
   const events = await ask('gone', '/v1/events')
@@ -201,7 +203,7 @@ test('the unstorage driver passes the access token and the TLS settings to its o
   const tokens = join(folder, 'tokens')
   writeFileSync(tokens, lineOf('nuxt', 'token-nuxt', ['unstorage:write']))
   const node = await startNode({ ...alone, tokens, tls: { cert, key, ca, isMutual: false, isOptional: false } })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   // Nitro passes the whole mount configuration, including the driver's name.
   const mount = { driver: '@ringhold/sdk/unstorage', nodes: node.clientUrl, token: 'token-nuxt' }
   const driver = ringholdDriver({
@@ -224,7 +226,7 @@ test('a client connects over TLS to nodes whose CA it trusts', async (t) => {
     string,
   ]
   const node = await startNode({ ...alone, tls: { cert, key, ca, isMutual: true, isOptional: false } })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   t.match(node.clientUrl, /^https:/)
   const tls = { ca: readFileSync(ca), cert: readFileSync(cert), key: readFileSync(key) }
   for (const transport of ['stream', 'post'] as const) {

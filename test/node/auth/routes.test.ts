@@ -1,4 +1,5 @@
 /** Tests every route of a node with every kind of access token. */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,6 +8,7 @@ import { openPaths } from '#node/auth/authorizer.js'
 import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/index.js'
 import { startNode } from '#node/index.js'
+import { endNode } from '../end-node.ts'
 import { send } from '../http/wire.ts'
 import { keyRoute as key, routesOf } from './route-list.ts'
 
@@ -19,7 +21,7 @@ async function guarded(t: Test, extra: readonly string[] = []): Promise<{ node: 
   const scopes = ['none', 'read', 'write', 'admin']
   writeFileSync(tokens, [...scopes.map((scope) => lineOf(scope, `token-${scope}`, [scope])), ...extra].join('\n'))
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent', secrets, tokens })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   return { node, tokens }
 }
 
@@ -176,7 +178,7 @@ test('a listing of all caches fails if one that the access token cannot read app
 
 test('a web page cannot reach a node through DNS rebinding or a cross-origin request', async (t) => {
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent', hosts: ['cache.example.com'] })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const ask = async (headers: Record<string, string>, path = '/v1/caches/default/keys/k') =>
     JSON.parse((await send(node.clientUrl, { path, headers })).body.toString())
   t.match(await ask({ host: 'evil.example' }), { status: 421, code: 'RINGHOLD_WRONG_HOST' })

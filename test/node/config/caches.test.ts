@@ -1,15 +1,17 @@
 /** Tests per-cache settings against a real node, through both the SDK and the HTTP API. */
+
 import { test } from 'tap'
 import { readCaches } from '#node/config/caches.js'
 import { startNode } from '#node/index.js'
 import { Ringhold } from '#sdk/index.js'
 import { patienceMs } from '#support/until.js'
+import { endNode } from '../end-node.ts'
 
 const caches = '{ "pages": { "ttlMs": 60000, "valueBytesMax": 100, "memoryShare": 0.5 } }'
 
 test('per-cache settings apply to writes from clients', { timeout: patienceMs }, async (t) => {
   const node = await startNode({ port: 0, peerPort: 0, logLevel: 'silent', caches: readCaches(caches, Date.now()) })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const client = await Ringhold.connect({ nodes: node.clientUrl, timeoutMs: patienceMs })
   t.teardown(() => client.destroy())
   const pages = client.cache('pages')

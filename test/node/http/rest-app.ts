@@ -18,6 +18,7 @@ import type { Readiness } from '#node/replication/ownership/decide.js'
 import { operate } from '#node/resp/operate.js'
 import type { ByteStore } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
+import { expectReturned, loansIn } from '../end-node.ts'
 import { smallAccounts } from '../memory/small-accounts.ts'
 import { smallStore } from '../store/small-store.ts'
 
@@ -99,6 +100,9 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
     execute: (_request, command, origin) => executor.execute(command, origin),
     accounts,
   })
-  t.teardown(() => app.close())
+  t.teardown(async () => {
+    await app.close()
+    await expectReturned(() => loansIn(accounts))
+  })
   return rest
 }

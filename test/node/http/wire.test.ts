@@ -1,13 +1,14 @@
 import fc from 'fast-check'
 import { type Test, test } from 'tap'
 import { startNode } from '#node/index.js'
+import { endNode } from '../end-node.ts'
 import { converse, firstReply, send, sendBytes } from './wire.ts'
 
 const pathOf = (key: string): string => `/v1/caches/default/keys/${encodeURIComponent(key)}`
 
 async function singleNode(t: Test): Promise<string> {
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent' })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   return node.clientUrl
 }
 

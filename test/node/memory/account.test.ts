@@ -1,6 +1,15 @@
 /** Tests the rules of the input and output accounts, alone and with seeded interleavings of modelled clients. */
 import { test } from 'tap'
-import { Account, allowanceBytes, Balance, type Need, stalledMs, tickMs, turnsMax } from '#node/memory/account.js'
+import {
+  Account,
+  allowanceBytes,
+  Balance,
+  longWaitMs,
+  type Need,
+  stalledMs,
+  tickMs,
+  turnsMax,
+} from '#node/memory/account.js'
 import { accountBytesMax, accountSizesFor } from '#node/memory/sizes.js'
 import { brokenInvariantsOf } from '#support/self-checks.js'
 import { fill } from './small-accounts.ts'
@@ -27,14 +36,27 @@ test('a holder that closes returns its bytes, its turn and its place in the queu
   const balances = Array.from({ length: turnsMax + 2 }, () => balanceIn(account))
   for (const balance of balances) if (balance.reserve(70 * kib)) balance.hold(30 * kib)
   account.tick()
-  t.strictSame(account.usage, { bytes: 210 * kib, bytesMax: 64 * kib, waiting: 1, waitedMs: tickMs })
+  t.strictSame(account.usage, { bytes: 210 * kib, bytesMax: 64 * kib, waiting: 1, waitedMs: tickMs, longWaits: 0 })
   for (const balance of balances.reverse()) {
     balance.end()
     balance.hold(100 * kib)
     t.notOk(balance.reserve(100 * kib))
   }
-  t.strictSame(account.usage, { bytes: 0, bytesMax: 64 * kib, waiting: 0, waitedMs: 0 })
+  t.strictSame(account.usage, { bytes: 0, bytesMax: 64 * kib, waiting: 0, waitedMs: 0, longWaits: 0 })
   t.strictSame([account.sharedBytes, account.turns.size, account.debtors.size], [0, 0, 0])
+})
+
+test('a wait for memory that becomes long is counted once', async (t) => {
+  const account = new Account(64 * kib, 64 * kib)
+  const release = fill(account)
+  balanceIn(account).reserve(100 * kib)
+  for (let ms = tickMs; ms < longWaitMs; ms += tickMs) account.tick()
+  t.match(account.usage, { waiting: 1, longWaits: 0 })
+  account.tick()
+  account.tick()
+  t.match(account.usage, { waitedMs: longWaitMs + tickMs, longWaits: 1 })
+  release()
+  t.match(account.usage, { waiting: 0, waitedMs: 0, longWaits: 1 })
 })
 
 test('returning more than a balance holds fails an assertion, and changes nothing', async (t) => {

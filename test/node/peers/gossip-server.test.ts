@@ -3,6 +3,7 @@ import { startNode } from '#node/index.js'
 import { unreadBytesMax } from '#node/peers/connection.js'
 import { FrameWriter } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
+import { endNode } from '../end-node.ts'
 import { send } from '../http/wire.ts'
 import { connectRaw, echo, framed, gossipPeer, type Reply, say } from './gossip-peer.ts'
 
@@ -20,7 +21,7 @@ function frameOf(type: number, body: string): Uint8Array {
 
 test('malformed gossip gets a coded error, closes its connection and leaves the member list unchanged', async (t) => {
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent' })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const before = node.view
   const port = Number(new URL(node.peerUrl).port)
   const rows: [what: string, bytes: Uint8Array][] = [
@@ -47,7 +48,7 @@ test('malformed gossip gets a coded error, closes its connection and leaves the 
 
 test('the client port does not serve the gossip protocol', async (t) => {
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent' })
-  t.teardown(() => node.cut())
+  t.teardown(() => endNode(node))
   const headers = { connection: 'Upgrade', upgrade: 'ringhold-gossip/1' }
   t.equal((await send(node.clientUrl, { path: '/v1/peer/gossip', headers })).status, 404)
 })

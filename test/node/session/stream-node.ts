@@ -15,6 +15,7 @@ import { Streams, type StreamTimeouts } from '#node/session/streams.js'
 import { commandsOffer, upgradeTo } from '#node/session/upgrade.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
+import { expectReturned, loansIn } from '../end-node.ts'
 import { restApp } from '../http/rest-app.ts'
 import { smallAccounts } from '../memory/small-accounts.ts'
 import { FrameRecorder, helloBytes } from './frames.ts'
@@ -47,6 +48,7 @@ export async function streamNode(
     streams.destroy()
     app.server.closeAllConnections()
     await app.close()
+    await expectReturned(() => loansIn(accounts))
   })
   const { port } = app.server.address() as AddressInfo
   return { streams, accounts, app, port, url: `http://127.0.0.1:${port}`, rest }

@@ -23,6 +23,8 @@ export const allowanceBytes = 16_384
 export const turnsMax = 2
 /** How long a client may make no progress while others need its memory. */
 export const stalledMs = 3_000
+/** A longer wait for memory is reported, because closing stalled clients should have ended it. */
+export const longWaitMs = 4_000
 /** HTTP and SDK calls would time out within `stalledMs`, so it passes this many times faster while one of them waits. */
 const urgency = 4
 /** The interval between calls of `tick`. Time is counted in ticks, so that a pause of the process closes no connection. */
@@ -48,13 +50,15 @@ export interface Holder {
   whenClosed(release: () => void): void
 }
 
-/** The state of an account. When no client is connected, all but `bytesMax` are 0. */
+/** The state of an account. `bytes` and `waiting` are 0 when no client is connected. */
 export interface AccountUsage {
   readonly bytes: number
   readonly bytesMax: number
   /** The number of requests that wait for memory, and the longest time that one of them has waited so far. */
   readonly waiting: number
   readonly waitedMs: number
+  /** The number of waits that have reached `longWaitMs` since the node started. */
+  readonly longWaits: number
 }
 
 export class Account {
@@ -72,6 +76,7 @@ export class Account {
   readonly turns = new Map<Balance, Need>()
   /** The balance that may exceed `turnBytes`, until its turn ends. */
   oversized: Balance | undefined
+  #longWaits = 0
 
   constructor(bytesMax: number, turnBytes: number) {
     this.bytesMax = bytesMax
@@ -85,7 +90,8 @@ export class Account {
 
   get usage(): AccountUsage {
     const [oldest] = this.waiting
-    return { bytes: this.bytes, bytesMax: this.bytesMax, waiting: this.waiting.size, waitedMs: oldest?.waitedMs ?? 0 }
+    const { bytes, bytesMax, waiting } = this
+    return { bytes, bytesMax, waiting: waiting.size, waitedMs: oldest?.waitedMs ?? 0, longWaits: this.#longWaits }
   }
 
   /** Reserves memory for the waiting balances that can have it now. */
@@ -102,7 +108,7 @@ export class Account {
 
   /** Closes the stalled connections whose memory others need, and returns their number. Call it every `tickMs`. */
   tick(): number {
-    for (const balance of this.waiting) balance.waitedMs += tickMs
+    this.#longWaits += tickWaits(this.waiting)
     if (this.debtors.size === 0 && (this.sharedBytes !== 0 || this.turns.size > 0))
       violated('only a balance that exceeds its allowance has shared memory or a turn')
     if (this.debtors.size === 0) return 0
@@ -113,6 +119,16 @@ export class Account {
     for (const { holder } of closed) holder.close()
     return closed.length
   }
+}
+
+/** Adds a tick to each wait, and returns how many have just become long. */
+export function tickWaits(waits: Iterable<{ waitedMs: number }>): number {
+  let count = 0
+  for (const wait of waits) {
+    wait.waitedMs += tickMs
+    if (wait.waitedMs === longWaitMs) count++
+  }
+  return count
 }
 
 /** The memory of one connection in an account. */

@@ -6,7 +6,7 @@
  * writes from other nodes and from Redis clients could then keep it closed.
  */
 import { violated } from '@ringhold/sdk/protocol'
-import { type AccountUsage, type Holder, tickMs } from './account.ts'
+import { type AccountUsage, type Holder, tickWaits } from './account.ts'
 
 /**
  * The further bytes that are admitted while replication is stalled, as when a replica is paused. Backpressure would
@@ -23,6 +23,7 @@ export class ReplicationAccount {
   /** The writers that wait, oldest first, with the sizes of their writes. */
   readonly #waiting = new Map<Writer, { readonly bytes: number; waitedMs: number }>()
   #bytes = 0
+  #longWaits = 0
   /** The bytes that may still be admitted. Writers wait while it is not positive. */
   #credit = Number.POSITIVE_INFINITY
   /** The bytes that replicas have confirmed since the last tick. It is infinite unless backpressure has lasted that long. */
@@ -34,8 +35,8 @@ export class ReplicationAccount {
 
   get usage(): AccountUsage {
     const [oldest] = this.#waiting.values()
-    const waitedMs = oldest?.waitedMs ?? 0
-    return { bytes: this.#bytes, bytesMax: this.#bytesMax, waiting: this.#waiting.size, waitedMs }
+    const waits = { waiting: this.#waiting.size, waitedMs: oldest?.waitedMs ?? 0, longWaits: this.#longWaits }
+    return { bytes: this.#bytes, bytesMax: this.#bytesMax, ...waits }
   }
 
   /** Returns whether a write may be read now. If not, `onAvailable` is called when the writer should ask again. */
@@ -68,7 +69,7 @@ export class ReplicationAccount {
 
   /** Eases the backpressure if replication has stalled. Call it every `tickMs`. */
   tick(): void {
-    for (const wait of this.#waiting.values()) wait.waitedMs += tickMs
+    this.#longWaits += tickWaits(this.#waiting.values())
     const excessBytes = this.#bytes - this.#bytesMax
     const isStalled = excessBytes > 0 && this.#confirmedBytes < stalledBelowBytes
     this.#setCredit(isStalled ? Math.max(this.#credit, stalledExtraBytes - excessBytes) : this.#credit)

@@ -79,6 +79,7 @@ function textOf({
   }
   const node = stats()
   addNode(add, node, members())
+  addAccounts(add, node)
   addPubSub(add, node)
   addCacheReads(add, cacheReads)
   if (certificates !== undefined) addTls(add, certificates)
@@ -247,6 +248,19 @@ function addCacheReads(add: Add, { counts }: CacheReads): void {
       [missesOf(total), { cache, result: 'miss' }],
     ]),
   )
+}
+
+function addAccounts(add: Add, { accounts, borrowedBytes, failedAssertions }: NodeStats): void {
+  const each = (name: string, type: Type, help: string, field: keyof NodeStats['accounts'][string]) => {
+    const samples = Object.entries(accounts).map(([account, usage]): Sample => [usage[field], { account }])
+    add(`ringhold_account_${name}`, type, help, ...samples)
+  }
+  each('bytes', 'gauge', 'Memory in use for requests, replies and replication, by account.', 'bytes')
+  each('limit_bytes', 'gauge', 'Size of each memory account, in bytes.', 'bytesMax')
+  each('waiting_requests', 'gauge', 'Requests that wait for memory, by account.', 'waiting')
+  each('long_waits_total', 'counter', 'Requests that have waited too long for memory, by account.', 'longWaits')
+  add('ringhold_borrowed_bytes', 'gauge', 'Bytes of pooled buffers that are in use.', [borrowedBytes])
+  add('ringhold_failed_assertions_total', 'counter', 'Internal checks that have failed.', [failedAssertions])
 }
 
 function addPubSub(add: Add, { pubsub }: NodeStats): void {

@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import type { Static } from 'typebox'
 import * as Type from 'typebox'
+import { longWaitMs } from '../../memory/account.ts'
 import { Count, strict } from '../schema.ts'
 
 /** The body of GET /v1/stats. */
@@ -120,6 +121,14 @@ const PubSubStats = Type.Object(
   { description: 'Publish and subscribe. Absent on a node of version 0.3.0 or earlier.' },
 )
 
+const AccountStats = Type.Object({
+  bytes: count('Memory in use. Allowances and turns can take it beyond "bytesMax".'),
+  bytesMax: Count,
+  waiting: count('Requests that wait for this memory.'),
+  waitedMs: count('How long the oldest of them has waited.'),
+  longWaits: count(`Requests that have waited for ${longWaitMs} ms or more.`),
+})
+
 const NodeStats = Type.Object({
   node: Type.String(),
   fleet: Type.String(),
@@ -148,6 +157,11 @@ const NodeStats = Type.Object({
   tokens: count('Number of ring tokens that this node coordinates.'),
   streams: count('Open binary protocol connections from clients and peers.'),
   unsentBytes: count('Bytes waiting in client output buffers.'),
+  accounts: Type.Record(Type.String(), AccountStats, {
+    description: 'The memory accounts: input, output, replication and retained. Only the last holds memory when idle.',
+  }),
+  borrowedBytes: count('Bytes of pooled buffers that are in use. It is 0 on an idle node.'),
+  failedAssertions: count('Internal checks that have failed. Each indicates a bug in Ringhold.'),
   hits: Count,
   misses: Count,
   cacheReads: Type.Record(Type.String(), Type.Object({ hits: Count, misses: Count }), {

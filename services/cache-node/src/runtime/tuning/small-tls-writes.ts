@@ -1,6 +1,9 @@
 /**
  * Makes a TLS socket encrypt its output in pieces. Node.js encrypts each write into one buffer, which it keeps until the
  * socket closes. Every connection of a client's pool would thus hold as much memory as the largest value it has read.
+ *
+ * The first write also fails if the client has reset the connection. Node.js ignores the error of sending its session
+ * tickets, and then never completes a write, so the connection would hold its memory until it timed out.
  */
 import type { Duplex } from 'node:stream'
 import { isTestedNodeVersion } from './v8-flags.ts'
@@ -14,6 +17,14 @@ export function useSmallTlsWrites(socket: Duplex): void {
   if (!isTestedNodeVersion) return
   const write = socket._write.bind(socket)
   const writev = (socket._writev as NonNullable<Duplex['_writev']>).bind(socket)
+  let isFirst = true
+  const hasFailed = (done: Done): boolean => {
+    const handle = isFirst ? (socket as { _handle?: { getpeername?(into: object): number } })._handle : undefined
+    const isReset = (handle?.getpeername?.({}) ?? 0) < 0
+    isFirst = false
+    if (isReset) done(new Error('the client has reset the connection'))
+    return isReset
+  }
   const writePieces = (chunks: Chunks, done: Done): void => {
     const pieces = piecesOf(chunks)
     const next: Done = (error) => {
@@ -24,10 +35,12 @@ export function useSmallTlsWrites(socket: Duplex): void {
     next()
   }
   socket._write = (chunk, encoding, done) => {
+    if (hasFailed(done)) return
     if (chunk.length <= tlsPieceBytes) write(chunk, encoding, done)
     else writePieces([{ chunk, encoding }], done)
   }
   socket._writev = (chunks, done) => {
+    if (hasFailed(done)) return
     if (socket.writableLength <= tlsPieceBytes) writev(chunks, done)
     else writePieces(chunks, done)
   }
