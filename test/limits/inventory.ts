@@ -150,16 +150,8 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'kinds of audit lines beyond the limit are counted as one kind': ['auth/audit#kindsMax'],
   },
   'node/net/admission': {
-    'under overload the newest requests start first, and late ones are refused': ['net/admission#queuedMsMax'],
+    'a request that has waited too long is refused, and later ones still start': ['net/admission#queuedMsMax'],
     'a full queue starts its oldest request, or refuses it under overload': ['net/admission#queuedBytesMax'],
-    'an iteration answers a limited number of requests at once, and queues the others': [
-      'net/admission#shedPerIterationMax',
-    ],
-  },
-  'node/net/backlog': {
-    'a backlog of abandoned connections is closed unread, and then clients can connect again': [
-      'net/accept-backlog#abandonedMax',
-    ],
   },
   'node/net/accept-burst': {
     'open connections keep half of the time, however many connections arrive': ['net/accept-burst#burstMsMax'],
