@@ -141,7 +141,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a conditional write does not wait for in-flight writes to its key',
-    seed: 9,
+    seed: 3,
     file: '/replication/commands/key-queues.js',
     find: 'return this.#queues.has(slot) || (isOrdered && this.writesIn(slot) > 0);',
     replace: 'return false;',
@@ -378,11 +378,11 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'if (true)',
   },
   {
-    name: "a leak: a large record's buffer is not returned if a replica has not stored it",
-    seed: 6,
+    name: "a leak: a large record's buffer is not returned if several replicas have stored it",
+    seed: 2,
     file: '/replication/commands/replica-logs.js',
-    find: 'if (largeRecord !== undefined)',
-    replace: 'if (largeRecord !== undefined && isStored)',
+    find: 'write.pendingReplicas === 0 ? write.largeRecord',
+    replace: 'write.pendingReplicas === 0 && write.copies < 3 ? write.largeRecord',
   },
   {
     name: 'a leak: the bytes of a failed request to a replica stay in the replication account',

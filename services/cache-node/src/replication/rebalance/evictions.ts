@@ -135,9 +135,9 @@ export class EvictionNotices {
   wasEvictedAsReplica(location: KeyLocation, version: Version): boolean {
     if (!this.#wasEvicted(location)) return false
     const { store } = this.#context
-    // If the key's floor is forgotten, use its lowest upper bound, so that repair still delivers a recent missed write.
-    const floorMax = Math.min(this.#highestAsReplica + 1, store.highestForgottenEvictionThreshold())
-    return version < (store.evictionThreshold(location) ?? floorMax)
+    // If the eviction is forgotten, use the lowest upper bound, so that repair still delivers a recent missed write.
+    const upperBound = Math.min(this.#highestAsReplica + 1, store.highestForgottenEvictionThreshold())
+    return version < (store.evictionThreshold(location) ?? upperBound)
   }
 
   /** Whether the last tick found no evicted entries and no eviction notices to peers are pending. */
