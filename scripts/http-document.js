@@ -280,9 +280,9 @@ function bodyOf(title, content = {}) {
   return `<p>${title}</p><pre>${textOf(text)}</pre>`
 }
 
-/** Formats a schema as indented JSON, with each innermost object and array on one line. */
+/** Formats a schema as indented JSON without quotes around names, with each innermost object and array on one line. */
 function schemaTextOf(schema) {
-  const text = JSON.stringify(schema, withoutFormat, 1)
+  const text = JSON.stringify(schema, withoutFormat, 1).replace(/^( *)"(\w+)":/gm, '$1$2:')
   return text.replace(/\{[^{}]*\}|\[[^[\]{}]*\]/g, (leaf) => leaf.replace(/,\n */g, ', ').replace(/\n */g, ''))
 }
 

@@ -20,7 +20,8 @@ const pure = [
   'services/cache-node/src/observability',
   'services/cache-node/src/leases',
   'services/cache-node/src/membership',
-  ...['broker', 'exchange', 'interest', 'message', 'peer', 'subscriptions'].map(
+  'services/cache-node/src/memory/sizes.ts',
+  ...['broker', 'exchange', 'interest', 'message', 'remote-broker', 'subscriptions'].map(
     (name) => `services/cache-node/src/pubsub/${name}.ts`,
   ),
   'services/cache-node/src/replication',

@@ -151,7 +151,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/net/admission': {
     'a request that has waited too long is refused, and later ones still start': ['net/admission#queuedMsMax'],
-    'a full queue starts its oldest request, or refuses it under overload': ['net/admission#queuedBytesMax'],
+    'a full queue starts its oldest request, or refuses it under overload': ['memory/sizes#queuedBytesMax'],
   },
   'node/net/accept-burst': {
     'open connections keep half of the time, however many connections arrive': ['net/accept-burst#burstMsMax'],
@@ -256,7 +256,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'leases/leases#invalidatedTagsMax',
     ],
     'load records are dropped, oldest first, when there are too many or their keys are too large': [
-      'leases/leases#loadKeyBytesMax',
+      'memory/sizes#loadKeyBytesMax',
     ],
     'the lease duration and the wait time are capped at their limits': [
       'leases/leases#ttlMsMax',
@@ -298,7 +298,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/memory/sessions': {
     'while replication is behind, large commands are admitted in order at half of its pace': [
-      'memory/replication-account#stalledExtraBytes',
+      'memory/sizes#stalledExtraBytes',
     ],
     'a large command waits for a buffer that others hold, and small commands do not': ['memory/account#allowanceBytes'],
   },
@@ -335,7 +335,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a node refuses requests of peers while too many await their replies': ['peers/peer-server#pendingMax'],
   },
   'node/peers/peer-link': {
-    'only the requests that exceed the send queue limit fail': ['peers/peer-link#queueBytesMax'],
+    'only the requests that exceed the send queue limit fail': ['memory/sizes#queueBytesMax'],
     'the connection is closed when a peer that owes replies goes silent': ['peers/peer-link#silentTicksMax'],
   },
   'node/peers/mac': {
@@ -390,7 +390,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/replication/limits': {
     'a command that would exceed the byte limit for waiting commands is rejected, but smaller ones are not': [
-      'replication/settings#waitingBytesMax',
+      'memory/sizes#waitingBytesMax',
     ],
     'when too many writes wait for replicas, sets are refused and deletes still succeed': [
       'replication/settings#writesMax',
@@ -476,7 +476,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/net/socket-transport': {
-    'a stream is closed when its unread replies exceed the limit': ['net/socket-transport#outputBytesMax'],
+    'a stream is closed when its unread replies exceed the limit': ['memory/sizes#outputBytesMax'],
   },
   'node/session/session': {
     'the number of commands in flight is limited': ['session/session#waitingMax'],
@@ -519,7 +519,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'sim/pubsub/broker': {
     'a short pause loses nothing, unless more than the backlog is published meanwhile': [
-      'pubsub/remote-broker#backlogBytesMax',
+      'memory/sizes#backlogBytesMax',
     ],
     'subscribers get a gap for a silent peer that the other members can still reach': [
       'pubsub/remote-broker#peerSilenceMsMax',
@@ -530,10 +530,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'oversized names and messages, and too many waiting messages, are refused': [
       'protocol/limits#channelBytesMax',
       'protocol/limits#messageBytesMax',
+      'memory/sizes#messageQueueBytesMax',
     ],
     'subscriptions beyond a limit are refused as a whole, and ending them frees their memory': [
       'pubsub/subscriptions#subscriptionsMax',
-      'pubsub/subscriptions#subscriptionBytesMax',
+      'memory/sizes#subscriptionBytesMax',
       'pubsub/subscriptions#patternsMax',
     ],
     'a pattern that needs too many steps for a channel gets a gap instead of the message': [

@@ -80,12 +80,12 @@ test('every file that declares tests is run by a command', async (t) => {
     /^(await )?(t\.)?test\(/m.test(readFileSync(join(root, 'test', path), 'utf8')),
   )
   t.strictSame(declaring, [], 'end these names in .test.ts')
-  const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { scripts: object }
+  const commands = readFileSync(join(root, 'CONTRIBUTING.md'), 'utf8')
   const kinds = new Set(testFilesIn(paths).map(kindOf))
   t.strictSame(
-    [...kinds].filter((kind) => kind !== 'test' && kind !== 'proof' && !(`test:${kind}` in scripts)),
+    [...kinds].filter((kind) => !['test', 'proof', 'long'].includes(kind) && !commands.includes(`npm test -- ${kind}`)),
     [],
-    'add a script for these kinds of test',
+    'list a command for these kinds of test in CONTRIBUTING.md',
   )
 })
 

@@ -7,14 +7,8 @@ import { selfChecks } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
 import { pino } from 'pino'
 import { test } from 'tap'
-import {
-  Admission,
-  harmlessWaitMs,
-  queuedBytesMax,
-  queuedMsMax,
-  type RequestHandler,
-  startsPerIteration,
-} from '#node/net/admission.js'
+import { queuedBytesMax } from '#node/memory/sizes.js'
+import { Admission, harmlessWaitMs, queuedMsMax, type RequestHandler, startsPerIteration } from '#node/net/admission.js'
 import { newListener } from '#node/net/listener.js'
 import { sliceMs } from '#node/net/time-slice.js'
 

@@ -1,6 +1,7 @@
 import { Duplex } from 'node:stream'
 import { test } from 'tap'
-import { outputBytesMax, SocketTransport } from '#node/net/socket-transport.js'
+import { outputBytesMax } from '#node/memory/sizes.js'
+import { SocketTransport } from '#node/net/socket-transport.js'
 
 const answer = new Uint8Array(1_000_000)
 

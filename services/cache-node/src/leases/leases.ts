@@ -15,7 +15,9 @@
  * change of coordinator costs one extra load. Keys are identified by a 32-bit hash; on a collision, one key waits for
  * the other or is loaded again.
  */
+
 import { hash32, hash32Bytes } from '@ringhold/sdk/ring'
+import { loadKeyBytesMax } from '../memory/sizes.ts'
 import { tagHashes } from '../store/tag-log.ts'
 
 /** The key that a lease is for, with its cache and ring token. */
@@ -123,7 +125,7 @@ const waitMsMax = 500
 
 const defaultLimits: LeasesLimits = {
   leasesMax: 65_536,
-  loadKeyBytesMax: 4_194_304,
+  loadKeyBytesMax,
   waitersMax: 65_536,
   invalidatedTagsMax: 65_536,
 }

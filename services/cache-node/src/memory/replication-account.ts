@@ -5,14 +5,11 @@
  * Beyond its size, the account admits half as many bytes as the replicas confirm. It does not stop altogether, because
  * writes from other nodes and from Redis clients could then keep it closed.
  */
+
 import { violated } from '@ringhold/sdk/protocol'
 import { type AccountUsage, type Holder, tickWaits } from './account.ts'
+import { stalledExtraBytes } from './sizes.ts'
 
-/**
- * The further bytes that are admitted while replication is stalled, as when a replica is paused. Backpressure would
- * otherwise also delay the small commands behind a large one, until that replica times out.
- */
-const stalledExtraBytes = 12_582_912
 /** Replication counts as stalled if replicas confirm fewer bytes than this in a tick. */
 const stalledBelowBytes = 2_097_152
 
@@ -67,7 +64,10 @@ export class ReplicationAccount {
     else if (bytes < before) this.#setCredit(Math.min(stalledExtraBytes, this.#credit + (before - bytes) / 2))
   }
 
-  /** Eases the backpressure if replication has stalled. Call it every `tickMs`. */
+  /**
+   * Eases the backpressure if replication has stalled, as when a replica is paused. It would otherwise also delay the
+   * small commands behind a large one, until that replica times out. Call it every `tickMs`.
+   */
   tick(): void {
     this.#longWaits += tickWaits(this.#waiting.values())
     const excessBytes = this.#bytes - this.#bytesMax

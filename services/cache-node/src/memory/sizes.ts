@@ -1,7 +1,7 @@
 /**
- * Derives the sizes of a node's four memory accounts from RINGHOLD_MEMORY. Everything that a node holds for requests,
- * replies and replication counts against one of them, so their sum bounds the process. The formula for the size of a
- * container is here too.
+ * The sizes of a node's memory apart from its entries: four accounts that follow RINGHOLD_MEMORY, a few fixed limits
+ * beside them, and the formula for the size of a container. The formula's fixed part is measured, and is not the sum of
+ * these sizes, because the limits beside the accounts fill only during faults and overload, and not all at once.
  */
 
 const mebibyte = 2 ** 20
@@ -19,8 +19,33 @@ export interface AccountSizes {
   readonly turnBytes: number
 }
 
-/** The most that the input account and the output account each hold. */
+/** The most that the input account and the output account each hold, which is four values of the largest size. */
 export const accountBytesMax = 33_554_432
+
+/*
+ * These limits cannot be part of an account, because their data cannot wait for memory: it has been read already, or
+ * is kept for as long as a client wants. They refuse or drop work instead. So they derive from the largest account and
+ * not from RINGHOLD_MEMORY, or a small node would refuse a value or a subscription that its peers accept. The versions
+ * of disconnected Redis clients are not here, because they are limited by their number (`goneWritesMax`).
+ */
+
+/** The HTTP requests that wait to be started. */
+export const queuedBytesMax = accountBytesMax / 4
+/** The commands that wait for an unreachable owner or for a ring token. Three of the largest size fit. */
+export const waitingBytesMax = accountBytesMax
+/** The writes that the replication account admits beyond its size while a replica is silent. The largest one fits. */
+export const stalledExtraBytes = (accountBytesMax * 3) / 8
+/** The unsent requests to one peer, beyond those that the replication account counts. The largest one fits. */
+export const queueBytesMax = (accountBytesMax * 3) / 8
+/** The unread replies of one connection. Replies to commands in flight can pile up despite backpressure. */
+export const outputBytesMax = 2 * accountBytesMax
+/** The published messages that are queued for one peer that responds, and for one that is silent. */
+export const messageQueueBytesMax = accountBytesMax
+export const backlogBytesMax = accountBytesMax / 8
+/** All subscriptions. It must be the same on all nodes, because it also bounds the frames in which peers list them. */
+export const subscriptionBytesMax = accountBytesMax / 2
+/** The keys that clients are loading. */
+export const loadKeyBytesMax = accountBytesMax / 8
 
 /**
  * Returns the sizes for a node with `memoryBytes` for entries. If its container lacks `shortfallBytes`, the accounts

@@ -9,17 +9,17 @@
  * The oldest request starts first. A request is refused only when it has waited too long, so a short burst causes no
  * refusals.
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { violated } from '@ringhold/sdk/protocol'
+import { queuedBytesMax } from '../memory/sizes.ts'
 import { sliceMs } from './time-slice.ts'
 
 /** The requests that start in one event-loop iteration. More start if that takes less than one time slice. */
 export const startsPerIteration = 32
 /** A queued request is refused after this time. */
 export const queuedMsMax = 1_000
-/** The estimated memory of all queued requests. */
-export const queuedBytesMax = 8 * 2 ** 20
 /** A full queue starts its oldest request if that has waited for at most this time, and otherwise refuses it. */
 export const harmlessWaitMs = 250
 

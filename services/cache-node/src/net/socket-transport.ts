@@ -1,14 +1,10 @@
 /** A client's socket, with backpressure and the measurements that its timeouts need. */
+
 import type { Duplex } from 'node:stream'
+import { outputBytesMax } from '../memory/sizes.ts'
 import { sendProgressOf } from '../runtime/tuning/send-progress.ts'
 import { useSharedReadBuffer } from '../runtime/tuning/shared-read-buffer.ts'
 import type { ClientReader, Transport } from './client-reader.ts'
-
-/**
- * The connection is closed if this many bytes are unsent. Replies to commands already in flight can pile up despite
- * backpressure.
- */
-export const outputBytesMax = 67_108_864
 
 /** Replies up to this size are copied if they must queue in the socket, so that the writer can reuse its buffer. */
 const copiedBytesMax = 4_096

@@ -10,8 +10,10 @@
  * and `queueBytesMax` bounds the buffered bytes. The caller enforces request deadlines, and ignores replies that
  * arrive too late.
  */
+
 import { type Upgraded, upgrade } from '@ringhold/sdk/lane'
 import type { BufferPool } from '../memory/buffer-pool.ts'
+import { queueBytesMax } from '../memory/sizes.ts'
 import { isRefused } from '../net/reachability.ts'
 import { OpenRequests } from '../replication/open-requests.ts'
 import { Connection } from './connection.ts'
@@ -39,7 +41,7 @@ export interface PeerLinkOptions<Request, Reply> {
   readonly onProblem: (problem: Error) => void
   /** The timeout for establishing the connection, in milliseconds. */
   readonly connectTimeoutMs: number
-  /** The most bytes that may wait to be sent, beyond `awaitedBytes`. Further requests fail. Default: 12 MiB. */
+  /** The most bytes that may wait to be sent, beyond `awaitedBytes`. Further requests fail. Default: see sizes.ts. */
   readonly queueBytesMax?: number
   /**
    * Returns the size of the caller's requests that have not timed out, which the memory accounts bound. A slow peer
@@ -207,9 +209,9 @@ export class PeerLink<Request, Reply> {
   }
 
   #mayTakeMore(): boolean {
-    const { queueBytesMax = 12_582_912, awaitedBytes } = this.#options
+    const { queueBytesMax: bytesMax = queueBytesMax, awaitedBytes } = this.#options
     const queuedBytes = this.#writer.length + (this.#connection?.unsentBytes ?? 0)
-    const hasRoom = queuedBytes < queueBytesMax || queuedBytes - (awaitedBytes?.() ?? 0) < queueBytesMax
+    const hasRoom = queuedBytes < bytesMax || queuedBytes - (awaitedBytes?.() ?? 0) < bytesMax
     return !this.#isClosed && hasRoom && this.#pending.size < inFlightMax
   }
 

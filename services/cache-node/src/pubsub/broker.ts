@@ -10,7 +10,7 @@
  */
 import { isGone, type Member, type View } from '@ringhold/sdk/membership'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import { defaultReplicationSettings } from '../replication/settings.ts'
+import { messageQueueBytesMax } from '../memory/sizes.ts'
 import {
   type ExchangeReply,
   type ExchangeRequest,
@@ -338,7 +338,7 @@ export class Broker {
   #checkAvailable(): void {
     this.#checkReady()
     for (const { queuedBytes, isAwaited } of this.#peers.values())
-      if (isAwaited && queuedBytes > defaultReplicationSettings.waitingBytesMax)
+      if (isAwaited && queuedBytes > messageQueueBytesMax)
         throw new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 100 })
   }
 }

@@ -19,11 +19,11 @@ import {
   readAnswer,
   writeError,
 } from '@ringhold/sdk/protocol'
+import { subscriptionBytesMax } from '../memory/sizes.ts'
 import type { MessageReader, MessageWriter, Protocol } from '../peers/protocol.ts'
 import { type ExchangeReply, type ExchangeRequest, type Item, isQuery, type Progress } from './exchange.ts'
 import { slotCount } from './interest.ts'
 import { kinds } from './message.ts'
-import { subscriptionBytesMax } from './subscriptions.ts'
 
 /** A reply without content means that the request was meant for another process. */
 export type PeerReply = ExchangeReply | undefined

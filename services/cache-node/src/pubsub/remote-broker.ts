@@ -5,6 +5,7 @@
  *
  * Time is counted in ticks, so that a pause of this process does not make its peers look silent.
  */
+import { backlogBytesMax } from '../memory/sizes.ts'
 import { defaultReplicationSettings } from '../replication/settings.ts'
 import {
   type ExchangeReply,
@@ -25,8 +26,6 @@ const confirmationWaitTicks = defaultReplicationSettings.requestTimeoutMs / tick
 const heartbeatTicks = 10
 /** How long a peer that is not declared dead may be silent before this node's subscribers get a gap. */
 export const peerSilenceMsMax = 5_000
-/** The most bytes that are kept for a silent peer. */
-export const backlogBytesMax = 4_194_304
 /** A request takes items until it has this size. */
 const batchBytes = 262_144
 

@@ -2,15 +2,15 @@
  * The subscriptions of one node's clients. A subscription counts from the moment that it is added, but receives messages
  * only once it is confirmed, so that no message precedes the confirmation.
  */
+
 import { channelBytesMax, RingholdError } from '@ringhold/sdk/protocol'
+import { subscriptionBytesMax } from '../memory/sizes.ts'
 import { Glob } from '../scans/glob.ts'
 import { slotOf } from './interest.ts'
 import { checkName, type Kind, kinds, type Message, type Subscriber } from './message.ts'
 
 /** The most channels and patterns of one connection. */
 export const subscriptionsMax = 16_384
-/** The memory for all subscriptions of a node, beyond `subscriberAllowanceBytes` for each subscriber. */
-export const subscriptionBytesMax = 16_777_216
 /** The part of a connection's own memory that is meant for its subscriptions. */
 const subscriberAllowanceBytes = 4_096
 /** The most distinct patterns on a node. Each message that the node receives is compared with all of them. */

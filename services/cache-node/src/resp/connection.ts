@@ -6,12 +6,14 @@
  * A connection stops executing commands while its client does not read the replies or exceeds its rate limit, and
  * stops reading when it holds too much input.
  */
+
 import type { Socket } from 'node:net'
 import type { Authorizer } from '../auth/authorizer.ts'
 import type { Unreadiness } from '../http/admin/health-routes.ts'
 import { type Accounts, OutputBuffers } from '../memory/accounts.ts'
+import { outputBytesMax } from '../memory/sizes.ts'
 import { ClientReader } from '../net/client-reader.ts'
-import { outputBytesMax, SocketTransport } from '../net/socket-transport.ts'
+import { SocketTransport } from '../net/socket-transport.ts'
 import type { LoopCounter } from '../net/time-slice.ts'
 import { Access } from './access.ts'
 import { Client } from './client.ts'
