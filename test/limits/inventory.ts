@@ -153,6 +153,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a request that has waited too long is refused, and later ones still start': ['net/admission#queuedMsMax'],
     'a full queue starts its oldest request, or refuses it under overload': ['memory/sizes#queuedBytesMax'],
   },
+  'node/net/backlog': {
+    'a backlog of abandoned connections is closed unread, and then clients can connect again': [
+      'net/accept-backlog#abandonedMax',
+    ],
+  },
   'node/net/accept-burst': {
     'open connections keep half of the time, however many connections arrive': ['net/accept-burst#burstMsMax'],
     'bursts stop if they cannot empty the backlog, and resume once it has been empty': ['net/accept-burst#burstsMax'],

@@ -193,7 +193,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     streams.sendGoodbye()
     done()
   })
-  app.server.on('connection', () => backlog.accepted())
+  backlog.watch(app.server)
   // A write must not take effect after its client has abandoned it. If the request may have waited for a long time,
   // first check whether the client has closed the connection.
   app.addHook('preHandler', (request, _reply, done) => {

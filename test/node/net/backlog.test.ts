@@ -1,9 +1,11 @@
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { connect } from 'node:net'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { setImmediate as turn } from 'node:timers/promises'
 import { keyPath } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { AcceptBacklog, iterationsToRead, waitedMsMin } from '#node/net/accept-backlog.js'
+import { AcceptBacklog, iterationsToRead, sampledConnections, waitedMsMin } from '#node/net/accept-backlog.js'
+import { until } from '#support/until.js'
 import { addNode } from '../../integration/in-process-fleet.ts'
 import { send } from '../http/wire.ts'
 
@@ -32,6 +34,31 @@ test('the backlog counts as long while every iteration accepts a connection, how
 test('the backlog stays long until the last accepted connection has been read', async (t) => {
   t.ok(await isLongAfter(`${'+'.repeat(20)}..`))
   t.notOk(await isLongAfter('+'.repeat(20) + '.'.repeat(iterationsToRead)))
+})
+
+test('a backlog of abandoned connections is closed unread, and then clients can connect again', async (t) => {
+  let [now, accepted, dropped] = [0, 0, 0]
+  const backlog = new AcceptBacklog(() => now)
+  const server = createServer((socket) => {
+    accepted++
+    now += waitedMsMin
+    socket.resume()
+  }).on('drop', () => dropped++)
+  backlog.watch(server)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => void server.close())
+  const { port } = server.address() as AddressInfo
+  const count = 4 * sampledConnections
+  // The clients connect and leave while this process is blocked. The first half are TCP health checks.
+  const clients = `for (let i = 0; i < ${2 * count}; i++) {
+    const socket = net.connect(${port}, '127.0.0.1').end(i < ${count} ? '' : 'GET', () => socket.destroy())
+  }`
+  execFileSync(process.execPath, ['-e', clients])
+  await until(() => accepted + dropped === 2 * count && !backlog.isLong, 'the backlog is empty')
+  t.ok(dropped >= count / 4 && dropped < count, `${dropped} connections were dropped`)
+  accepted = 0
+  await once(connect(port, '127.0.0.1').end(), 'close')
+  t.equal(accepted, 1)
 })
 
 test('a write that its client abandons in the backlog has no effect, although no timer is late', async (t) => {
