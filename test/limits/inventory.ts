@@ -359,7 +359,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/settings#replicationBytesMax',
     ],
     'operations on a value that is too large for group commit take one round trip each': [
-      'replication/commands/group-commit#groupedValueBytesMax',
+      'replication/commands/group-commit#groupCommitBytesMax',
     ],
     'the retry of an operation whose reply was too large to save has an unknown outcome': [
       'replication/commands/operation#savedReplyBytesMax',
@@ -412,9 +412,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/replication/dedup/dedup-table': {
     'deduplication entries expire by elapsed time, however far versions jump': ['replication/settings#dedupWindowMs'],
-    'a sequence floor lasts one to two generations, which end by time or by the number of clients': [
-      'replication/dedup/sequence-floors#floorClientsMax',
-      'replication/dedup/sequence-floors#floorKeptMs',
+    'a sequence watermark lasts one to two generations, which end by time or by the number of clients': [
+      'replication/dedup/sequence-watermarks#watermarkClientsMax',
+      'replication/dedup/sequence-watermarks#watermarkKeptMs',
     ],
   },
   'node/replication/ownership/ownership': {

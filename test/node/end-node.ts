@@ -8,6 +8,11 @@ export function loansIn({ input, output, replication, pool }: Accounts): string[
   return loansOf({ accounts, borrowedBytes: pool.borrowedBytes })
 }
 
+/** Returns what the commands and writes in flight have borrowed from replication, such as places in its queues. */
+export function loansOfEngine({ engine }: CacheNode): string[] {
+  return Object.entries(engine.borrowed).flatMap(([name, count]) => (count === 0 ? [] : `${name}: ${count}`))
+}
+
 /** Rejects unless the loans return. Call it when all clients have gone. */
 export async function expectReturned(loans: () => string[]): Promise<void> {
   const leaks = await leaksOf(loans)
@@ -17,7 +22,10 @@ export async function expectReturned(loans: () => string[]): Promise<void> {
 /** Stops a node abruptly, once its replication has finished, and checks that everything borrowed has returned. */
 export async function endNode(node: CacheNode): Promise<void> {
   const wasRunning = node.clientServer.listening
-  const replicating = () => loansIn(node.accounts).filter((loan) => loan.startsWith('replication'))
+  const replicating = () => [
+    ...loansIn(node.accounts).filter((loan) => loan.startsWith('replication')),
+    ...loansOfEngine(node),
+  ]
   if (wasRunning) await expectReturned(replicating).finally(() => node.cut())
   else await node.cut()
   // A node that the test has crashed may have had writes in flight.

@@ -351,6 +351,10 @@ export class CacheNode {
     return this.#timer.isBehind
   }
 
+  get engine(): Pick<ReplicationEngine, 'borrowed' | 'retainedBytes'> {
+    return this.#engine
+  }
+
   get watches(): Watches {
     return this.#engine.watches
   }

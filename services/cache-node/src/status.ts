@@ -52,6 +52,8 @@ export interface StatsSource extends StoreSource {
   readonly streams: number
   readonly unsentBytes: number
   readonly accounts: Accounts
+  readonly sizes: { readonly retainedBytes: number }
+  readonly engine: { readonly retainedBytes: number }
   readonly cachesFile?: { readonly status: NonNullable<NodeStats['cachesFile']> } | undefined
   readonly resp: RespStats | undefined
   readonly pubsub: PubSub
@@ -95,6 +97,8 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
   const { cacheReads, ...counters } = node.counters
   const { reads, writes } = node.samples
   const { input, output, replication, pool } = node.accounts
+  const noWaits = { waiting: 0, waitedMs: 0, longWaits: 0 }
+  const retained = { bytes: node.engine.retainedBytes, bytesMax: node.sizes.retainedBytes, ...noWaits }
   const { closedSubscribers, heldBytes } = node.pubsub.outboxes
   return {
     node: node.config.name,
@@ -122,7 +126,7 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
     copies,
     streams: node.streams,
     unsentBytes: node.unsentBytes,
-    accounts: { input: input.usage, output: output.usage, replication: replication.usage },
+    accounts: { input: input.usage, output: output.usage, replication: replication.usage, retained },
     borrowedBytes: pool.borrowedBytes,
     failedAssertions: selfChecks.failures,
     ...counters,

@@ -11,7 +11,7 @@ import { Ringhold } from '#sdk/index.js'
 import { leaksOf } from '#support/balances.js'
 import { agree, settle } from '../../integration/in-process-fleet.ts'
 import { seededRandom } from '../../sim/random.ts'
-import { loansIn } from '../end-node.ts'
+import { loansIn, loansOfEngine } from '../end-node.ts'
 import { abandon, isValueOf, keys, kinds, type Target } from './abandoned-requests.ts'
 import { fill } from './small-accounts.ts'
 
@@ -80,7 +80,7 @@ for (const [hasTls, hasTokens] of [
     }
     t.strictSame(wrongKeys, [], 'every value has only its own bytes')
     t.strictSame(
-      await leaksOf(() => nodes.flatMap(({ accounts }) => loansIn(accounts)), 15_000),
+      await leaksOf(() => nodes.flatMap((node) => [...loansIn(node.accounts), ...loansOfEngine(node)]), 15_000),
       [],
       'nothing is borrowed',
     )

@@ -83,6 +83,11 @@ export class ReplicationEngine {
     return this.#parts.replicas.unreplicatedBytes + this.#parts.waiting.bytes
   }
 
+  /** The bytes in the retained account. */
+  get retainedBytes(): number {
+    return Object.values(this.#parts.retained.bytes).reduce((sum, bytes) => sum + bytes)
+  }
+
   /** What the commands and writes in flight have borrowed. Every count returns to 0 when they have ended. */
   get borrowed(): Readonly<Record<string, number>> {
     const { queues, waiting, retained } = this.#parts

@@ -1,3 +1,5 @@
+import { waitingBytesMax } from '../memory/sizes.ts'
+
 /** The tuning parameters of the replication engine. Times are in milliseconds and sizes in bytes. */
 export interface ReplicationSettings {
   /** The interval between ticks while the engine has work in progress. Timeouts fire at most this late. Default: 20. */
@@ -133,7 +135,7 @@ export const defaultReplicationSettings: ReplicationSettings = {
   compareIntervalMs: 10_000,
   tombstoneGraceMs: 600_000,
   waitingMax: 4_096,
-  waitingBytesMax: 32 * 1_048_576,
+  waitingBytesMax,
   extraDeletesMax: 16_384,
   retainedBytesMax: 20 * 1_048_576,
   hintMs: 60_000,

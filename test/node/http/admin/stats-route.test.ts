@@ -1,8 +1,12 @@
+import { connect } from 'node:net'
 import { test } from 'tap'
+import type { NodeStats } from '#node/http/admin/stats-route.js'
 import type { CacheNode } from '#node/node.js'
 import { CacheReads } from '#node/observability/cache-reads.js'
 import type { ByteStore } from '#node/store/byte-store.js'
 import { cachesMax } from '#sdk/protocol/index.js'
+import { loansOf } from '#support/balances.js'
+import { until } from '#support/until.js'
 import { startFleet } from '../../../integration/in-process-fleet.ts'
 import { writeEntry } from '../../store/entries.ts'
 import { restApp } from '../rest-app.ts'
@@ -61,4 +65,22 @@ test('a cache beyond the limit is rejected with a specific error, and existing c
   t.equal(refused.statusCode, 400)
   t.match(JSON.parse(refused.body), { code: 'RINGHOLD_BAD_CACHE', detail: /65535 caches already/ })
   t.match(await put('c5'), { statusCode: 201 })
+})
+
+test('the statistics and the metrics show the memory that an unfinished upload holds', async (t) => {
+  const [node] = (await startFleet(t, 1)) as [CacheNode]
+  const stats = async () => (await (await fetch(`${node.clientUrl}/v1/stats`)).json()) as NodeStats
+  const upload = connect(Number(new URL(node.clientUrl).port), '127.0.0.1')
+  upload.write('PUT /v1/caches/default/keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 100000\r\n\r\n')
+  upload.write('x'.repeat(50_000))
+  await until(async () => (await stats()).borrowedBytes === 100_000, 'the upload has a buffer')
+  t.match((await stats()).accounts, {
+    input: { bytes: 100_000, bytesMax: node.sizes.inputBytes, waiting: 0 },
+    output: { bytes: 0 },
+    replication: { bytes: 0 },
+    retained: { bytes: 0, bytesMax: node.sizes.retainedBytes },
+  })
+  t.match(await (await fetch(`${node.clientUrl}/metrics`)).text(), 'ringhold_account_bytes{account="input"} 100000\n')
+  upload.destroy()
+  await until(async () => loansOf(await stats()).length === 0, 'the buffer has returned')
 })
