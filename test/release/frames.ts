@@ -6,7 +6,7 @@
 
 import type { PeerMessage } from '#node/membership/membership.js'
 import { gossipProtocol } from '#node/peers/gossip-protocol.js'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
 import { PeerWriter } from '#node/replication/wire/peer-writer.js'

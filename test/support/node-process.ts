@@ -72,7 +72,7 @@ export class NodeProcess {
     })
     for (const stream of ['stdout', 'stderr'] as const) {
       this.child[stream]?.setEncoding('utf8').on('data', (text: string) => {
-        if (text.includes('assertion failed: ')) violated(`in the node ${this.name}: ${text.slice(0, 2_000)}`)
+        if (text.includes('assertion failed: ')) violated(`no assertion fails in ${this.name}: ${text.slice(0, 2_000)}`)
         this[stream] = (this[stream] + text).slice(-outputCharsMax)
       })
     }

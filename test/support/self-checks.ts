@@ -17,7 +17,9 @@ process.on('exit', () => {
 export async function brokenInvariantsOf(run: () => unknown): Promise<string[]> {
   const before = unexpected.length
   await run()
-  return unexpected.splice(before).map(({ facts }) => String(facts.detail).replace('assertion failed: ', ''))
+  return unexpected
+    .splice(before)
+    .map(({ facts }) => String(facts.detail).replace('assertion failed: expected that ', ''))
 }
 
 /** Lets the pools reuse their objects and buffers, as in production, until the test ends. */

@@ -30,7 +30,7 @@ export function assert(condition: boolean, invariant: string): asserts condition
  */
 export function violated(invariant: string): RingholdError {
   const failure = new RingholdError('RINGHOLD_INTERNAL', {
-    detail: `assertion failed: ${invariant}`,
+    detail: `assertion failed: expected that ${invariant}`,
     advice: 'Please report this as a bug in Ringhold.',
   })
   failures.add(failure)

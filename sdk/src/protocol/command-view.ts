@@ -306,7 +306,7 @@ export class CommandView {
 
 /**
  * Decodes the reader's current frame into a plain command object. The key and value are views of the receive buffer.
- * `view` is overwritten on the way.
+ * `view` is scratch space.
  */
 export function readCommand(reader: FrameReader, names: Names, view: CommandView = new CommandView()): ByteCommand {
   view.read(reader, names)

@@ -11,7 +11,8 @@ const listenersBySignal = new WeakMap<AbortSignal, AbortListeners>()
 
 class AbortListeners extends Set<() => void> {
   handleEvent(): void {
-    for (const listener of [...this]) listener()
+    // One callback can end other calls, which then remove theirs.
+    for (const listener of [...this]) if (this.has(listener)) listener()
   }
 }
 

@@ -2,7 +2,7 @@ import { test } from 'tap'
 import { forwardedBy } from '#node/observability/command-timer.js'
 import { SlowLog, slowEntriesMax, slowEntriesPerTickMax } from '#node/observability/slow-log.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 
 const sender = forwardedBy('n9')

@@ -1,7 +1,7 @@
 import { connect, Socket } from 'node:net'
 import { test } from 'tap'
 import { headersTo, requiredCapabilities } from '#node/peers/replication-protocol.js'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply } from '#node/replication/wire/messages.js'
 import { packTags } from '#sdk/protocol/index.js'

@@ -1,6 +1,6 @@
 /** Builds the operations that the Redis port would send, and decodes batches of forwarded commands. */
 import { FrameReader, type Outcome, type RingholdError, readAnswer } from '@ringhold/sdk/protocol'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { ForwardedReader } from '#node/replication/wire/forwarded.js'
 import { messageBytesMax } from '#node/replication/wire/layout.js'
 import type { PeerRequest } from '#node/replication/wire/messages.js'

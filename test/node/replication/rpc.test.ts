@@ -1,6 +1,6 @@
 import { test } from 'tap'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { newPendingCommand } from '#node/replication/commands/waiting.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { RoundTrips } from '#node/replication/rpc.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 

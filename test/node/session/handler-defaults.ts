@@ -1,6 +1,6 @@
 /** No-op parts of a session handler, for tests that need neither prefetching nor invalidations. */
 
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import type { SessionHandler } from '#node/session/handler.js'
 import { Watches } from '#node/watches/watches.js'
 import { KeysAhead } from '#sdk/protocol/index.js'

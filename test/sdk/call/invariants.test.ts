@@ -87,7 +87,7 @@ test('a failed assertion is an error event and a warning, until the client is cl
   const call = lastCall()
   await brokenInvariantsOf(() => [call.end(undefined), call.end(undefined)])
   await until(() => errors.length > 0, 'the error is emitted')
-  t.match(errors, [{ code: 'RINGHOLD_INTERNAL', message: /assertion failed: a call ends once/ }])
+  t.match(errors, [{ code: 'RINGHOLD_INTERNAL', message: /assertion failed: expected that a call ends once/ }])
   t.match(warnings.calls.at(-1)?.args, [/a call ends once/, { type: 'RingholdWarning', code: 'RINGHOLD_INTERNAL' }])
   t.equal(selfChecks.listeners.size, listeners + 1)
   await client.close()
@@ -126,4 +126,14 @@ test('the send window reports a negative count, but not a pong that the node sen
   t.strictSame(await brokenInvariantsOf(() => window.ponged(0)), [])
   t.strictSame(await brokenInvariantsOf(() => window.sent(-1)), ['the number of sent commands never falls'])
   t.equal(window.available, windowMin)
+})
+
+test('aborting a large batch with a timeout as the reason ends each call once', async (t) => {
+  const { client } = await watchedClient(t)
+  const abort = new AbortController()
+  const reason = new RingholdError('RINGHOLD_TIMEOUT')
+  const keys = Array.from({ length: 5_000 }, (_, at) => `k${at}`)
+  const onProgress = () => setImmediate(() => abort.abort(reason))
+  const read = () => t.rejects(client.getMany(keys, { signal: abort.signal, onProgress }), { code: 'RINGHOLD_PARTIAL' })
+  t.strictSame(await brokenInvariantsOf(read), [])
 })

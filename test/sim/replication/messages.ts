@@ -4,8 +4,8 @@
  * exposes code that keeps them without copying.
  */
 import { assert } from '@ringhold/sdk/protocol'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
 import type { RecordMemory } from '#node/replication/commands/replica-logs.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 

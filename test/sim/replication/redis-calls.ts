@@ -8,7 +8,7 @@
  */
 import type { ByteCommand, Hit, Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { lateAfterMs } from '#node/replication/commands/late-writes.js'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { retryWindowMs } from '#node/resp/execution/attempts.js'
 import { unexecutedOf } from '#node/resp/execution/unexecuted.js'
 import { decodeResult, unexecutedIn } from '#node/resp/wire/program.js'

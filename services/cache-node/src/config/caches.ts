@@ -15,7 +15,7 @@ import {
   RingholdError,
   timestampMarginMs,
 } from '@ringhold/sdk/protocol'
-import type { NodeCommand } from '../replication/commands/node-command.ts'
+import type { NodeCommand } from '../replication/node-command.ts'
 
 /** The settings of one cache. Omitted settings take the defaults that apply to all caches. */
 export interface CacheSettings {

@@ -3,11 +3,11 @@
  * separate, so that a client that does not read cannot stop the writes of others.
  */
 import { type FrameRoom, type FrameWriter, violated, type WriterMemory } from '@ringhold/sdk/protocol'
-import { WriteView } from '../net/write-view.ts'
 import { Account, Balance, type Holder } from './account.ts'
 import { BufferPool, stepped } from './buffer-pool.ts'
 import { ReplicationAccount } from './replication-account.ts'
 import type { AccountSizes } from './sizes.ts'
+import { WriteView } from './write-view.ts'
 
 /**
  * The high-water mark for a connection's output. Replies are flushed when they reach this size, and no more commands are

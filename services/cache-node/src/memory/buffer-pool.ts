@@ -56,7 +56,7 @@ export class BufferPool implements FrameRoom {
   give(buffer: Uint8Array): void {
     if (!this.#borrowed.delete(buffer)) return void violated('only a borrowed buffer returns to the pool')
     this.borrowedBytes -= buffer.length
-    // A later use finds a large buffer detached. The kernel and the users of a small buffer find wrong bytes.
+    // Overwrite the buffer, so that a later use shows up even if the buffer is too small to be freed.
     if (selfChecks.poisons) buffer.fill(poisonByte)
     if (buffer.buffer === this.#block) this.#insert(buffer.byteOffset, roundedUp(buffer.length, granuleBytes))
     else free(buffer)

@@ -24,9 +24,10 @@ export const accountBytesMax = 33_554_432
 
 /*
  * These limits cannot be part of an account, because their data cannot wait for memory: it has been read already, or
- * is kept for as long as a client wants. They refuse or drop work instead. So they derive from the largest account and
- * not from RINGHOLD_MEMORY, or a small node would refuse a value or a subscription that its peers accept. The versions
- * of disconnected Redis clients are not here, because they are limited by their number (`goneWritesMax`).
+ * is kept for as long as a client wants. Beyond them, the node refuses or drops work. If they followed RINGHOLD_MEMORY,
+ * a small node would refuse a value or a subscription that its peers accept, so they derive from `accountBytesMax`.
+ * The record of what disconnected Redis clients have written is not here, because it has a limit of entries
+ * (`goneWritesMax`).
  */
 
 /** The HTTP requests that wait to be started. */

@@ -5,7 +5,7 @@
  */
 import type { Outcome } from '@ringhold/sdk/protocol'
 import type { ByteRange } from '@ringhold/sdk/ring'
-import type { NodeCommand } from '../replication/commands/node-command.ts'
+import type { NodeCommand } from '../replication/node-command.ts'
 import type { Sender, SlowLog, WaitCause } from './slow-log.ts'
 
 /** A key whose bytes stay valid until its command has ended. */

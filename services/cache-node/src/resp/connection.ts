@@ -223,7 +223,7 @@ export class Connection extends ClientReader<SocketTransport> implements Caller,
     setTimeout(() => abortSocket(this.#socket), this.#shared.timeouts.revokedMs).unref()
   }
 
-  /** Runs the rest of an `EXEC` whose socket has closed, for as long as any client may leave its replies unread. */
+  /** Closes the connection. An `EXEC` that has begun first runs to its end, for at most the request timeout. */
   override disconnected(): void {
     this.#client.access.close()
     super.disconnected(!this.destroyed)

@@ -2,8 +2,8 @@
 import { type FrameWriter, frameFlags, frameOverheadBytesMax, writeError, writeHitHead } from '@ringhold/sdk/protocol'
 import { allowanceBytes } from '../memory/account.ts'
 import { tooLarge } from '../replication/commands/derive.ts'
-import { NodeCommand } from '../replication/commands/node-command.ts'
 import { HitSink, ttlMsLeft } from '../replication/hit-sink.ts'
+import { NodeCommand } from '../replication/node-command.ts'
 import { nowhere } from '../store/store.ts'
 import type { Watch } from '../watches/watches.ts'
 

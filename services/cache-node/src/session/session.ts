@@ -31,7 +31,7 @@ import {
 import { InputBuffers, OutputBuffers, outputBytes, scarceOutputBytes } from '../memory/accounts.ts'
 import { ClientReader, type ClientReaderOptions } from '../net/client-reader.ts'
 import type { ClientRecord } from '../observability/client-list.ts'
-import type { NodeCommand } from '../replication/commands/node-command.ts'
+import type { NodeCommand } from '../replication/node-command.ts'
 import { FrameBuffer } from './frame-buffer.ts'
 import type { SessionHandler } from './handler.ts'
 import { codedError, Responder } from './responder.ts'

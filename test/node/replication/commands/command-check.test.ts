@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import { CommandCheck } from '#node/replication/commands/local-execution.js'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 
 test('an empty cache name or content type is rejected, even in the first command that a node checks', async (t) => {

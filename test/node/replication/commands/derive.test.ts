@@ -2,7 +2,7 @@
 
 import { type ByteCommand, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNode } from '../small-net.ts'
 import { recordsIn } from '../wire/apply.ts'

@@ -3,8 +3,8 @@
  */
 import fc from 'fast-check'
 import { test } from 'tap'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { dataParts } from '#node/replication/data-parts.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { type ByteCommand, packTags, RingholdError } from '#sdk/protocol/index.js'
 import { holds } from '../../../property.ts'

@@ -1,7 +1,7 @@
 /** Tests how routing retries the commands of Redis clients, which do not retry themselves. */
 
 import { test } from 'tap'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { retryWindowMs } from '#node/resp/execution/attempts.js'
 import { commandsIn, operationOf } from '../operations.ts'

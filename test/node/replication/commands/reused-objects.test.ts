@@ -1,10 +1,10 @@
 /** Plain writes reuse their objects and read their values from reused buffers. No write may see another's state. */
 import type { RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { WriteView } from '#node/net/write-view.js'
+import { WriteView } from '#node/memory/write-view.js'
 import type { CommandResult } from '#node/replication/commands/command-result.js'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
 import { Executor } from '#node/replication/executor.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { pooledObjects } from '#node/replication/object-pool.js'
 import { copyBytes } from '#node/store/memory/copy-bytes.js'
 import { withoutPoison } from '#support/self-checks.js'

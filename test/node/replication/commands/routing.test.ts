@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNetOptions, type SmallNode } from '../small-net.ts'
 

@@ -1,6 +1,6 @@
 import { tokenCount } from '@ringhold/sdk/ring'
 import { test } from 'tap'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import { SmallNet, type SmallNode } from '../small-net.ts'

@@ -2,8 +2,8 @@
 
 import { type ByteCommand, FrameWriter, type Outcome, writeOutcome } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
-import type { NodeCommand } from '#node/replication/commands/node-command.js'
 import { type DedupEntry, outcomeTypes } from '#node/replication/dedup/dedup-table.js'
+import type { NodeCommand } from '#node/replication/node-command.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import { writeForwarded } from '#node/replication/wire/forwarded.js'
 import type {

@@ -1,7 +1,7 @@
 import assert from 'node:assert'
 import fc from 'fast-check'
 import { test } from 'tap'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import { messageBytesMax, peerFrames } from '#node/replication/wire/layout.js'
 import type { PeerRequest } from '#node/replication/wire/messages.js'

@@ -2,7 +2,7 @@
 import type { Hit, Outcome } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
-import type { NodeCommand } from '#node/replication/commands/node-command.js'
+import type { NodeCommand } from '#node/replication/node-command.js'
 import { Rename } from '#node/resp/commands/rename.js'
 import { Key } from '#node/resp/execution/key.js'
 import type { Barrier } from '#node/resp/execution/steps.js'

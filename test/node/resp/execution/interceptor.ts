@@ -2,7 +2,7 @@
 import type { Test } from 'tap'
 import type { CacheNode } from '#node/index.js'
 import { type CommandResult, DeferredResult } from '#node/replication/commands/command-result.js'
-import type { NodeCommand } from '#node/replication/commands/node-command.js'
+import type { NodeCommand } from '#node/replication/node-command.js'
 import type { RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 

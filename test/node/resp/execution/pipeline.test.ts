@@ -1,5 +1,5 @@
 import tap, { test } from 'tap'
-import type { NodeCommand } from '#node/replication/commands/node-command.js'
+import type { NodeCommand } from '#node/replication/node-command.js'
 import { orderedCommandsMax } from '#node/resp/commands/exec.js'
 import { pipelineBytesMax } from '#node/resp/execution/pipeline.js'
 import { stepsMax } from '#node/resp/fair-share.js'

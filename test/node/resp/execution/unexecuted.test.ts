@@ -2,7 +2,7 @@
 import type { Outcome } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { late } from '#node/replication/commands/late-writes.js'
-import { NodeCommand } from '#node/replication/commands/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { unexecutedOf } from '#node/resp/execution/unexecuted.js'
 import { Unexecuted } from '#node/resp/wire/program.js'
 

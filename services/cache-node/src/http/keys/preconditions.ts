@@ -12,8 +12,8 @@ import {
 } from '@ringhold/sdk/protocol'
 import { quoted } from '../../net/validation-errors.ts'
 import { conditionHolds } from '../../replication/commands/in-flight-write.ts'
-import type { NodeCommand } from '../../replication/commands/node-command.ts'
 import type { CommandResult } from '../../replication/executor.ts'
+import type { NodeCommand } from '../../replication/node-command.ts'
 
 /**
  * The maximum number of compare-and-set attempts for a write whose condition lists too many entity tags for one frame.

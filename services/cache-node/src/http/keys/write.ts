@@ -17,8 +17,8 @@ import * as Type from 'typebox'
 import { whenClosed } from '../../net/connection-end.ts'
 import { sendProblem } from '../../net/problems.ts'
 import { checkCoding } from '../../net/strictness.ts'
-import { NodeCommand } from '../../replication/commands/node-command.ts'
 import type { CommandResult } from '../../replication/executor.ts'
+import { NodeCommand } from '../../replication/node-command.ts'
 import { ackOf, type WriteQuery } from '../schema.ts'
 import {
   type KeyOrder,

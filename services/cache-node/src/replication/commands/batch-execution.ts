@@ -18,12 +18,12 @@ import type { Sender } from '../../observability/slow-log.ts'
 import { nowhere } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import { HitSink, ttlMsLeft } from '../hit-sink.ts'
+import { NodeCommand } from '../node-command.ts'
 import { ForwardedReader } from '../wire/forwarded.ts'
 import type { PeerReply, PeerRequest } from '../wire/messages.ts'
 import { type CommandResult, DeferredResult, declined, HIT_IN_SINK, type ResultReceiver } from './command-result.ts'
 import { lateAfterMs } from './late-writes.ts'
 import type { LocalExecution } from './local-execution.ts'
-import { NodeCommand } from './node-command.ts'
 
 /** The most bytes of values in the reply to one batch. Commands that do not fit must be forwarded again separately. */
 export const answerBytesMax = 262_144

@@ -6,7 +6,7 @@ import { type Outcome, RingholdError, type Version } from '@ringhold/sdk/protoco
 import { freshOf } from '../../store/content-types.ts'
 import type { Entry } from '../../store/store.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
-import type { NodeCommand } from './node-command.ts'
+import type { NodeCommand } from '../node-command.ts'
 
 /**
  * What a write does to its key's value: a 'touch' changes only the TTL, an 'update' adds to the value or deletes all or

@@ -11,11 +11,11 @@
 
 import type { Entry } from '../../store/store.ts'
 import { reduced } from '../counts.ts'
+import type { NodeCommand } from '../node-command.ts'
 import { isSameKey } from '../record.ts'
 import type { Write } from './in-flight-write.ts'
 import { slotOf } from './key-queues.ts'
 import { mapWithout } from './map-without.ts'
-import type { NodeCommand } from './node-command.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 
 /**

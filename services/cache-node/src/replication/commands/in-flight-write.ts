@@ -2,10 +2,10 @@
 import type { Condition, HandedOver, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
 import { type Change, EntryView, KeyView, nowhere } from '../../store/store.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
+import type { NodeCommand } from '../node-command.ts'
 import type { Pooled } from '../object-pool.ts'
 import type { CommandCallback } from './command-result.ts'
 import type { DerivedWrite } from './derive.ts'
-import type { NodeCommand } from './node-command.ts'
 
 /** Called once per replica, when it replies to a write or times out. `isStored` says whether it stored the write. */
 export type ReplicaCallback = (write: Write, isStored: boolean) => void

@@ -4,7 +4,7 @@
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
-import type { NodeCommand } from './node-command.ts'
+import type { NodeCommand } from '../node-command.ts'
 
 export type Guard = NonNullable<NodeCommand['guard']>
 

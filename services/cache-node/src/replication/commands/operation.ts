@@ -15,10 +15,10 @@ import type { AbsenceReason, Entry } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import { replyType } from '../dedup/saved-replies.ts'
 import type { OpenRounds } from '../invalidation/open-rounds.ts'
+import type { NodeCommand } from '../node-command.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { DerivedWrite, WriteEffect } from './derive.ts'
 import type { Counters } from './local-execution.ts'
-import type { NodeCommand } from './node-command.ts'
 
 /**
  * A key's entry as input to Redis commands. Reading `value` may copy it out of the store; `valueBytes` copies nothing.

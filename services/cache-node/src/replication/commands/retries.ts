@@ -10,11 +10,11 @@ import { type Outcome, RingholdError, type Version } from '@ringhold/sdk/protoco
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
+import type { NodeCommand } from '../node-command.ts'
 import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback } from './command-result.ts'
 import { idempotencyKeyIn } from './hinted-handoff.ts'
 import { conflictOf, Write } from './in-flight-write.ts'
-import type { NodeCommand } from './node-command.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 
 export interface RetriesOptions extends AcknowledgeOptions {

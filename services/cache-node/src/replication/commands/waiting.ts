@@ -7,13 +7,13 @@
 import { type ErrorCode, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 import { reduced } from '../counts.ts'
+import type { NodeCommand } from '../node-command.ts'
 import type { Origin } from '../ownership/decide.ts'
 import { isSameKey } from '../record.ts'
 import type { PeerRpc, RoundTrips } from '../rpc.ts'
 import type { TokenSet } from '../token-set.ts'
 import type { KeyReference } from '../wire/messages.ts'
 import type { CommandCallback } from './command-result.ts'
-import type { NodeCommand } from './node-command.ts'
 
 const retryAfterMs = 1_000
 /**

@@ -14,7 +14,7 @@ import {
   type Sending,
   writeCommand,
 } from '@ringhold/sdk/protocol'
-import { NodeCommand } from '../commands/node-command.ts'
+import { NodeCommand } from '../node-command.ts'
 import { messageBytesMax, programFrame } from './layout.ts'
 
 export function writeForwarded(writer: FrameWriter, command: ByteCommand, sending: Sending): void {

@@ -16,7 +16,7 @@ import {
   type Version,
 } from '@ringhold/sdk/protocol'
 import { BlockAllocator } from '../block-allocator.ts'
-import { NodeCommand } from '../commands/node-command.ts'
+import { NodeCommand } from '../node-command.ts'
 import { FieldReader } from './fields.ts'
 import { ForwardedReader } from './forwarded.ts'
 import { applyResults, frameFlags, messageBytesMax, peerFrames } from './layout.ts'

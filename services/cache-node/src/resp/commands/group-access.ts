@@ -4,7 +4,7 @@
  */
 import type { Hit, Outcome } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
-import type { NodeCommand } from '../../replication/commands/node-command.ts'
+import type { NodeCommand } from '../../replication/node-command.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
 import { outcomeOf, type Role } from '../execution/awaited.ts'
 import type { Key } from '../execution/key.ts'

@@ -13,8 +13,8 @@
  */
 import { type Condition, freshOf, type Hit, type Miss, type Outcome, type Version } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
-import type { NodeCommand } from '../../replication/commands/node-command.ts'
 import { isConflict } from '../../replication/commands/routing.ts'
+import type { NodeCommand } from '../../replication/node-command.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
 import type { Backend } from '../execution/backend.ts'
 import type { Key } from '../execution/key.ts'

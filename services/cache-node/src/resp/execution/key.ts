@@ -10,7 +10,7 @@
  */
 import { createHash, hash } from 'node:crypto'
 import { defaultLimits, digestChars, isUtf8, shortenedStartOf } from '@ringhold/sdk/protocol'
-import { NodeCommand } from '../../replication/commands/node-command.ts'
+import { NodeCommand } from '../../replication/node-command.ts'
 import { latin1Of } from '../wire/request.ts'
 
 const escapeBase = 0xf700

@@ -2,8 +2,8 @@
  * Makes a TLS socket encrypt its output in pieces. Node.js encrypts each write into one buffer, which it keeps until the
  * socket closes. Every connection of a client's pool would thus hold as much memory as the largest value it has read.
  *
- * The first write also fails if the client has reset the connection. Node.js ignores the error of sending its session
- * tickets, and then never completes a write, so the connection would hold its memory until it timed out.
+ * This module also fails the first write if the client has reset the connection. Node.js ignores an error while it sends
+ * the session tickets, and then never completes a write, so the connection would hold its memory until it timed out.
  */
 import type { Duplex } from 'node:stream'
 import { isTestedNodeVersion } from './v8-flags.ts'

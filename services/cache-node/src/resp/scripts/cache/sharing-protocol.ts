@@ -56,7 +56,7 @@ class ScriptReader extends FrameReader implements MessageReader<ScriptMessage, S
     const [clock, flushedAt] = [this.#stamp(), this.#stamp()]
     const wanted = Array.from({ length: this.u16() }, () => this.latin1(shaChars))
     const scripts = Array.from({ length: this.u16() }, () => {
-      // The skipped byte says whether any owner has loaded the script, which the owners say too.
+      // The skipped byte is redundant, and is kept for version 0.4.0. It says whether any owner has loaded the script.
       const [stamp, , script] = [this.#stamp(), this.u8(), this.#script()]
       return { stamp, script, owners: this.#owners() }
     })
