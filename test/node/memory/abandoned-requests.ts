@@ -71,6 +71,8 @@ function requestsOf(random: Random, token: string | undefined): Record<string, (
     listings: () => http('GET /v1/caches/default/keys') + http('GET /v1/caches/default/keys/hash/fields'),
     publish: () => http('POST /v1/channels/news', value) + http('POST /v1/channels/secret', value),
     'event stream': () => head('GET /v1/channels/news', ''),
+    'requests behind an event stream': () =>
+      head('GET /v1/channels/news', '') + http(`PUT ${path}`, value, 'ttl-ms: soon\r\n') + http(`GET ${path}`),
     'posted frames': () => http('POST /v1/commands', mixed(), `content-type: ${framesContentType}\r\n`),
     stream: () => upgrade('ringhold/1') + mixed(),
     'stream with refusals': () => `${upgrade('ringhold/1')}${frames([{ ...set, cache: 'other' }, set])}\0\0\0\0`,

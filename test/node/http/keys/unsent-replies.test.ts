@@ -61,3 +61,25 @@ test('unsent replies stay within the limit, and clients that do not read make wa
     status: 200,
   })
 })
+
+const eventStream = 'GET /v1/channels/news HTTP/1.1\r\nhost: a\r\n\r\n'
+
+test('replies that are queued behind a busy event stream make way for others', async (t) => {
+  const { node, open } = await nodeWithLargeValue(t)
+  const read = 'GET /v1/caches/c/keys/large HTTP/1.1\r\nhost: a\r\n\r\n'
+  const socket = open(eventStream + read.repeat(8)).resume()
+  const publish = () => send(node.clientUrl, { method: 'POST', path: '/v1/channels/news', body: 'news' })
+  await until(async () => (await publish()) && socket.closed, 'the connection is closed', { withinMs: 30_000 })
+  t.match(await send(node.clientUrl, { path: '/v1/caches/c/keys/large' }), { status: 200 })
+})
+
+test('a refused upload returns its buffer, even if its reply is queued behind an event stream', async (t) => {
+  const { node, accepted, open } = await nodeWithLargeValue(t)
+  const upload = (query: string) =>
+    `PUT /v1/caches/c/keys/k${query} HTTP/1.1\r\nhost: a\r\nttl-ms: -5\r\ncontent-length: 100000\r\n\r\n${'x'.repeat(100_000)}`
+  const requests = eventStream + upload('') + upload('?ack=some')
+  const socket = open(requests).resume()
+  const isReturned = () => accepted[0]?.bytesRead === requests.length && node.accounts.input.bytes === 0
+  await until(isReturned, 'the uploads have been read and returned', { withinMs: 10_000 })
+  t.notOk(socket.closed)
+})

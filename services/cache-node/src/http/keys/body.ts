@@ -39,6 +39,11 @@ export function bodyReaderOf(app: FastifyInstance, accounts: Accounts): ReadBody
     request.setDecorator('response', reply.raw)
     next()
   })
+  // The reply to a refused request may be queued behind others for a long time.
+  app.addHook('onSend', ({ body }, _reply, _payload, next) => {
+    if (body instanceof BodyReader) body.release()
+    next()
+  })
   return (request, bytesMax) =>
     new Promise((resolve, reject) => {
       const response = request.getDecorator<ServerResponse>('response')

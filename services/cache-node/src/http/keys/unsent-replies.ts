@@ -15,7 +15,8 @@ export function holderOf(response: ServerResponse, onAvailable = () => {}, hasDe
     hasDeadline,
     onAvailable,
     progress: () => {
-      if (response.headersSent) return sendProgressOf(request.socket)
+      // With nothing to send, the reply is queued behind another one, such as an event stream that never ends.
+      if (response.headersSent) return request.socket.writableLength === 0 ? 0 : sendProgressOf(request.socket)
       return request.complete || request.isPaused() ? undefined : request.socket.bytesRead
     },
     close: () => abortResponse(response),
