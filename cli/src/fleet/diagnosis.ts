@@ -288,14 +288,22 @@ function refusals({ stats }: Evidence): Finding[] {
   return [notice('commands-refused', namesOf(refusing), text, advice + setting)]
 }
 
+/** The likely cause of a long wait in each memory account. */
+const memoryAdvice: Readonly<Record<string, string>> = {
+  input:
+    'Clients that send large values slowly hold this memory. They look idle in `ringhold clients`. Look for a slow network link or a stuck upload.',
+  output: 'Clients that read their replies slowly hold this memory. Find them with `ringhold clients --sort unread`.',
+  replication:
+    'Writes that wait for a slow replica hold this memory. Check the CPU and the network of the other nodes.',
+}
+
 /** A request that still waits is a problem. Earlier long waits are a notice, because their clients have often given up. */
 function memoryWaits({ stats }: Evidence): Finding[] {
-  const advice =
-    'Large requests are delayed. Look for clients that send or read slowly with `ringhold clients --sort unread`, and for slow replicas. If there are none, restart the node and report a bug.'
   return [...stats].flatMap(([name, { accounts = {} }]) =>
-    Object.entries(accounts).flatMap(([account, { waitedMs, longWaits }]) => {
-      const memory = `${printable(account)} memory on ${name}`
-      const current = `a request has been waiting ${Math.floor(waitedMs / 1_000)} s for ${memory}`
+    Object.entries(memoryAdvice).flatMap(([account, advice]) => {
+      const { waitedMs = 0, longWaits = 0 } = accounts[account] ?? {}
+      const memory = `${account} buffer memory on ${name}`
+      const current = `large requests wait for ${memory}, the oldest for ${Math.floor(waitedMs / 1_000)} s so far`
       if (waitedMs >= longWaitMs) return [problem('memory-waits', [name], current, advice)]
       const past = `${plural(longWaits, 'request has', 'requests have')} waited ${longWaitMs / 1_000} s or more for ${memory} since it started`
       return longWaits > 0 ? [notice('memory-waits', [name], past, advice)] : []

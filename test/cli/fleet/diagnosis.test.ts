@@ -50,7 +50,7 @@ test('a long wait for memory is a problem while it lasts and a notice afterwards
   const findingsWith = (waitedMs: number, longWaits: number) =>
     diagnose(fleetWhere({ stats: { accounts: { input: { waitedMs, longWaits } } } }))
   t.strictSame(findingsWith(3_900, 0), [])
-  const text = 'a request has been waiting 7 s for input memory on c'
+  const text = 'large requests wait for input buffer memory on c, the oldest for 7 s so far'
   t.match(findingsWith(7_000, 1), [{ code: 'memory-waits', level: 'problem', nodes: ['c'], text }])
   t.match(findingsWith(0, 2), [{ code: 'memory-waits', level: 'notice', text: /^2 requests have waited 4 s or more/ }])
 })

@@ -1,6 +1,7 @@
 /** GET /metrics exposes the statistics of GET /v1/stats in the Prometheus text format. Labels name no key or channel. */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import type { Certificates } from '../../config/certificates.ts'
+import { longWaitMs } from '../../memory/account.ts'
 import { type CacheReads, missesOf, readsOf } from '../../observability/cache-reads.ts'
 import type { Histogram } from '../../observability/histogram.ts'
 import type { RespStats } from '../../resp/listener.ts'
@@ -258,7 +259,7 @@ function addAccounts(add: Add, { accounts, borrowedBytes, failedAssertions }: No
   each('bytes', 'gauge', 'Memory in use for requests, replies and replication, by account.', 'bytes')
   each('limit_bytes', 'gauge', 'Size of each memory account, in bytes.', 'bytesMax')
   each('waiting_requests', 'gauge', 'Requests that wait for memory, by account.', 'waiting')
-  each('long_waits_total', 'counter', 'Requests that have waited too long for memory, by account.', 'longWaits')
+  each('long_waits_total', 'counter', `Waits for memory that have reached ${longWaitMs} ms.`, 'longWaits')
   add('ringhold_borrowed_bytes', 'gauge', 'Bytes of pooled buffers that are in use.', [borrowedBytes])
   add('ringhold_failed_assertions_total', 'counter', 'Internal checks that have failed.', [failedAssertions])
 }
