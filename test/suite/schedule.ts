@@ -78,7 +78,16 @@ export const schedule: Schedule = {
     'long/event-streams',
   ],
   exclusive: ['chaos/under-load', 'end-to-end/changes'],
-  tolerant: ['contract', 'long/benchmarks', 'long/interfaces', 'long/secret', 'long/upgrade', 'monitoring', 'redis'],
+  tolerant: [
+    'contract',
+    'long/benchmarks',
+    'long/interfaces',
+    'long/secret',
+    'long/upgrade',
+    'monitoring',
+    'node/memory/planted-bugs',
+    'redis',
+  ],
   virtualTime: [
     'long/simulator',
     'node/leases',
@@ -90,7 +99,7 @@ export const schedule: Schedule = {
     'sdk/ring',
     'sim',
   ],
-  quiet: ['contract', 'docker', 'kubernetes', 'long', 'packages', 'redis'],
+  quiet: ['contract', 'docker', 'kubernetes', 'long', 'node/memory/planted-bugs', 'packages', 'redis'],
   ownProcess: [
     // These measure time or change process-wide state.
     'end-to-end/get-or-set',

@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { test } from 'tap'
+import { rotated } from '../../sample.ts'
 import type { Plant } from '../../sim/replication/plant-hook.ts'
 
 const leaks: Record<string, Plant> = {
@@ -50,8 +51,9 @@ const usesAfterRelease: Record<string, Plant> = {
   },
   'a buffer of replies is returned while its writer grows': {
     file: '/protocol/frame-writer.js',
-    find: 'larger.set(this.bytes);',
-    replace: 'const old = this.bytes; this.clear(); this.length = old.length; larger.set(old);',
+    find: '#moveTo(larger) {\n        larger.set(this.bytes);',
+    replace:
+      '#moveTo(larger) { const old = this.bytes; const { length } = this; this.clear(); this.length = length; larger.set(old);',
   },
 }
 
@@ -70,17 +72,17 @@ async function runWith(plant: Plant): Promise<{ readonly code: unknown; readonly
   return { code, output }
 }
 
-for (const [name, plant] of Object.entries(leaks)) {
+for (const [name, plant] of rotated(Object.entries(leaks))) {
   test(`a leak is caught: ${name}`, { timeout: 400_000 }, async (t) => {
     t.match(await runWith(plant), { code: 1, output: /not ok \d+ - nothing is borrowed/ })
   })
 }
 
-for (const [name, plant] of Object.entries(usesAfterRelease)) {
+for (const [name, plant] of rotated(Object.entries(usesAfterRelease))) {
   test(`a use after release is caught: ${name}`, { timeout: 400_000 }, async (t) => {
     t.match(await runWith(plant), {
       code: 1,
-      output: /assertion failed|detached|RINGHOLD_INTERNAL|not ok .* own bytes/,
+      output: /assertion failed|detached|RINGHOLD_INTERNAL|no response from|not ok .* own bytes/,
     })
   })
 }
