@@ -49,18 +49,17 @@ const usesAfterRelease: Record<string, Plant> = {
     find: 'const { bytes, buffer } = writer.handOver();',
     replace: 'const { bytes, buffer } = writer.handOver(); this.give(buffer);',
   },
-  'a buffer of replies is returned while its writer grows': {
-    file: '/protocol/frame-writer.js',
-    find: '#moveTo(larger) {\n        larger.set(this.bytes);',
-    replace:
-      '#moveTo(larger) { const old = this.bytes; const { length } = this; this.clear(); this.length = length; larger.set(old);',
+  'the buffer of an HTTP read is returned before the value is copied': {
+    file: '/http/keys/value-sink.js',
+    find: 'this.#buffers.borrow(this.length)',
+    replace: '((buffer) => (this.#buffers.give(buffer), buffer))(this.#buffers.borrow(this.length))',
   },
 }
 
 const pathOf = (relative: string): string => fileURLToPath(new URL(relative, import.meta.url))
 
 async function runWith(plant: Plant): Promise<{ readonly code: unknown; readonly output: string }> {
-  const folder = import.meta.resolve(plant.file.startsWith('/protocol/') ? '#sdk/index.js' : '#node/index.js')
+  const folder = import.meta.resolve('#node/index.js')
   if (readFileSync(new URL(`.${plant.file}`, folder), 'utf8').split(plant.find).length !== 2)
     throw new Error(`${plant.file} must contain this text exactly once: ${plant.find}`)
   const imports = [pathOf('../../sim/replication/plant.js'), import.meta.resolve('#support/self-checks.js')]
