@@ -40,7 +40,6 @@ import {
   touchCommand,
 } from './commands.ts'
 import type { Engine } from './engine.ts'
-import { badOption } from './fleet/fleet.ts'
 import {
   clear,
   countOf,
@@ -61,6 +60,7 @@ import {
 } from './loading/get-or-set.ts'
 import type { NearCache } from './near-cache/near-cache.ts'
 import { ownCopy } from './own-copy.ts'
+import { badOption } from './protocol/bad-option.ts'
 import { ackOf, type Command, checkCacheName, type GetCommand, type RingholdError } from './protocol/index.ts'
 import {
   bytesDecoder,

@@ -3,7 +3,7 @@
  * undefined counts as not given.
  */
 import { type Codec, checkCodec } from './codecs/codec.ts'
-import { badOption } from './fleet/fleet.ts'
+import { badOption } from './protocol/bad-option.ts'
 import { checkTtlMs } from './protocol/index.ts'
 
 /** The options that every call accepts. */

@@ -7,8 +7,8 @@ import { createHash } from 'node:crypto'
 import { type CacheSettings, type CallOptions, checkCallOptions } from './call-options.ts'
 import { type Codec, encode } from './codecs/codec.ts'
 import type { Engine } from './engine.ts'
-import { badOption } from './fleet/fleet.ts'
 import type { NearCache } from './near-cache/near-cache.ts'
+import { badOption } from './protocol/bad-option.ts'
 import {
   type Ack,
   type Condition,

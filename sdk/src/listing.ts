@@ -6,7 +6,7 @@
 import { type CallOptions, type CallSettings, strictSettingsOf } from './call-options.ts'
 import { storedPrefixesOf } from './commands.ts'
 import type { Engine } from './engine.ts'
-import { badOption } from './fleet/fleet.ts'
+import { badOption } from './protocol/bad-option.ts'
 import { encodeTag, RingholdError, withUnknownOutcome } from './protocol/index.ts'
 import { offAbort, onAbort } from './time/aborts.ts'
 import { clearInterval, now, setInterval, setTimeout } from './time/timers.ts'

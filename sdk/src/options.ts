@@ -6,8 +6,9 @@
 import type { NearCacheOptions } from './call-options.ts'
 import { checkFailOpen, timeoutMsMax } from './call-options.ts'
 import { type Codec, checkCodec } from './codecs/codec.ts'
-import { type AddressMap, badOption, originOf } from './fleet/fleet.ts'
+import { badOption } from './protocol/bad-option.ts'
 import { checkTtlMs, defaultLimits } from './protocol/index.ts'
+import { type AddressMap, baseUrlOf } from './transport/address.ts'
 import type { TransportName } from './transport/connection.ts'
 import { bearerTokenOf, type Token } from './transport/credentials.ts'
 import type { TlsOptions } from './transport/upgrade.ts'
@@ -194,7 +195,7 @@ export function settingsOf(options: RingholdOptions): Settings {
   }
   if (typeof addressMap === 'object')
     for (const [from, to] of Object.entries(addressMap))
-      if (to !== undefined) originOf(to, `addressMap[${JSON.stringify(from)}]`)
+      if (to !== undefined) baseUrlOf(to, `addressMap[${JSON.stringify(from)}]`)
   checkFailOpen(failOpen)
   if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
   checkCodec(options.codec)
@@ -231,7 +232,7 @@ export function settingsOf(options: RingholdOptions): Settings {
 export function plaintextWarningOf({ tls, seeds, addressMap }: Settings): string | undefined {
   if (tls === undefined) return undefined
   const mapped = typeof addressMap === 'function' ? [] : Object.values(addressMap)
-  const urls = [...seeds, ...mapped.flatMap((url) => (url === undefined ? [] : originOf(url, 'addressMap')))]
+  const urls = [...seeds, ...mapped.flatMap((url) => (url === undefined ? [] : baseUrlOf(url, 'addressMap')))]
   const plaintext = [...new Set(urls.filter((url) => url.startsWith('http:')))]
   if (plaintext.length === 0) return undefined
   return `TLS is configured, but the client connects to ${plaintext.join(', ')} in plaintext. Use https:// in these addresses.`
@@ -245,7 +246,7 @@ function seedsOf(nodes: unknown, scheme: 'http' | 'https'): string[] {
     throw badOption(`\`nodes\` must list 1 to ${seedsMax} addresses, such as ['http://127.0.0.1:7001'], not ${found}`)
   }
   const urls = list.map((address) => (isHostAndPort(address) ? `${scheme}://${address}` : address))
-  return [...new Set(urls.map((url, index) => originOf(url, `nodes[${index}]`)))]
+  return [...new Set(urls.map((url, index) => baseUrlOf(url, `nodes[${index}]`)))]
 }
 
 /** Splits a string at commas and whitespace, and drops the quotes that an env file can leave in a variable. */

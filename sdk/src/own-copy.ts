@@ -6,7 +6,7 @@
 import type { ResultDecoder } from './call/result-decoder.ts'
 import type { CallSettings } from './call-options.ts'
 import type { Engine } from './engine.ts'
-import { badOption } from './fleet/fleet.ts'
+import { badOption } from './protocol/bad-option.ts'
 import { type GetCommand, type Hit, headerNames, keyPath, RingholdError } from './protocol/index.ts'
 import { tracedHttp } from './tracing/channels.ts'
 import { replyErrorOf } from './transport/credentials.ts'

@@ -11,7 +11,7 @@
 import { Task } from './call/deadlocks.ts'
 import { type CallSettings, callSettingsOf } from './call-options.ts'
 import { type CacheContext, getCommand, getWithTagsCommand, type SetOptions, setCommand } from './commands.ts'
-import { badOption } from './fleet/fleet.ts'
+import { badOption } from './protocol/bad-option.ts'
 import { collectionTypeOf, RingholdError, storedCollectionOf, withUnknownOutcome } from './protocol/index.ts'
 import { setDecoder } from './results.ts'
 import { withTimeout } from './time/aborts.ts'

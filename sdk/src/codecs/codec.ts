@@ -16,7 +16,7 @@
  * possible, otherwise as a string, and otherwise as bytes.
  */
 import { Buffer } from 'node:buffer'
-import { badOption } from '../fleet/fleet.ts'
+import { badOption } from '../protocol/bad-option.ts'
 import {
   type CollectionType,
   checkContentType,

@@ -6,6 +6,7 @@
 
 import { isOnRing, RingholdError, type Topology, type TopologyMember } from '../protocol/index.ts'
 import { now } from '../time/timers.ts'
+import { type AddressMap, baseUrlOf } from '../transport/address.ts'
 import type { Connection } from '../transport/connection.ts'
 import { Availability, Breaker, type BreakerState } from './health.ts'
 import { type Routes, routesOf } from './router.ts'
@@ -180,9 +181,9 @@ export class Fleet {
 
   #addressOf({ name, url }: TopologyMember): string {
     const { addressMap } = this.#options
-    if (typeof addressMap === 'function') return originOf(addressMap({ name, url }) ?? url, 'addressMap')
+    if (typeof addressMap === 'function') return baseUrlOf(addressMap({ name, url }) ?? url, 'addressMap')
     const from = [name, url].find((known) => Object.hasOwn(addressMap, known) && addressMap[known])
-    return originOf(from === undefined ? url : addressMap[from], from === undefined ? `url of ${name}` : 'addressMap')
+    return baseUrlOf(from === undefined ? url : addressMap[from], from === undefined ? `url of ${name}` : 'addressMap')
   }
 
   #closeDeparted(): void {
@@ -200,33 +201,4 @@ export class Fleet {
 
 function badReply(detail: string): RingholdError {
   return new RingholdError('RINGHOLD_BAD_REPLY', { detail })
-}
-
-/**
- * Maps the address that a node advertises to the URL at which this process can reach it, for example through NAT or a
- * port forward. It is either an object keyed by node name or advertised URL, or a function.
- */
-export type AddressMap =
-  | Readonly<Record<string, string | undefined>>
-  | ((node: { readonly name: string; readonly url: string }) => string | undefined)
-
-/**
- * Returns the normalized form of a node's URL. Throws `RINGHOLD_BAD_OPTION` unless the URL consists of only an HTTP(S)
- * scheme, a host and a port.
- */
-export function originOf(address: unknown, option: string): string {
-  const url = typeof address === 'string' && URL.canParse(address) ? new URL(address) : undefined
-  const isOfHttp = url?.protocol === 'http:' || url?.protocol === 'https:'
-  // Compare the whole URL, so that a path, query or user name is rejected instead of silently dropped.
-  if (url && isOfHttp && url.href === `${url.origin}/`) return url.origin
-  // Leave the credentials out of the message, so that a password cannot end up in a log.
-  const shown =
-    url && isOfHttp ? url.host + url.pathname : JSON.stringify(address)?.replace(/^("[a-z+]+:\/\/|").*@/i, '$1')
-  throw badOption(
-    `\`${option}\` must be a URL like http://127.0.0.1:7001, with no path, query or credentials, not ${shown}`,
-  )
-}
-
-export function badOption(detail: string): RingholdError {
-  return new RingholdError('RINGHOLD_BAD_OPTION', { detail })
 }

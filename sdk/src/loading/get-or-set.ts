@@ -17,8 +17,8 @@ import { type CacheSettings, type CallOptions, callSettingsOf, checkNames, check
 import { copyOfEncoded, jsonType } from '../codecs/codec.ts'
 import { type CacheContext, getWithTagsCommand, listOf } from '../commands.ts'
 import type { Engine } from '../engine.ts'
-import { badOption } from '../fleet/fleet.ts'
 import { frozen } from '../near-cache/near-cache.ts'
+import { badOption } from '../protocol/bad-option.ts'
 import {
   checkTtlMs,
   type GetCommand,

@@ -1,7 +1,7 @@
 /** Validates the arguments of `publish` and `subscribe`. */
 import { type CallOptions, checkNames } from '../call-options.ts'
 import { type Codec, checkCodec, type Encoded, encode } from '../codecs/codec.ts'
-import { badOption } from '../fleet/fleet.ts'
+import { badOption } from '../protocol/bad-option.ts'
 import {
   channelBytesMax,
   defaultLimits,

@@ -4,9 +4,10 @@
  */
 import { type CallSettings, givenSettings, noOptions, timeoutMsMax } from '../call-options.ts'
 import type { Events } from '../events.ts'
-import { badOption, type Fleet } from '../fleet/fleet.ts'
+import type { Fleet } from '../fleet/fleet.ts'
 import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
 import type { Settings } from '../options.ts'
+import { badOption } from '../protocol/bad-option.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
