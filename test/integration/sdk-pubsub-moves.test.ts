@@ -90,6 +90,18 @@ test('a client copes with nodes that fail', async (t) => {
     t.match(seen.join(), /^1(,gap)+,2/)
   })
 
+  void t.test('a planned move to a node with another view of the fleet is a gap', async (t) => {
+    const [isolated, other] = (await startFleet(t, 2)) as [CacheNode, CacheNode]
+    isolated.pubsub.broker.viewChanged(new Map())
+    isolated.pubsub.broker.viewChanged = () => undefined
+    const seen = await listen(clientOf(t, isolated.clientUrl))
+    isolated.pubsub.announceLeave()
+    await until(() => seen.length > 0, 'the gap is reported')
+    await clientOf(t, other.clientUrl).publish('news', 1)
+    await until(() => seen.includes(1), 'the message has arrived')
+    t.strictSame(seen, ['gap', 1])
+  })
+
   void t.test('a silent connection is replaced, and its message is not sent again', async (t) => {
     const node = await addNode(t, [], 'n1')
     const proxy = await proxyOf(t, node)

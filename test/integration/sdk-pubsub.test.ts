@@ -148,6 +148,23 @@ test('publishing, handlers and gaps are traced, without values', async (t) => {
   t.strictSame(traces.sort(), ['{"channel":"traced","result":1}', '{"channel":"traced"}', '{"pattern":"trace*"}'])
 })
 
+test('a burst above the rate limit arrives in order, with the bytes that each call was given', async (t) => {
+  const tokens = join(stateFolder(t), 'tokens')
+  writeFileSync(tokens, lineOf('slow', 'slow', ['write', '1000/s']))
+  const node = await addNode(t, [], 'n1', { tokens })
+  const client = clientOf(t, node, { token: 'slow', inFlightMax: 1_100 })
+  const seen: number[] = []
+  await client.subscribe<Buffer>('burst', ({ value }) => seen.push(value.readUInt16BE()))
+  const numbers = [...Array(1_400).keys()]
+  const reused = Buffer.alloc(2)
+  const publish = (number: number) => {
+    reused.writeUInt16BE(number)
+    return client.publish('burst', reused)
+  }
+  await Promise.all(numbers.map(publish))
+  t.equal(seen.join(), numbers.join())
+})
+
 test('a rotated access token loses nothing, and a revoked one ends its subscriptions', async (t) => {
   const tokens = join(stateFolder(t), 'tokens')
   const write = (...lines: [name: string, words: string][]) =>

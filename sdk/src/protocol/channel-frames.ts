@@ -1,18 +1,19 @@
 /**
  * The frames of a pub/sub connection. They have the header of frame-layout.ts, and share its `ping`, `pong`, `goodbye`,
- * `ring` and `error` frames.
+ * `ring`, `resume` and `error` frames.
  *
  *       open         ─►  publisher u53 · term u32 · client name               the first frame
  *       publish      ─►  channel length u16 · channel · [content type] · payload
  *       subscribe    ─►  channel or pattern                                   (also unsubscribe, which has no reply)
- *       flush        ─►  no body
+ *       flush        ─►  [the view of the client's next node u32]
  *       done         ◄─  result u32                                           the reply to the request with this id
  *       message      ◄─  origin u53 · sequence u53 · channel length u16 · pattern length u16 · channel · pattern ·
  *                        [content type] · payload
  *       gap          ◄─  no body
  *
  * The flags byte of `publish` and `message` is the code of the content type. That of `subscribe` and `unsubscribe` is 1
- * for a pattern. The result of `publish` is the number of receivers, and that of `flush` is 1 if nothing is missing.
+ * for a pattern. The result of `publish` is the number of receivers, that of `subscribe` is a digest of the node's view
+ * of the fleet, and that of `flush` is 1 if nothing is missing.
  */
 import { contentTypeBytes, contentTypeNumber, writeContentType } from './frame-content-type.ts'
 import type { FrameWriter } from './frame-writer.ts'

@@ -16,7 +16,7 @@ export interface DialOptions {
   /** The address of the previous connection, which is tried last. */
   readonly previous: string | undefined
   /** Takes over the connection, in the event-loop iteration in which it was opened. */
-  readonly onOpen: (url: string, opened: Opened) => void
+  readonly onOpen: (url: string, opened: Opened & { readonly knows: number }) => void
 }
 
 /**

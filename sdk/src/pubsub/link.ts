@@ -1,6 +1,7 @@
 /** One pub/sub connection to a node. It batches requests, matches replies to them, and notices a silent node. */
 import type { Duplex } from 'node:stream'
 import {
+  capabilities,
   channelFrameTypes,
   FrameReader,
   FrameWriter,
@@ -15,6 +16,7 @@ import {
   type TopicName,
   writeOpen,
   writePublish,
+  writeResume,
   writeSignal,
   writeTopic,
 } from '../protocol/index.ts'
@@ -47,8 +49,15 @@ export interface LinkEvents {
   onClose(link: Link): void
 }
 
+/** An upgraded connection, with the capabilities that its node has announced. */
+export interface LinkSocket extends Opened {
+  readonly knows: number
+}
+
 export class Link {
   readonly url: string
+  /** Whether the node takes `resume` frames, and a view in `flush`. Nodes of version 0.4.0 take neither. */
+  readonly isExtended: boolean
   /** Whether the client is moving away from this connection. */
   isLeaving = false
   isClosed = false
@@ -67,14 +76,21 @@ export class Link {
   #isScheduled = false
   #isRetired = false
 
-  constructor(url: string, { socket, listen }: Opened, opening: Opening, events: LinkEvents) {
+  constructor(url: string, { socket, listen, knows }: LinkSocket, opening: Opening, events: LinkEvents) {
     this.url = url
+    this.isExtended = (knows & capabilities.orderedRefusals) !== 0
     this.#socket = socket
     this.#events = events
     listen((chunk) => this.receive(chunk))
     socket.on('error', (error) => this.close(error))
     for (const event of ['end', 'close']) socket.on(event, () => this.close(new Error('the node closed it')))
     writeOpen(this.#writer, opening)
+    this.resume()
+  }
+
+  /** Lets the node accept messages until it refuses one for the moment, after which it refuses all until the next call. */
+  resume(): void {
+    if (this.isExtended) writeResume(this.#writer, 0)
     this.#sendSoon()
   }
 
@@ -93,9 +109,13 @@ export class Link {
     this.#sendSoon()
   }
 
-  /** Asks for a reply that follows every message published so far. Its result is 1 if none of them is missing. */
-  flush(request: Request): void {
-    this.#writer.begin(channelFrameTypes.flush, this.#idFor(request), 0)
+  /**
+   * Asks for a reply that follows every message published so far. Its result is 1 if none of them is missing. `view` is
+   * that of the client's next node, which this node compares with its own.
+   */
+  flush(request: Request, view?: number): void {
+    this.#writer.begin(channelFrameTypes.flush, this.#idFor(request), 0, 4)
+    if (view !== undefined) this.#writer.u32(view)
     this.#writer.end()
     this.#sendSoon()
   }

@@ -1,6 +1,11 @@
 /**
- * Sends a client's messages in order and at most once. They go to a new connection only after the previous one has
- * answered all of its own, or has closed. A message is sent again only if a node has refused it as not ready.
+ * Sends a client's messages in order and at most once. They form one queue, of which a window is in flight:
+ *
+ *      first ── in flight, or refused ── next ── waiting ── last
+ *
+ * If the node refuses a message for the moment, sending stops until all replies are in, and then starts again at the
+ * first message (Go-Back-N). Messages also go to a new connection only after the previous one has answered all of its
+ * own, or has closed.
  */
 import { Admission } from '../call/call.ts'
 import type { CallSettings } from '../call-options.ts'
@@ -9,16 +14,21 @@ import type { Settings } from '../options.ts'
 import type { Publishing, RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import type { Deadlines, Timed } from '../time/deadlines.ts'
-import { now } from '../time/timers.ts'
+import { clearTimeout, now, setTimeout } from '../time/timers.ts'
 import type { Link, Request } from './link.ts'
+
+/** How many messages may wait in the queue, besides the `inFlightMax` that are in flight. */
+export const queuedMessagesMax = 100_000
+/** The shortest wait after a refusal, so that a high rate limit lets many messages through in each round. */
+const retryMs = 20
 
 /** The parts of the client that a publisher uses. */
 export interface PublisherHost {
   readonly deadlines: Deadlines
   /** Returns the connection for new messages, or undefined after making sure that one is being opened. */
   link(): Link | undefined
-  /** Returns the error for a call whose deadline has passed. */
-  timeout(timeoutMs: number, executed: 'no' | 'unknown'): RingholdError
+  /** Returns the error for a call whose deadline has passed. `refusal` is the one that has held up the queue. */
+  timeout(timeoutMs: number, executed: 'no' | 'unknown', refusal: RingholdError | undefined): RingholdError
   /** Returns if `failOpen` suppresses the error, and otherwise throws it. */
   failOpen(error: unknown, settings: CallSettings): void
 }
@@ -28,21 +38,31 @@ export class Publisher {
   readonly admission: Admission
   readonly host: PublisherHost
   published = 0
-  #queue = new Set<Publish>()
-  /** The messages that the current connection has refused, which are older than those in the queue. */
-  #refused: Publish[] = []
+  /** The latest refusal on the current connection, until the queue is empty. */
+  refusal: RingholdError | undefined
+  readonly #inFlightMax: number
+  #first: Publish | undefined
+  #next: Publish | undefined
+  #last: Publish | undefined
   /** The connection that has the messages in flight. */
   #link: Link | undefined
   #inFlight = 0
+  /** How many messages may be in flight. After a refusal, it starts at 1 and grows with each accepted message. */
+  #window: number
+  /** Whether the node has refused a message, and the queue has not started again. */
+  #isStopped = false
+  #retryTimer: NodeJS.Timeout | undefined
 
   constructor(host: PublisherHost, { inFlightMax, inFlightBytesMax }: Settings) {
     this.host = host
-    this.admission = new Admission(inFlightMax, inFlightBytesMax)
+    this.admission = new Admission(inFlightMax + queuedMessagesMax, inFlightBytesMax)
+    this.#inFlightMax = inFlightMax
+    this.#window = inFlightMax
   }
 
-  /** Whether messages wait for a connection. */
+  /** Whether there are messages that are not in flight. */
   get isWaiting(): boolean {
-    return this.#queue.size + this.#refused.length > 0
+    return this.admission.calls > this.#inFlight
   }
 
   publish(channel: string, encoded: Encoded, settings: CallSettings): Promise<number> {
@@ -50,64 +70,116 @@ export class Publisher {
       settings.signal?.throwIfAborted()
       const publish = new Publish(this, channel, encoded, settings, resolve, reject)
       if (!this.admission.hasCapacityFor(publish.bytes)) return publish.fail(this.admission.refusal())
-      this.admission.enter(publish.bytes)
+      this.#append(publish)
       publish.begin()
-      const link = this.#usableLink()
-      if (link === undefined || this.isWaiting) this.#queue.add(publish)
-      else this.#send(publish, link)
+      this.resume()
     })
   }
 
-  /** Sends the waiting messages, if that is possible now. */
+  /** Sends the waiting messages, as far as that is possible now. */
   resume(): void {
     if (!this.isWaiting) return
-    const link = this.#usableLink()
-    if (link !== undefined) for (const publish of this.#takeWaiting()) this.#send(publish, link)
+    const link = this.host.link()
+    if (link?.isLeaving !== false) return
+    if (link !== this.#link) {
+      if (this.#inFlight > 0) return
+      this.#link = link
+      this.refusal = undefined
+      this.#startAgain(this.#inFlightMax)
+    }
+    while (!this.#isStopped && this.#next !== undefined && this.#inFlight < this.#window) {
+      const publish = this.#next
+      this.#next = publish.behind
+      this.#inFlight++
+      publish.isSent = true
+      link.publish(publish)
+    }
   }
 
   failWaiting(error: RingholdError): void {
-    for (const publish of this.#takeWaiting()) {
-      this.admission.leave(publish.bytes)
+    for (const publish of this.#unsentBefore(undefined)) {
+      this.remove(publish)
       publish.fail(error)
     }
   }
 
   /** For a message: gives up its place in the queue. */
-  cancel(publish: Publish): void {
-    if (!this.#queue.delete(publish)) this.#refused = this.#refused.filter((other) => other !== publish)
+  remove(publish: Publish): void {
+    const { ahead, behind } = publish
+    if (ahead === undefined) this.#first = behind
+    else ahead.behind = behind
+    if (behind === undefined) this.#last = ahead
+    else behind.ahead = ahead
+    if (this.#next === publish) this.#next = behind
+    if (this.#first === undefined) this.refusal = undefined
+    publish.ahead = undefined
+    publish.behind = undefined
     this.admission.leave(publish.bytes)
   }
 
   /** For a message: handles the node's reply, or the loss of the connection. */
   complete(publish: Publish, result: number | RingholdError): void {
-    if (typeof result !== 'number' && result.code === 'RINGHOLD_NOT_READY' && !publish.isOver)
-      this.#refused.push(publish)
-    else {
-      this.admission.leave(publish.bytes)
+    this.#inFlight--
+    if (typeof result !== 'number' && result.retryable && result.executed === 'no') {
+      this.#isStopped = true
+      this.refusal = result
+      if (publish.isOver) this.remove(publish)
+    } else {
+      if (this.#isStopped && (typeof result === 'number' || result.executed !== 'no')) this.#failOvertaken(publish)
+      this.remove(publish)
       if (typeof result === 'number') {
         this.published++
+        if (this.#window < this.#inFlightMax) this.#window++
         publish.succeed(result)
       } else publish.fail(result)
     }
-    if (--this.#inFlight === 0) this.resume()
+    if (this.#isStopped && this.#inFlight === 0) this.#retryLater()
+    this.resume()
   }
 
-  #usableLink(): Link | undefined {
-    const link = this.host.link()
-    return link?.isLeaving === false && (link === this.#link || this.#inFlight === 0) ? link : undefined
+  /**
+   * Fails the refused messages before one that may have been delivered, because a retry would reorder them. Only a node
+   * of version 0.4.0 accepts a message after a refusal.
+   */
+  #failOvertaken(delivered: Publish): void {
+    const { refusal } = this
+    if (refusal === undefined || this.#link?.isExtended) return
+    for (const publish of this.#unsentBefore(delivered)) {
+      this.remove(publish)
+      publish.fail(refusal)
+    }
   }
 
-  #takeWaiting(): Publish[] {
-    const waiting = [...this.#refused.splice(0), ...this.#queue]
-    this.#queue.clear()
-    return waiting
+  #unsentBefore(end: Publish | undefined): Publish[] {
+    const unsent: Publish[] = []
+    for (let publish = this.#first; publish !== undefined && publish !== end; publish = publish.behind)
+      if (!publish.isSent) unsent.push(publish)
+    return unsent
   }
 
-  #send(publish: Publish, link: Link): void {
-    this.#link = link
-    this.#inFlight++
-    publish.isSent = true
-    link.publish(publish)
+  #retryLater(): void {
+    const retry = (): void => {
+      this.#link?.resume()
+      this.#startAgain(1)
+      this.resume()
+    }
+    this.#retryTimer = setTimeout(retry, Math.max(retryMs, this.refusal?.facts.retryAfterMs ?? 0)).unref()
+  }
+
+  #startAgain(window: number): void {
+    clearTimeout(this.#retryTimer)
+    this.#isStopped = false
+    this.#window = window
+    this.#next = this.#first
+  }
+
+  #append(publish: Publish): void {
+    this.admission.enter(publish.bytes)
+    publish.ahead = this.#last
+    if (this.#last === undefined) this.#first = publish
+    else this.#last.behind = publish
+    this.#last = publish
+    this.#next ??= publish
   }
 }
 
@@ -119,6 +191,9 @@ class Publish implements Publishing, Request, Timed {
   readonly bytes: number
   isSent = false
   isOver = false
+  /** The neighbors in the publisher's queue. */
+  ahead: Publish | undefined = undefined
+  behind: Publish | undefined = undefined
   dueMs = 0
   earlier: Timed | undefined = undefined
   later: Timed | undefined = undefined
@@ -163,8 +238,9 @@ class Publish implements Publishing, Request, Timed {
   }
 
   expire(): void {
+    const { host, refusal } = this.#publisher
     this.#leave()
-    this.fail(this.#publisher.host.timeout(this.#settings.timeoutMs, this.isSent ? 'unknown' : 'no'))
+    this.fail(host.timeout(this.#settings.timeoutMs, this.isSent ? 'unknown' : 'no', refusal))
   }
 
   succeed(receivers: number): void {
@@ -182,7 +258,7 @@ class Publish implements Publishing, Request, Timed {
   }
 
   #leave(): void {
-    if (!this.isSent && !this.isOver) this.#publisher.cancel(this)
+    if (!this.isSent && !this.isOver) this.#publisher.remove(this)
   }
 
   /** Ends the call, and returns false if it had already ended. */

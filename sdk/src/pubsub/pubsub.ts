@@ -15,7 +15,6 @@ import { clearInterval, now, setInterval, Waiters } from '../time/timers.ts'
 import { tracedPublish } from '../tracing/channels.ts'
 import type { Credentials } from '../transport/credentials.ts'
 import { backoffMs } from '../transport/stream-transport.ts'
-import type { Opened } from '../transport/upgrade.ts'
 import {
   checkChannel,
   checkPublishOptions,
@@ -24,7 +23,7 @@ import {
   type PublishOptions,
 } from './arguments.ts'
 import { dial } from './dial.ts'
-import { Link, type LinkEvents } from './link.ts'
+import { Link, type LinkEvents, type LinkSocket } from './link.ts'
 import { Publisher } from './publisher.ts'
 import {
   bufferMax,
@@ -201,9 +200,10 @@ export class PubSub {
     }
   }
 
-  #timeout(timeoutMs: number, executed: 'no' | 'unknown'): RingholdError {
+  #timeout(timeoutMs: number, executed: 'no' | 'unknown', refusal?: RingholdError): RingholdError {
     if (this.#abort.signal.aborted) return new RingholdError('RINGHOLD_CLOSED', { executed })
-    if (executed === 'no' && this.#lastError !== undefined) return this.#lastError
+    const reason = this.#lastError ?? refusal
+    if (executed === 'no' && reason !== undefined) return reason
     const detail = `no node responded within ${timeoutMs} ms`
     return new RingholdError('RINGHOLD_TIMEOUT', { detail, executed, ...(this.#link && { node: this.#link.url }) })
   }
@@ -221,14 +221,14 @@ export class PubSub {
     await (fleet.routes === undefined && !signal.aborted ? refresher.refresh() : undefined)
     while (this.#link === undefined && !signal.aborted && (this.#topics.size > 0 || this.publisher.isWaiting)) {
       if (this.#attempts++ > 0) await this.#backoff.wait(backoffMs(this.#attempts - 1))
-      const onOpen = (url: string, opened: Opened) => this.#open(url, opened)
+      const onOpen = (url: string, opened: LinkSocket) => this.#open(url, opened)
       const error = await dial({ fleet, settings, credentials, signal, previous: this.#previousUrl, onOpen })
       if (error !== undefined && !signal.aborted) this.#failed(error)
     }
     this.#isConnecting = false
   }
 
-  #open(url: string, opened: Opened): void {
+  #open(url: string, opened: LinkSocket): void {
     if (this.#abort.signal.aborted) {
       opened.socket.destroy()
       return

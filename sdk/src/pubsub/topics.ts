@@ -5,7 +5,8 @@
  *       new connection               ├─ subscribe ── confirmed ─────────────────►     held until that reply
  *
  * The old connection has every message published before the flush, and the new one every message published after the
- * confirmation. Topics drop what both have delivered. Any other change of connection is a gap.
+ * confirmation, provided that both nodes have the same view of the fleet. Topics drop what both have delivered. Any
+ * other change of connection is a gap.
  */
 import { Buffer } from 'node:buffer'
 import { copyOf } from '../codecs/codec.ts'
@@ -24,6 +25,9 @@ interface Source {
   readonly link: Link
   readonly confirmed: Set<Topic>
   isFlushRequested: boolean
+  /** The digest of the node's view of the fleet at the latest confirmation, or 0 if the node does not send one. */
+  view: number
+  hasReportedGap: boolean
 }
 
 export class Topics {
@@ -70,7 +74,7 @@ export class Topics {
 
   /** Subscribes to all topics on a new connection. */
   open(link: Link): void {
-    const source = { link, confirmed: new Set<Topic>(), isFlushRequested: false }
+    const source = { link, confirmed: new Set<Topic>(), isFlushRequested: false, view: 0, hasReportedGap: false }
     this.#current = source
     for (const topic of this.#all()) this.#subscribe(source, topic)
     this.#flushIfConfirmed()
@@ -93,8 +97,10 @@ export class Topics {
 
   gap(link: Link): void {
     const source = [this.#old, this.#current].find((each) => each?.link === link)
+    if (source === undefined) return
+    source.hasReportedGap = true
     const isHeld = this.#old !== undefined && source === this.#current
-    for (const topic of [...(source?.confirmed ?? [])]) {
+    for (const topic of [...source.confirmed]) {
       if (isHeld) topic.hasGap = true
       else topic.reportGap()
     }
@@ -146,6 +152,7 @@ export class Topics {
     if (present !== topic) return
     if (typeof result === 'number') {
       source.confirmed.add(topic)
+      source.view = result
       if (this.#old === undefined) topic.reportEarlierGap()
       for (const receiver of topic.receivers) receiver.confirm()
       this.#flushIfConfirmed()
@@ -172,11 +179,13 @@ export class Topics {
     if (old.confirmed.size === 0) this.#endMove(true)
     else if (current?.confirmed.size === this.size && !current.isFlushRequested) {
       current.isFlushRequested = true
-      old.link.flush({
-        complete: (result) => {
-          if (old === this.#old && current === this.#current) this.#endMove(result === 1)
-        },
-      })
+      const view = old.link.isExtended && current.view !== 0 ? current.view : undefined
+      const complete = (result: number | RingholdError): void => {
+        // If the views cannot be compared, an earlier gap is the sign that the old node may have lost a peer.
+        const isComplete = result === 1 && (view !== undefined || !old.hasReportedGap)
+        if (old === this.#old && current === this.#current) this.#endMove(isComplete)
+      }
+      old.link.flush({ complete }, view)
     }
   }
 

@@ -16,10 +16,11 @@ import {
   FrameWriter,
   frameTypes,
   messageBytesMax,
-  type RingholdError,
+  RingholdError,
   readAnswer,
   writeOpen,
   writePublish,
+  writeResume,
   writeSignal,
   writeTopic,
 } from '#sdk/protocol/index.js'
@@ -147,6 +148,26 @@ test('the upgrade checks the origin, the host and the access token, and requests
   await until(() => replies.length === 1_000, 'all requests are answered')
   t.equal(replies[0], '1 done')
   t.match(replies.join(), 'RINGHOLD_QUOTA_EXCEEDED')
+})
+
+test('once a client has sent `resume`, a refusal holds for its later messages until the next one', async (t) => {
+  const node = await addNode(t, [], 'n1')
+  let messages = 0
+  node.authorizer.rateLimits.take = () => {
+    if (messages++ % 2 === 0) throw new RingholdError('RINGHOLD_QUOTA_EXCEEDED')
+  }
+  const { replies } = await send(t, node, (writer) => {
+    open(writer)
+    for (let id = 1; id <= 5; id++) {
+      if (id === 3 || id === 5) writeResume(writer, 0)
+      writePublish(writer, id, message)
+    }
+  })
+  await until(() => replies.length === 5, 'all messages are answered')
+  t.equal(
+    replies.join().replaceAll('RINGHOLD_QUOTA_EXCEEDED', 'refused'),
+    '1 refused,2 done,3 refused,4 refused,5 done',
+  )
 })
 
 test('a stopping node says goodbye, keeps serving until the client has gone, and refuses new connections', async (t) => {

@@ -4,12 +4,13 @@ import { messageFormat } from '#node/session/channel-frames.js'
 import { settingsOf } from '#sdk/options.js'
 import { FrameReader, type Publishing, RingholdError, type TopicName } from '#sdk/protocol/index.js'
 import type { Link, Request } from '#sdk/pubsub/link.js'
-import { Publisher } from '#sdk/pubsub/publisher.js'
+import { Publisher, queuedMessagesMax } from '#sdk/pubsub/publisher.js'
 import { Topics } from '#sdk/pubsub/topics.js'
 import { Deadlines } from '#sdk/time/deadlines.js'
 import { patienceMs, until } from '#support/until.js'
 
 class ScriptedLink {
+  isExtended = true
   isLeaving = false
   isRetired = false
   readonly sent: string[] = []
@@ -25,8 +26,11 @@ class ScriptedLink {
   unsubscribe({ bytes }: TopicName): void {
     this.sent.push(`unsubscribe ${bytes}`)
   }
-  flush(request: Request): void {
-    this.#send('flush', request)
+  flush(request: Request, view?: number): void {
+    this.#send(`flush ${view}`, request)
+  }
+  resume(): void {
+    this.sent.push('resume')
   }
   retire(): void {
     this.isRetired = true
@@ -112,6 +116,21 @@ test('a move is a gap if the flush is incomplete, the new node reports one, or t
   t.equal(overflowing.seen(), 'gap 1.5 1.6 1.7')
 })
 
+test('the old node compares the views, and if a node cannot, a move after an earlier gap is a gap', async (t) => {
+  for (const [isExtended, view, flush, expected] of [
+    [true, 7, 'flush 7', 'gap'],
+    [true, 0, 'flush undefined', 'gap gap'],
+    [false, 7, 'flush undefined', 'gap gap'],
+  ] as const) {
+    const { topics, old, next, seen } = moving()
+    old.isExtended = isExtended
+    topics.gap(old.link)
+    next.answer(view)
+    old.answer(1)
+    t.strictSame([old.sent.at(-1), seen()], [flush, expected])
+  }
+})
+
 test('a lost connection is a gap once the next one is confirmed, and repeats are still dropped', async (t) => {
   const { topics, old, next, deliver, seen } = moving()
   deliver(old, '1.1 1.2')
@@ -168,7 +187,7 @@ function publishing(t: Test, inFlightMax?: number) {
     {
       deadlines,
       link: () => current.link,
-      timeout: (_ms, executed) => new RingholdError('RINGHOLD_TIMEOUT', { executed }),
+      timeout: (_ms, executed, refusal) => refusal ?? new RingholdError('RINGHOLD_TIMEOUT', { executed }),
       failOpen: (error) => {
         throw error
       },
@@ -184,7 +203,7 @@ function publishing(t: Test, inFlightMax?: number) {
     current = next
     publisher.resume()
   }
-  return { old, next, publish, move }
+  return { old, next, publish, move, admission: publisher.admission }
 }
 
 test('messages wait for the replies of the old connection, and only refused ones are sent again', async (t) => {
@@ -202,16 +221,56 @@ test('messages wait for the replies of the old connection, and only refused ones
 })
 
 test('a message that has timed out or was aborted is not sent later, and counts until its reply', async (t) => {
-  const { old, next, publish, move } = publishing(t, 2)
+  const { old, next, publish, move, admission } = publishing(t)
   t.equal(await publish('a', 1), 'RINGHOLD_TIMEOUT unknown')
   move()
   t.equal(await publish('b', 1), 'RINGHOLD_TIMEOUT no')
   const abort = new AbortController()
   const aborted = publish('c', patienceMs, abort.signal)
-  t.equal(await publish('d'), 'RINGHOLD_QUEUE_FULL no')
+  t.equal(admission.calls, 2)
   abort.abort('enough')
   t.equal(await aborted, 'enough')
   void publish('e')
   old.answer(new RingholdError('RINGHOLD_NOT_READY'))
   t.strictSame(next.sent, ['e'])
+})
+
+test('messages beyond `inFlightMax` wait in order, and those beyond the queue are refused', async (t) => {
+  const { old, publish, admission } = publishing(t, 2)
+  for (let at = 0; at < 2 + queuedMessagesMax; at++) void publish(String(at))
+  t.equal(await publish('one more'), 'RINGHOLD_QUEUE_FULL no')
+  t.strictSame(old.sent, ['0', '1'])
+  while (admission.calls > 0) old.answer()
+  t.ok(old.sent.length === 2 + queuedMessagesMax && old.sent.every((text, at) => text === String(at)))
+})
+
+const limited = new RingholdError('RINGHOLD_QUOTA_EXCEEDED')
+
+test('refused messages are sent again in order, with a window that starts at one', async (t) => {
+  const { old, publish } = publishing(t)
+  const results = ['a', 'b', 'c'].map((value) => publish(value))
+  old.answer(limited)
+  results.push(publish('d'), publish('e'))
+  old.answer(limited)
+  old.answer(limited)
+  t.equal(old.sent.splice(0).join(), 'a,b,c')
+  await until(() => old.sent.length > 0, 'the client retries')
+  t.equal(old.sent.splice(0).join(), 'resume,a')
+  old.answer(1)
+  t.equal(old.sent.join(), 'b,c')
+  for (const receivers of [2, 3, 4, 5]) old.answer(receivers)
+  t.strictSame(await Promise.all(results), [1, 2, 3, 4, 5])
+})
+
+test('a refused message fails with its refusal at its deadline, or if an older node accepts a later one', async (t) => {
+  const { old, next, publish, move } = publishing(t)
+  old.isExtended = false
+  const results = [publish('a'), publish('b'), publish('c'), publish('d', 1)]
+  const long = new RingholdError('RINGHOLD_QUOTA_EXCEEDED', { retryAfterMs: patienceMs })
+  for (const result of [long, 1, long, long]) old.answer(result)
+  t.equal(await results[3], 'RINGHOLD_QUOTA_EXCEEDED no')
+  move()
+  t.strictSame(next.sent, ['c'], 'another node has a rate limit of its own')
+  next.answer(2)
+  t.strictSame(await Promise.all(results.slice(0, 3)), ['RINGHOLD_QUOTA_EXCEEDED no', 1, 2])
 })

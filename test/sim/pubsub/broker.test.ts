@@ -171,3 +171,21 @@ test('a peer is counted again after a query to it has failed', async (t) => {
   world.fleet.run(5_000)
   t.strictSame([count(), world.publish('a', 'news', '')], [[1], 1])
 })
+
+test('views differ during a partition, and subscribers get a gap when a publisher that they lost is replaced', async (t) => {
+  const world = new World(1, ['a', 'b'])
+  const { fleet } = world
+  const digests = () => new Set(['a', 'b'].map((name) => world.node(name).broker.viewDigest)).size
+  const subscriber = world.subscribe('a', 'channel', 'news')
+  t.equal(digests(), 1)
+  fleet.cut(['a'], ['b'], 'both ways')
+  fleet.run(20_000)
+  t.equal(digests(), 2)
+  const gaps = subscriber.gapsAt.length
+  world.publish('b', 'news', 'lost')
+  world.node('b').process.kill()
+  fleet.heal()
+  world.start('b', ['a'])
+  world.until(() => fleet.agreed(['a', 'b']))
+  t.strictSame([subscriber.payloads, subscriber.gapsAt.length - gaps, digests()], [[], 1, 1])
+})

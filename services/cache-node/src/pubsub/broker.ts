@@ -10,6 +10,7 @@
  */
 import { isGone, type Member, type View } from '@ringhold/sdk/membership'
 import { RingholdError } from '@ringhold/sdk/protocol'
+import { hash32 } from '@ringhold/sdk/ring'
 import { messageQueueBytesMax } from '../memory/sizes.ts'
 import {
   type ExchangeReply,
@@ -81,6 +82,8 @@ export class Broker {
   readonly #received = new Map<number, number>()
   /** The highest term of each SDK client that has changed its connection. */
   readonly #terms = new Map<number, number>()
+  /** The instance id of each member, by name, that went away while it may have kept publishing for local subscribers. */
+  readonly #lost = new Map<string, string>()
   /** The subscribers whose connections have closed. Their pending confirmations are not reported. */
   readonly #removed = new WeakSet<Subscriber>()
   #sequence = 0
@@ -95,6 +98,13 @@ export class Broker {
   /** A running total of the cost of deliveries and pattern matching, in units of about one delivery. */
   get work(): number {
     return this.#subscriptions.work
+  }
+
+  /** A non-zero hash of the processes whose messages reach this node. It is the same on nodes whose views agree. */
+  get viewDigest(): number {
+    let digest = hash32(this.#options.self.instance, 0)
+    for (const [instance, peer] of this.#peers) if (!peer.hasLeft) digest ^= hash32(instance, 0)
+    return digest >>> 0 || 1
   }
 
   get stats(): BrokerStats {
@@ -227,10 +237,17 @@ export class Broker {
     const gone = new Map(this.#peers)
     for (const { name, instance, status } of view.values()) {
       if (name === this.#options.self.name || isGone(status) || gone.delete(instance)) continue
-      this.#peers.set(instance, new RemoteBroker(this.#subscriptions, this.#sequence))
+      this.#peers.set(instance, new RemoteBroker(name, this.#subscriptions, this.#sequence))
+      const lostInstance = this.#lost.get(name)
+      // A process that returns reports its own lost messages. Its predecessor cannot, nor can those that stay away.
+      if (this.#lost.delete(name) && (lostInstance !== instance || this.#lost.size > 0)) this.#subscriptions.reportGap()
     }
     for (const instance of gone.keys()) this.#peers.delete(instance)
-    for (const peer of gone.values()) peer.close()
+    for (const [instance, peer] of gone) {
+      const isReplaced = view.get(peer.name)?.instance !== instance && view.has(peer.name)
+      if (peer.mayPublish && !isReplaced && this.#subscriptions.size > 0) remember(this.#lost, peer.name, instance)
+      peer.close()
+    }
     this.#options.onWork()
   }
 
@@ -344,8 +361,8 @@ export class Broker {
 }
 
 /** Sets a value, and drops the least recently set one if the map is full. */
-function remember(map: Map<number, number>, key: number, value: number): void {
+function remember<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
   map.delete(key)
   map.set(key, value)
-  if (map.size > publishersMax) map.delete(map.keys().next().value as number)
+  if (map.size > publishersMax) map.delete(map.keys().next().value as Key)
 }

@@ -79,6 +79,7 @@ interface InFlight {
 }
 
 export class RemoteBroker {
+  readonly name: string
   /** The peer's interest in this node's messages. */
   readonly interest = new PeerInterest()
   lostThrough: number
@@ -115,7 +116,8 @@ export class RemoteBroker {
   #farewell: Operation | undefined
 
   /** `sequence` is the number of messages that this node has published without knowing the peer. */
-  constructor(subscriptions: Subscriptions, sequence: number) {
+  constructor(name: string, subscriptions: Subscriptions, sequence: number) {
+    this.name = name
     this.#subscriptions = subscriptions
     this.lostThrough = sequence
     // A peer that has subscribers asks by itself, so there is no need to contact it about these.
@@ -124,6 +126,11 @@ export class RemoteBroker {
 
   get hasLeft(): boolean {
     return this.#hasLeft
+  }
+
+  /** Whether the process may still be running, because it has neither said farewell nor refused a connection. */
+  get mayPublish(): boolean {
+    return !this.#hasLeft && this.#failure !== 'refused'
   }
 
   get isDrained(): boolean {
@@ -240,7 +247,7 @@ export class RemoteBroker {
 
   /** Ends the relation, because the peer is no longer a live member. */
   close(): void {
-    if (!this.#hasLeft && this.#failure !== 'refused') this.#subscriptions.reportGap()
+    if (this.mayPublish) this.#subscriptions.reportGap()
     this.#hasLeft = true
     this.#releaseAll()
   }
@@ -328,7 +335,7 @@ export class RemoteBroker {
     if (released.length === 0) return
     if (this.#inFlight !== undefined) Object.assign(this.#inFlight, { confirmations: 0, coversUnconfirmed: false })
     this.#unconfirmedFrom = Math.min(this.#unconfirmedFrom, this.#subscriptions.confirmations + 1)
-    for (const { operation } of released) operation.finishPart(this.#hasLeft || this.#failure === 'refused')
+    for (const { operation } of released) operation.finishPart(!this.mayPublish)
   }
 
   #finishFarewell(): void {

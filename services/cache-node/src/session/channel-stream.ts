@@ -72,8 +72,11 @@ export class ChannelStream extends ClientReader implements Subscriber {
   #term = 0
   /** The latest content type that has passed validation. */
   #validType: string | undefined
-  /** Refuses all further messages once one was refused as not ready, so that the client can resend them in order. */
-  #notReady: RingholdError | undefined
+  /** The error for all further messages once one was refused for the moment, so that the client can resend in order. */
+  #refusal: RingholdError | undefined
+  /** Whether the client sends `resume` frames. Other clients stay refused only after RINGHOLD_NOT_READY. */
+  #resumes = false
+  #hasReportedGap = false
   #inFlight = 0
   #inFlightBytes = 0
   #isDraining = false
@@ -101,6 +104,7 @@ export class ChannelStream extends ClientReader implements Subscriber {
   }
 
   gap(): void {
+    this.#hasReportedGap = true
     this.#write(gapFrame)
   }
 
@@ -175,7 +179,8 @@ export class ChannelStream extends ClientReader implements Subscriber {
     else if (type === channelFrameTypes.publish) this.#publish()
     else if (type === channelFrameTypes.subscribe) this.#subscribe()
     else if (type === channelFrameTypes.unsubscribe) this.#unsubscribe()
-    else if (type === channelFrameTypes.flush) this.#request(0, (done) => this.#flush(done))
+    else if (type === channelFrameTypes.flush) this.#flush()
+    else if (type === frameTypes.resume) this.#resume()
     else if (type === frameTypes.ping) {
       this.#write(pongFrame)
       if (!this.#options.host.isServing()) this.sendGoodbye()
@@ -198,7 +203,7 @@ export class ChannelStream extends ClientReader implements Subscriber {
     const contentType = readContentType(reader, reader.flags)
     const payload = this.#rest()
     this.#request(payload.length, (done) => {
-      if (this.#notReady !== undefined) throw this.#notReady
+      if (this.#refusal !== undefined) throw this.#refusal
       this.#authorize('publish', channel)
       if (contentType !== this.#validType) checkContentType(contentType)
       this.#validType = contentType
@@ -207,12 +212,17 @@ export class ChannelStream extends ClientReader implements Subscriber {
     })
   }
 
+  #resume(): void {
+    this.#resumes = true
+    this.#refusal = undefined
+  }
+
   #subscribe(): void {
     const [kind, name] = [this.#kind, this.#rest()]
     this.#request(0, (done) => {
       if (name === '') throw new RingholdError('RINGHOLD_BAD_CHANNEL', { detail: `the ${kind} is empty` })
       this.#authorize('subscribe', kind === 'channel' ? name : undefined)
-      this.#broker.subscribe(this, kind, [name], () => done(0))
+      this.#broker.subscribe(this, kind, [name], () => done(this.#broker.viewDigest))
       this.#countSubscriptions()
     })
   }
@@ -226,10 +236,20 @@ export class ChannelStream extends ClientReader implements Subscriber {
     this.#options.record.subscriptions = this.#broker.countOf(this, 'channel') + this.#broker.countOf(this, 'pattern')
   }
 
-  /** A flush sends a request to every peer, so it counts as a command, unless this node has asked the client to move. */
-  #flush(done: (result: number) => void): void {
-    if (!this.#hasSaidGoodbye) this.#authorize('subscribe', undefined)
-    this.#broker.flush((isComplete) => done(Number(isComplete)))
+  /**
+   * A flush covers only the peers that this node knows, so the client's next node must know the same ones. If the client
+   * does not name that node's view, an earlier gap is the sign that this node may have lost a peer. A view of 0
+   * means that the client is not moving.
+   */
+  #flush(): void {
+    const nextView = this.#reader.at < this.#reader.end ? this.#reader.u32() : undefined
+    this.#request(0, (done) => {
+      // A flush sends a request to every peer, so it counts as a command, unless this node has asked the client to move.
+      if (!this.#hasSaidGoodbye) this.#authorize('subscribe', undefined)
+      const isSameView =
+        nextView === undefined ? !this.#hasReportedGap : [0, this.#broker.viewDigest].includes(nextView)
+      this.#broker.flush((isComplete) => done(Number(isComplete && isSameView)))
+    })
   }
 
   /** Runs the request in the current frame, and replies with its result or with the error that it throws. */
@@ -261,9 +281,11 @@ export class ChannelStream extends ClientReader implements Subscriber {
   #refuse(id: number, thrown: unknown): void {
     const error = codedError(thrown, this.#options.host)
     if (error.code === 'RINGHOLD_NOT_READY') {
-      this.#notReady = error
+      this.#refusal = error
       this.sendGoodbye()
     }
+    const isRetried = this.#resumes && error.retryable && error.executed === 'no'
+    if (isRetried && this.#reader.type === channelFrameTypes.publish) this.#refusal = error
     this.#write(framesOf((writer) => writeError(writer, id, error)))
   }
 

@@ -11,7 +11,7 @@
  */
 import { type IncomingMessage, type Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { channelProtocol, RingholdError, upgradeProtocol } from '@ringhold/sdk/protocol'
+import { allCapabilities, channelProtocol, RingholdError, upgradeProtocol } from '@ringhold/sdk/protocol'
 import type { FastifyPluginCallback } from 'fastify'
 import * as Type from 'typebox'
 import { repliesSent } from '../net/connection-end.ts'
@@ -80,7 +80,7 @@ export function channelsOffer({ streams, refusal, host, recordOf }: ChannelsOffe
       const close = streams.addChannels({ host, socket, principal, record: recordOf(request) }, head)
       socket.on('close', host.authorizer.whenRevoked(request, close))
     }
-    return { open }
+    return { headers: { 'Ringhold-Knows': String(allCapabilities) }, open }
   }
   return { protocol: channelProtocol, path: '/v1/stream', accept }
 }
