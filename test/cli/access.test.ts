@@ -55,7 +55,7 @@ test('doctor shows a notice for a node with an empty access token file, although
     t.teardown(() => endNode(node))
     return node
   }
-  const open = await start('open', 'anonymous read', [])
+  const open = await start('open', 'anonymous read publish=a#b stock:none', [])
   const locked = await start('locked', '# no entries yet\n', [open.peerUrl])
   await until(async () => (await fetch(`${locked.clientUrl}/readyz`)).ok, 'the second node is ready')
   const doctor = (seed: string, ...words: string[]) => called(['doctor', '--seeds', seed, ...words], {})
@@ -66,6 +66,7 @@ test('doctor shows a notice for a node with an empty access token file, although
     findings: [{ code: 'no-access-tokens', level: 'notice', nodes: ['locked'] }],
   })
   t.match(await doctor(open.clientUrl), { code: 4, stdout }, 'the notice also appears if only one member refuses')
+  t.match((await doctor(open.clientUrl)).stdout, /notice +open: the access token file .* "#" inside a word in line 1,/)
 })
 
 test('certs --client issues a certificate for client authentication only, and never overwrites the CA', async (t) => {

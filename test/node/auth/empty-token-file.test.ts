@@ -6,7 +6,7 @@ import { test } from 'tap'
 import { Authorizer } from '#node/auth/authorizer.js'
 import { lineOf } from '#node/auth/token-list.js'
 
-test('an access token file that grants nothing is used, with a warning at the start and after each reload', async (t) => {
+test('an access token file that grants nothing or hides permissions is used, with a warning at the start and after each reload', async (t) => {
   const tokens = join(mkdtempSync(join(tmpdir(), 'ringhold-tokens-')), 'tokens')
   t.teardown(() => rmSync(join(tokens, '..'), { recursive: true }))
   const warnings: string[] = []
@@ -22,6 +22,7 @@ test('an access token file that grants nothing is used, with a warning at the st
     ['\ufeff# shop sha256:… write\n', 1],
     ['anonymous read', 0],
     ['anonymous none', 1],
+    ['anonymous read publish=a#b stock:none', 1],
     [lineOf('shop', 'secret', []), 1],
   ]
   for (const [text, expected] of rows) {

@@ -69,3 +69,35 @@ test('a file with too many access tokens is refused', async (t) => {
   t.doesNotThrow(() => new TokenList(fileOf(1_000)))
   t.throws(() => new TokenList(fileOf(1_001)), { code: 'RINGHOLD_BAD_CONFIG', message: /line 1001/ })
 })
+
+test('a line is written only if it grants exactly the given permissions', async (t) => {
+  const refused: [name: string, words: string[], message: RegExp][] = [
+    ['chat', ['write', 'publish=socket.io#*', 'payments:none'], /"publish=socket.io#\*" contains "#"/],
+    ['chat', ['write', '#', 'payments:none'], /contains "#"/],
+    ['chat', ['read\nanonymous admin'], /line break/],
+    ['chat', ['read\ranonymous admin'], /line break/],
+    ['chat', ['subscribe=site admin'], /a space in its channel/],
+    ['chat', ['subscribe=site\u00a0admin'], /a space in its channel/],
+    ['chat', ['subscribe=site '], /a space in its channel/],
+    ['chat', ['write', 'read'], /"read" would cancel "write"/],
+    ['chat', ['payments:none write', 'payments:read'], /"payments:read" would cancel "payments:none"/],
+    ['chat', ['5/s', '500/s'], /would cancel/],
+    ['#chat', ['read'], /not a valid name/],
+    ['anonymous admin #', [], /not a valid name/],
+  ]
+  for (const [name, words, message] of refused)
+    t.throws(() => lineOf(name, 'secret', words), { code: 'RINGHOLD_BAD_CONFIG', message }, JSON.stringify(words))
+  const words = ['read write', 'write', 'stock:none', 'publish=a subscribe=b* 5/s']
+  t.match(new TokenList(lineOf('chat', 'secret', words)).passOf('secret'), {
+    scope: 'write',
+    perSecond: 5,
+    channels: [{ name: 'a' }, { name: 'b' }],
+  })
+})
+
+test('a comment that starts inside a word is still a comment, and its line is noted', async (t) => {
+  const line = (name: string, rest: string) => `${lineOf(name, name, ['write'])} ${rest}`
+  const lines = ['## a#b', line('a', 'publish=io#* stock:none'), line('b', '# see a#b'), line('c', 'publish=c\t#c')]
+  const loaded = new TokenList(lines.join('\n'))
+  t.strictSame([loaded.truncatedLines, loaded.passOf('a')?.caches.size], [[2], 0])
+})

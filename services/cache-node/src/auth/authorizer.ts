@@ -50,6 +50,15 @@ const noAccessNotice: Notice = {
   advice: 'Restore the file, or add an access token with `ringhold token NAME write --file FILE`.',
 }
 
+/** Names only the lines, because the health report needs no access token. */
+function truncationNotice(lines: readonly number[]): Notice {
+  return {
+    code: 'truncated-permissions',
+    text: `the access token file (RINGHOLD_TOKENS) has "#" inside a word in ${lines.length === 1 ? 'line' : 'lines'} ${lines.join(', ')}, so the rest is a comment, and any restriction there does not apply`,
+    advice: 'End the channel with * instead, as in publish=socket.io*, or put a space before an intended comment.',
+  }
+}
+
 export class Authorizer {
   readonly files: WatchedFiles | undefined
   readonly audit: Audit
@@ -81,11 +90,13 @@ export class Authorizer {
   }
 
   /**
-   * A notice for operators if the access token file locks out every client, and otherwise an empty list. The node still
-   * uses such a file, to fail closed.
+   * The notices for operators about the access token file. The node uses even a file that locks out every client, to
+   * fail closed.
    */
   get notices(): readonly Notice[] {
-    return this.#list?.grantsNothing ? [noAccessNotice] : []
+    const lines = this.#list?.truncatedLines ?? []
+    const notices = lines.length > 0 ? [truncationNotice(lines)] : []
+    return this.#list?.grantsNothing ? [noAccessNotice, ...notices] : notices
   }
 
   /** Adds the host name of an advertised URL to the accepted names. */

@@ -39,6 +39,8 @@ export class TokenList {
   readonly #principals = new Map<string, Principal>()
   /** The principal for clients without an access token. If undefined, they are refused. */
   readonly anonymous: Principal | undefined
+  /** The numbers of the lines whose comment starts inside a word, as in `publish=a#b`. They may have lost permissions. */
+  readonly truncatedLines: number[] = []
 
   /**
    * Parses an access token file. Lines that are unchanged from `before` keep their principal object. Throws
@@ -51,14 +53,9 @@ export class TokenList {
       const words = line.replace(/#.*/, '').split(/\s+/).filter(Boolean)
       if (words.length === 0) continue
       const [name = '', ...rest] = words
-      const bad = (what: string) =>
-        new RingholdError('RINGHOLD_BAD_CONFIG', {
-          detail: `RINGHOLD_TOKENS: line ${at + 1}: ${what.replace(tokenPattern, 'rh_…')}`,
-        })
-      if (!namePattern.test(name))
-        throw bad(
-          `"${name}" is not a valid name; the name must have 1 to 64 letters, digits, dots, underscores or hyphens, and start with a letter or digit, such as "shop"`,
-        )
+      const bad = (what: string) => badConfig(`RINGHOLD_TOKENS: line ${at + 1}: ${what}`)
+      checkName(name, bad)
+      if (/^[^#]*[^#\s]#/.test(line)) this.truncatedLines.push(at + 1)
       if (names.has(name)) throw bad(`the name "${name}" is used twice`)
       if (names.add(name).size > tokensMax) throw bad(`at most ${tokensMax} access tokens are allowed`)
       const [, hash] = name === anonymous ? [] : (hashPattern.exec(rest.shift() ?? '') ?? [])
@@ -102,12 +99,53 @@ export class TokenList {
 
 /**
  * Returns the line to add to the file for an access token. Throws RINGHOLD_BAD_CONFIG if the name or permissions are
- * invalid.
+ * invalid, or if the line would not grant exactly those permissions.
  */
 export function lineOf(name: string, token: string, permissionWords: readonly string[]): string {
+  checkName(name, badConfig)
+  for (const word of permissionWords) checkWritable(word)
   const line = [name, `sha256:${hashOf(token).toString('hex')}`, ...permissionWords].join(' ')
   new TokenList(line)
+  checkConsistent(permissionWords.flatMap((word) => word.split(/\s+/)).filter(Boolean))
   return line
+}
+
+function badConfig(detail: string): RingholdError {
+  return new RingholdError('RINGHOLD_BAD_CONFIG', { detail: detail.replace(tokenPattern, 'rh_…') })
+}
+
+function checkName(name: string, bad: (what: string) => RingholdError): void {
+  if (namePattern.test(name)) return
+  throw bad(
+    `${JSON.stringify(name)} is not a valid name; the name must have 1 to 64 letters, digits, dots, underscores or hyphens, and start with a letter or digit, such as "shop"`,
+  )
+}
+
+/** Throws if a permission would be read differently from the file. */
+function checkWritable(word: string): void {
+  const refuse = (problem: string) => badConfig(`${JSON.stringify(word)} ${problem}`)
+  const advice = 'end the channel with * before it, as in'
+  if (/[\r\n]/.test(word)) throw refuse('contains a line break; give each permission as an argument of its own')
+  if (word.includes('#'))
+    throw refuse(`contains "#", which starts a comment in the access token file; ${advice} publish=socket.io*`)
+  if (/=[^\s*]*\s(?!\s*(publish|subscribe)=)/i.test(word))
+    throw refuse(`has a space in its channel, which ends a word in the access token file; ${advice} publish=news*`)
+}
+
+/** Throws if a word cancels an earlier one. `read write` does not, because `write` includes `read`. */
+function checkConsistent(words: readonly string[]): void {
+  const earlier = new Map<string, { readonly word: string; readonly value: number }>()
+  for (const word of words) {
+    const { scope, caches, perSecond, channels } = parsePrincipal('', [word], badConfig)
+    if (channels !== undefined) continue
+    const [cache, permission] = [...caches][0] ?? ['*', scope]
+    const [subject, value] = perSecond === undefined ? [cache, permissions.indexOf(permission)] : ['/s', perSecond]
+    const before = earlier.get(subject) ?? { word, value }
+    const isIncluded = perSecond === undefined && before.value > 0 && before.value < value
+    if (before.value !== value && !isIncluded)
+      throw badConfig(`"${word}" would cancel "${before.word}"; give only one of them`)
+    earlier.set(subject, { word, value })
+  }
 }
 
 function hashOf(token: string): Buffer {

@@ -8,7 +8,7 @@ export type Unreadiness = 'joining' | 'fenced' | 'leaving' | undefined
 
 /** A state of the node that is probably a mistake, but may be intended. `ringhold doctor` shows it as a notice. */
 export interface Notice {
-  readonly code: 'no-access-tokens'
+  readonly code: 'no-access-tokens' | 'truncated-permissions'
   readonly text: string
   readonly advice: string
 }
