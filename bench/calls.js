@@ -115,7 +115,7 @@ async function nsOf(call, ms) {
 function newEngine() {
   const settings = settingsOf({ nodes: ['http://node-1'], awakeUs: 0, hedgeAfterMs: 0 })
   const engine = new Engine(settings)
-  const fleet = new Fleet({ seeds: settings.seeds, addressMap: {}, open: openConnection })
+  const fleet = new Fleet({ seeds: settings.seeds, addressMap: {}, open: openConnection, onIdentity: () => {} })
   const names = [1, 2, 3, 4, 5].map((number) => `node-${number}`)
   const members = names.map((name) => ({
     ...{ name, url: `http://${name}`, status: 'alive', incarnation: 1, zone: '', weight: 1 },

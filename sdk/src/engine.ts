@@ -16,8 +16,10 @@ import { RetryBudget } from './call/retry-budget.ts'
 import type { CallSettings } from './call-options.ts'
 import { decodeShared } from './codecs/codec.ts'
 import { type ClientStatus, Events } from './events.ts'
-import { Fleet, type NodeStats } from './fleet/fleet.ts'
+import { type EndpointOptions, Fleet, type NodeStats, type Routing } from './fleet/fleet.ts'
+import type { FleetIdentity } from './fleet/identity.ts'
 import type { Routes } from './fleet/router.ts'
+import { RoutingChoice } from './fleet/routing-choice.ts'
 import { TopologyRefresher } from './fleet/topology-refresher.ts'
 import { Loads } from './loading/singleflight.ts'
 import { type NearCacheStats, NearCaches } from './near-cache/near-caches.ts'
@@ -31,6 +33,7 @@ import {
   type Limits,
   RingholdError,
   selfChecks,
+  type Topology,
 } from './protocol/index.ts'
 import { PubSub, type PubSubStats } from './pubsub/pubsub.ts'
 import { hash32 } from './ring/index.ts'
@@ -38,7 +41,7 @@ import { Deadlines } from './time/deadlines.ts'
 import { now } from './time/timers.ts'
 import { isTraced, ringChannel, traced } from './tracing/channels.ts'
 import { type Connection, openConnection } from './transport/connection.ts'
-import { Credentials } from './transport/credentials.ts'
+import { Credentials, fleetHeadersOf } from './transport/credentials.ts'
 import { BusyWait } from './tuning/busy-wait.ts'
 import { keepTicksFast } from './tuning/ticks.ts'
 
@@ -47,6 +50,8 @@ export interface ClientStats extends Readonly<Counters> {
   readonly status: ClientStatus
   /** The checksum of the ring, or undefined before the client has fetched a topology. */
   readonly ring: string | undefined
+  /** How calls are sent now. With 'forwarded', near caches and hedged reads are off, and `nodes` counts no calls. */
+  readonly routing: Routing
   readonly inFlight: number
   readonly inFlightBytes: number
   /** The remaining retry budget. A full budget is 500. */
@@ -70,6 +75,7 @@ export class Engine implements CallDependencies {
   readonly limits: Limits
   readonly events = new Events()
   readonly fleet: Fleet
+  readonly routing: RoutingChoice
   readonly admission: Admission
   readonly deadlines: Deadlines
   readonly hedging: Hedging
@@ -116,8 +122,10 @@ export class Engine implements CallDependencies {
     this.fleet = new Fleet({
       seeds,
       addressMap,
-      open: (url) => this.#open(url),
+      open: (url, options) => this.#open(url, options),
       onAway: (isAway) => this.#onAway(isAway),
+      onIdentity: (identity, before) => this.#onIdentity(identity, before),
+      onNewPath: () => this.recovery.queueBehindCallsInFlight(),
     })
     this.#refresher = new TopologyRefresher({
       fleet: this.fleet,
@@ -126,13 +134,24 @@ export class Engine implements CallDependencies {
       timeoutMs: connectTimeoutMs,
       checkIntervalMs,
       onRing: (routes, before) => this.#onRing(routes, before),
+      onFetched: (isFirst) => this.routing.fetched(isFirst),
       onError: (error) => this.events.report(error),
     })
+    this.routing = new RoutingChoice({
+      routing: settings.routing,
+      seeds,
+      provisionalMs: Math.min(connectTimeoutMs, settings.timeoutMs) / 4,
+      fleet: this.fleet,
+      refresher: this.#refresher,
+      deadlines: this.deadlines,
+      warn: (code, message) => this.events.warn(code, message),
+    })
     this.admission = new Admission(inFlightMax, inFlightBytesMax)
-    const { fleet, budget, counters, lateDeletes, order } = this
-    this.recovery = new Recovery({ fleet, refresher: this.#refresher, budget, counters, lateDeletes, order })
+    const { fleet, routing, budget, counters, lateDeletes, order } = this
+    this.recovery = new Recovery({ fleet, refresher: this.#refresher, routing, budget, counters, lateDeletes, order })
     const route = (call: Call) => void this.recovery.route(call)
-    this.hedging = new Hedging({ afterMs: settings.hedgeAfterMs, fleet, counters, lateDeletes, route })
+    const doubtAddresses = () => routing.doubt()
+    this.hedging = new Hedging({ afterMs: settings.hedgeAfterMs, fleet, counters, lateDeletes, route, doubtAddresses })
     const awakeMs = availableParallelism() > 1 ? awakeUs / 1_000 : 0
     this.busyWait = new BusyWait({ awakeMs, inFlight: this.admission, now })
     this.pubsub = new PubSub({
@@ -238,6 +257,7 @@ export class Engine implements CallDependencies {
     return {
       status: this.#status,
       ring: this.fleet.routes?.ring.checksum,
+      routing: this.fleet.gateway === undefined && this.settings.routing !== 'forwarded' ? 'direct' : 'forwarded',
       ...counters,
       inFlight: admission.calls,
       inFlightBytes: admission.bytes,
@@ -265,6 +285,7 @@ export class Engine implements CallDependencies {
     if (this.#status === 'closed') return
     this.#setStatus('closed')
     this.#refresher.stop()
+    this.routing.stop()
     this.lateDeletes.giveUp()
     this.pubsub.destroy()
     this.deadlines.expireAll()
@@ -293,12 +314,25 @@ export class Engine implements CallDependencies {
     return this.#status === 'closing' || this.#status === 'closed'
   }
 
-  #open(url: string): Connection {
+  #open(url: string, options: EndpointOptions): Connection {
     const { transport, streams, connectionsMax, connectTimeoutMs, tls, clientName } = this.settings
     const onRing = (ring: string) => this.#refresher.noteRing(ring, url)
     const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.#clientId }
     const access = { credentials: this.#credentials, tls, clientName }
-    return openConnection({ url, transport, ...limits, ...access, near: this.near, inFlight: this.admission, onRing })
+    const shared = { near: this.near, inFlight: this.admission, onRing }
+    return openConnection({ url, transport, ...limits, ...access, ...shared, ...options })
+  }
+
+  /** Names the fleet in all further requests. If the client has left another fleet, discards what came from that one. */
+  #onIdentity({ id, topology }: FleetIdentity, before: FleetIdentity | undefined): void {
+    this.#credentials.fleetHeaders = fleetHeadersOf(id)
+    if (before === undefined) return
+    const membersOf = ({ members }: Topology) => members.map(({ name }) => name).join(', ')
+    const detail = `the client has left the fleet of ${membersOf(before.topology)} for the fleet of ${membersOf(topology)}, which has another ID`
+    const change = new RingholdError('RINGHOLD_FLEET_CHANGED', { detail, node: topology.node })
+    this.near.clearAll()
+    this.pubsub.fleetChanged(change)
+    this.events.emit('error', change)
   }
 
   #setStatus(status: ClientStatus): void {

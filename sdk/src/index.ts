@@ -16,7 +16,7 @@ export type {
 } from './commands.ts'
 export type { ClientStats } from './engine.ts'
 export type { ClientStatus, RingholdEvents } from './events.ts'
-export type { NodeStats } from './fleet/fleet.ts'
+export type { NodeStats, Routing } from './fleet/fleet.ts'
 export type { KeysOptions, ListOptions } from './listing.ts'
 export type { LoadContext, LoadedValues, LoadOptions, WrapOptions } from './loading/get-or-set.ts'
 export type { NearCacheStats } from './near-cache/near-caches.ts'

@@ -6,6 +6,7 @@
 import { type CallOptions, type CallSettings, strictSettingsOf } from './call-options.ts'
 import { storedPrefixesOf } from './commands.ts'
 import type { Engine } from './engine.ts'
+import type { Endpoint } from './fleet/fleet.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { encodeTag, RingholdError, withUnknownOutcome } from './protocol/index.ts'
 import { offAbort, onAbort } from './time/aborts.ts'
@@ -155,17 +156,21 @@ async function sendToAnyNode(engine: Engine, request: ListingRequest, signal: Ab
   /** The time spent on attempts that got no reply, or undefined if there were none. */
   let silentMs: number | undefined
   while (!signal.aborted) {
+    const { gateway } = engine.fleet
     for (const node of candidatesOf(engine)) {
-      if (signal.aborted) break
+      if (signal.aborted || engine.fleet.gateway !== gateway) break
       const sentMs = now()
       const answer = await sendToNode(engine, node, request, signal)
       if (answer.type !== 'answered' && answer.type !== 'refused') silentMs = (silentMs ?? 0) + now() - sentMs
       if (answer.type === 'aborted') continue
+      if (answer.type === 'refused') engine.routing.doubt()
       if (answer.type !== 'answered') failure = answer.error
       else if (answer.reply.status < 300) return answer.reply.status === 204 ? undefined : jsonOf(answer.reply.body)
       else failure = translateError(replyErrorOf(answer.reply))
       if (answer.type === 'answered' && !failure.retryable) throw failure
     }
+    await engine.routing.firstChoice
+    if (engine.fleet.gateway !== gateway) continue
     if (request.settings.failOpen && !signal.aborted) throw failure
     if (signal.aborted) break
     void engine.refresh()
@@ -180,10 +185,10 @@ async function sendToAnyNode(engine: Engine, request: ListingRequest, signal: Ab
  * Returns the nodes in the order in which to try them. The order starts at a random node, which spreads the work of all
  * clients over the fleet. Nodes that have recently failed come last.
  */
-function candidatesOf({ fleet }: Engine): string[] {
-  const nodes = [...fleet.urls.keys()]
+function candidatesOf({ fleet }: Engine): Endpoint[] {
+  const nodes = fleet.entrances()
   const first = Math.floor(Math.random() * nodes.length)
-  const failuresOf = (node: string) => fleet.node(node)?.breaker.failures ?? 0
+  const failuresOf = ({ breaker }: Endpoint) => breaker.failures
   return [...nodes.slice(first), ...nodes.slice(0, first)].sort((one, other) => failuresOf(one) - failuresOf(other))
 }
 
@@ -193,17 +198,24 @@ function candidatesOf({ fleet }: Engine): string[] {
  */
 async function sendToNode(
   engine: Engine,
-  node: string,
+  peer: Endpoint,
   { method, path, headers }: ListingRequest,
   signal: AbortSignal,
 ): ReturnType<Connection['exchange']> {
-  const peer = engine.fleet.node(node)
-  if (peer === undefined || signal.aborted) return { type: 'aborted' }
+  const { fleet, routing } = engine
+  const ring = fleet.routes?.ring
+  // Behind a gateway, the client cannot know which node has the request, so it gives up when any node leaves the ring.
+  const isGone = () =>
+    peer.isGateway
+      ? ring?.members.some(({ name }) => !fleet.routes?.ring.members.some((member) => member.name === name))
+      : !fleet.isInUse(peer)
+  if (isGone() || signal.aborted) return { type: 'aborted' }
   const attempt = new AbortController()
   const hangUp = () => attempt.abort()
   const ringPoll = setInterval(async () => {
+    if (!peer.hasAnswered && !peer.isGateway) routing.doubt()
     await engine.refresh()
-    if (engine.fleet.urls.get(node) !== peer.url) hangUp()
+    if (isGone()) hangUp()
   }, ringPollMs)
   onAbort(signal, hangUp)
   try {

@@ -6,6 +6,7 @@
 import type { NearCacheOptions } from './call-options.ts'
 import { checkFailOpen, timeoutMsMax } from './call-options.ts'
 import { type Codec, checkCodec } from './codecs/codec.ts'
+import type { Routing } from './fleet/fleet.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { checkTtlMs, defaultLimits } from './protocol/index.ts'
 import { type AddressMap, baseUrlOf } from './transport/address.ts'
@@ -27,6 +28,12 @@ export interface RingholdOptions {
    * URL to a URL, or a function, which may return undefined to keep the advertised URL.
    */
   readonly addressMap?: AddressMap | undefined
+  /**
+   * Where calls are sent. 'direct' sends each key to the node that owns it. 'forwarded' sends all calls to one address
+   * in `nodes`, such as a load balancer, and the nodes forward them; near caches and hedged reads are then off. 'auto'
+   * is direct while the nodes' own addresses work, and forwarded otherwise. Default: 'auto'.
+   */
+  readonly routing?: Routing | 'auto' | undefined
   /**
    * Milliseconds until a call rejects with RINGHOLD_TIMEOUT, including retries. If the event loop stalls, at most 250
    * ms of the stall count. Default: 2,000.
@@ -119,6 +126,7 @@ export interface Settings {
   readonly seeds: readonly string[]
   readonly cache: unknown
   readonly addressMap: AddressMap
+  readonly routing: Routing | 'auto'
   readonly timeoutMs: number
   readonly hedgeAfterMs: number
   readonly connectTimeoutMs: number
@@ -168,6 +176,7 @@ export const clientOptionNames = new Set<string>([
   'nodes',
   'cache',
   'addressMap',
+  'routing',
   'failOpen',
   'ttlMs',
   'nearCache',
@@ -189,7 +198,7 @@ export function settingsOf(options: RingholdOptions): Settings {
     if (!clientOptionNames.has(name))
       throw badOption(`unknown client option \`${name}\`; valid options are ${[...clientOptionNames].join(', ')}`)
   }
-  const { addressMap = {}, failOpen = false, transport = 'stream', ttlMs, clientName } = options
+  const { addressMap = {}, routing = 'auto', failOpen = false, transport = 'stream', ttlMs, clientName } = options
   if (typeof addressMap !== 'function' && (typeof addressMap !== 'object' || addressMap === null)) {
     throw badOption('`addressMap` must be a function, or an object that maps node names or URLs to URLs')
   }
@@ -199,6 +208,8 @@ export function settingsOf(options: RingholdOptions): Settings {
   checkFailOpen(failOpen)
   if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
   checkCodec(options.codec)
+  if (routing !== 'auto' && routing !== 'direct' && routing !== 'forwarded')
+    throw badOption("`routing` must be 'auto', 'direct' or 'forwarded'")
   if (transport !== 'stream' && transport !== 'post') throw badOption("`transport` must be 'stream' or 'post'")
   if (clientName !== undefined && (typeof clientName !== 'string' || !/^[!-~]{1,255}$/.test(clientName)))
     throw badOption("`clientName` must have 1 to 255 ASCII characters and no spaces, such as 'checkout'")
@@ -209,6 +220,7 @@ export function settingsOf(options: RingholdOptions): Settings {
     seeds: seedsOf(options.nodes, tls === undefined ? 'http' : 'https'),
     cache: options.cache ?? 'default',
     addressMap,
+    routing,
     timeoutMs: numberOf(options, 'timeoutMs'),
     hedgeAfterMs: numberOf(options, 'hedgeAfterMs'),
     connectTimeoutMs: numberOf(options, 'connectTimeoutMs'),

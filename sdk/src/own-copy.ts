@@ -40,6 +40,14 @@ export async function ownCopy<T extends object>(
       if (answer.type !== 'answered') throw answer.error
       if (answer.reply.status !== 200 && answer.reply.status !== 404)
         throw translateError(replyErrorOf(answer.reply), node)
+      const [, replier = node] = /^"([^"]*)"/.exec(String(answer.reply.headers['cache-status'])) ?? []
+      if (replier !== node) {
+        const detail = `${endpoint.url}, the address of ${node}, leads to ${replier}`
+        throw new RingholdError('RINGHOLD_NO_NODES', {
+          detail,
+          advice: 'Map each node to its own address with `addressMap`.',
+        })
+      }
       return answer.reply
     }),
   )

@@ -219,7 +219,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
       this.#takeSequence()
     this.endpoint = endpoint
     this.routes = this.#dependencies.fleet.routes
-    this.isDirect = isDirect
+    this.isDirect = isDirect && !endpoint.forwards
     endpoint.requests++
     endpoint.connection.submit(this)
   }

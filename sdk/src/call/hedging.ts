@@ -23,6 +23,8 @@ export interface HedgingOptions {
   readonly lateDeletes: LateDeletes
   /** Sends a call without hedging, which normally means to its key's coordinator. */
   readonly route: (call: Call) => void
+  /** Reports that a member is slow to answer for the first time, so its address may not work. */
+  readonly doubtAddresses: () => void
 }
 
 export class Hedging {
@@ -67,6 +69,7 @@ export class Hedging {
     const nowMs = now()
     const isSilent = this.#isSilent(coordinator, nowMs)
     coordinator.connection.ping()
+    if (!coordinator.hasAnswered && !coordinator.isGateway) this.#options.doubtAddresses()
     if (command.type !== 'get') {
       if (isSilent) this.#replicaOf(call, nowMs)?.connection.reportSilent(coordinator.name ?? '')
       return
@@ -88,9 +91,11 @@ export class Hedging {
   /** Returns the first replica of a call's key that responds and supports hedged reads. */
   #replicaOf({ token }: Call, nowMs: number): Endpoint | undefined {
     const { fleet } = this.#options
+    if (fleet.gateway !== undefined) return undefined
     for (const name of fleet.routes?.ring.owners(token).slice(1) ?? []) {
       const endpoint = fleet.node(name)
-      if (endpoint === undefined || !endpoint.breaker.allows(nowMs) || this.#isSilent(endpoint, nowMs)) continue
+      if (endpoint === undefined || endpoint.forwards) continue
+      if (!endpoint.breaker.allows(nowMs) || this.#isSilent(endpoint, nowMs)) continue
       // Before the handshake, the replica's capabilities are unknown (0). Trying it anyway is safe, because a node
       // without hedging treats the request as a normal read.
       const known = endpoint.connection.capabilities

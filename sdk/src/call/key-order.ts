@@ -85,6 +85,11 @@ export class KeyOrder<C extends OrderedCall> {
     call.next = undefined
   }
 
+  /** Yields all calls in flight. */
+  *all(): Generator<C> {
+    for (const last of this.#lasts) for (let call = last; call !== undefined; call = call.previous) yield call
+  }
+
   /** Returns the other calls in flight that have the same key as this one. */
   othersOf(call: C): C[] {
     const others: C[] = []

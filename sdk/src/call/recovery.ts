@@ -12,6 +12,7 @@
 import type { Endpoint, Fleet } from '../fleet/fleet.ts'
 import {
   backoffOf,
+  candidatesMax,
   type Decision,
   decide,
   executedOf,
@@ -21,12 +22,14 @@ import {
   type Step,
   stepOf,
 } from '../fleet/router.ts'
+import type { RoutingChoice } from '../fleet/routing-choice.ts'
 import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
 import {
   type Command,
   capabilities,
   capabilityOf,
   conditionOf,
+  isOtherFleet,
   RingholdError,
   tlsAdviceOf,
   withUnknownOutcome,
@@ -44,6 +47,7 @@ import type { RetryBudget } from './retry-budget.ts'
 export interface RecoveryOptions {
   readonly fleet: Fleet
   readonly refresher: TopologyRefresher
+  readonly routing: RoutingChoice
   readonly budget: RetryBudget
   readonly counters: Counters
   readonly lateDeletes: LateDeletes
@@ -87,7 +91,10 @@ export class Recovery {
   }
 
   /** Handles a failed attempt by retrying the call or rejecting it. */
-  async recover(call: Call, failure: AttemptFailure): Promise<void> {
+  async recover(call: Call, reported: AttemptFailure): Promise<void> {
+    // A node of another fleet has executed nothing, and counts as an address that cannot be reached.
+    const isForeign = reported.type === 'reply' && isOtherFleet(reported.error)
+    const failure: AttemptFailure = isForeign ? { type: 'refused', error: reported.error, ring: undefined } : reported
     const { fleet, counters } = this.#options
     const endpoint = call.endpoint as Endpoint
     const node = endpoint.name ?? endpoint.url
@@ -126,7 +133,11 @@ export class Recovery {
     if (waited === 'sent' || this.#endIfOvertaken(call)) return
     // If the node responded with an error, fetch the topology from that node first, because its view of the ring caused
     // the error. Do not prefer a node that did not respond.
-    await this.#perform(decision, call, failure.type === 'reply' ? fleet.urls.get(node) : undefined)
+    await this.#perform(
+      decision,
+      call,
+      failure.type === 'reply' || isOtherFleet(failure.error) ? endpoint.url : undefined,
+    )
     await this.#sendWhenPossible(call)
   }
 
@@ -140,6 +151,12 @@ export class Recovery {
     const isInDoubt = (this.#options.fleet.coordinatorOf(call.command.key)?.breaker.failures ?? 0) > 0
     const isQueued = this.mustQueue(call) || (isInDoubt && !call.skipsQueue)
     await (isQueued ? this.requeue(call) : this.#sendWhenPossible(call))
+  }
+
+  /** Makes new calls wait for the calls in flight on their key, which take another path and could be overtaken. */
+  queueBehindCallsInFlight(): void {
+    for (const call of this.#options.order.all())
+      if (call.endpoint !== undefined && !this.mustQueue(call)) this.#enter(call)
   }
 
   /** Makes a call wait in its key's queue, and then sends it. */
@@ -188,9 +205,37 @@ export class Recovery {
     return node === undefined ? undefined : { type: 'send', node, isDirect: true }
   }
 
+  /** Returns the node for a call's next attempt, or undefined if the call must back off. */
+  #nextNode(routes: Routes, call: Call): { readonly endpoint: Endpoint; readonly isDirect: boolean } | undefined {
+    const { fleet } = this.#options
+    if (fleet.gateway === undefined) {
+      const step = this.#bypassStep(routes, call) ?? stepOf(routes, this.#routed(call), this.#allows)
+      return step.type === 'send' ? { endpoint: fleet.node(step.node) as Endpoint, isDirect: step.isDirect } : undefined
+    }
+    // An open circuit breaker does not rule out the last gateway, because a load balancer's next connection may lead to
+    // a healthy node.
+    const untried = fleet.entrances().filter(({ url }) => !call.attempts.failedNodes.includes(url))
+    const endpoint =
+      untried.find(({ breaker }) => breaker.allows(now())) ?? (fleet.availability.isAway ? undefined : untried[0])
+    if (endpoint === undefined) return undefined
+    return { endpoint, isDirect: false }
+  }
+
+  /**
+   * Returns a wait that may give a call a route although every node has failed: for the first choice between direct and
+   * forwarded routing, or for the topology of a fleet that was restarted as a whole.
+   */
+  #lastChance({ lastError }: Call): Promise<void> | undefined {
+    const { routing, refresher } = this.#options
+    return (
+      routing.firstChoice ?? (isOtherFleet(lastError) && refresher.mayFindSuccessor ? refresher.refresh() : undefined)
+    )
+  }
+
   /** Sends a call to the node that the router chooses, waiting until one is available. */
   async #sendWhenPossible(call: Call): Promise<void> {
     const { fleet, lateDeletes, order } = this.#options
+    let hasHadLastChance = false
     while (!call.isCancelled) {
       const { routes } = fleet
       if (routes === undefined) {
@@ -203,19 +248,29 @@ export class Recovery {
       const late = lateDeletes.before(call.command)
       const isUnblocked = late === undefined || (await lateDeletes.send(late))
       if (call.isCancelled || this.#endIfOvertaken(call)) return
-      const step = this.#bypassStep(routes, call) ?? stepOf(routes, this.#routed(call), this.#allows)
-      if (step.type === 'send' && isUnblocked) {
-        const endpoint = fleet.node(step.node) as Endpoint
+      const next = this.#nextNode(fleet.routes as Routes, call)
+      if (next !== undefined && isUnblocked) {
+        const { endpoint } = next
+        if (endpoint.isGateway) fleet.forwardThrough(endpoint.url)
         call.sentMs = now()
         endpoint.breaker.sent(call.sentMs)
-        call.send(endpoint, step.isDirect)
+        call.send(endpoint, next.isDirect)
         return
+      }
+      const lastChance = hasHadLastChance ? undefined : this.#lastChance(call)
+      if (lastChance !== undefined) {
+        hasHadLastChance = true
+        await lastChance
+        call.attempts = { ...call.attempts, failedNodes: [] }
+        continue
       }
       const { availability } = fleet
       availability.failed(now())
       // Fail immediately if the call is fail-open, the fleet is unavailable, or no node has a usable address (waiting
-      // would not fix that).
-      if (call.settings.failOpen || availability.isAway || fleet.urls.size === 0) {
+      // would not fix that). A gateway gets as many attempts as a call has nodes to try with direct routing.
+      const hasRoute = fleet.gateway !== undefined || fleet.urls.size > 0
+      const hasTriedAll = fleet.gateway === undefined || call.attempts.backoffs >= candidatesMax
+      if ((call.settings.failOpen && hasTriedAll) || availability.isAway || !hasRoute) {
         call.end(this.#unreachable(call))
         return
       }
@@ -266,6 +321,7 @@ export class Recovery {
       if (failure.error.code === 'RINGHOLD_NOT_READY') {
         endpoint.lastError = failure.error
         availability.refused(now())
+        this.#options.fleet.leaveUnready(endpoint)
       } else availability.served()
       if (failure.ring !== undefined && failure.ring !== routes?.ring.checksum) {
         this.#options.refresher.noteRing(failure.ring, url)
@@ -280,6 +336,7 @@ export class Recovery {
     endpoint.failures++
     endpoint.breaker.failed(sentMs, now())
     this.#options.fleet.availability.failed(now())
+    this.#options.routing.doubt()
   }
 
   async #perform(decision: Exclude<Decision, { type: 'give-up' }>, call: Call, url?: string): Promise<void> {
@@ -342,7 +399,7 @@ export class Recovery {
   /** Returns the route on which a call got its response, or undefined if queued calls cannot safely reuse it. */
   #routeOf({ command, routes, isDirect, queue }: Call, endpoint: Endpoint): KnownRoute<Call> | undefined {
     const { fleet, lateDeletes } = this.#options
-    const isOutdated = routes?.ring !== fleet.routes?.ring || endpoint.name === undefined
+    const isOutdated = routes?.ring !== fleet.routes?.ring || !fleet.isInUse(endpoint)
     if (isOutdated || lateDeletes.before(command) !== undefined) return undefined
     return {
       isDefault: endpoint === fleet.coordinatorOf(command.key),
@@ -364,7 +421,7 @@ export class Recovery {
   #routed({ command, attempts }: Call): RoutedCall {
     return {
       key: command.key,
-      isRepeatable: isIdempotent(command) || this.#options.fleet.supports(capabilities.identity),
+      isRepeatable: isIdempotent(command) || this.#options.fleet.deduplicates,
       attempts,
     }
   }
@@ -373,7 +430,9 @@ export class Recovery {
     const { fleet, refresher } = this.#options
     void refresher.refresh()
     const reports: string[] = []
-    for (const { name } of fleet.routes?.ring.members ?? []) {
+    const gateways = fleet.gateway === undefined ? [] : fleet.entrances()
+    for (const { url, lastError } of gateways) reports.push(`${url} (${lastError?.facts.detail ?? 'timed out'})`)
+    for (const { name } of gateways.length > 0 ? [] : (fleet.routes?.ring.members ?? [])) {
       const url = fleet.urls.get(name)
       if (url === undefined) {
         reports.push(`${name} (no usable address)`)

@@ -1,27 +1,30 @@
 /**
- * The nodes that a client knows: its seed addresses, which it never forgets, and the members of the latest topology,
- * each with a connection and a circuit breaker. Connections are keyed by address. A node that returns under a different
- * URL gets a new connection, and a connection whose address is neither a seed nor a member is closed.
+ * The fleet as a client knows it: its identity, its latest topology, and an endpoint for each address in use. Calls go
+ * either to the members' own addresses or, with forwarded routing, to one seed at a time, which is called the gateway.
+ * Endpoints are keyed by address. A node that returns under a different URL gets a new connection, and a connection
+ * whose address is neither a seed nor a member is closed.
  */
 
-import { isOnRing, RingholdError, type Topology, type TopologyMember } from '../protocol/index.ts'
+import {
+  capabilities,
+  type Hello,
+  isOnRing,
+  RingholdError,
+  type Topology,
+  type TopologyMember,
+} from '../protocol/index.ts'
 import { now } from '../time/timers.ts'
 import { type AddressMap, baseUrlOf } from '../transport/address.ts'
-import type { Connection } from '../transport/connection.ts'
-import { Availability, Breaker, type BreakerState } from './health.ts'
+import type { Connection, ConnectionOptions } from '../transport/connection.ts'
+import { Endpoint } from './endpoint.ts'
+import { Availability, type BreakerState } from './health.ts'
+import { type FleetIdentity, identityOf, isSameFleet } from './identity.ts'
 import { type Routes, routesOf } from './router.ts'
 
-/** A node address together with its connection, circuit breaker and counters. */
-export interface Endpoint {
-  readonly url: string
-  /** Name of the ring member that currently has this address, or undefined if none has. */
-  name: string | undefined
-  readonly connection: Connection
-  readonly breaker: Breaker
-  requests: number
-  failures: number
-  lastError: RingholdError | undefined
-}
+export type { Endpoint }
+
+/** How a client sends its calls: to each key's owner, or through one address whose node forwards them. */
+export type Routing = 'direct' | 'forwarded'
 
 /** The client's statistics for one node. */
 export interface NodeStats {
@@ -32,25 +35,45 @@ export interface NodeStats {
   readonly breaker: BreakerState
 }
 
+/** The options of a connection that depend on its endpoint. */
+export type EndpointOptions = Partial<Pick<ConnectionOptions, 'admit' | 'onStreamRetired' | 'streams' | 'near'>>
+
 export interface FleetOptions {
   readonly seeds: readonly string[]
   readonly addressMap: AddressMap
-  open(url: string): Connection
+  open(url: string, options: EndpointOptions): Connection
   /** Called when the whole fleet becomes unavailable, and when it recovers. */
   onAway(isAway: boolean): void
+  /** Called with each topology that the client has adopted. `before` is given if it belongs to another fleet. */
+  onIdentity(identity: FleetIdentity, before: FleetIdentity | undefined): void
+  /** Called when new calls will take another path than those in flight, which they could therefore overtake. */
+  onNewPath(): void
 }
+
+/**
+ * A gateway's connection is not replaced more often than this while it leads to nodes that are not ready, in
+ * milliseconds.
+ */
+const reconnectIntervalMs = 100
 
 export class Fleet {
   readonly #options: FleetOptions
   readonly #endpoints = new Map<string, Endpoint>()
-  /** Connections to addresses that have left the topology, kept until their in-flight commands have ended. */
+  readonly #gateways = new Map<string, Endpoint>()
+  /** Connections that take no more calls, kept until their in-flight commands have ended. */
   readonly #departing = new Set<Connection>()
   #urls = new Map<string, string>()
   /** The latest topology and its ring. Undefined until the first topology has been fetched. */
   routes: Routes | undefined = undefined
+  identity: FleetIdentity | undefined = undefined
+  /** The endpoint that gets all calls, or undefined while routing is direct. */
+  gateway: Endpoint | undefined = undefined
   readonly availability: Availability
   /** The endpoint of each ring member, in the ring's order, or undefined if that node has no usable address. */
   #members: readonly (Endpoint | undefined)[] = []
+  /** The capabilities in the latest hello frame that came through a gateway. */
+  #gatewayCapabilities = 0
+  #reconnectedMs = Number.NEGATIVE_INFINITY
 
   constructor(options: FleetOptions) {
     this.#options = options
@@ -63,8 +86,8 @@ export class Fleet {
   }
 
   /**
-   * Returns the node that coordinates a key. Returns undefined if there is no topology yet or that node has no usable
-   * address.
+   * Returns the endpoint that gets a key's commands: its coordinator, or the gateway. Returns undefined if there is no
+   * topology yet or that node has no usable address.
    */
   coordinatorOf(key: string): Endpoint | undefined {
     return this.coordinatorAt(this.tokenOf(key))
@@ -75,9 +98,10 @@ export class Fleet {
     return this.routes?.ring.token(key) ?? -1
   }
 
-  /** Returns the node that coordinates a ring token, like `coordinatorOf`. */
+  /** Returns the endpoint that gets a ring token's commands, like `coordinatorOf`. */
   coordinatorAt(token: number): Endpoint | undefined {
-    return token < 0 ? undefined : this.#members[(this.routes as Routes).ring.coordinatorIndex(token)]
+    if (token < 0) return undefined
+    return this.gateway ?? this.#members[(this.routes as Routes).ring.coordinatorIndex(token)]
   }
 
   /** Returns the name of a key's coordinator, or undefined if there is no topology yet. */
@@ -92,42 +116,86 @@ export class Fleet {
     return url === undefined ? undefined : this.endpoint(url)
   }
 
-  /** Returns whether every ring member has announced the given capability (see protocol/capabilities.ts). */
-  supports(capability: number): boolean {
-    return [...this.#urls.values()].every((url) => (this.endpoint(url).connection.capabilities & capability) !== 0)
+  /** Returns the endpoints that may get calls: the ring's members, or all seeds with the gateway first. */
+  entrances(): Endpoint[] {
+    const { gateway } = this
+    if (gateway === undefined) return [...new Set(this.#urls.values())].map((url) => this.endpoint(url))
+    return [...new Set([gateway, ...this.#options.seeds.map((url) => this.#gatewayAt(url))])]
   }
 
-  /** Resolves when the handshake with every ring member has completed or timed out. */
+  /** Returns whether new calls may still be sent to an endpoint. */
+  isInUse(endpoint: Endpoint): boolean {
+    if (this.gateway !== undefined) return endpoint === this.gateway
+    return endpoint.name !== undefined && this.#endpoints.get(endpoint.url) === endpoint
+  }
+
+  /** Whether every node is known to deduplicate retried writes. All nodes of a fleet that has an ID do. */
+  get deduplicates(): boolean {
+    if (this.identity?.id !== undefined) return true
+    const has = (known: number) => (known & capabilities.identity) !== 0
+    if (this.gateway !== undefined) return has(this.#gatewayCapabilities)
+    return this.entrances().every(({ connection }) => has(connection.capabilities))
+  }
+
+  /** Completes the handshakes that `deduplicates` depends on. Resolves when they have completed or timed out. */
   async handshakeAll(): Promise<void> {
-    await Promise.all([...this.#urls.values()].map((url) => this.endpoint(url).connection.handshake()))
+    if (this.deduplicates) return
+    const endpoints = this.gateway === undefined ? this.entrances() : [this.gateway]
+    await Promise.all(endpoints.map(({ connection }) => connection.handshake()))
   }
 
   /** Returns the endpoint for an address, creating it if necessary. */
   endpoint(url: string): Endpoint {
-    let endpoint = this.#endpoints.get(url)
-    if (!endpoint) {
-      const connection = this.#options.open(url)
-      endpoint = {
-        url,
-        name: undefined,
-        connection,
-        breaker: new Breaker(),
-        requests: 0,
-        failures: 0,
-        lastError: undefined,
-      }
-      this.#endpoints.set(url, endpoint)
-    }
-    return endpoint
+    return this.#endpoints.get(url) ?? this.#add(this.#endpoints, url)
+  }
+
+  /** Opens a connection that the caller uses once, and then destroys. */
+  borrowConnection(url: string): Connection {
+    return this.#options.open(url, {})
+  }
+
+  /** Sends all further calls to a seed. */
+  forwardThrough(url: string): void {
+    const before = this.gateway
+    if (before?.url === url) return
+    this.#options.onNewPath()
+    this.gateway = this.#gatewayAt(url)
+    // Release the calls that are waiting to connect to an address that may drop packets silently.
+    if (before === undefined)
+      for (const endpoint of this.#members) if (endpoint?.hasAnswered === false) this.#reconnect(endpoint, 'destroy')
+  }
+
+  /** Sends all further calls to the members' own addresses. */
+  routeDirectly(): void {
+    if (this.gateway === undefined) return
+    this.#options.onNewPath()
+    this.gateway = undefined
+    for (const { breaker } of this.entrances()) breaker.succeeded()
+    for (const { connection } of this.#gateways.values()) this.#retire(connection, 'close')
+    this.#gateways.clear()
+  }
+
+  /** Replaces the connection of a gateway whose node is not ready, so that a load balancer can choose another node. */
+  leaveUnready(endpoint: Endpoint): void {
+    if (endpoint !== this.gateway || now() - this.#reconnectedMs < reconnectIntervalMs) return
+    this.#reconnectedMs = now()
+    this.#options.onNewPath()
+    this.#reconnect(endpoint, 'close')
+  }
+
+  /** Stops using an address whose topology belongs to another fleet. Only nodes without a fleet ID need this. */
+  markForeign(endpoint: Endpoint): void {
+    if (endpoint.isForeign) return
+    endpoint.isForeign = true
+    this.#reconnect(endpoint, 'destroy')
   }
 
   /**
-   * Switches to a new topology. Returns an error for each member that has no usable address; commands for such a member
-   * go through other nodes. Throws `RINGHOLD_BAD_REPLY` if the topology cannot be used for routing.
+   * Switches to a new topology. If it belongs to another fleet, all connections are replaced. Returns an error for each
+   * member that has no usable address; commands for such a member go through other nodes. Throws `RINGHOLD_BAD_REPLY`
+   * if the topology cannot be used for routing.
    */
   adopt(topology: Topology): RingholdError[] {
-    const fleet = this.routes?.topology.fleet ?? topology.fleet
-    if (topology.fleet !== fleet) throw badReply(`${topology.node} belongs to fleet ${topology.fleet}, not ${fleet}`)
     const isSameRing = this.routes?.ring.checksum === topology.ring
     const routes = isSameRing ? { ring: (this.routes as Routes).ring, topology } : routesOf(topology)
     if (routes.ring.members.length === 0) throw badReply(`${topology.node} has no ring yet`)
@@ -136,15 +204,17 @@ export class Fleet {
         `the ring checksum of ${topology.node} does not match its member list: its version is incompatible with this client`,
       )
     }
+    const left = this.identity && !isSameFleet(this.identity, topology) ? this.identity : undefined
+    if (left !== undefined) this.#dropEndpoints()
+    this.identity = identityOf(topology, left === undefined ? this.identity : undefined)
     this.routes = routes
     const problems = this.#readAddresses(topology)
-    for (const endpoint of this.#endpoints.values()) endpoint.name = undefined
-    this.#members = routes.ring.members.map(({ name }) => {
-      const endpoint = this.node(name)
-      if (endpoint) endpoint.name = name
-      return endpoint
-    })
+    this.#members = routes.ring.members.map(({ name }) => this.node(name))
+    const namesByUrl = new Map<string, string[]>()
+    for (const [name, url] of this.#urls) namesByUrl.set(url, [...(namesByUrl.get(url) ?? []), name])
+    for (const endpoint of this.#endpoints.values()) endpoint.assign(namesByUrl.get(endpoint.url) ?? [])
     this.#closeDeparted()
+    this.#options.onIdentity(this.identity, left)
     return problems
   }
 
@@ -159,8 +229,64 @@ export class Fleet {
   }
 
   async destroy(): Promise<void> {
-    const connections = [...this.#endpoints.values()].map(({ connection }) => connection)
+    const connections = [...this.#endpoints.values(), ...this.#gateways.values()].map(({ connection }) => connection)
     await Promise.all([...connections, ...this.#departing].map((connection) => connection.destroy()))
+  }
+
+  #gatewayAt(url: string): Endpoint {
+    return this.#gateways.get(url) ?? this.#add(this.#gateways, url)
+  }
+
+  #add(table: Map<string, Endpoint>, url: string): Endpoint {
+    const endpoint = new Endpoint(url, table === this.#gateways, (created) => this.#open(created))
+    table.set(url, endpoint)
+    return endpoint
+  }
+
+  #open(endpoint: Endpoint): Connection {
+    const hooks = {
+      admit: (hello: Hello) => this.#admit(endpoint, hello),
+      // The next stream may lead to another node than the one that is still working on this stream's commands.
+      onStreamRetired: () => endpoint.forwards && this.#options.onNewPath(),
+    }
+    // A gateway has one stream, because several could lead to different nodes. It gets no invalidation messages,
+    // because only a key's coordinator sends them.
+    return this.#options.open(endpoint.url, endpoint.isGateway ? { ...hooks, streams: 1, near: undefined } : hooks)
+  }
+
+  /** Throws unless the node that has sent a hello frame has checked the fleet's ID or, failing that, has a known name. */
+  #admit(endpoint: Endpoint, { name, knows }: Hello): void {
+    const { identity } = this
+    const hasCheckedId = identity?.id !== undefined && (knows & capabilities.fleetIds) !== 0
+    const isKnown = () => identity?.topology.members.some((member) => member.name === name) !== false
+    if (!hasCheckedId && (endpoint.isForeign || !isKnown())) {
+      const detail = `the address leads to ${name}, which is not a known member of this client's fleet`
+      throw new RingholdError('RINGHOLD_OTHER_FLEET', { detail, node: endpoint.url })
+    }
+    if (endpoint.isGateway) this.#gatewayCapabilities = knows
+    endpoint.answeredAs(name)
+  }
+
+  #reconnect(endpoint: Endpoint, end: 'close' | 'destroy'): void {
+    const { connection } = endpoint
+    endpoint.connection = this.#open(endpoint)
+    this.#retire(connection, end)
+  }
+
+  /** Ends a connection. With `'close'`, its commands in flight still end with their response or their deadline. */
+  #retire(connection: Connection, end: 'close' | 'destroy'): void {
+    this.#departing.add(connection)
+    const forget = () => this.#departing.delete(connection)
+    connection[end]().then(forget, forget)
+  }
+
+  #dropEndpoints(): void {
+    for (const connection of this.#departing) void connection.destroy()
+    for (const table of [this.#endpoints, this.#gateways]) {
+      for (const { connection } of table.values()) this.#retire(connection, 'destroy')
+      table.clear()
+    }
+    this.gateway &&= this.#gatewayAt(this.gateway.url)
   }
 
   #readAddresses({ members }: Topology): RingholdError[] {
@@ -191,10 +317,7 @@ export class Fleet {
     for (const [url, { connection }] of this.#endpoints) {
       if (wanted.has(url)) continue
       this.#endpoints.delete(url)
-      // Close gracefully: commands in flight on this connection still end with their response or their deadline.
-      this.#departing.add(connection)
-      const forget = () => this.#departing.delete(connection)
-      connection.close().then(forget, forget)
+      this.#retire(connection, 'close')
     }
   }
 }

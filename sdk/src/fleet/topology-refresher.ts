@@ -7,16 +7,16 @@
  *       check       the periodic poll, mostly answered with 304     every 5 s ± 20 %; every second while it fails
  *
  * A fetch tries the node that triggered it, the source of the last topology, a few other members, and finally the
- * seeds.
+ * seeds. It accepts only the client's own fleet. If it finds nothing but other fleets, fleet-search.ts takes over.
  */
 
-import { addressAdviceOf, RingholdError } from '../protocol/index.ts'
-import { onAbort } from '../time/aborts.ts'
+import { RingholdError, type Topology } from '../protocol/index.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import { clearTimeout, now, setTimeout, Waiters } from '../time/timers.ts'
-import { loadHttp } from '../transport/http.ts'
 import type { Fleet } from './fleet.ts'
+import { FleetSearch, type Sighting, shuffled } from './fleet-search.ts'
 import type { Routes } from './router.ts'
+import { type FailedFetch, type FetchedTopology, fetchTopology, type TopologySource } from './topology-fetch.ts'
 
 export const refreshIntervalMs = 100
 const refreshJitterMs = 50
@@ -36,6 +36,8 @@ export interface TopologyRefresherOptions {
   readonly checkIntervalMs: number
   /** Called when the ring has changed. `before` is undefined for the first topology. */
   onRing(routes: Routes, before: Routes | undefined): void
+  /** Called after each successful fetch, before the calls that wait for it go on. */
+  onFetched(isFirst: boolean): void
   /** Called for the first of a series of failed fetches, and for each member that has no usable address. */
   onError(error: RingholdError): void
 }
@@ -46,13 +48,20 @@ export class TopologyRefresher {
   /** Notified when the ring changes. */
   readonly changed = new Waiters()
   readonly #options: TopologyRefresherOptions
+  readonly #search: FleetSearch
+  /** A fleet that the client had left and has seen again. The next fetch returns to it. */
+  #formerFleet: Sighting | undefined
+  #nextSearchMs = 0
+  /** Whether the last fetch found only other fleets, and could take none of them. */
+  #isAmongOtherFleets = false
+  /** How long the last fetch took, in milliseconds. */
+  lastFetchMs = 0
   #flight: Promise<void> | undefined
   #preferred: string | undefined
   #source: TopologySource | undefined
   #lastEndMs = Number.NEGATIVE_INFINITY
   #lastError: RingholdError | undefined
   #isStopped = false
-  #abort: AbortController | undefined
   #checkTimer: NodeJS.Timeout | undefined
   #soonTimer: NodeJS.Timeout | undefined
   #endWait: (() => void) | undefined
@@ -61,6 +70,7 @@ export class TopologyRefresher {
 
   constructor(options: TopologyRefresherOptions) {
     this.#options = options
+    this.#search = new FleetSearch(options.fleet, options.seeds, (url) => this.probe(url))
   }
 
   /** The error of the last fetch, or undefined if it succeeded. */
@@ -74,6 +84,36 @@ export class TopologyRefresher {
    */
   get isDown(): boolean {
     return this.#lastError !== undefined && now() < this.#lastEndMs + probeMs
+  }
+
+  /** The address that the latest topology came from. */
+  get sourceUrl(): string | undefined {
+    return this.#source?.url
+  }
+
+  /** Whether a fetch could find that the fleet was restarted as a whole, after a node has refused the client's ID. */
+  get mayFindSuccessor(): boolean {
+    return !this.#isAmongOtherFleets
+  }
+
+  /** Returns whether the last fetch has succeeded, less than `ms` milliseconds ago. */
+  isFresh(ms: number): boolean {
+    return this.#lastError === undefined && now() - this.#lastEndMs < ms
+  }
+
+  /**
+   * Requests the topology from one address without adopting it. Resolves to undefined if that fails. With `fleetId`, a
+   * node of any other fleet refuses.
+   */
+  async probe(url: string, fleetId?: string): Promise<Topology | undefined> {
+    if (this.#isStopped) return undefined
+    const connection = this.#options.fleet.borrowConnection(url)
+    try {
+      const answer = await this.#timed(({ signal }) => connection.topology(undefined, signal, fleetId))
+      return answer.type === 'topology' ? answer.reply?.topology : undefined
+    } finally {
+      void connection.destroy()
+    }
   }
 
   get counts(): { readonly refreshes: number; readonly refreshFailures: number } {
@@ -104,42 +144,76 @@ export class TopologyRefresher {
     if (this.#flight || this.#soonTimer) await this.refreshed.wait()
   }
 
-  /** Aborts the current fetch and stops all future ones. */
+  /** Stops all future fetches. The current one ends when the client expires its deadlines. */
   stop(): void {
     this.#isStopped = true
     clearTimeout(this.#checkTimer)
     clearTimeout(this.#soonTimer)
     this.#endWait?.()
-    this.#abort?.abort()
   }
 
   async #fetch(): Promise<void> {
     clearTimeout(this.#soonTimer)
     this.#soonTimer = undefined
     await this.#keepInterval()
-    // Load the HTTP library first, so that its import time does not count against the timeout.
-    await loadHttp()
     if (this.#isStopped) return
-    const { fleet, deadlines, timeoutMs, onRing } = this.#options
+    const { fleet, onRing, onFetched } = this.#options
     const before = fleet.routes
+    const fleetId = fleet.identity?.id
+    const beganMs = now()
+    this.#refreshes++
+    const result = await this.#find()
+    this.#lastEndMs = now()
+    this.lastFetchMs = this.#lastEndMs - beganMs
+    this.#isAmongOtherFleets = 'error' in result && result.foreignUrls.length > 0
+    if ('error' in result) this.#failed(result.error)
+    else {
+      this.#succeeded(result)
+      onFetched(before === undefined)
+    }
+    this.#scheduleCheck()
+    const { routes } = fleet
+    if (routes && routes.ring !== before?.ring) onRing(routes, before)
+    if (routes?.ring !== before?.ring || fleet.identity?.id !== fleetId) this.changed.notify()
+    void this.#searchFormerFleet()
+  }
+
+  /** Adopts the topology of a former fleet that has reappeared, of the client's own fleet, or of its successor. */
+  async #find(): Promise<FetchedTopology | FailedFetch> {
+    const { fleet, timeoutMs } = this.#options
+    const returned = this.#adopt(this.#formerFleet)
+    this.#formerFleet = undefined
+    if (returned !== undefined) return returned
+    const urls = this.#addresses()
+    const result = await this.#timed((abort) => fetchTopology(urls, { fleet, abort, timeoutMs, source: this.#source }))
+    if (!('error' in result) || result.isRefused) return result
+    return this.#adopt(await this.#search.successor(urls, result.foreignUrls)) ?? result
+  }
+
+  /** Returns undefined if there is no sighting, or if its topology cannot be used for routing. */
+  #adopt(sighting: Sighting | undefined): FetchedTopology | undefined {
+    if (sighting === undefined || this.#isStopped) return undefined
+    const { url, topology } = sighting
+    try {
+      const problems = this.#search.adopt(sighting)
+      this.#options.fleet.endpoint(url).answeredAs(topology.node)
+      return { source: { url, etag: undefined }, problems }
+    } catch (error) {
+      if (error instanceof RingholdError) return undefined
+      throw error
+    }
+  }
+
+  /** Runs requests that are aborted after the connect timeout. */
+  async #timed<T>(request: (abort: AbortController) => Promise<T>): Promise<T> {
+    const { deadlines, timeoutMs } = this.#options
     const abort = new AbortController()
     const alarm = new Alarm(() => abort.abort())
     deadlines.add(alarm, timeoutMs, now())
-    this.#abort = abort
-    this.#refreshes++
     try {
-      this.#succeeded(await fetchTopology(this.#addresses(), { fleet, abort, timeoutMs, source: this.#source }))
-    } catch (error) {
-      this.#failed(error as RingholdError)
+      return await request(abort)
     } finally {
       deadlines.remove(alarm)
-    }
-    this.#lastEndMs = now()
-    this.#scheduleCheck()
-    const { routes } = fleet
-    if (routes && routes.ring !== before?.ring) {
-      onRing(routes, before)
-      this.changed.notify()
     }
   }
 
@@ -163,7 +237,8 @@ export class TopologyRefresher {
     const nodes = shuffled([...fleet.urls.values()]).slice(0, membersTriedMax)
     const first = [this.#preferred, this.#source?.url].filter((url) => url !== undefined)
     this.#preferred = undefined
-    return [...new Set([...first, ...nodes, ...shuffled(seeds)])]
+    const others = fleet.gateway === undefined ? [...nodes, ...shuffled(seeds)] : [...shuffled(seeds), ...nodes]
+    return [...new Set([...first, ...others])]
   }
 
   async #keepInterval(): Promise<void> {
@@ -187,118 +262,15 @@ export class TopologyRefresher {
     const intervalMs = this.#lastError === undefined ? checkIntervalMs : Math.min(probeMs, checkIntervalMs)
     this.#checkTimer = setTimeout(() => this.refresh(), intervalMs * spread).unref()
   }
-}
 
-export function shuffled<T>(items: readonly T[]): T[] {
-  const result = [...items]
-  for (let index = result.length - 1; index > 0; index--) {
-    const other = Math.floor(Math.random() * (index + 1))
-    const item = result[index] as T
-    result[index] = result[other] as T
-    result[other] = item
-  }
-  return result
-}
-
-/** Maximum time to wait for one address before also requesting the topology from the next. */
-const hedgeMsMax = 100
-
-/** The address that the latest topology came from, and the ETag that it returned. */
-export interface TopologySource {
-  readonly url: string
-  readonly etag: string | undefined
-}
-
-export interface FetchOptions {
-  readonly fleet: Fleet
-  /** Aborts the fetch. The fetch also uses it to cancel its remaining requests once it has a topology. */
-  readonly abort: AbortController
-  readonly timeoutMs: number
-  /**
-   * The source of the current topology. A request to that address is conditional, so an unchanged topology is not sent
-   * again.
-   */
-  readonly source: TopologySource | undefined
-}
-
-/** The result of a topology fetch: its source, and an error for each member that has no usable address. */
-export interface FetchedTopology {
-  readonly source: TopologySource
-  readonly problems: readonly RingholdError[]
-}
-
-/**
- * Fetches the topology with hedged requests and makes the fleet adopt it. The addresses are tried in order. The next
- * one is tried as soon as one fails, or after a share of the timeout, so that all get a chance. The first acceptable
- * topology wins, and the other requests are aborted.
- *
- * Rejects with `RINGHOLD_UNAUTHORIZED` if a node refused the access token, and otherwise with `RINGHOLD_NO_NODES` and
- * the failure of each address.
- */
-export async function fetchTopology(urls: readonly string[], options: FetchOptions): Promise<FetchedTopology> {
-  const { abort, timeoutMs } = options
-  const { signal } = abort
-  const hedgeMs = Math.min(hedgeMsMax, timeoutMs / (urls.length + 1))
-  const progress = new Waiters()
-  onAbort(signal, () => progress.notify())
-  const reasons = new Map<string, string>()
-  let fetched: FetchedTopology | undefined
-  let refusal: RingholdError | undefined
-  let advice: string | undefined
-  const tryAddress = async (url: string) => {
-    const result = await fetchFrom(url, options)
-    if (typeof result === 'string') reasons.set(url, result)
-    else if (result instanceof RingholdError) {
-      if (result.code === 'RINGHOLD_UNAUTHORIZED') refusal = result
-      advice ??= addressAdviceOf(result, url)
-      reasons.set(url, result.facts.detail ?? result.code)
-    } else fetched ??= result
-    progress.notify()
-  }
-  for (const url of urls) {
-    if (fetched || signal.aborted) break
-    void tryAddress(url)
-    await progress.wait(hedgeMs)
-  }
-  while (!fetched && !signal.aborted && reasons.size < urls.length) await progress.wait()
-  abort.abort()
-  if (fetched) return fetched
-  if (refusal !== undefined) throw refusal
-  const reports = urls.map((url) => `${url} (${reasons.get(url) ?? `no response within ${timeoutMs} ms`})`)
-  throw new RingholdError('RINGHOLD_NO_NODES', { detail: `no node could be reached: ${reports.join(', ')}`, advice })
-}
-
-/**
- * Requests the topology from one address, and returns the result or the reason for the failure. A topology that arrives
- * after the fetch has ended is ignored.
- */
-async function fetchFrom(
-  url: string,
-  { abort: { signal }, fleet, source, timeoutMs }: FetchOptions,
-): Promise<FetchedTopology | RingholdError | string> {
-  const { connection, breaker } = fleet.endpoint(url)
-  const etag = source?.url === url ? source.etag : undefined
-  const answer = await connection.topology(etag, signal)
-  if (answer.type === 'aborted') return `no response within ${timeoutMs} ms`
-  if (answer.type !== 'topology') {
-    const { error } = answer
-    // Every client port serves the topology. A missing route therefore means that the URL points to the node's peer
-    // port.
-    if (error.code === 'RINGHOLD_ROUTE_NOT_FOUND' && error.facts.node !== undefined)
-      return `this is the peer port of ${error.facts.node}; use its client port, 7001 by default`
-    return error
-  }
-  if (signal.aborted) return 'responded too late'
-  breaker.succeeded()
-  if (answer.reply === undefined) {
-    return etag === undefined
-      ? 'responded with 304 to an unconditional request'
-      : { source: { url, etag }, problems: [] }
-  }
-  try {
-    return { source: { url, etag: answer.reply.etag }, problems: fleet.adopt(answer.reply.topology) }
-  } catch (error) {
-    if (error instanceof RingholdError) return error.facts.detail ?? error.code
-    throw error
+  /** Looks for a fleet that the client has left, at most once per periodic check. */
+  async #searchFormerFleet(): Promise<void> {
+    if (now() < this.#nextSearchMs) return
+    this.#nextSearchMs = Number.POSITIVE_INFINITY
+    this.#formerFleet = await this.#search.former()
+    this.#nextSearchMs = now() + this.#options.checkIntervalMs / 2
+    if (this.#formerFleet === undefined) return
+    await this.#flight
+    await this.refresh()
   }
 }

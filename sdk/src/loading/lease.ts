@@ -9,7 +9,6 @@
  */
 import { runAll } from '../call/batch.ts'
 import type { Engine } from '../engine.ts'
-import type { Endpoint } from '../fleet/fleet.ts'
 import {
   type Condition,
   capabilities,
@@ -56,7 +55,7 @@ export class Lease {
   readonly #engine: Engine
   readonly #base: Pick<LeaseCommand, 'type' | 'cache' | 'key' | 'lease' | 'waitMs'>
   readonly #seen: Condition
-  #coordinator: Endpoint | undefined
+  #coordinator: string | undefined
   /**
    * Whether the coordinator also tracks the loads of clients that did not get the lease, so that it can reject a loaded
    * value whose key has changed meanwhile. This is assumed until the coordinator refuses such a request.
@@ -85,7 +84,7 @@ export class Lease {
 
   /** Whether the key has moved to another coordinator, which has no record of the load. */
   get hasMoved(): boolean {
-    return this.isRecorded && this.#engine.fleet.coordinatorOf(this.#base.key) !== this.#coordinator
+    return this.isRecorded && this.#engine.fleet.ownerOf(this.#base.key) !== this.#coordinator
   }
 
   /** Whether renewing or releasing the lease also checks that the value's tags were not invalidated during the load. */
@@ -120,7 +119,7 @@ export class Lease {
     }
     if (typeof reply === 'string') {
       this.condition = { type: 'lease', versions: [this.#base.lease] }
-      this.#coordinator = this.#engine.fleet.coordinatorOf(this.#base.key)
+      this.#coordinator = this.#engine.fleet.ownerOf(this.#base.key)
     } else if (reply.code !== 'RINGHOLD_UNSUPPORTED') this.#engine.events.report(reply)
     else if (this.#hasRecords) {
       this.#hasRecords = false

@@ -127,6 +127,11 @@ export class NearCaches {
     for (const hash of tags) this.#tagTable[hash & (slots - 1)] = logicalTime
   }
 
+  /** Invalidates every near cache. */
+  clearAll(): void {
+    for (const name of this.#caches.keys()) this.cleared(name)
+  }
+
   /**
    * Invalidates the near cache's entries (all, or those with `tags`) for this client's own `clear` or `invalidateTag`.
    * It does so again when `done` settles, because a read in between may have cached an old value.

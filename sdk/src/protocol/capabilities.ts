@@ -66,6 +66,8 @@ export const capabilities = {
   sets: 65_536,
   /** Peers can compare many ring tokens by one digest. */
   combinedDigests: 131_072,
+  /** A node refuses a request that names the ID of another fleet. */
+  fleetIds: 4_194_304,
 } as const
 
 /** Bit mask of all capabilities that this version supports. */

@@ -33,6 +33,11 @@ export function addressAdviceOf(error: unknown, url: string): string | undefined
     : 'Check the addresses in `nodes`: each must be the client port of a running node (7001 by default), not a Redis port.'
 }
 
+/** Returns whether a node has refused a request, or was refused by the client, because it belongs to another fleet. */
+export function isOtherFleet(error: unknown): boolean {
+  return [(error as { code?: unknown } | undefined)?.code, socketCodeOf(error)].includes('RINGHOLD_OTHER_FLEET')
+}
+
 /** Returns the code of the error's cause, or else its own. */
 function socketCodeOf(error: unknown): string {
   const { cause, code } = (error ?? {}) as { cause?: { code?: unknown }; code?: unknown }

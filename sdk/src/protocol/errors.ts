@@ -113,6 +113,12 @@ export const errorTable = {
     'Host name not allowed',
     'Use the address that the node advertises, or add the host name to RINGHOLD_ALLOWED_HOSTS.',
   ),
+  RINGHOLD_OTHER_FLEET: entry(
+    421,
+    'The node belongs to another fleet',
+    'The address has changed hands, or the whole fleet was restarted. Fetch /v1/topology from a configured address.',
+    true,
+  ),
   RINGHOLD_UPGRADE_REQUIRED: entry(
     426,
     'Protocol upgrade required',
@@ -176,6 +182,11 @@ export const errorTable = {
     'No node could be reached',
     'Check the addresses in `nodes`, and that the fleet is running.',
     true,
+  ),
+  RINGHOLD_FLEET_CHANGED: entry(
+    undefined,
+    'The client has moved to another fleet',
+    'This is expected after all nodes have restarted. Otherwise, check where the addresses in `nodes` lead.',
   ),
   RINGHOLD_TIMEOUT: entry(undefined, 'The call timed out', 'Retry, or raise `timeoutMs`.', true, 'unknown'),
   RINGHOLD_CONNECTION_LOST: entry(

@@ -16,6 +16,11 @@ export const headerNames = {
   route: 'ringhold-route',
   /** The ring checksum that the client routed by (in a request) or that the node has (in a response). */
   ring: 'ringhold-ring',
+  /**
+   * The ID of the fleet that the request is meant for. A node of another fleet refuses the request before it executes
+   * anything. A node that accepts an upgrade repeats the header, to show that it has checked the ID.
+   */
+  fleetId: 'ringhold-fleet-id',
   /** Name of the node that forwarded the request. Forwarded requests are never forwarded again. */
   forwardedBy: 'ringhold-forwarded-by',
   /** Number of nodes that have stored the write. */

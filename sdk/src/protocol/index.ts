@@ -71,7 +71,7 @@ export {
 export { isCommand, type Sending, writeCommand } from './command-frame.ts'
 export { CommandView, framesAheadMax, KeysAhead, readCommand } from './command-view.ts'
 export { FrameKey, type PlainSet, readPlainSet } from './compat.ts'
-export { addressAdviceOf, tlsAdviceOf } from './connection-advice.ts'
+export { addressAdviceOf, isOtherFleet, tlsAdviceOf } from './connection-advice.ts'
 export {
   type ErrorCode,
   type ErrorEntry,

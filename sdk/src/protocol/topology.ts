@@ -17,6 +17,11 @@ export interface TopologyMember {
 /** The response body of `GET /v1/topology`. Its ETag changes whenever any field changes. */
 export interface Topology {
   readonly fleet: string
+  /**
+   * The IDs that the fleet answers to, with the preferred one first. A fleet has several if it has formed from nodes
+   * that started alone. Nodes of version 0.4.0 or older, and nodes that are still joining, send none.
+   */
+  readonly fleetIds?: readonly string[] | undefined
   readonly ringSeed: number
   /** The replication factor: the number of owners of each ring token. */
   readonly copies: number

@@ -1,15 +1,18 @@
 /** Chooses the node for a client's pub/sub connection, and opens the connection. */
 import type { Fleet } from '../fleet/fleet.ts'
-import { shuffled } from '../fleet/topology-refresher.ts'
+import { shuffled } from '../fleet/fleet-search.ts'
+import { isSameFleet } from '../fleet/identity.ts'
+import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
 import type { Settings } from '../options.ts'
-import { channelProtocol, RingholdError } from '../protocol/index.ts'
+import { channelProtocol, headerNames, RingholdError } from '../protocol/index.ts'
 import { now } from '../time/timers.ts'
 import { connectionFailure } from '../transport/attempt.ts'
 import { type Credentials, unauthorized } from '../transport/credentials.ts'
-import { type Opened, upgradeWith } from '../transport/upgrade.ts'
+import { type Opened, type Upgraded, upgradeWith } from '../transport/upgrade.ts'
 
 export interface DialOptions {
   readonly fleet: Fleet
+  readonly refresher: TopologyRefresher
   readonly settings: Settings
   readonly credentials: Credentials
   readonly signal: AbortSignal
@@ -24,18 +27,17 @@ export interface DialOptions {
  * retryable unless the nodes have refused this client.
  */
 export async function dial(options: DialOptions): Promise<RingholdError | undefined> {
-  const { settings, credentials, signal } = options
-  const { connectTimeoutMs, tls } = settings
+  const { settings, signal } = options
   const errors: RingholdError[] = []
   for (const url of candidatesOf(options)) {
-    const request = { protocol: channelProtocol, connectTimeoutMs, signal, tls, reusesChunks: true }
-    const upgraded = await upgradeWith(credentials, url, request)
+    const upgraded = await open(url, options)
     if (upgraded.type === 'upgraded') {
       options.onOpen(url, upgraded)
       return undefined
     }
     // The `token` function has failed.
-    if (upgraded.error instanceof RingholdError) return upgraded.error
+    if (upgraded.error instanceof RingholdError && upgraded.error.code === 'RINGHOLD_UNAUTHORIZED')
+      return upgraded.error
     const status = upgraded.type === 'declined' ? upgraded.status : undefined
     errors.push(status === 401 ? unauthorized(settings.token === undefined) : errorOf(url, status, upgraded.error))
     if (signal.aborted) break
@@ -47,13 +49,35 @@ export async function dial(options: DialOptions): Promise<RingholdError | undefi
   return new RingholdError('RINGHOLD_NO_NODES', { detail, cause })
 }
 
-/** Returns the addresses to try: the members that are seeds, the other members, the other seeds, and those that fail. */
+/**
+ * Opens a connection to a node of the client's fleet. A node of version 0.4.0 ignores the fleet's ID and does not say
+ * its name on this connection, so its topology is checked first.
+ */
+async function open(url: string, { fleet, refresher, settings, credentials, signal }: DialOptions): Promise<Upgraded> {
+  const { connectTimeoutMs, tls } = settings
+  const request = { protocol: channelProtocol, connectTimeoutMs, signal, tls, reusesChunks: true }
+  const upgraded = await upgradeWith(credentials, url, request)
+  const { identity } = fleet
+  if (upgraded.type !== 'upgraded' || identity === undefined) return upgraded
+  if (identity.id !== undefined && upgraded.headers[headerNames.fleetId] === identity.id) return upgraded
+  upgraded.socket.destroy()
+  const topology = await refresher.probe(url, identity.id)
+  if (topology !== undefined && isSameFleet(identity, topology)) return upgradeWith(credentials, url, request)
+  return { type: 'failed', error: new Error("the node did not show that it belongs to this client's fleet") }
+}
+
+/**
+ * Returns the addresses to try: the members that are seeds, the other members, the other seeds, and those that fail.
+ * The members' addresses come after the seeds while none of them is known to work, and are left out with a gateway.
+ */
 function candidatesOf({ fleet, settings: { seeds }, previous }: DialOptions): string[] {
-  const members = new Set(fleet.urls.values())
+  const members = new Set(fleet.gateway === undefined ? fleet.urls.values() : [])
+  const isDirectKnown = [...members].some((url) => fleet.endpoint(url).hasAnswered)
   const rankOf = (url: string): number => {
     if (url === previous) return 4
     if (fleet.endpoint(url).breaker.state(now()) === 'open') return 3
-    return members.has(url) ? Number(!seeds.includes(url)) : 2
+    if (!members.has(url)) return isDirectKnown ? 2 : 0
+    return Number(!seeds.includes(url))
   }
   return shuffled([...new Set([...members, ...seeds])]).sort((one, other) => rankOf(one) - rankOf(other))
 }

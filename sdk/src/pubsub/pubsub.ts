@@ -160,6 +160,11 @@ export class PubSub {
     if (link !== undefined && this.#wasMember && !this.#isMember(link.url)) this.#events.onGoodbye(link)
   }
 
+  /** Closes the connections to a fleet that the client has left. The subscriptions report a gap. */
+  fleetChanged(cause: Error): void {
+    for (const link of [...this.#links]) link.close(cause)
+  }
+
   stats(): PubSubStats {
     const [{ published }, { received }] = [this.publisher, this.#topics]
     return { url: this.#link?.url, subscriptions: this.#subscriptions, published, received, gaps: this.#gaps }
@@ -215,14 +220,14 @@ export class PubSub {
   }
 
   async #connectWhileNeeded(): Promise<void> {
-    const { fleet, refresher, settings, credentials } = this.#parts
+    const { fleet, refresher } = this.#parts
     const { signal } = this.#abort
     // This always yields, so that the call that needs the connection can first enter its queue.
     await (fleet.routes === undefined && !signal.aborted ? refresher.refresh() : undefined)
     while (this.#link === undefined && !signal.aborted && (this.#topics.size > 0 || this.publisher.isWaiting)) {
       if (this.#attempts++ > 0) await this.#backoff.wait(backoffMs(this.#attempts - 1))
       const onOpen = (url: string, opened: LinkSocket) => this.#open(url, opened)
-      const error = await dial({ fleet, settings, credentials, signal, previous: this.#previousUrl, onOpen })
+      const error = await dial({ ...this.#parts, signal, previous: this.#previousUrl, onOpen })
       if (error !== undefined && !signal.aborted) this.#failed(error)
     }
     this.#isConnecting = false
@@ -238,7 +243,7 @@ export class PubSub {
     this.#links.add(link)
     this.#link = link
     this.#openedMs = now()
-    this.#wasMember = this.#isMember(url)
+    this.#wasMember = this.#parts.fleet.gateway === undefined && this.#isMember(url)
     this.#lastError = undefined
     this.#topics.open(link)
     link.receive(opened.head)

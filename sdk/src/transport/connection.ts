@@ -25,7 +25,7 @@ import { offAbort, onAbort } from '../time/aborts.ts'
 import { now, setImmediate, soon, Waiters } from '../time/timers.ts'
 import type { Attempt, AttemptFailure, TransportOptions } from './attempt.ts'
 import { connectionFailure } from './attempt.ts'
-import { Credentials, type NodeReply, replyErrorOf } from './credentials.ts'
+import { Credentials, fleetHeadersOf, type NodeReply, replyErrorOf } from './credentials.ts'
 import { type Exchanged, type ExchangeRequest, HttpExchange, HttpPool } from './http.ts'
 import { PostTransport } from './post-transport.ts'
 import { StreamTransport } from './stream-transport.ts'
@@ -72,7 +72,8 @@ export interface Connection {
   noteTimeout(timeoutMs: number): boolean
   /** Whether this process is too busy to read the node's replies in time. */
   readonly isLagging?: boolean
-  topology(etag: string | undefined, signal: AbortSignal): Promise<TopologyAnswer>
+  /** Requests the topology. With `fleetId`, a node of any other fleet refuses. */
+  topology(etag: string | undefined, signal: AbortSignal, fleetId?: string): Promise<TopologyAnswer>
   /** Sends a plain HTTP request and buffers the response. */
   exchange(request: ExchangeRequest, signal: AbortSignal): Promise<Exchanged | Aborted>
   /** Closes the connection gracefully, and resolves when the requests in flight have completed. */
@@ -88,6 +89,13 @@ export interface Connection {
 export type TransportName = 'stream' | 'post'
 
 export interface ConnectionOptions extends Omit<TransportOptions, 'onHello' | 'onResponse'> {
+  /**
+   * Called with the node's hello frame, before a stream sends a command and before the replies to a POST request are
+   * read. It throws a `RingholdError` to refuse the node, which ends the stream or the request.
+   */
+  readonly admit?: (hello: Hello) => void
+  /** Called when a stream takes no more commands, although it may still wait for replies. */
+  readonly onStreamRetired?: () => void
   readonly transport: TransportName
   readonly streams: number
   readonly connectionsMax: number
@@ -126,6 +134,7 @@ class NodeConnection implements Connection {
   readonly #declinedMs: number
   readonly #connectTimeoutMs: number
   readonly #credentials: Credentials
+  readonly #admit: ConnectionOptions['admit']
   #usesStreams: boolean
   /** The largest value that the node accepts. The default limit is assumed until the handshake. */
   #valueBytesMax = defaultLimits.valueBytesMax
@@ -138,6 +147,7 @@ class NodeConnection implements Connection {
   constructor(options: ConnectionOptions) {
     const { url, connectTimeoutMs, transport, declinedMs = 30_000, credentials = new Credentials(), tls } = options
     const onHello = (hello: Hello) => this.#onHello(hello)
+    this.#admit = options.admit
     this.#declinedMs = declinedMs
     this.#connectTimeoutMs = connectTimeoutMs
     this.#credentials = credentials
@@ -158,8 +168,12 @@ class NodeConnection implements Connection {
     this.isPinged = false
   }
 
-  #onHello({ limits, knows }: Hello): void {
+  #onHello(hello: Hello): void {
+    const { limits, knows } = hello
     this.#responded()
+    // If the node is refused, the next write needs a handshake again, so that no POST request carries it there.
+    this.#hasHello = false
+    this.#admit?.(hello)
     this.capabilities = knows
     this.#posts.capabilities = knows
     this.#hasHello = true
@@ -219,9 +233,10 @@ class NodeConnection implements Connection {
     return this.#streams.isLagging
   }
 
-  async topology(etag: string | undefined, signal: AbortSignal): Promise<TopologyAnswer> {
+  async topology(etag: string | undefined, signal: AbortSignal, fleetId?: string): Promise<TopologyAnswer> {
     const headers: Record<string, string> = etag === undefined ? {} : { 'if-none-match': etag }
-    const exchanged = await this.exchange({ method: 'GET', path: '/v1/topology', headers }, signal)
+    const fleetHeaders = fleetHeadersOf(fleetId)
+    const exchanged = await this.exchange({ method: 'GET', path: '/v1/topology', headers, fleetHeaders }, signal)
     return exchanged.type === 'aborted' ? exchanged : topologyAnswerOf(exchanged)
   }
 

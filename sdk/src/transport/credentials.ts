@@ -1,5 +1,5 @@
 /** Client authentication: supplies the Authorization header for HTTP requests, including those that open streams. */
-import { type ErrorFacts, errorOf, type HttpReply, RingholdError } from '../protocol/index.ts'
+import { type ErrorFacts, errorOf, type HttpReply, headerNames, RingholdError } from '../protocol/index.ts'
 import { now } from '../time/timers.ts'
 
 /** An access token, or a function that returns the current one. */
@@ -25,7 +25,14 @@ export function bearerTokenOf(token: unknown): string | undefined {
   return tokenPattern.test(trimmed) ? trimmed : undefined
 }
 
+/** Returns the header that restricts a request to the fleet with this ID, or no header if there is no ID. */
+export function fleetHeadersOf(fleetId: string | undefined): TokenHeaders {
+  return fleetId === undefined ? none : { [headerNames.fleetId]: fleetId }
+}
+
 export class Credentials {
+  /** The header that names the client's fleet. It is sent with every request, beside the access token. */
+  fleetHeaders: TokenHeaders = none
   readonly #token: Token | undefined
   #headers: TokenHeaders
   #fetchedMs = Number.NEGATIVE_INFINITY

@@ -70,6 +70,8 @@ export interface ExchangeRequest {
   readonly path: string
   readonly headers: Record<string, string>
   readonly body?: Uint8Array
+  /** Replaces the header that names the client's fleet. */
+  readonly fleetHeaders?: TokenHeaders
   /**
    * Called when the response's headers arrive. If it returns a function, that function receives each chunk of the body,
    * which is then not buffered.
@@ -181,8 +183,8 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
   #send(token: TokenHeaders): void {
     if (this.#hasEnded) return
     this.#token = token
-    const { method, path, headers, body = null } = this.#request
-    this.#target.pool.dispatch({ method, path, headers: { ...headers, ...token }, body }, this)
+    const { method, path, headers, body = null, fleetHeaders = this.#target.credentials.fleetHeaders } = this.#request
+    this.#target.pool.dispatch({ method, path, headers: { ...headers, ...fleetHeaders, ...token }, body }, this)
   }
 
   #end(exchanged: Exchanged): void {

@@ -27,6 +27,8 @@ export interface StreamTransportOptions extends TransportOptions {
   readonly streams: number
   /** Called when the server declines the HTTP upgrade, with the commands that were waiting for the connection. */
   readonly onDeclined: (waiting: readonly Attempt[], error: Error) => void
+  /** Called when a stream takes no more commands, although it may still wait for replies. */
+  readonly onStreamRetired?: () => void
 }
 
 export class StreamTransport implements Transport {
@@ -155,6 +157,7 @@ export class StreamTransport implements Transport {
     const at = this.#streams.indexOf(stream)
     if (at >= 0) this.#streams.splice(at, 1)
     this.#leaving.add(stream)
+    this.#options.onStreamRetired?.()
     void stream.close().then(() => this.#leaving.delete(stream))
   }
 

@@ -77,12 +77,13 @@ export async function upgradeWith(
 ): Promise<Upgraded> {
   try {
     const headers = (await credentials?.fresh()) ?? {}
-    const upgraded = await upgrade(url, { ...options, headers })
+    const upgraded = await upgrade(url, { ...options, headers: { ...credentials?.fleetHeaders, ...headers } })
     if (upgraded.type !== 'declined' || upgraded.status !== 401) return upgraded
     // The node rejected the access token, which may have been rotated in the meantime. Try once more if the `token`
     // function has a new one.
     const renewed = await credentials?.renewed(headers)
-    return renewed === undefined ? upgraded : await upgrade(url, { ...options, headers: renewed })
+    if (renewed === undefined) return upgraded
+    return await upgrade(url, { ...options, headers: { ...credentials?.fleetHeaders, ...renewed } })
   } catch (error) {
     return { type: 'failed', error: error as Error }
   }

@@ -1,0 +1,123 @@
+/**
+ * Finds a fleet with another ID when the client's own has gone, which happens when all its nodes restart at once. Only
+ * a seed can supply such a fleet, and it must have the same name. The new fleet might still be the wrong one, so the
+ * client goes on looking for the fleet that it has left, and returns if that reappears.
+ */
+import { isOnRing, type Topology } from '../protocol/index.ts'
+import { now } from '../time/timers.ts'
+import type { Fleet } from './fleet.ts'
+import { type FleetIdentity, isSameFleet, resemblance } from './identity.ts'
+
+/** How long a client looks for a fleet that it has left. */
+export const formerFleetMs = 3_600_000
+/** The most former fleets that a client looks for. It forgets the oldest first. */
+export const formerFleetsMax = 4
+/** The most addresses of one former fleet that a search tries. */
+const addressesTriedMax = 5
+
+/** A topology and the address that it came from. */
+export interface Sighting {
+  readonly url: string
+  readonly topology: Topology
+}
+
+/** Requests a topology without adopting it. Resolves to undefined if that fails. */
+export type Probe = (url: string) => Promise<Topology | undefined>
+
+interface FormerFleet {
+  readonly identity: FleetIdentity
+  readonly urls: readonly string[]
+  readonly leftMs: number
+}
+
+export class FleetSearch {
+  readonly #fleet: Fleet
+  readonly #seeds: readonly string[]
+  readonly #probe: Probe
+  #former: FormerFleet[] = []
+
+  constructor(fleet: Fleet, seeds: readonly string[], probe: Probe) {
+    this.#fleet = fleet
+    this.#seeds = seeds
+    this.#probe = probe
+  }
+
+  /**
+   * Returns the fleet that the client should use after a fetch has found only other fleets, or undefined if there is
+   * none. That is still its own if one of the members that the fetch has not tried answers.
+   */
+  async successor(tried: readonly string[], foreignUrls: readonly string[]): Promise<Sighting | undefined> {
+    const { identity, urls } = this.#fleet
+    const seeds = foreignUrls.filter((url) => this.#seeds.includes(url))
+    if (identity === undefined || seeds.length === 0) return undefined
+    const untried = [...urls.values()].filter((url) => !tried.includes(url))
+    const sightings = await this.#sightings([...untried, ...seeds])
+    const own = sightings.find(({ topology }) => isSameFleet(identity, topology))
+    return own ?? this.#likeliest(identity, sightings)
+  }
+
+  /** Returns a fleet that the client has left and should return to, if one can be reached now. */
+  async former(nowMs = now()): Promise<Sighting | undefined> {
+    this.#former = this.#former.filter(({ leftMs }) => nowMs - leftMs < formerFleetMs)
+    for (const { identity, urls } of this.#former) {
+      // The calls to the current members would reveal it if one of their addresses changed hands.
+      const inUse = new Set(this.#fleet.urls.values())
+      const unused = [...new Set([...this.#seeds, ...urls])].filter((url) => !inUse.has(url))
+      const sightings = await this.#sightings(shuffled(unused).slice(0, addressesTriedMax))
+      const current = this.#fleet.identity as FleetIdentity
+      const others = sightings.filter(({ topology }) => !isSameFleet(current, topology))
+      const same = others.find(({ topology }) => isSameFleet(identity, topology))
+      if (same !== undefined) return same
+      // The former fleet may have been restarted as a whole, more slowly than another fleet took one of its addresses.
+      const restarted = this.#likeliest(identity, others)
+      if (restarted && resemblance(identity, restarted.topology) > resemblance(identity, current.topology))
+        return restarted
+    }
+    return undefined
+  }
+
+  /** Makes the client adopt a sighting, and remembers the fleet that it leaves. Throws like `Fleet.adopt`. */
+  adopt({ topology }: Sighting): ReturnType<Fleet['adopt']> {
+    const identity = this.#fleet.identity as FleetIdentity
+    const urls = [...this.#fleet.urls.values()]
+    const problems = this.#fleet.adopt(topology)
+    const returned = this.#former.findIndex((former) => isSameFleet(former.identity, topology))
+    // After a return, the fleets that the client has used in the meantime were mistakes.
+    if (returned >= 0) this.#former.length = returned
+    else if (!isSameFleet(identity, topology) && !this.#isCorrection(identity, topology))
+      this.#former = [...this.#former, { identity, urls, leftMs: now() }].slice(-formerFleetsMax)
+    return problems
+  }
+
+  /** Returns whether a new fleet resembles a former one more than the fleet that the client is leaving does. */
+  #isCorrection(leaving: FleetIdentity, topology: Topology): boolean {
+    return this.#former.some(
+      ({ identity }) => resemblance(identity, topology) > resemblance(identity, leaving.topology),
+    )
+  }
+
+  #likeliest(identity: FleetIdentity, sightings: readonly Sighting[]): Sighting | undefined {
+    return sightings
+      .filter(({ url, topology }) => this.#seeds.includes(url) && topology.fleet === identity.topology.fleet)
+      .sort((one, other) => resemblance(identity, other.topology) - resemblance(identity, one.topology))[0]
+  }
+
+  /** Returns the topologies of the nodes at these addresses that answer and have joined a fleet. */
+  async #sightings(urls: readonly string[]): Promise<Sighting[]> {
+    const answers = await Promise.all(urls.map(async (url) => ({ url, topology: await this.#probe(url) })))
+    return answers.filter((answer): answer is Sighting =>
+      Boolean(answer.topology?.members.some(({ status }) => isOnRing(status))),
+    )
+  }
+}
+
+export function shuffled<T>(items: readonly T[]): T[] {
+  const result = [...items]
+  for (let index = result.length - 1; index > 0; index--) {
+    const other = Math.floor(Math.random() * (index + 1))
+    const item = result[index] as T
+    result[index] = result[other] as T
+    result[other] = item
+  }
+  return result
+}

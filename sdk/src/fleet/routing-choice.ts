@@ -1,0 +1,180 @@
+/**
+ * Chooses between direct and forwarded routing, for the whole client. A client starts with direct routing, which costs
+ * nothing extra where it works. When the members' addresses seem not to work, it surveys a few of them:
+ *
+ *       direct ──most members cannot be reached, but a seed answers──▶ forwarded
+ *          ▲                                                               │
+ *          └────────── a survey after each topology fetch finds them ──────┘
+ *
+ * An address that has worked before and fails now means that its node is down, which failover handles. Only addresses
+ * that have never worked, or that lead to other members, count against direct routing, unless all of them fail.
+ */
+import { Alarm, type Deadlines } from '../time/deadlines.ts'
+import { clearTimeout, now, setTimeout } from '../time/timers.ts'
+import type { Endpoint, Fleet, Routing } from './fleet.ts'
+import { shuffled } from './fleet-search.ts'
+import { type FleetIdentity, isSameFleet } from './identity.ts'
+import type { TopologyRefresher } from './topology-refresher.ts'
+
+/** The most members that one survey covers. */
+const sampleMax = 5
+/** The shortest interval between two surveys, and the age up to which a survey relies on the last topology fetch. */
+const surveyIntervalMs = 1_000
+/** How long after the first topology the client starts a survey if no member has answered at its own address. */
+const firstSurveyMs = 100
+
+/**
+ * What is known about a member's address. 'unusable': it has never led to that member, or leads to other members too.
+ * 'down': it has worked before.
+ */
+export type Reach = 'works' | 'unusable' | 'down'
+
+/** Returns whether a sample of the members' addresses calls for forwarded routing. One dead node never does. */
+export function needsForwarding(sample: readonly Reach[]): boolean {
+  const unusable = sample.filter((reach) => reach === 'unusable').length
+  return (sample.length > 0 && !sample.includes('works')) || (unusable >= 2 && unusable * 2 > sample.length)
+}
+
+export interface RoutingChoiceOptions {
+  readonly routing: Routing | 'auto'
+  readonly seeds: readonly string[]
+  /** How long a survey waits for the members before the client starts to forward, in milliseconds. */
+  readonly provisionalMs: number
+  readonly fleet: Fleet
+  readonly refresher: TopologyRefresher
+  readonly deadlines: Deadlines
+  warn(code: string, message: string): void
+}
+
+export class RoutingChoice {
+  /** Resolves when the client's first survey has chosen a route. Undefined before that survey, and after its choice. */
+  firstChoice: Promise<void> | undefined = undefined
+  readonly #options: RoutingChoiceOptions
+  #isSurveying = false
+  #surveyedMs = Number.NEGATIVE_INFINITY
+  #firstTimer: NodeJS.Timeout | undefined
+  #isStopped = false
+
+  constructor(options: RoutingChoiceOptions) {
+    this.#options = options
+  }
+
+  /** Reacts to a successful topology fetch. */
+  fetched(isFirst: boolean): void {
+    const { fleet, routing, refresher } = this.#options
+    const source = refresher.sourceUrl as string
+    if (isFirst && routing === 'forwarded') fleet.forwardThrough(source)
+    if (routing !== 'auto') return
+    if (fleet.gateway !== undefined || fleet.entrances().some(({ forwards }) => forwards) || fleet.urls.size === 0)
+      this.doubt()
+    else if (isFirst && !this.#hasAnyAnswered())
+      this.#firstTimer = setTimeout(() => this.#hasAnyAnswered() || this.doubt(), firstSurveyMs).unref()
+  }
+
+  /** Reports that an address has failed or is slow to connect. Starts a survey if that could change the route. */
+  doubt(): void {
+    const { fleet, routing } = this.#options
+    if (routing !== 'auto' || this.#isSurveying || this.#isStopped || fleet.identity === undefined) return
+    if (now() - this.#surveyedMs < surveyIntervalMs) return
+    const sample = this.#sample(fleet.identity)
+    const doubted = sample.filter((one) => !one.hasAnswered || one.forwards || isFailing(one) || fleet.gateway)
+    const atWorst = sample.map((one) => reachOf(one, doubted.includes(one)))
+    if (fleet.gateway === undefined && sample.length > 0 && !needsForwarding(atWorst)) return
+    const isFirst = this.#surveyedMs === Number.NEGATIVE_INFINITY
+    this.#isSurveying = true
+    const chosen = new Promise<void>((resolve) => {
+      void this.#survey(sample, doubted, () => {
+        this.firstChoice = undefined
+        resolve()
+      })
+    })
+    if (isFirst) this.firstChoice = chosen
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    clearTimeout(this.#firstTimer)
+  }
+
+  #hasAnyAnswered(): boolean {
+    return this.#options.fleet.entrances().some(({ hasAnswered }) => hasAnswered)
+  }
+
+  /** Returns the endpoints of a few members, leaving out those that the fleet itself suspects. */
+  #sample({ topology }: FleetIdentity): Endpoint[] {
+    const alive = topology.members.filter(({ status }) => status === 'alive')
+    const endpoints = new Set(alive.map(({ name }) => this.#options.fleet.node(name)))
+    return shuffled([...endpoints].filter((endpoint) => endpoint !== undefined)).slice(0, sampleMax)
+  }
+
+  /** Probes the doubted addresses. A member that has not answered after `provisionalMs` counts as unreachable so far. */
+  async #survey(sample: readonly Endpoint[], doubted: readonly Endpoint[], onChosen: () => void): Promise<void> {
+    const { fleet, refresher, deadlines, provisionalMs } = this.#options
+    const unanswered = new Set(doubted)
+    const probes = Promise.all(doubted.map(async (one) => (await this.#probe(one)) && unanswered.delete(one)))
+    // The members may have moved to new addresses, and only a seed that answers now is worth forwarding through.
+    if (!refresher.isFresh(doubted.some(({ hasAnswered }) => hasAnswered) ? 0 : surveyIntervalMs))
+      await refresher.refresh()
+    const choose = () => this.#choose(sample, unanswered)
+    if (fleet.gateway === undefined && !this.#isStopped) {
+      const alarm = new Alarm(() => {
+        if (!this.#isStopped) choose()
+        onChosen()
+      })
+      // A slow network gets more time. Addresses that are known to lead elsewhere need none.
+      const isKnown = doubted.every(({ forwards }) => forwards)
+      if (isKnown) choose()
+      deadlines.add(alarm, Math.ceil(Math.max(provisionalMs, 2 * refresher.lastFetchMs)), now())
+      await probes
+      deadlines.remove(alarm)
+    } else await probes
+    if (!this.#isStopped) choose()
+    if (fleet.gateway !== undefined) this.#warn(fleet.gateway, sample, unanswered)
+    this.#isSurveying = false
+    this.#surveyedMs = now()
+    onChosen()
+  }
+
+  /** Returns whether a node of the client's fleet answers at a member's address. */
+  async #probe(endpoint: Endpoint): Promise<boolean> {
+    const { fleet, refresher } = this.#options
+    const topology = await refresher.probe(endpoint.url, fleet.identity?.id)
+    if (topology === undefined || !isSameFleet(fleet.identity as FleetIdentity, topology)) return false
+    endpoint.answeredAs(topology.node)
+    return true
+  }
+
+  #choose(sample: readonly Endpoint[], unanswered: ReadonlySet<Endpoint>): void {
+    const { fleet, refresher, seeds } = this.#options
+    const source = refresher.sourceUrl as string
+    // Leave out the addresses that the latest topology no longer lists. Without any, a later survey decides.
+    const current = sample.filter((one) => one.name !== undefined && fleet.node(one.name) === one)
+    if (refresher.lastError !== undefined || (current.length < sample.length && current.length < 2)) return
+    const reaches = current.map((one) => reachOf(one, unanswered.has(one) && one.url !== source))
+    const isNeeded = fleet.urls.size === 0 || needsForwarding(reaches)
+    if (!isNeeded || !seeds.includes(source)) fleet.routeDirectly()
+    else if (fleet.gateway === undefined) fleet.forwardThrough(source)
+  }
+
+  #warn({ url }: Endpoint, sample: readonly Endpoint[], unanswered: ReadonlySet<Endpoint>): void {
+    const example = sample.find((one) => one.forwards || unanswered.has(one))
+    const fault = example?.forwards ? 'leads to other nodes too' : 'cannot be reached'
+    const reason = example === undefined ? '' : ` (${example.url}, the address of ${example.name}, ${fault})`
+    this.#options.warn(
+      'RINGHOLD_FORWARDED',
+      `The nodes' own addresses do not work from this process${reason}, so the client sends its calls through ${url}. ` +
+        'That adds a hop, and turns off near caches and hedged reads. For direct routing, give each node a reachable ' +
+        "RINGHOLD_URL, or set `addressMap`. To keep this route without the warning, set `routing: 'forwarded'`.",
+    )
+  }
+}
+
+function isFailing({ breaker, connection }: Endpoint): boolean {
+  return breaker.failures > 0 || connection.isPinged
+}
+
+function reachOf({ forwards, hasAnswered }: Endpoint, isSilent: boolean): Reach {
+  if (forwards) return 'unusable'
+  if (!isSilent) return 'works'
+  return hasAnswered ? 'down' : 'unusable'
+}

@@ -1,0 +1,150 @@
+/** Fetches the topology of the client's own fleet from the first of several addresses that answers. */
+
+import { addressAdviceOf, isOtherFleet, RingholdError } from '../protocol/index.ts'
+import { onAbort } from '../time/aborts.ts'
+import { Waiters } from '../time/timers.ts'
+import type { Fleet } from './fleet.ts'
+import { isSameFleet } from './identity.ts'
+
+/** Maximum time to wait for one address before also requesting the topology from the next. */
+const hedgeMsMax = 100
+
+/** The address that the latest topology came from, and the ETag that it returned. */
+export interface TopologySource {
+  readonly url: string
+  readonly etag: string | undefined
+}
+
+export interface FetchOptions {
+  readonly fleet: Fleet
+  /** Aborts the fetch. The fetch also uses it to cancel its remaining requests once it has a topology. */
+  readonly abort: AbortController
+  readonly timeoutMs: number
+  /**
+   * The source of the current topology. A request to that address is conditional, so an unchanged topology is not sent
+   * again.
+   */
+  readonly source: TopologySource | undefined
+}
+
+/** A successful fetch: the topology's source, and an error for each member that has no usable address. */
+export interface FetchedTopology {
+  readonly source: TopologySource
+  readonly problems: readonly RingholdError[]
+}
+
+export interface FailedFetch {
+  /**
+   * `RINGHOLD_UNAUTHORIZED` if a node refused the access token, and otherwise `RINGHOLD_NO_NODES` with the failure of
+   * each address.
+   */
+  readonly error: RingholdError
+  /** The addresses that lead to another fleet. */
+  readonly foreignUrls: readonly string[]
+  /** Whether a node that may belong to the client's fleet has refused the request, for example for its access token. */
+  readonly isRefused: boolean
+}
+
+/**
+ * Fetches the topology with hedged requests and makes the fleet adopt it. The addresses are tried in order. The next
+ * one is tried as soon as one fails, or after a share of the timeout, so that all get a chance. The first acceptable
+ * topology wins, and the other requests are aborted.
+ */
+export async function fetchTopology(
+  urls: readonly string[],
+  options: FetchOptions,
+): Promise<FetchedTopology | FailedFetch> {
+  const { abort, timeoutMs } = options
+  const { signal } = abort
+  const hedgeMs = Math.min(hedgeMsMax, timeoutMs / (urls.length + 1))
+  const progress = new Waiters()
+  onAbort(signal, () => progress.notify())
+  const failures = new Map<string, RingholdError | string>()
+  let fetched: FetchedTopology | undefined
+  const tryAddress = async (url: string) => {
+    const result = await fetchFrom(url, options)
+    if (typeof result === 'string' || result instanceof RingholdError) failures.set(url, result)
+    else fetched ??= result
+    progress.notify()
+  }
+  for (const url of urls) {
+    if (fetched || signal.aborted) break
+    void tryAddress(url)
+    await progress.wait(hedgeMs)
+  }
+  while (!fetched && !signal.aborted && failures.size < urls.length) await progress.wait()
+  abort.abort()
+  return fetched ?? failedFetch(urls, failures, timeoutMs)
+}
+
+function failedFetch(
+  urls: readonly string[],
+  failures: ReadonlyMap<string, RingholdError | string>,
+  timeoutMs: number,
+): FailedFetch {
+  const errors = [...failures].filter((entry): entry is [string, RingholdError] => typeof entry[1] !== 'string')
+  const reports = urls.map((url) => {
+    const failure = failures.get(url) ?? `no response within ${timeoutMs} ms`
+    return `${url} (${typeof failure === 'string' ? failure : (failure.facts.detail ?? failure.code)})`
+  })
+  const advice = errors.map(([url, error]) => addressAdviceOf(error, url)).find((text) => text !== undefined)
+  const unauthorized = errors.findLast(([, { code }]) => code === 'RINGHOLD_UNAUTHORIZED')?.[1]
+  return {
+    error:
+      unauthorized ??
+      new RingholdError('RINGHOLD_NO_NODES', { detail: `no node could be reached: ${reports.join(', ')}`, advice }),
+    foreignUrls: errors.filter(([, error]) => isOtherFleet(error)).map(([url]) => url),
+    isRefused: errors.some(([, error]) => isRefusal(error)),
+  }
+}
+
+/** Returns whether an error comes from a running node that has not denied being part of the client's fleet. */
+function isRefusal(error: RingholdError): boolean {
+  return error.status !== undefined && error.code !== 'RINGHOLD_NOT_READY' && !isOtherFleet(error)
+}
+
+/**
+ * Requests the topology from one address, and returns the result or the reason for the failure. A topology that arrives
+ * after the fetch has ended is ignored.
+ */
+async function fetchFrom(
+  url: string,
+  { abort: { signal }, fleet, source, timeoutMs }: FetchOptions,
+): Promise<FetchedTopology | RingholdError | string> {
+  const endpoint = fleet.endpoint(url)
+  const etag = source?.url === url ? source.etag : undefined
+  const answer = await endpoint.connection.topology(etag, signal, fleet.identity?.id)
+  if (answer.type === 'aborted') return `no response within ${timeoutMs} ms`
+  if (answer.type !== 'topology') {
+    const { error } = answer
+    // Every client port serves the topology. A missing route therefore means that the URL points to the node's peer
+    // port.
+    if (error.code === 'RINGHOLD_ROUTE_NOT_FOUND' && error.facts.node !== undefined)
+      return `this is the peer port of ${error.facts.node}; use its client port, 7001 by default`
+    return error
+  }
+  if (signal.aborted) return 'responded too late'
+  if (answer.reply === undefined) {
+    if (etag === undefined) return 'responded with 304 to an unconditional request'
+    endpoint.breaker.succeeded()
+    endpoint.isForeign = false
+    return { source: { url, etag }, problems: [] }
+  }
+  const { topology } = answer.reply
+  const { identity } = fleet
+  if (identity !== undefined && !isSameFleet(identity, topology)) {
+    fleet.markForeign(endpoint)
+    const own = identity.topology.fleet
+    const other = topology.fleet === own ? `another fleet named ${own}` : `fleet ${topology.fleet}, not ${own}`
+    return new RingholdError('RINGHOLD_OTHER_FLEET', { detail: `${topology.node} belongs to ${other}` })
+  }
+  endpoint.breaker.succeeded()
+  try {
+    const problems = fleet.adopt(topology)
+    endpoint.answeredAs(topology.node)
+    return { source: { url, etag: answer.reply.etag }, problems }
+  } catch (error) {
+    if (error instanceof RingholdError) return error.facts.detail ?? error.code
+    throw error
+  }
+}
