@@ -6,6 +6,7 @@ import { type ClientStats, Engine } from './engine.ts'
 import type { ClientStatus, RingholdEvents } from './events.ts'
 import { plaintextWarningOf, type RingholdOptions, settingsOf } from './options.ts'
 import type { Topology } from './protocol/index.ts'
+import { grantAdapterAccess } from './pubsub/adapter-access.ts'
 import type { PublishOptions } from './pubsub/arguments.ts'
 import type { ChannelOrPattern, MessageHandler, SubscribeOptions, Subscription } from './pubsub/subscription.ts'
 import type { Ring } from './ring/index.ts'
@@ -31,6 +32,7 @@ export class Ringhold extends Cache {
     const engine = new Engine(settings)
     super(engine, settings.cache, { ttlMs: settings.ttlMs, nearCache: settings.nearCache })
     this.#engine = engine
+    grantAdapterAccess(this, engine.pubsub)
     const warning = plaintextWarningOf(settings)
     if (warning !== undefined) engine.events.warn('RINGHOLD_PLAINTEXT', warning)
   }

@@ -1,5 +1,7 @@
 /** A BentoCache bus, which invalidates the in-memory (L1) layers of an application's other processes. */
 import type { Ringhold } from '../client.ts'
+import { RingholdError } from '../protocol/index.ts'
+import { GapMarkers, keepSubscribed } from './channels.ts'
 import { warningsOf } from './warnings.ts'
 
 export interface BentoBusOptions {
@@ -24,17 +26,21 @@ interface Envelope {
   readonly payload: unknown
 }
 
+const contentType = 'application/json'
+
 /** Implements the `Transport` interface of @boringnode/bus. */
 export class BentoBus {
   readonly #client: Ringhold
   readonly #prefix: string
   readonly #subscriptions = new Map<string, AbortController>()
   readonly #warn = warningsOf('the BentoCache bus')
+  readonly #markers: GapMarkers
   #id = ''
   #onReconnect: (() => void) | undefined
 
   constructor({ client, prefix = 'bentocache' }: BentoBusOptions) {
     this.#client = client
+    this.#markers = new GapMarkers(client, contentType)
     this.#prefix = prefix.replace(/:+$/, '')
   }
 
@@ -47,31 +53,37 @@ export class BentoBus {
     this.#onReconnect = callback
   }
 
-  /** Rejects if the fleet is unreachable, so that BentoCache queues the message for a retry. */
+  /**
+   * Rejects if the message may be lost, so that BentoCache queues it for a retry. That queue can be off or overflow, so
+   * the other processes are also told to clear their L1 layers.
+   */
   async publish(channel: string, payload: unknown): Promise<void> {
-    const envelope: Envelope = { busId: this.#id, payload }
-    await this.#client.publish(channel, envelope, { contentType: 'application/json', failOpen: false })
+    try {
+      await this.#send(channel, payload).catch((error) => {
+        const isTooLarge = error instanceof RingholdError && error.code === 'RINGHOLD_MESSAGE_TOO_LARGE'
+        const { keys, namespace } = (payload ?? {}) as { keys?: unknown; namespace?: string }
+        if (!isTooLarge || !Array.isArray(keys)) throw error
+        // Clearing the keys' namespace invalidates them too.
+        return this.#send(channel, clearOf(namespace))
+      })
+    } catch (error) {
+      this.#markers.add(channel, this.#envelopeOf(clearOf(this.#prefix)))
+      throw error
+    }
   }
 
   /** Never rejects, because BentoCache does not wait for the result. */
-  async subscribe<T>(channel: string, handler: (payload: T) => unknown): Promise<void> {
+  subscribe<T>(channel: string, handler: (payload: T) => unknown): Promise<void> {
     const abort = this.#subscriptions.get(channel) ?? new AbortController()
     this.#subscriptions.set(channel, abort)
-    const { signal } = abort
     // Any entry may have been invalidated during a gap.
     const onGap = () => {
       this.#onReconnect?.()
-      return handler({ type: 'clear', keys: [], namespace: this.#prefix } as T)
+      return handler(clearOf(this.#prefix) as T)
     }
-    try {
-      await this.#client.subscribe<Envelope>(
-        channel,
-        ({ value }) => value.busId === this.#id || handler(value.payload as T),
-        { signal, failOpen: true, onGap, onError: this.#warn },
-      )
-    } catch (error) {
-      if (!signal.aborted) this.#warn(error)
-    }
+    const receive = ({ value }: { value: Envelope }) => value.busId === this.#id || handler(value.payload as T)
+    const handlers = new Map([[channel, receive]])
+    return keepSubscribed(this.#client, { handlers, signal: abort.signal, onGap, warn: this.#warn })
   }
 
   async unsubscribe(channel: string): Promise<void> {
@@ -83,4 +95,17 @@ export class BentoBus {
   async disconnect(): Promise<void> {
     for (const channel of this.#subscriptions.keys()) await this.unsubscribe(channel)
   }
+
+  #send(channel: string, payload: unknown): Promise<number> {
+    return this.#client.publish(channel, this.#envelopeOf(payload), { contentType, failOpen: false })
+  }
+
+  #envelopeOf(payload: unknown): Envelope {
+    return { busId: this.#id, payload }
+  }
+}
+
+/** Returns BentoCache's message that clears a namespace of the L1 layer, and the namespaces inside it. */
+function clearOf(namespace: string | undefined): object {
+  return { type: 'clear', keys: [], namespace }
 }

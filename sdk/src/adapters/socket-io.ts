@@ -6,15 +6,22 @@
  * Socket.IO's own cluster adapter implements broadcasts, rooms and requests. This one carries its messages, on one
  * channel for each namespace, and the responses on one channel for each server.
  */
-import { Buffer } from 'node:buffer'
+import { randomUUID } from 'node:crypto'
 import {
-  type Adapter,
+  Adapter,
+  type BroadcastOptions,
   type ClusterAdapterOptions,
   ClusterAdapterWithHeartbeat,
   type ClusterMessage,
   type ClusterResponse,
+  MessageType,
 } from 'socket.io-adapter'
 import type { Ringhold } from '../client.ts'
+import { adapterAccessOf } from '../pubsub/adapter-access.ts'
+import type { PublishOptions } from '../pubsub/arguments.ts'
+import { backgroundOptionsOf, GapMarkers, keepSubscribed } from './channels.ts'
+import { type Envelope, emitterUid, pack, split, unpack } from './socket-io-messages.ts'
+import { type CensusHost, Servers } from './socket-io-servers.ts'
 import { warningsOf } from './warnings.ts'
 
 export interface SocketIoOptions extends ClusterAdapterOptions {
@@ -28,120 +35,212 @@ interface Namespace {
   readonly name: string
 }
 
+/** What the adapters of all namespaces of one server share. */
+interface Shared {
+  readonly client: Ringhold
+  readonly options: SocketIoOptions
+  readonly warn: (error: unknown) => void
+  /** The random ID by which the server recognizes its own gap markers. */
+  readonly id: string
+  readonly markers: GapMarkers
+}
+
 /** Returns the value for Socket.IO's `adapter` option. */
 export function createAdapter(client: Ringhold, options: SocketIoOptions = {}): (namespace: Namespace) => Adapter {
   const warn = warningsOf('the Socket.IO adapter')
+  const sharedByServer = new WeakMap<object, Shared>()
   // Socket.IO calls this function with `new`, which an arrow function does not allow.
   function adapterOf(namespace: Namespace): Adapter {
-    return new RingholdAdapter(namespace, client, options, warn)
+    const { server } = namespace as Namespace & { readonly server: object }
+    const shared = sharedByServer.get(server) ?? {
+      client,
+      options,
+      warn,
+      id: randomUUID(),
+      markers: new GapMarkers(client),
+    }
+    sharedByServer.set(server, shared)
+    return new RingholdAdapter(namespace, shared)
   }
   return adapterOf
 }
 
-class RingholdAdapter extends ClusterAdapterWithHeartbeat {
-  readonly #client: Ringhold
-  readonly #channel: string
-  readonly #onGap: SocketIoOptions['onGap']
-  readonly #warn: (error: unknown) => void
-  readonly #abort = new AbortController()
+/** The messages that only say which servers exist. Their loss is no gap, and their order does not matter. */
+const presenceTypes: readonly MessageType[] = [
+  MessageType.INITIAL_HEARTBEAT,
+  MessageType.HEARTBEAT,
+  MessageType.ADAPTER_CLOSE,
+]
+const presenceOptions = { failOpen: false }
 
-  constructor(namespace: Namespace, client: Ringhold, options: SocketIoOptions, warn: (error: unknown) => void) {
-    const { prefix = 'socket.io', onGap, heartbeatInterval = 5_000, heartbeatTimeout = 10_000 } = options
+class RingholdAdapter extends ClusterAdapterWithHeartbeat {
+  readonly #shared: Shared
+  readonly #channel: string
+  readonly #servers: Servers
+  readonly #publishOptions: PublishOptions
+  readonly #abort = new AbortController()
+  readonly #started: Promise<void>
+  /** A request that waits until the other servers are known, and the messages behind it. */
+  #held: (() => void)[] | undefined
+
+  /** Subscribes at once, because Socket.IO 4.8.0 and 4.8.1 never call `init`. */
+  constructor(namespace: Namespace, shared: Shared) {
+    const { client, options, warn } = shared
+    const { prefix = 'socket.io', heartbeatInterval = 5_000, heartbeatTimeout = 10_000 } = options
     super(namespace, { heartbeatInterval, heartbeatTimeout })
-    this.#client = client
+    this.#shared = shared
     this.#channel = `${prefix}:${namespace.name}`
-    this.#onGap = onGap
-    this.#warn = warn
+    this.#servers = new Servers(this.#censusHost(), heartbeatTimeout)
+    this.#publishOptions = backgroundOptionsOf(client)
+    const { signal } = this.#abort
+    // A lost response needs no report, because its request times out.
+    const handlers = new Map([
+      [this.#channel, ({ value }: { value: string }) => this.#receive(unpack(value), () => this.#reportGap())],
+      [this.#channelOf(this.uid), ({ value }: { value: string }) => this.#receive(unpack(value), () => undefined)],
+    ])
+    const onGap = () => {
+      this.#servers.noteGap()
+      super.init()
+      return this.#reportGap()
+    }
+    // Announce this server once it can hear the answers.
+    this.#started = keepSubscribed(client, { handlers, signal, onGap, warn }).then(() => {
+      if (!signal.aborted) super.init()
+    })
   }
 
-  /** Announces this server once it can hear the answers. */
-  override async init(): Promise<void> {
-    const { signal } = this.#abort
-    const subscribe = (channel: string, onGap: () => unknown) =>
-      this.#client.subscribe<string>(channel, ({ value }) => this.onMessage(unpack(value)), {
-        signal,
-        failOpen: true,
-        onGap,
-        onError: this.#warn,
-      })
-    const onGap = () => {
-      super.init()
-      return this.#onGap?.(this.nsp.name)
-    }
-    try {
-      // A lost response needs no report, because its request times out.
-      await Promise.all([subscribe(this.#channel, onGap), subscribe(`${this.#channel}#${this.uid}`, () => undefined)])
-      if (!signal.aborted) super.init()
-    } catch (error) {
-      if (!signal.aborted) this.#warn(error)
-    }
+  override init(): Promise<void> {
+    return this.#started
   }
 
   override close(): void {
+    this.#release()
     super.close()
     this.#abort.abort()
   }
 
+  override async serverCount(): Promise<number> {
+    await this.#servers.takeCensus()
+    return super.serverCount()
+  }
+
+  override fetchSockets(opts: BroadcastOptions): Promise<unknown[]> {
+    return opts.flags?.local ? Adapter.prototype.fetchSockets.call(this, opts) : super.fetchSockets(opts)
+  }
+
+  override async serverSideEmit(packet: unknown[]): Promise<unknown> {
+    if (typeof packet.at(-1) !== 'function') return super.serverSideEmit(packet)
+    this.#holdUntilKnown()
+    if (this.#held !== undefined) return void this.#held.push(() => void super.serverSideEmit(packet))
+    // The request stops waiting for the servers that the census finds dead.
+    void this.#servers.takeCensus()
+    return super.serverSideEmit(packet)
+  }
+
   /** Resolves at once, because the base class delivers a broadcast to this server's own sockets only afterwards. */
   protected async doPublish(message: ClusterMessage): Promise<string> {
-    void this.#send(this.#channel, message)
+    if (presenceTypes.includes(message.type)) {
+      this.#servers.expire()
+      this.#shared.client.publish(this.#channel, pack(message), presenceOptions).catch(this.#report)
+      return ''
+    }
+    if (message.type === MessageType.BROADCAST && message.data.requestId !== undefined) this.#holdUntilKnown()
+    // The request of `fetchSockets` changes nothing, and its caller gets an error if it is lost.
+    const onError = message.type === MessageType.FETCH_SOCKETS ? this.#report : this.#reportLoss
+    const send = this.#prepare(this.#channel, message, onError)
+    if (this.#held === undefined) send()
+    else this.#held.push(send)
     return ''
   }
 
-  protected doPublishResponse(requester: string, response: ClusterResponse): Promise<void> {
-    return this.#send(`${this.#channel}#${requester}`, response)
+  protected async doPublishResponse(requester: string, response: ClusterResponse): Promise<void> {
+    this.#prepare(this.#channelOf(requester), response, this.#report)()
   }
 
-  async #send(channel: string, message: ClusterMessage | ClusterResponse): Promise<void> {
+  /** Serializes a message, and returns a function that publishes it. */
+  #prepare(channel: string, message: ClusterMessage | ClusterResponse, onError: (error: unknown) => void): () => void {
     try {
-      await this.#client.publish(channel, pack(message), { failOpen: true })
+      const texts = split(message)
+      return () => {
+        for (const text of texts) this.#shared.client.publish(channel, text, this.#publishOptions).catch(onError)
+      }
     } catch (error) {
-      this.#warn(error)
+      return () => onError(error)
     }
   }
-}
 
-type Binary = [path: string[], base64: string]
-
-/** Serializes a message as JSON, as Socket.IO does for its clients. Binary values are listed separately by path. */
-function pack(message: unknown): string {
-  const binaries: Binary[] = []
-  const path: string[] = []
-  const strip = (given: unknown): unknown => {
-    if (typeof given !== 'object' || given === null) return given
-    const bytes = bytesOf(given)
-    if (bytes !== undefined) {
-      binaries.push([[...path], bytes.toString('base64')])
-      return null
+  /** Returns the result of the application's `onGap`, if it calls that, so that a rejection is reported. */
+  #receive(message: Envelope, onLoss: () => unknown): unknown {
+    const { uid, nsp } = message
+    if (uid === this.uid || nsp !== this.nsp.name) return undefined
+    if (message.type === 'gap') return message.server === this.#shared.id ? undefined : onLoss()
+    if (message.type === MessageType.ADAPTER_CLOSE) this.#servers.closed(uid)
+    else if (uid !== emitterUid) {
+      const assembly = this.#servers.heard(uid)
+      if (message.type === 'part') {
+        this.onMessage({ type: MessageType.HEARTBEAT, uid, nsp })
+        const whole = assembly.add(message)
+        return whole === 'incomplete' ? onLoss() : whole && this.#receive(whole, onLoss)
+      }
     }
-    if (typeof (given as { toJSON?: unknown }).toJSON === 'function') return given
-    const stripAt = (key: string, value: unknown): unknown => {
-      path.push(key)
-      const stripped = strip(value)
-      path.pop()
-      return stripped
-    }
-    if (Array.isArray(given)) return given.map((value, at) => stripAt(String(at), value))
-    return Object.fromEntries(Object.entries(given).map(([key, value]) => [key, stripAt(key, value)]))
+    return this.onMessage(message as ClusterMessage)
   }
-  return JSON.stringify([strip(message), binaries])
-}
 
-function bytesOf(value: object): Buffer | undefined {
-  if (ArrayBuffer.isView(value)) return Buffer.from(value.buffer, value.byteOffset, value.byteLength)
-  return value instanceof ArrayBuffer ? Buffer.from(value) : undefined
-}
+  #holdUntilKnown(): void {
+    this.#servers.expire()
+    if (this.#servers.areKnown || this.#held !== undefined) return
+    this.#held = []
+    void this.#servers.takeCensus().then(() => this.#release())
+  }
 
-function unpack(packed: string): ClusterMessage {
-  const [message, binaries] = JSON.parse(packed) as [ClusterMessage, Binary[]]
-  for (const [path, base64] of binaries) {
-    let holder = message as unknown as Record<string, unknown>
-    for (const [at, key] of path.entries()) {
-      // Follow only the message's own properties, so that a path cannot reach a prototype.
-      if (!Object.hasOwn(holder, key)) throw new Error(`the message has no value at ${path.join('.')}`)
-      if (at === path.length - 1) holder[key] = Buffer.from(base64, 'base64')
-      else holder = holder[key] as Record<string, unknown>
+  #release(): void {
+    const held = this.#held ?? []
+    this.#held = undefined
+    for (const send of held) send()
+  }
+
+  #censusHost(): CensusHost {
+    const { client } = this.#shared
+    const nsp = this.nsp.name
+    const publish = (channel: string, type: MessageType.HEARTBEAT | MessageType.INITIAL_HEARTBEAT) => {
+      // A heartbeat after the farewell would make the other servers count this one again.
+      this.#abort.signal.throwIfAborted()
+      return client.publish(channel, pack({ type, uid: this.uid, nsp }), presenceOptions)
+    }
+    return {
+      announce: async (isInitial) => {
+        await this.#started
+        return publish(this.#channel, isInitial ? MessageType.INITIAL_HEARTBEAT : MessageType.HEARTBEAT)
+      },
+      probe: (uid) => publish(this.#channelOf(uid), MessageType.HEARTBEAT),
+      isFleetAnswering: async () => (await adapterAccessOf(client)?.isFleetAnswering()) ?? false,
+      remove: (uid) => void this.#receive({ type: MessageType.ADAPTER_CLOSE, uid, nsp }, () => undefined),
     }
   }
-  return message
+
+  #channelOf(uid: string): string {
+    return `${this.#channel}#${uid}`
+  }
+
+  #reportGap(): unknown {
+    return this.#shared.options.onGap?.(this.nsp.name)
+  }
+
+  /** Reports a failure as the client's `error` event if it is temporary, and otherwise as a process warning. */
+  readonly #report = (error: unknown): void => {
+    const access = adapterAccessOf(this.#shared.client)
+    try {
+      if (access === undefined) throw error
+      access.failOpen(error)
+    } catch {
+      this.#shared.warn(error)
+    }
+  }
+
+  /** Reports a failure here, and as a gap on the other servers. */
+  readonly #reportLoss = (error: unknown): void => {
+    const { markers, id: server } = this.#shared
+    this.#report(error)
+    markers.add(this.#channel, pack({ type: 'gap', uid: emitterUid, nsp: this.nsp.name, server }))
+  }
 }

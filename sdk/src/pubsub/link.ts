@@ -111,7 +111,7 @@ export class Link {
 
   /**
    * Asks for a reply that follows every message published so far. Its result is 1 if none of them is missing. `view` is
-   * that of the client's next node, which this node compares with its own.
+   * that of the client's next node, which this node compares with its own, or 0 if the client is not moving.
    */
   flush(request: Request, view?: number): void {
     this.#writer.begin(channelFrameTypes.flush, this.#idFor(request), 0, 4)

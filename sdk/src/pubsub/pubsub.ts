@@ -15,6 +15,7 @@ import { clearInterval, now, setInterval, Waiters } from '../time/timers.ts'
 import { tracedPublish } from '../tracing/channels.ts'
 import type { Credentials } from '../transport/credentials.ts'
 import { backoffMs } from '../transport/stream-transport.ts'
+import type { AdapterAccess } from './adapter-access.ts'
 import {
   checkChannel,
   checkPublishOptions,
@@ -63,7 +64,7 @@ export interface PubSubParts {
 /** A connection that has lasted this long is replaced without a backoff. */
 const stableMs = 1_000
 
-export class PubSub {
+export class PubSub implements AdapterAccess {
   readonly publisher: Publisher
   readonly #parts: PubSubParts
   readonly #defaults: CallSettings
@@ -152,6 +153,22 @@ export class PubSub {
     this.#connect()
     await this.#untilStarted(subscriber, settings)
     return subscriber
+  }
+
+  get timeoutMs(): number {
+    return this.#defaults.timeoutMs
+  }
+
+  failOpen(error: unknown): void {
+    this.#parts.failOpen(error, { ...this.#defaults, failOpen: true })
+  }
+
+  isFleetAnswering(): Promise<boolean> {
+    const link = this.#link
+    return new Promise((resolve) => {
+      if (link === undefined) resolve(false)
+      else link.flush({ complete: (result) => resolve(result === 1) }, link.isExtended ? 0 : undefined)
+    })
   }
 
   /** Moves away from a node that the fleet no longer has on its ring, such as one that is cut off from the others. */

@@ -1,0 +1,22 @@
+/** The parts of a client's pub/sub that the adapters need and that are not public. */
+
+export interface AdapterAccess {
+  /** The client's `timeoutMs`. */
+  readonly timeoutMs: number
+  /** Emits a retryable error as the client's `error` event, as for a call that fails open. Throws any other error. */
+  failOpen(error: unknown): void
+  /** Resolves to whether all nodes answer the client's node, so that a count of receivers covers the whole fleet. */
+  isFleetAnswering(): Promise<boolean>
+}
+
+/** A registered symbol, because an application can load the client as an ES module and an adapter as CommonJS. */
+const key = Symbol.for('ringhold.adapterAccess')
+
+export function grantAdapterAccess(client: object, value: AdapterAccess): void {
+  Object.defineProperty(client, key, { value })
+}
+
+/** Returns undefined for a client of another version of the SDK. */
+export function adapterAccessOf(client: object): AdapterAccess | undefined {
+  return (client as { [key]?: AdapterAccess })[key]
+}

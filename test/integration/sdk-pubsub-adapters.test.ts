@@ -1,0 +1,126 @@
+/** Tests the Socket.IO adapter and the BentoCache bus against real nodes. test/packages adds the real libraries. */
+import { randomBytes } from 'node:crypto'
+import { type Test, test } from 'tap'
+import type { CacheNode } from '#node/index.js'
+import { BentoBus } from '#sdk/adapters/bentocache.js'
+import type { SocketIoOptions } from '#sdk/adapters/socket-io.js'
+import { Assembly, type Part, split, splitBytesMax, unpack } from '#sdk/adapters/socket-io-messages.js'
+import { Ringhold, RingholdError } from '#sdk/index.js'
+import { patienceMs, until } from '#support/until.js'
+import { SocketIoServer } from '../sdk/adapters/socket-io-server.ts'
+import { sharedFleet, startFleet } from './in-process-fleet.ts'
+
+function clientOf(t: Test, node: CacheNode | undefined): Ringhold {
+  const client = new Ringhold({ nodes: node?.clientUrl ?? '', timeoutMs: patienceMs, connectTimeoutMs: patienceMs })
+  t.teardown(() => client.destroy())
+  return client
+}
+
+/** Returns a server whose heartbeats are too rare to play a part. */
+function serverOf(t: Test, client: Ringhold, options: SocketIoOptions = {}): SocketIoServer {
+  const heartbeats = { heartbeatInterval: patienceMs, heartbeatTimeout: 2 * patienceMs }
+  const server = new SocketIoServer(client, { prefix: t.name, ...heartbeats, ...options })
+  t.teardown(() => server.adapter.close())
+  return server
+}
+
+/** Makes the next calls of `publish` fail. */
+function failNext(client: Ringhold, calls: number): void {
+  let left = calls
+  client.publish = (...args) =>
+    left-- > 0
+      ? Promise.reject(new RingholdError('RINGHOLD_QUEUE_FULL'))
+      : Ringhold.prototype.publish.apply(client, args)
+}
+
+test('requests cover all servers just after a start and a death, also while a pattern observes them', async (t) => {
+  const [n1, n2, n3] = await sharedFleet(3)
+  await clientOf(t, n3).subscribe({ pattern: `${t.name}*` }, () => undefined)
+  const dying = clientOf(t, n1)
+  const [first, second] = [serverOf(t, clientOf(t, n1)), serverOf(t, dying)]
+  await Promise.all([first.adapter.init(), second.adapter.init()])
+  const shared = clientOf(t, n2)
+  const third = serverOf(t, shared)
+  t.equal(await third.countSockets(), 3)
+
+  const fourth = serverOf(t, shared)
+  const answers = fourth.ask('question')
+  fourth.emit('later')
+  t.equal((await answers).length, 3)
+  await until(() => first.seen.length === 2, 'both messages have arrived')
+  t.strictSame(first.seen, ['question', 'later'], 'a request that waits keeps its place')
+
+  await dying.destroy()
+  await until(() => n1?.pubsub.broker.stats.subscriptions === 2, 'the node has noticed')
+  const counts = [first.adapter.serverCount(), third.countSockets(), fourth.ask(1).then(({ length }) => length)]
+  t.strictSame(await Promise.all(counts), [3, 3, 2])
+})
+
+test('a server behind a node that does not answer is not taken for dead', async (t) => {
+  const [n1, n2] = (await startFleet(t, 2)) as [CacheNode, CacheNode]
+  const [first, second] = [serverOf(t, clientOf(t, n1)), serverOf(t, clientOf(t, n2))]
+  await second.adapter.init()
+  t.equal(await first.countSockets(), 2)
+  n2.pubsub.server.answer = () => undefined
+  t.equal(await first.adapter.serverCount(), 2)
+})
+
+test('large broadcasts and responses arrive whole and in order', async (t) => {
+  const [n1, n2] = await sharedFleet(3)
+  const [first, second] = [serverOf(t, clientOf(t, n1)), serverOf(t, clientOf(t, n2))]
+  await second.adapter.init()
+  const file = randomBytes(2_000_000)
+  for (const value of ['before', file, 'after']) first.emit(value)
+  await until(() => second.seen.length === 3, 'all messages have arrived')
+  t.strictSame([second.seen[0], file.equals(second.seen[1] as Buffer), second.seen[2]], ['before', true, 'after'])
+  second.addSockets(10_000)
+  t.equal(await first.countSockets(patienceMs), 10_002)
+})
+
+test('a message that lacks a part is incomplete, and one above the limit is refused', async (t) => {
+  const messageOf = (value: string) => ({ type: 9, uid: 'a', nsp: '/', data: { packet: [value] } })
+  const parts = split(messageOf(randomBytes(1_100_000).toString('base64'))).map(unpack) as Part[]
+  const assembly = new Assembly()
+  t.strictSame(
+    parts.filter(({ index }) => index !== 1).map((part) => assembly.add(part)),
+    [undefined, 'incomplete'],
+  )
+  t.throws(() => split(messageOf('€'.repeat(splitBytesMax / 3))), { code: 'RINGHOLD_MESSAGE_TOO_LARGE' })
+})
+
+test('a broadcast that fails is an error event here and a gap elsewhere, also after its namespace has closed', async (t) => {
+  const [n1, n2] = await sharedFleet(3)
+  const client = clientOf(t, n1)
+  const errors: string[] = []
+  client.on('error', ({ code }) => errors.push(code))
+  const [first, second] = [serverOf(t, client), serverOf(t, clientOf(t, n2))]
+  await second.adapter.init()
+  t.equal(await first.countSockets(), 2)
+  failNext(client, 2)
+  first.emit('lost')
+  await until(() => second.seen.length > 0, 'the gap is reported')
+  t.strictSame([first.seen, second.seen, errors], [['lost'], ['gap'], ['RINGHOLD_QUEUE_FULL']])
+
+  failNext(client, 1)
+  first.emit('lost')
+  first.adapter.close()
+  await until(() => second.seen.length > 1, 'the second gap is reported')
+  t.equal(await second.adapter.serverCount(), 1)
+})
+
+test('the bus replaces too many keys, and a message that fails, with a clear', async (t) => {
+  const [n1, n2] = await sharedFleet(3)
+  const client = clientOf(t, n1)
+  const [writer, reader] = [new BentoBus({ client }).setId('a'), new BentoBus({ client: clientOf(t, n2) }).setId('b')]
+  const seen: unknown[] = []
+  await reader.subscribe('bus', (message) => seen.push(message))
+  const keys = Array.from({ length: 100_000 }, (_, at) => `product:${at}`)
+  await writer.publish('bus', { type: 'delete', keys, namespace: 'bentocache:shop' })
+  failNext(client, 2)
+  await t.rejects(writer.publish('bus', { type: 'set', keys: ['a'] }), { code: 'RINGHOLD_QUEUE_FULL' })
+  await until(() => seen.length === 2, 'both messages have arrived')
+  t.strictSame(
+    seen,
+    ['bentocache:shop', 'bentocache'].map((namespace) => ({ type: 'clear', keys: [], namespace })),
+  )
+})
