@@ -154,7 +154,7 @@ function headOf({ operationId, summary, replies = {}, ...schema }) {
 }
 
 /** Converts the request part of a route's schema to the form that @fastify/swagger expects. See http/schema.ts. */
-function requestSchemaOf({ url, schema }, { keyUrl, openPaths, traceField }) {
+function requestSchemaOf({ url, schema }, { keyUrl, openPaths, sharedFields }) {
   const { summary, description, fields, parsedQuery: querystring = schema.querystring } = schema
   const names = [...url.matchAll(/:(\w+)/g)].map(([, name]) => name)
   return {
@@ -164,7 +164,7 @@ function requestSchemaOf({ url, schema }, { keyUrl, openPaths, traceField }) {
     tags: [url.startsWith(keyUrl) ? 'keys' : (/^\/v1\/(caches(?=\/)|channels)/.exec(url)?.[1] ?? 'node')],
     params: { type: 'object', properties: Object.fromEntries(names.map((name) => [name, pathParameters[name]])) },
     ...(querystring && { querystring }),
-    headers: { type: 'object', properties: { ...fields, ...traceField } },
+    headers: { type: 'object', properties: { ...fields, ...sharedFields } },
     ...(openPaths.has(url) && { security: [] }),
   }
 }
@@ -173,9 +173,9 @@ function requestSchemaOf({ url, schema }, { keyUrl, openPaths, traceField }) {
 function responsesOf({ method, url, schema }, { errorTable, openPaths }) {
   const { response = {}, replies = {}, errors = [], fields = {} } = schema
   const shared = [
-    ...[400, 408, 431, 500],
-    ...(openPaths.has(url) ? [] : [401, 403, 421]),
-    ...(url.startsWith('/v1/caches/') ? [429, 501, 502, 503, 504] : []),
+    ...[400, 408, 421, 431, 500, 503],
+    ...(openPaths.has(url) ? [] : [401, 403]),
+    ...(url.startsWith('/v1/caches/') ? [429, 501, 502, 504] : []),
     // Fastify checks the Content-Type of every request that can have a body.
     ...(method === 'GET' || method === 'HEAD' ? [] : [415]),
   ]
@@ -240,7 +240,7 @@ td, th { text-align: left; vertical-align: top; padding: .2rem 1rem .2rem 0 }
 </style>
 <h1>${textOf(info.title)} HTTP API</h1>
 <p>${textOf(info.description)} Machine-readable version: <a href="/openapi.json">openapi.json</a>, OpenAPI 3.1.</p>
-<p>Every route accepts a traceparent header, and HEAD works wherever GET does, except for the event streams. Replies have a cache-control header.</p>
+<p>Every route accepts the headers traceparent and ringhold-fleet-id, and HEAD works wherever GET does, except for the event streams. Replies have a cache-control header.</p>
 ${operations.join('\n')}
 <h2>Response headers</h2>
 ${tableOf(['header', ''], headers)}
@@ -253,7 +253,7 @@ ${bodyOf('Body', { 'application/problem+json': { schema: components.schemas.Prob
 
 function operationOf(method, path, { summary, description = '', parameters = [], requestBody, responses }) {
   const inputs = parameters
-    .filter(({ name }) => name !== 'traceparent')
+    .filter(({ name }) => name !== 'traceparent' && name !== 'ringhold-fleet-id')
     .map(({ name, in: place, required, schema = {}, description = schema.description ?? '' }) => [
       name,
       place + (required ? ', required' : ''),

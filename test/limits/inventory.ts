@@ -268,6 +268,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'leases/leases#waitMsMax',
     ],
   },
+  'sim/fleet-ids': {
+    'a seed that restarts alone any number of times displaces neither the first ID nor recent ones': [
+      'membership/messages/message#fleetIdsMax',
+    ],
+  },
   'node/membership/dissemination': {
     'a full member list evicts the oldest dead member for a new one, but never a live member': [
       'membership/settings#membersMax',

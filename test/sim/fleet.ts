@@ -92,7 +92,15 @@ export class SimFleet {
   /** Creates and starts a process. Its URL is derived from its name unless `url` is given. */
   start(
     name: string,
-    options: { seeds?: readonly string[]; url?: string; fleet?: string; copies?: number; defersEntry?: boolean } = {},
+    options: {
+      seeds?: readonly string[]
+      url?: string
+      fleet?: string
+      copies?: number
+      defersEntry?: boolean
+      /** Whether the messages of the process lack fleet IDs, like those of version 0.4.0. */
+      ignoresFleetIds?: boolean
+    } = {},
   ): SimProcess {
     const process = this.create(name, options)
     process.perform(process.membership.start(process.clock.now()))
@@ -109,6 +117,7 @@ export class SimFleet {
       fleet = 'sim',
       copies = 2,
       defersEntry = false,
+      ignoresFleetIds = false,
     }: Parameters<SimFleet['start']>[1] = {},
   ): SimProcess {
     const instance = Math.floor(this.random() * 2 ** 32).toString(16)
@@ -123,10 +132,12 @@ export class SimFleet {
       fleet: { name: fleet, copies },
       seeds,
       defersEntry,
+      startedAtWallMs: 1e12 + this.now,
       random: this.random,
       ...(this.#options.settings && { settings: this.#options.settings }),
     })
     const process = new SimProcess(this, { name, url, instance, membership })
+    process.ignoresFleetIds = ignoresFleetIds
     this.processes.push(process)
     this.byUrl.set(url, process)
     return process
@@ -234,6 +245,7 @@ export class SimProcess {
   readonly membership: Membership
   readonly clock: NodeClock
   condition: Condition = 'up'
+  ignoresFleetIds = false
   onRequest: ((message: PeerMessage) => void) | undefined
   /** The effects that the process emitted, with their times. Network effects and log lines are left out. */
   readonly recordedEffects: RecordedEffect[] = []
@@ -411,7 +423,7 @@ export class SimProcess {
 
   /** Counts the bytes of an outgoing message, and returns the message as the receiver would parse it. */
   #send(message: PeerMessage): PeerMessage {
-    const json = JSON.stringify(message)
+    const json = JSON.stringify(this.ignoresFleetIds ? { ...message, fleetIds: undefined } : message)
     const bytes = Buffer.byteLength(json)
     this.bytesSent += bytes
     this.messagesSent++

@@ -41,6 +41,7 @@ import { AcceptBacklog } from './net/accept-backlog.ts'
 import { Admission } from './net/admission.ts'
 import { detectHangUp } from './net/connection-end.ts'
 import { ConnectionLimit } from './net/connection-limit.ts'
+import { fleetRefusal } from './net/fleet-check.ts'
 import { type ListenerOptions, newListener } from './net/listener.ts'
 import type { OpenFiles } from './net/open-files.ts'
 import { commandLog, traceOf } from './net/traces.ts'
@@ -147,7 +148,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     return handlerFor(request)
   }
   const connectionLimit = new ConnectionLimit({ port: 'client', openFiles: node.openFiles, logger })
-  const refusal = authorizer.refusal.bind(authorizer)
+  const refusal = (request: IncomingMessage) => fleetRefusal(request, node) ?? authorizer.refusal(request)
   const upgradeRefusal = (request: IncomingMessage) => connectionLimit.refuse(request.socket) ?? refusal(request)
   const isServing = () => node.readiness(node.clock.now()) === 'yes' && !node.pubsub.isLeaving
   const onFault = (error: unknown) => logger.error({ err: error }, 'a pub/sub request failed')
@@ -246,6 +247,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     },
   })
   app.register(missesRoute, {
+    self,
     authorizer,
     cacheReads: node.counters.cacheReads,
     stored: () => node.store.stats(node.clock.now()).caches,

@@ -296,6 +296,11 @@ export class CacheNode {
     return this.#membership?.view ?? emptyView
   }
 
+  /** The fleet IDs that this node answers to, the preferred one first. Empty until the node has found its fleet. */
+  get fleetIds(): readonly string[] {
+    return this.#membership?.fleetIds ?? []
+  }
+
   /** This node's own record in the member list. Undefined until the node is listening. */
   get self(): Member | undefined {
     return this.#membership?.self
@@ -445,6 +450,7 @@ export class CacheNode {
       seeds: config.seeds.filter((seed) => seed !== urls.peer),
       joinTimeoutMs,
       defersEntry: true,
+      startedAtWallMs: Date.now(),
       random: Math.random,
       settings: { outageMsMax: defaultReplicationSettings.tombstoneGraceMs / 2, ...membershipSettings },
     })
@@ -460,6 +466,7 @@ export class CacheNode {
       clock: this.clock,
       events: {
         onView: () => this.#viewChanged(),
+        onFleetIds: () => this.topologyFeed.changed(),
         onFleetFound: () => this.replicator.fill(() => this.rings.including(this.view, name)),
         onWake: () => this.replicator.woke(),
         onUnresponsive: (member, since) => this.replicator.unresponsive(member, since),

@@ -13,6 +13,7 @@ import type { ProcessMetrics } from './http/admin/metrics-route.ts'
 import { listedMax, type NodeStats } from './http/admin/stats-route.ts'
 import type { OwnCopy } from './http/keys/read.ts'
 import type { Accounts } from './memory/accounts.ts'
+import type { FleetIdentity } from './net/fleet-check.ts'
 import type { CommandSamples } from './observability/hot-keys.ts'
 import type { LargeCollection, LargeCollections } from './observability/large-collections.ts'
 import type { OversizedWrites } from './observability/oversized-writes.ts'
@@ -29,7 +30,7 @@ import { EntryHead } from './store/entry-head.ts'
 import type { CacheStats } from './store/store.ts'
 
 /** A node's view of its fleet. */
-export interface FleetSource {
+export interface FleetSource extends FleetIdentity {
   readonly config: NodeConfig
   readonly ring: Ring
   readonly view: View
@@ -76,14 +77,14 @@ const { version: release } = JSON.parse(readFileSync(new URL('../package.json', 
 }
 
 /** Returns the fleet's topology as this node sees it. */
-export function topologyOf({ config, ring, view }: FleetSource): Topology {
+export function topologyOf({ config, ring, view, fleetIds }: FleetSource): Topology {
   const members = [...view.values()]
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .map(({ name, urls, status, incarnation, zone, weight }) => {
       return { name, url: urls.client, status, incarnation, zone, weight }
     })
   const { fleet, copies, name: node } = config
-  return { fleet, ringSeed: ring.seed, copies, tokens: tokenCount, ring: ring.checksum, node, members }
+  return { fleet, ...(fleetIds.length > 0 && { fleetIds }), ringSeed: ring.seed, copies, tokens: tokenCount, ring: ring.checksum, node, members }
 }
 
 /** Returns the node's statistics. They list only the given cache or, if none is given, the largest caches. */

@@ -10,8 +10,11 @@ export function etags(description: string): Type.TString {
   return Type.String({ pattern: '^(\\*|(W/)?"[!#-~]*"( *, *(W/)?"[!#-~]*")*)$', description })
 }
 
-/** The schema of the `traceparent` header, which every route accepts. */
-export const traceField = {
+/** The request headers that every route accepts. */
+export const sharedFields = {
+  [headerNames.fleetId]: text(
+    'One of the fleetIds of the topology. A node of another fleet replies 421, and a node that is still joining 503.',
+  ),
   traceparent: text('The W3C trace context, which the node adds to its log lines. An invalid value is ignored.'),
 }
 

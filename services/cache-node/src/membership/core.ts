@@ -51,6 +51,8 @@ export class MembershipCore {
   /** Counts of suspicions, deaths and refutations that this node has observed since it started. */
   readonly detectorCounts: DetectorCounts = { suspicions: 0, deaths: 0, refutations: 0 }
   hasFoundFleet = false
+  /** The IDs that the fleet answers to, sorted. See fleet-ids.ts. */
+  fleetIds: readonly string[] = []
   /** This node's own heartbeat counter. */
   heartbeat = 1
   /** The name of the node that sent the message being processed, or an empty string if there is no such message. */

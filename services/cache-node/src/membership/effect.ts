@@ -23,6 +23,8 @@ export type MembershipEffect =
   | { readonly type: 'reply'; readonly requestId: number; readonly message: PeerMessage }
   /** The member list changed in a way that affects the ring or the topology. */
   | { readonly type: 'view' }
+  /** This node has received fleet IDs that it did not know. */
+  | { readonly type: 'fleet-ids' }
   /** This node has found a running fleet. It gossips and serves, but stays `joining` until `enterRing()` is called. */
   | { readonly type: 'found-fleet' }
   /** This node has joined the fleet, and its status is now alive. */

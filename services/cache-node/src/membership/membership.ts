@@ -11,6 +11,7 @@
  *    │ detector · probe               direct and indirect probes, suspicion, declaring dead   │
  *    │ quick-probes                   confirming early that a member does not respond         │
  *    │ reconnector · partition        contacting dead members; detecting outdated entries     │
+ *    │ fleet-ids                      the IDs by which clients recognize the fleet            │
  *    │ fence                          refusing commands after the process was paused          │
  *    │        all share one MembershipCore: member list, heartbeats, broadcasts, exchanges    │
  *    └────────────────────────────────────────────────────────────────────────────────────────┘
@@ -33,6 +34,7 @@ import { Disseminator } from './dissemination.ts'
 import type { ExchangeResult, MembershipEffect } from './effect.ts'
 import { outcomeOf } from './exchanges.ts'
 import { Fence } from './fence.ts'
+import { newFleetId } from './fleet-ids.ts'
 import { groupingMismatch } from './grouping.ts'
 import { MessageBuilder } from './message-builder.ts'
 import { MessageHandler } from './message-handler.ts'
@@ -69,6 +71,8 @@ export interface MembershipOptions {
   readonly joinTimeoutMs?: number
   /** Whether a node that finds a running fleet stays off the ring until `enterRing()` is called. Default: false. */
   readonly defersEntry?: boolean
+  /** The wall-clock time at which the process started, in milliseconds. It orders fleet IDs by age. Default: 0. */
+  readonly startedAtWallMs?: number
   readonly settings?: Partial<MembershipSettings>
   /** Returns a random number in [0, 1). */
   readonly random: () => number
@@ -80,6 +84,7 @@ export class Membership {
   readonly #seedUrls: readonly string[]
   readonly #joinTimeoutMs: number
   readonly #defersEntry: boolean
+  readonly #startedAtWallMs: number
   readonly #messages: MessageHandler
   readonly #ownRecord: OwnRecord
   readonly #disseminator: Disseminator
@@ -119,6 +124,7 @@ export class Membership {
     seeds,
     joinTimeoutMs = 15_000,
     defersEntry = false,
+    startedAtWallMs = 0,
     settings,
     random,
   }: MembershipOptions) {
@@ -136,6 +142,7 @@ export class Membership {
     this.#seedUrls = seeds
     this.#joinTimeoutMs = joinTimeoutMs
     this.#defersEntry = defersEntry
+    this.#startedAtWallMs = startedAtWallMs
     this.#clock = new AwakeClock(0, awakeTickIntervals * core.settings.tickIntervalMs)
     this.#fence = new Fence(0, core.settings.fenceAfterMs)
     this.#pushPull = new PushPull(core, builder)
@@ -151,6 +158,7 @@ export class Membership {
     this.#messages = new MessageHandler(core, this.#detector, {
       ownName: (received, goneMs) => this.#ownRecord.receive(received, goneMs),
       viewChanged: () => this.#noteView(),
+      fleetIdsChanged: () => core.effects.push({ type: 'fleet-ids' }),
       returned: (name) => {
         core.partition.returned(name)
         this.#ownRecord.dropIfOutdated()
@@ -199,6 +207,14 @@ export class Membership {
 
   get view(): View {
     return this.#core.memberList.view
+  }
+
+  /**
+   * The IDs that this node answers to, the preferred one first. The list is empty while the node is looking for its
+   * fleet, because the nodes that it has met so far may be only a part of it. It is never empty once the node is alive.
+   */
+  get fleetIds(): readonly string[] {
+    return this.#core.isSearching ? [] : this.#core.fleetIds
   }
 
   /** Returns whether this node may serve commands right now. It is cheap enough to call for every request. */
@@ -459,6 +475,8 @@ export class Membership {
     if (this.self.status !== 'joining') return
     // An outage during the fill has broken its streams, so it cannot have left any outdated entries.
     this.#core.partition.forget()
+    if (this.#core.fleetIds.length === 0)
+      this.#core.fleetIds = [newFleetId(this.self, this.view.values(), this.#startedAtWallMs)]
     this.#ownRecord.update({ status: 'alive' })
     this.#core.effects.push({ type: 'joined' })
   }

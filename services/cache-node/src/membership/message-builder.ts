@@ -37,9 +37,9 @@ export class MessageBuilder {
   }
 
   envelope(): GossipEnvelope {
-    const { fleet, self, heartbeat } = this.#core
+    const { fleet, fleetIds, self, heartbeat } = this.#core
     const { name, copies, grouping } = fleet
-    return { fleet: name, copies, ...(grouping !== undefined && { grouping }), from: self, heartbeat }
+    return { fleet: name, copies, ...(grouping !== undefined && { grouping }), ...(fleetIds.length > 0 && { fleetIds }), from: self, heartbeat }
   }
 
   /** Builds the request that asks another node to probe a member. */
@@ -128,9 +128,9 @@ export class MessageBuilder {
   }
 
   #emptyBytes(): number {
-    const { fleet, self } = this.#core
+    const { fleet, fleetIds, self } = this.#core
     const groupingBytes = fleet.grouping === undefined ? 0 : jsonBytes({ grouping: fleet.grouping })
-    return emptyBytes + groupingBytes + jsonBytes(fleet.name) + memberBytes(self)
+    return emptyBytes + groupingBytes + jsonBytes({ fleetIds }) + jsonBytes(fleet.name) + memberBytes(self)
   }
 
   #addRecord(draft: MessageDraft, name: string, reserve: number): boolean {

@@ -5,6 +5,7 @@
 import { isGone, type Member } from '@ringhold/sdk/membership'
 import type { MembershipCore } from './core.ts'
 import type { Detector } from './detector.ts'
+import { mergeFleetIds } from './fleet-ids.ts'
 import type { Gossip, Heartbeat, MemberUpdate, Probe, Probed } from './messages/message.ts'
 
 export interface MessageEvents {
@@ -14,6 +15,7 @@ export interface MessageEvents {
    */
   readonly ownName: (received: Member, goneMs: number) => void
   readonly viewChanged: () => void
+  readonly fleetIdsChanged: () => void
   /** Called when a member that this node had marked dead turns out to be alive. */
   readonly returned: (name: string) => void
   /** Called when an update must be broadcast without waiting for the next gossip round. */
@@ -41,12 +43,13 @@ export class MessageHandler {
   }
 
   /**
-   * Merges all records and heartbeats in a message. Returns the names of the members for which the sender has outdated
-   * records.
+   * Merges all fleet IDs, records and heartbeats in a message. Returns the names of the members for which the sender
+   * has outdated records.
    */
   merge(message: Gossip | Probe | Probed): Set<string> {
     const outdated = new Set<string>()
     this.#core.sender = message.from.name
+    if (message.fleetIds) this.#mergeFleetIds(message.fleetIds)
     const full = message.type === 'gossip' && message.page !== undefined
     this.#mergeUpdate({ member: message.from }, { full, outdated })
     this.#mergeHeartbeat([message.from.name, message.from.incarnation, message.heartbeat])
@@ -65,6 +68,13 @@ export class MessageHandler {
   /** Applies a status change that this node's own failure detector decided on. */
   applyVerdict(verdict: Member): void {
     this.#mergeUpdate({ member: verdict }, { received: false })
+  }
+
+  #mergeFleetIds(received: readonly string[]): void {
+    const merged = mergeFleetIds(this.#core.fleetIds, received)
+    if (merged === this.#core.fleetIds) return
+    this.#core.fleetIds = merged
+    this.#events.fleetIdsChanged()
   }
 
   #mergeHeartbeat(heartbeat: Heartbeat): void {

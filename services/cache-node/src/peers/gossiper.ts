@@ -29,6 +29,8 @@ export interface GossipCounters extends Traffic {
 export interface GossipEvents {
   /** Called when the member list has changed. */
   readonly onView: () => void
+  /** Called when this node has received fleet IDs that it did not know. */
+  readonly onFleetIds: () => void
   /** Called when this node has found a running fleet. It stays off the ring until `enterRing()` is called. */
   readonly onFleetFound: () => void
   /** Called when the process resumes from a pause. Other nodes may have taken over its ring tokens. */
@@ -152,6 +154,7 @@ export class Gossiper {
       else if (effect.type === 'look-up') void this.#lookUp(effect.host)
       else if (effect.type === 'reply') answer(effect.requestId, effect.message)
       else if (effect.type === 'view') events.onView()
+      else if (effect.type === 'fleet-ids') events.onFleetIds()
       else if (effect.type === 'found-fleet') events.onFleetFound()
       else if (effect.type === 'woke') events.onWake()
       else if (effect.type === 'unresponsive') events.onUnresponsive(effect.member, effect.since)

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { test } from 'tap'
 import { MembershipCore } from '#node/membership/core.js'
 import { MessageBuilder } from '#node/membership/message-builder.js'
-import { type Gossip, jsonBytes, messageBytesMax, updateBytes, utf8Bytes } from '#node/membership/messages/message.js'
+import { fleetIdsMax, type Gossip, jsonBytes, messageBytesMax, updateBytes, utf8Bytes } from '#node/membership/messages/message.js'
 import { parsePeerMessage } from '#node/membership/messages/parse-message.js'
 import { settingsOf } from '#node/membership/settings.js'
 import { holds } from '../../../property.ts'
@@ -65,6 +65,8 @@ test('a message with any field out of range is rejected', async (t) => {
     ['weight 0', gossipFrom({ ...from, weight: 0 })],
     ['weight above the maximum', gossipFrom({ ...from, weight: 101 })],
     ['fleet too long', gossipFrom(from, { fleet: 'f'.repeat(300) })],
+    ['too many fleet IDs', gossipFrom(from, { fleetIds: Array(fleetIdsMax + 1).fill('a') })],
+    ['a fleet ID that no header can carry', gossipFrom(from, { fleetIds: ['a\nb'] })],
     ['negative heartbeat', gossipFrom(from, { heartbeat: -1 })],
     ['too many accusers', gossipFrom(from, { rumours: [{ member: from, accusers: ['a', 'b', 'c', 'd', 'e'] }] })],
     ['too many member updates', gossipFrom(from, { rumours: Array(2_000).fill({ member: from }) })],
@@ -117,6 +119,7 @@ test('no message exceeds 16 KiB, regardless of the number of members and the cha
       settings: settingsOf(),
       random: () => 0.5,
     })
+    core.fleetIds = Array.from({ length: fleetIdsMax }, (_, index) => String(index).padStart(64, '0'))
     for (const member of members) {
       if (member.name === self.name) continue
       core.memberList.merge(member, { now: 0, adoptGone: true })

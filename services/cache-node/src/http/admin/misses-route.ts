@@ -11,6 +11,7 @@ import { Count, strict } from '../schema.ts'
 import { listedMax } from './stats-route.ts'
 
 const MissesReply = Type.Object({
+  node: Type.Optional(Type.String({ description: 'The node that replied. Absent up to version 0.4.0.' })),
   windowMs: Type.Integer({ minimum: 0, description: 'The time that the counts cover: at most about five minutes.' }),
   caches: Type.Array(
     Type.Object({
@@ -37,6 +38,8 @@ const schema = {
 }
 
 export interface MissesRouteOptions {
+  /** The name of this node. */
+  readonly self: string
   readonly authorizer: Pick<Authorizer, 'principalOf' | 'checkPermission'>
   readonly cacheReads: CacheReads
   /** Returns the caches that have entries on this node. */
@@ -71,6 +74,7 @@ function replyOf(options: MissesRouteOptions, isShown: (cache: string) => boolea
     if (!listed.has(name) && isShown(name)) listed.set(name, noReads)
   }
   return {
+    node: options.self,
     windowMs: Math.max(0, Math.floor(options.uptimeMs() - cacheReads.recentSinceMs)),
     caches: [...listed].slice(0, listedMax).map(([name, { hits, ...misses }]) => {
       const { entries = 0, replicas = 0 } = stored.get(name) ?? {}

@@ -28,6 +28,11 @@ const Member = Type.Object({
 
 const TopologyReply = Type.Object({
   fleet: Type.String(),
+  fleetIds: Type.Optional(
+    Type.Array(Type.String(), {
+      description: 'The IDs that the node accepts in Ringhold-Fleet-Id. Send the first. Absent while the node joins.',
+    }),
+  ),
   ringSeed: Type.Integer({ description: 'The seed of the hash function.' }),
   copies: Type.Integer({ description: 'The replication factor.' }),
   tokens: Type.Integer({ description: 'The number of ring tokens.' }),

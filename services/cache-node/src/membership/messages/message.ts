@@ -27,6 +27,9 @@ export const fleetBytesMax = 256
  */
 export const accusersMax = 4
 
+/** The maximum number of IDs that a fleet answers to. See fleet-ids.ts. */
+export const fleetIdsMax = 16
+
 /** A gossiped member record, with details about its suspicion or death. */
 export interface MemberUpdate {
   readonly member: Member
@@ -45,6 +48,8 @@ export interface GossipEnvelope {
   readonly copies: number
   /** Identifies the caches that have `groupByHashTag`, if any. All nodes must agree on them. */
   readonly grouping?: number
+  /** The fleet IDs that the sender answers to. Absent if it has none yet, and up to version 0.4.0. */
+  readonly fleetIds?: readonly string[]
   readonly from: Member
   readonly heartbeat: number
 }

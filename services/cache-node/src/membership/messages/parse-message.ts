@@ -3,11 +3,12 @@
  * `__proto__` are dropped. If any field is invalid, the whole message is rejected and has no effect.
  */
 import { type Member, type Status, statuses } from '@ringhold/sdk/membership'
-import { isErrorCode } from '@ringhold/sdk/protocol'
+import { isErrorCode, isFleetId } from '@ringhold/sdk/protocol'
 import { maxWeight } from '@ringhold/sdk/ring'
 import {
   accusersMax,
   fleetBytesMax,
+  fleetIdsMax,
   type GossipEnvelope,
   type Heartbeat,
   jsonBytes,
@@ -97,9 +98,16 @@ function envelope(body: Plain, sender: Member | undefined): GossipEnvelope {
     fleet,
     copies: integer(body.copies, 1, 100),
     ...(body.grouping !== undefined && { grouping: integer(body.grouping, 0, 0xffffffff) }),
+    ...(body.fleetIds !== undefined && { fleetIds: fleetIds(body.fleetIds) }),
     from: sender !== undefined && isRecordOf(plain(body.from), sender) ? sender : member(body.from),
     heartbeat: count(body.heartbeat),
   }
+}
+
+function fleetIds(value: unknown): string[] {
+  const list = rows(value)
+  if (list.length > fleetIdsMax || !list.every(isFleetId)) throw new Malformed()
+  return [...list]
 }
 
 function isRecordOf({ name, urls, incarnation, status, zone, weight, instance }: Plain, known: Member): boolean {
