@@ -5,6 +5,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import { type ExitCode, errorCodeOf, exitCodes } from './exit-code.ts'
 import { parseAddressMap } from './fleet/address-map.ts'
+import { addressNotes } from './fleet/address-notes.ts'
 import type { RequestOptions } from './fleet/node-api.ts'
 import { findSeeds, parseSeeds } from './fleet/seeds.ts'
 import { readTls, type TlsFiles, tlsFilesOf, useTls } from './fleet/tls.ts'
@@ -36,6 +37,8 @@ export class Context {
   readonly env: NodeJS.ProcessEnv
   readonly format: 'json' | 'text'
   readonly paint: Painter
+  /** The problems with addresses that the command's latest survey of the fleet has found. */
+  addressNotes: readonly string[] = []
   readonly #options: GlobalOptions
 
   constructor(terminal: Terminal, env: NodeJS.ProcessEnv, options: GlobalOptions) {
@@ -95,7 +98,10 @@ export class Context {
         ? [this.env.RINGHOLD_ADDRESS_MAP, 'RINGHOLD_ADDRESS_MAP']
         : [this.#options.addressMap, '--address-map']
     const addressMap = map ? parseAddressMap(unquoted(map), source) : undefined
-    return { timeoutMs: this.requestTimeoutMs, token: this.token, addressMap }
+    const onSurvey: RequestOptions['onSurvey'] = (survey) => {
+      this.addressNotes = addressNotes(survey)
+    }
+    return { timeoutMs: this.requestTimeoutMs, token: this.token, addressMap, onSurvey }
   }
 
   /** The access token from `--token` or RINGHOLD_TOKEN. Throws RINGHOLD_BAD_OPTION if it cannot be sent in a header. */
@@ -136,10 +142,14 @@ export class Shell {
   async run(command: Command, perform: (context: Context) => Promise<Report>): Promise<void> {
     const context = new Context(this.#terminal, this.#env, command.optsWithGlobals())
     useTls(() => context.tls)
-    const report = await perform(context).catch((error: unknown) => {
-      throw withCauseNamed(error, context)
-    })
-    this.exitCode = await present(this.#terminal, report, context.format)
+    try {
+      const report = await perform(context).catch((error: unknown) => {
+        throw withCauseNamed(error, context)
+      })
+      this.exitCode = await present(this.#terminal, report, context.format)
+    } finally {
+      if (context.format === 'text') for (const note of context.addressNotes) this.#terminal.stderr.write(`${note}\n`)
+    }
   }
 }
 

@@ -38,7 +38,7 @@ import { addUp } from './commands/up.ts'
 import { addWait } from './commands/wait.ts'
 import { convergenceTimeoutMs, requestTimeoutMs, Shell } from './context.ts'
 import { type ExitCode, exitCodeOf, exitCodes } from './exit-code.ts'
-import { defaultSeed } from './fleet/seeds.ts'
+import { defaultSeed, withoutSecrets } from './fleet/seeds.ts'
 import { home } from './home.ts'
 import { escaping } from './output/escaping.ts'
 import { errorLine, type Terminal } from './output/report.ts'
@@ -157,6 +157,8 @@ function usageCodeOf(error: CommanderError, terminal: Terminal): ExitCode {
     .replace(/^error: /, '')
     .replace(/\s*\n\s*/g, ' ')
     .replace(/\.$/, '')
+    // Commander repeats an unknown command or option, which may be a URL.
+    .replace(/\w+:\/\/[^']*/g, withoutSecrets)
   terminal.stderr.write(
     `ringhold: RINGHOLD_BAD_OPTION: ${detail}. Run "ringhold --help" to list the commands and options.\n`,
   )

@@ -73,7 +73,7 @@ async function fleetOf(t: Test, plan: Plan, env: Record<string, string> = {}) {
   await Promise.all(Array.from({ length: size }, (_, at) => start(at)))
   const urls = nodes.map(({ url }) => url)
   const isReplicated = async () => {
-    const all = await Promise.all(urls.map((url) => fetchStats(url, { timeoutMs: 60_000 })))
+    const all = await Promise.all(urls.map((url) => fetchStats({ url }, { timeoutMs: 60_000 })))
     const held = all.reduce((sum, { copies }) => sum + copies.tokens.held, 0)
     return held === 16_384 && all.every(({ copies }) => copies.tokens.held > 0 && copies.underReplicatedTokens === 0)
   }
@@ -130,7 +130,7 @@ async function backUp(t: Test, plan: Plan, env?: Record<string, string>): Promis
 async function freeze(node: NodeProcess, nodes: readonly NodeProcess[]): Promise<void> {
   node.signal('SIGSTOP')
   const isDeadAt = async ({ url }: NodeProcess) => {
-    const { members } = await fetchTopology(url, { timeoutMs: 200 })
+    const { members } = await fetchTopology({ url }, { timeoutMs: 200 })
     return members.some(({ name, status }) => name === node.name && status === 'dead')
   }
   const isDead = async () => (await Promise.all(nodes.map((peer) => isDeadAt(peer).catch(() => false)))).includes(true)

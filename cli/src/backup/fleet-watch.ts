@@ -4,7 +4,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isGone } from '@ringhold/sdk/membership'
 import { RingholdError, type Topology, type TopologyMember } from '@ringhold/sdk/protocol'
 import {
-  addressOf,
   fetchStats,
   fetchTopology,
   followEvents,
@@ -13,6 +12,7 @@ import {
   type RequestOptions,
 } from '../fleet/node-api.ts'
 import { surveyFleet } from '../fleet/survey.ts'
+import { type FleetIdentity, isOtherFleet, type Target, targetOf } from '../fleet/target.ts'
 import type { FleetAccess } from '../fleet/with-cache.ts'
 import { Completeness, type NodeReport, type Verdict } from './completeness.ts'
 
@@ -34,12 +34,12 @@ export interface SettledFleet {
   readonly epoch: number
   readonly topology: Topology
   /** The nodes that responded, with the addresses at which the CLI reaches them. */
-  readonly nodes: readonly { readonly name: string; readonly url: string; readonly stats: NodeStats }[]
+  readonly nodes: readonly { readonly name: string; readonly target: Target; readonly stats: NodeStats }[]
 }
 
 type Member = Pick<TopologyMember, 'name' | 'url' | 'status'>
 type Absence = 'silent' | 'stopped'
-type Report = NodeReport & { readonly stats: NodeStats; readonly url: string }
+type Report = NodeReport & { readonly stats: NodeStats; readonly target: Target }
 
 export class FleetWatch {
   readonly #access: FleetAccess
@@ -53,6 +53,10 @@ export class FleetWatch {
    * polls reject too.
    */
   #last: Promise<SettledFleet | string> | undefined
+  /** The fleet that is being read. It never changes to another one. */
+  #identity: FleetIdentity | undefined
+  /** The members that respond only at a seed, with that seed's URL. */
+  readonly #seedUrls = new Map<string, string>()
 
   /**
    * `begunAt` is the `performance.now()` at which the backup began. Entries that are lost after that time make the
@@ -109,13 +113,21 @@ export class FleetWatch {
       const handedOver = new Set<string>()
       const results = members.map(async (member) => [member.name, await this.#pollNode(member, handedOver)] as const)
       const nodes = new Map(await Promise.all(results))
-      return fleetOf(this.#completeness.observe({ nodes, handedOver }), nodes)
+      const fleet = fleetOf(this.#completeness.observe({ nodes, handedOver }), nodes)
+      // The survey finds no ID if the fleet is still forming.
+      if (typeof fleet !== 'string' && !this.#identity?.fleetIds) this.#identity = fleet.topology
+      return fleet
     })
     return this.#last
   }
 
   async #discover(): Promise<readonly Member[]> {
-    const { members } = await surveyFleet(this.#access.seeds, this.#options)
+    const { identity, members } = await surveyFleet(this.#access.seeds, this.#options)
+    this.#identity = identity
+    for (const member of members) {
+      const { url } = member.target
+      if (url !== targetOf(member, identity, this.#options).url) this.#seedUrls.set(member.name, url)
+    }
     return members.filter(({ status, view }) => view !== undefined || !isGone(status))
   }
 
@@ -136,26 +148,29 @@ export class FleetWatch {
       this.#departures.delete(name)
     }
     if (typeof report === 'string') return report
-    const events = await followEvents(report.url, { ...this.#options, signal: this.#stop.signal }).catch(absenceOf)
+    const events = await followEvents(report.target, { ...this.#options, signal: this.#stop.signal }).catch(absenceOf)
     if (typeof events === 'string') return events
     this.#departures.set(name, new Departure(name, events))
     return report
   }
 
-  async #reportOf(member: Member): Promise<Report | Absence> {
-    const url = addressOf(member, this.#options)
+  async #reportOf(member: Member): Promise<Report> {
+    const own = targetOf(member, this.#identity, this.#options)
+    const target = { ...own, url: this.#seedUrls.get(member.name) ?? own.url }
     const timeoutMs = Math.min(this.#options.timeoutMs, isGone(member.status) ? lateReplyMs : Number.POSITIVE_INFINITY)
     const options = { ...this.#options, timeoutMs, signal: this.#stop.signal }
-    const topology = await fetchTopology(url, options)
+    const topology = await fetchTopology(target, options)
     const sentAt = performance.now()
-    const stats = await fetchStats(url, options)
-    return topology.node === member.name ? { topology, stats, url, sentAt, receivedAt: performance.now() } : 'silent'
+    const stats = await fetchStats(target, options)
+    return { topology, stats, target, sentAt, receivedAt: performance.now() }
   }
 }
 
 function absenceOf(error: unknown): Absence {
   if (error instanceof RingholdError && error.code === 'RINGHOLD_UNAUTHORIZED') throw error
-  return isConnectionRefused(error) ? 'stopped' : 'silent'
+  // A running process keeps its fleet's ID. One that does not know the ID has replaced the member's process.
+  const isReplaced = isOtherFleet(error) || (error instanceof RingholdError && error.code === 'RINGHOLD_NOT_READY')
+  return isReplaced || isConnectionRefused(error) ? 'stopped' : 'silent'
 }
 
 function fleetOf(verdict: Verdict, reports: ReadonlyMap<string, Report | Absence>): SettledFleet | string {

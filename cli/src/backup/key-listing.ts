@@ -1,6 +1,7 @@
 /** Lists the keys in a range of ring tokens. Each node lists those that it coordinates, in one pass over all caches. */
 import { isOnRing, RingholdError, ringOf } from '@ringhold/sdk/protocol'
 import { fetchAllCaches, fetchJson, type RequestOptions } from '../fleet/node-api.ts'
+import type { Target } from '../fleet/target.ts'
 import type { SettledFleet } from './fleet-watch.ts'
 
 /** The maximum length of the cache names in one request. Nodes accept request heads of up to 16 KiB. */
@@ -40,18 +41,18 @@ export async function* keysIn(
   options: ListingOptions,
 ): AsyncIterable<CacheKeys> {
   try {
-    for (const url of coordinatorsOf(fleet))
-      for (const names of nameListsOf(options.caches)) yield* keysOfNode(url, names, range, options)
+    for (const target of coordinatorsOf(fleet))
+      for (const names of nameListsOf(options.caches)) yield* keysOfNode(target, names, range, options)
   } catch (error) {
     if (!(error instanceof RingholdError) || error.code !== 'RINGHOLD_ROUTE_NOT_FOUND') throw error
     yield* keysByCache(fleet, range, options)
   }
 }
 
-async function* keysOfNode(url: string, caches: string | undefined, range: TokenRange, options: ListingOptions) {
+async function* keysOfNode(target: Target, caches: string | undefined, range: TokenRange, options: ListingOptions) {
   for (let cursor: string | undefined = String(range.start); cursor !== undefined; ) {
     const query = { caches, cursor, end: String(range.end) }
-    const page: { caches: CacheKeys[]; cursor?: string } = await fetchPage(`${url}/v1/keys`, query, options)
+    const page: { caches: CacheKeys[]; cursor?: string } = await fetchPage(target, '/v1/keys', query, options)
     yield* page.caches
     cursor = page.cursor
   }
@@ -63,12 +64,12 @@ async function* keysOfNode(url: string, caches: string | undefined, range: Token
  */
 async function* keysByCache(fleet: SettledFleet, { start, end }: TokenRange, options: ListingOptions) {
   const ring = ringOf(fleet.topology)
-  const [url] = coordinatorsOf(fleet)
+  const [target] = coordinatorsOf(fleet) as [Target]
   for (const cache of options.caches ?? (await cachesOf(fleet, options.requestOptions))) {
     // A paging cursor starts with the number of a ring token, so `parseInt` shows when the listing has left the range.
     for (let cursor: string | undefined = String(start); cursor !== undefined && Number.parseInt(cursor, 10) < end; ) {
-      const path = `${url}/v1/caches/${cache}/keys`
-      const page: { keys: string[]; cursor?: string } = await fetchPage(path, { cursor }, options)
+      const path = `/v1/caches/${cache}/keys`
+      const page: { keys: string[]; cursor?: string } = await fetchPage(target, path, { cursor }, options)
       yield { cache, keys: page.keys.filter((key) => ring.token(key) < end) }
       cursor = page.cursor
     }
@@ -76,13 +77,14 @@ async function* keysByCache(fleet: SettledFleet, { start, end }: TokenRange, opt
 }
 
 async function cachesOf({ nodes }: SettledFleet, options: RequestOptions): Promise<ReadonlySet<string>> {
-  const lists = await Promise.all(nodes.map(({ url }) => fetchAllCaches(url, options)))
+  const lists = await Promise.all(nodes.map(({ target }) => fetchAllCaches(target, options)))
   const earlier = nodes.map(({ stats }) => stats.caches)
   return new Set([...earlier, ...lists].flatMap((caches) => Object.keys(caches)))
 }
 
 function fetchPage<Page>(
-  url: string,
+  target: Target,
+  path: string,
   query: Record<string, string | undefined>,
   options: ListingOptions,
 ): Promise<Page> {
@@ -94,12 +96,12 @@ function fetchPage<Page>(
     stale: includesStale ? 'true' : undefined,
   })
   const given = fields.filter((field): field is [string, string] => field[1] !== undefined)
-  return retrying(() => fetchJson<Page>(`${url}?${new URLSearchParams(given)}`, requestOptions))
+  return retrying(() => fetchJson<Page>(target, `${path}?${new URLSearchParams(given)}`, requestOptions))
 }
 
-function coordinatorsOf({ nodes, topology }: SettledFleet): string[] {
+function coordinatorsOf({ nodes, topology }: SettledFleet): Target[] {
   const onRing = new Set(topology.members.filter(({ status }) => isOnRing(status)).map(({ name }) => name))
-  return nodes.filter(({ name }) => onRing.has(name)).map(({ url }) => url)
+  return nodes.filter(({ name }) => onRing.has(name)).map(({ target }) => target)
 }
 
 /** Joins cache names with commas, into as few lists as fit into requests. */

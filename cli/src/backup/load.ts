@@ -3,7 +3,8 @@
 import type { Ringhold } from '@ringhold/sdk'
 import { isOnRing, RingholdError } from '@ringhold/sdk/protocol'
 import type { Context } from '../context.ts'
-import { addressOf, fetchStats } from '../fleet/node-api.ts'
+import { fetchStats } from '../fleet/node-api.ts'
+import { targetOf } from '../fleet/target.ts'
 import { type FleetAccess, withClient } from '../fleet/with-cache.ts'
 import { messageOf } from '../output/advice.ts'
 import { countText, durationText, plural, secondsText } from '../output/format.ts'
@@ -157,7 +158,7 @@ function selectedCaches({ caches, path }: BackupReader, wanted: readonly string[
 /** Returns the sum of the nodes' eviction counters, or NaN if a node does not respond. */
 async function evictionsOf({ topology }: Ringhold, { requestOptions }: FleetAccess): Promise<number> {
   const members = topology?.members.filter(({ status }) => isOnRing(status)) ?? []
-  return Promise.all(members.map((member) => fetchStats(addressOf(member, requestOptions), requestOptions))).then(
+  return Promise.all(members.map((member) => fetchStats(targetOf(member, topology, requestOptions), requestOptions))).then(
     (nodes) => nodes.reduce((sum, { evictions }) => sum + evictions, 0),
     () => Number.NaN,
   )

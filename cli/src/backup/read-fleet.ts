@@ -13,6 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cache, Ringhold } from '@ringhold/sdk'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { failureReasonOf } from '../fleet/node-api.ts'
+import { isMisdirected, isSameFleet } from '../fleet/target.ts'
 import { type FleetAccess, withClient } from '../fleet/with-cache.ts'
 import { FleetWatch, type SettledFleet } from './fleet-watch.ts'
 import { type KeySelection, keysIn, type TokenRange } from './key-listing.ts'
@@ -142,25 +143,31 @@ class FleetReader<Entry extends Value> {
     const retrying = <T>(request: () => Promise<T>) => pipeline.retrying(request)
     const pages = keysIn(fleet, range, { ...this.#options, requestOptions: access.requestOptions, retrying })
     let failure: string | undefined
+    const read = async (cache: Cache, key: string) => {
+      const entry = await retrying(() => this.#options.read(cache, key))
+      // The client accepts a restarted fleet at the seeds, whose entries do not belong in this backup.
+      const { topology } = this.#client
+      if (topology && isSameFleet(topology, fleet.topology)) await this.#addEntry(cache, key, entry)
+      else failure = 'the seeds lead to more than one fleet'
+    }
     try {
       for await (const { cache, keys } of pages) {
         const target = this.#client.cache(cache)
         for (const key of keys) {
           if (this.#found.has(`${cache}/${key}`)) continue
           if (pipeline.isBlocked) await pipeline.ready()
-          pipeline.add(this.#readEntry(pipeline, target, key), Math.ceil(this.#meanBytes))
+          pipeline.add(read(target, key), Math.ceil(this.#meanBytes))
         }
       }
     } catch (error) {
-      if (error instanceof RingholdError && !error.retryable) throw error
+      if (error instanceof RingholdError && !error.retryable && !isMisdirected(error)) throw error
       failure = `a node did not list its keys (${failureReasonOf(error)})`
     }
     await pipeline.finish()
     return failure
   }
 
-  async #readEntry(pipeline: Pipeline, cache: Cache, key: string): Promise<void> {
-    const entry = await pipeline.retrying(() => this.#options.read(cache, key))
+  async #addEntry(cache: Cache, key: string, entry: Entry | undefined): Promise<void> {
     const id = `${cache.name}/${key}`
     if (entry === undefined || this.#found.has(id)) return
     this.#found.add(id)

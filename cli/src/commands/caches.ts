@@ -4,7 +4,7 @@ import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { type CacheTotal, cacheTotalsOf, settingsText } from '../fleet/cache-totals.ts'
-import { addressOf, fetchStats } from '../fleet/node-api.ts'
+import { fetchStats } from '../fleet/node-api.ts'
 import { fleetSettingsOf } from '../fleet/node-settings.ts'
 import { surveyFleet } from '../fleet/survey.ts'
 import { bytesText, countText, percentText } from '../output/format.ts'
@@ -35,7 +35,7 @@ async function listCaches({ seeds, requestOptions: options }: Context): Promise<
   const { fleet, members } = await surveyFleet(seeds, options)
   const present = members.filter(({ status }) => status !== 'left')
   const stats = await Promise.all(
-    present.map((member) => member.view && fetchStats(addressOf(member, options), options).catch(() => undefined)),
+    present.map((member) => member.view && fetchStats(member.target, options).catch(() => undefined)),
   )
   const { caches, truncated } = cacheTotalsOf(stats.filter((each) => each !== undefined))
   const unreachable = present.filter((_, at) => stats[at] === undefined).map(({ name }) => name)

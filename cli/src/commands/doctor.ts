@@ -79,7 +79,7 @@ export async function examine(context: Context, { strict }: DoctorOptions): Prom
  */
 async function explainRefusal({ seeds, requestOptions, paint }: Context, error: unknown): Promise<Report> {
   if (errorCodeOf(error) !== 'RINGHOLD_UNAUTHORIZED') throw error
-  const reports = await Promise.all(seeds.map((url) => fetchHealth(url, requestOptions).catch(() => [])))
+  const reports = await Promise.all(seeds.map((url) => fetchHealth({ url }, requestOptions).catch(() => [])))
   const findings = ownNotices(reports.flat())
   if (findings.length === 0) throw error
   return {

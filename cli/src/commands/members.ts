@@ -9,6 +9,7 @@ import {
   type Survey,
   type SurveyedMember,
   shownStatus,
+  splitsOf,
   surveyFleet,
   viewsOf,
 } from '../fleet/survey.ts'
@@ -29,7 +30,13 @@ export function addMembers(program: Command, shell: Shell): void {
 
 export async function listMembers(context: Context): Promise<Report> {
   const survey = await surveyFleet(context.seeds, context.requestOptions)
-  const agreement = agreementOf(viewsOf(survey))
+  const ofMembers = agreementOf(viewsOf(survey))
+  const splits = splitsOf(survey)
+  const agreement = {
+    ...ofMembers,
+    agree: ofMembers.agree && splits.length === 0,
+    differences: [...ofMembers.differences, ...splits],
+  }
   const isHealthy = agreement.agree && areAllMembersUp(survey)
   return {
     document: documentOf(survey, agreement),

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
-import { addressOf, failureReasonOf, fetchHealth, type RequestOptions } from '../fleet/node-api.ts'
+import { failureReasonOf, fetchHealth, type RequestOptions } from '../fleet/node-api.ts'
 import { type SurveyedMember, surveyFleet } from '../fleet/survey.ts'
 import { latencyText } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
@@ -51,11 +51,11 @@ async function pingFleet({ seeds, requestOptions }: Context): Promise<Report> {
 }
 
 async function ping(member: SurveyedMember, options: RequestOptions): Promise<Ping> {
-  const target = { node: member.name, url: addressOf(member, options) }
+  const target = { node: member.name, url: member.target.url }
   if (member.view === undefined) return { ...target, ready: false, reason: member.silence }
   const startedAt = performance.now()
   try {
-    const { unready } = await fetchHealth(target.url, options)
+    const { unready } = await fetchHealth(member.target, options)
     const ms = Number((performance.now() - startedAt).toFixed(2))
     return { ...target, ready: unready === undefined, ms, reason: unready }
   } catch (error) {

@@ -73,7 +73,7 @@ export async function bringUp(
     return { document, note, exitCode: exitCodes.degraded }
   }
   const request = { timeoutMs: context.requestTimeoutMs, token: context.localToken }
-  const memoryBytesMax = memory ? (await fetchStats(url, request)).memoryBytesMax : undefined
+  const memoryBytesMax = memory ? (await fetchStats({ url }, request)).memoryBytesMax : undefined
   const size = memoryBytesMax === undefined ? '' : ` with ${bytesText(memoryBytesMax)}`
   if (memory && memoryBytesMax !== bytesOf(memory))
     warnings.push(

@@ -7,7 +7,7 @@ import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { type HotKey, hotKeysOf, hotKeysText } from '../fleet/hot-keys.ts'
-import { addressOf, fetchStats, type NodeStats, type RequestOptions } from '../fleet/node-api.ts'
+import { fetchStats, type NodeStats, type RequestOptions } from '../fleet/node-api.ts'
 import { type PubSubStats, pubSubText } from '../fleet/pubsub-activity.ts'
 import { refusedCommandsOf, refusedCommandsText } from '../fleet/refused-commands.ts'
 import { areAllMembersUp, type SurveyedMember, shownStatus, surveyFleet } from '../fleet/survey.ts'
@@ -86,7 +86,7 @@ async function fetchRow(member: SurveyedMember, cache: string | undefined, askin
   const nothing = { load: undefined, moves: undefined, underReplicatedTokens: undefined }
   if (!member.view) return { node, status: shownStatus(member), ...nothing }
   try {
-    const stats = await fetchStats(addressOf(member, asking), asking, cache)
+    const stats = await fetchStats(member.target, asking, cache)
     const { underReplicatedTokens } = stats.copies
     return {
       node,

@@ -4,10 +4,12 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { DurationOption, examples, integerInRange } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
+import { addressNotes } from '../fleet/address-notes.ts'
+import { FleetFollower } from '../fleet/follower.ts'
 import { hotKeysOf, hotKeysText } from '../fleet/hot-keys.ts'
-import { addressOf, fetchStats, type NodeStats } from '../fleet/node-api.ts'
+import { fetchStats, type NodeStats } from '../fleet/node-api.ts'
 import { type Rates, ratesOf, sumOf } from '../fleet/rates.ts'
-import { surveyFleet } from '../fleet/survey.ts'
+import { NoNodesError } from '../fleet/survey.ts'
 import { StopSignals } from '../local-fleet/stop-signals.ts'
 import { trusted } from '../output/escaping.ts'
 import { bytesText, countText, percentText } from '../output/format.ts'
@@ -55,16 +57,18 @@ export async function watchNodes(context: Context, { everyMs, times }: TopOption
     process.exit()
   })
   try {
-    let before = await poll(context)
+    const follower = new FleetFollower()
+    let before = await poll(context, follower)
     for (let time = 0; time < times; time++) {
       await pause(everyMs)
-      const now = await poll(context)
+      const now = await poll(context, follower).catch((error: unknown) => lostPoll(before, error))
       const nodes = compare(before, now)
       const hotKeys = hotKeysOf([...now.nodes.values()])
       before = now
       if (context.format === 'json') await writeTo(stdout, jsonLine({ nodes, hotKeys }))
       else {
-        const text = tableText(nodes) + hotKeysText(hotKeys) + (restoreInput ? '\n\nPress q to quit.' : '')
+        const notes = [...now.notes, ...(restoreInput ? ['Press q to quit.'] : [])]
+        const text = tableText(nodes) + hotKeysText(hotKeys) + (notes.length > 0 ? `\n\n${notes.join('\n')}` : '')
         await writeTo(stdout, `${isTerminal ? clearScreen : ''}${text}\n${isTerminal ? '' : '\n'}`)
       }
     }
@@ -95,18 +99,27 @@ interface Poll {
   readonly atMs: number
   /** Statistics by node name. The value is undefined for a node that did not respond. */
   readonly nodes: ReadonlyMap<string, NodeStats | undefined>
+  /** Sentences that explain why nodes are missing. */
+  readonly notes: readonly string[]
 }
 
-async function poll({ seeds, requestOptions: asking }: Context): Promise<Poll> {
-  const { members } = await surveyFleet(seeds, asking)
-  const present = members.filter(({ status }) => status !== 'left')
+async function poll({ seeds, requestOptions: asking }: Context, follower: FleetFollower): Promise<Poll> {
+  const survey = await follower.survey(seeds, { ...asking, onSurvey: undefined })
+  const present = survey.members.filter(({ status }) => status !== 'left')
   const stats = await Promise.all(
     present.map(async (member) => {
-      const answer = member.view && (await fetchStats(addressOf(member, asking), asking).catch(() => undefined))
+      const answer = member.view && (await fetchStats(member.target, asking).catch(() => undefined))
       return [member.name, answer] as const
     }),
   )
-  return { atMs: performance.now(), nodes: new Map(stats) }
+  return { atMs: performance.now(), nodes: new Map(stats), notes: addressNotes(survey) }
+}
+
+/** Returns a poll without statistics if no node responded, because the fleet may be restarting. Rethrows other errors. */
+function lostPoll({ nodes }: Poll, error: unknown): Poll {
+  if (!(error instanceof NoNodesError)) throw error
+  const silent = [...nodes.keys()].map((name) => [name, undefined] as const)
+  return { atMs: performance.now(), nodes: new Map(silent), notes: [`Still trying: ${error.facts.detail}`] }
 }
 
 interface TopRow {

@@ -15,6 +15,7 @@ import {
   waitText,
 } from '../diagnosis/slow-commands.ts'
 import type { RequestOptions } from '../fleet/node-api.ts'
+import type { Seed } from '../fleet/survey.ts'
 
 /** The number of slow commands or connections to request. */
 const listedRows = 1_000
@@ -34,7 +35,7 @@ export type Question = keyof Results
 export type Answer<Q extends Question> = Results[Q] & { readonly notes: readonly string[] }
 
 type Gather<Q extends Question> = (
-  seeds: readonly string[],
+  seeds: readonly Seed[],
   options: RequestOptions,
   query: URLSearchParams,
 ) => Promise<Answer<Q>>

@@ -28,7 +28,7 @@ import { type EntryEdit, listEntries, readEntry, saveEntry } from './entries.ts'
 import { type FeedOptions, FleetFeed } from './fleet-feed.ts'
 import { withoutContents } from './fleet-snapshot.ts'
 import { pageFile } from './page-files.ts'
-import { proxyEvents, proxyRequest } from './proxy.ts'
+import { proxyEvents, proxyRequest, clientSeedsOf } from './proxy.ts'
 import { keyRequired, RequestGuard } from './request-guard.ts'
 import { type Access, noRoute, type Route, readOnlyBatchOf, routeOf, supervisorRequestOf } from './routes.ts'
 
@@ -217,7 +217,7 @@ export class ConsoleServer {
     const waiting = new AbortController()
     response.on('close', () => waiting.abort())
     const gather = answers[pathname.slice('/answers/'.length) as Question]
-    return jsonReply(await gather(this.#feed.urls, { ...this.#requestOptions, signal: waiting.signal }, searchParams))
+    return jsonReply(await gather(this.#feed.targets, { ...this.#requestOptions, signal: waiting.signal }, searchParams))
   }
 
   get #requestOptions(): RequestOptions {
@@ -225,16 +225,19 @@ export class ConsoleServer {
   }
 
   async #proxy(method: string, { pathname, search }: URL, body: Buffer): Promise<Reply> {
-    const { token, urls } = this.#feed
-    const answer = await proxyRequest({ method, path: pathname + search, body, token }, urls)
+    const { token, targets } = this.#feed
+    const answer = await proxyRequest({ method, path: pathname + search, body, token }, targets)
     return { status: answer.status, headers: jsonType, body: Buffer.from(await answer.arrayBuffer()) }
   }
 
   /** Connects a client for one request, so that it always has the current nodes and access token. */
   async #withCache(cache: unknown, use: (cache: Cache) => Promise<unknown>): Promise<Reply> {
     checkCacheName(cache)
-    const access = { seeds: [...this.#feed.urls], requestOptions: this.#requestOptions, tls: currentTls() }
-    return jsonReply(await withClient(access, (client) => use(client.cache(cache))))
+    const requestOptions = this.#requestOptions
+    // The client starts from an address that has just led to this fleet, and takes the fleet's identity from there.
+    const seeds = await clientSeedsOf(this.#feed.targets, requestOptions.token)
+    const answer = await withClient({ seeds, requestOptions, tls: currentTls() }, (client) => use(client.cache(cache)))
+    return jsonReply(answer)
   }
 
   #keep(response: ServerResponse): void {

@@ -9,8 +9,8 @@
 import type { Topology } from '@ringhold/sdk/protocol'
 import { errorCodeOf } from '../exit-code.ts'
 import type { AddressMap } from '../fleet/address-map.ts'
+import { FleetFollower } from '../fleet/follower.ts'
 import {
-  addressOf,
   fetchStats,
   type LatencyHistograms,
   type NodeStats,
@@ -18,7 +18,8 @@ import {
   timedOutReason,
 } from '../fleet/node-api.ts'
 import { type Rates, ratesOf } from '../fleet/rates.ts'
-import { type Survey, surveyFleet } from '../fleet/survey.ts'
+import type { Survey } from '../fleet/survey.ts'
+import type { Target } from '../fleet/target.ts'
 import { EvictionWatch } from './eviction-watch.ts'
 import { type FleetSnapshot, metricsOf, type NodeMetrics, snapshotOf } from './fleet-snapshot.ts'
 import { type Latency, latencyOf, recordedBetween } from './latency.ts'
@@ -47,8 +48,6 @@ const staleViewMsMax = 5_000
 const restPerWork = 1
 /** Rates are averaged over this window, because rates over a single second fluctuate too much. */
 const ratesOverMs = 4_500
-/** Maximum number of seed URLs that one poll queries for the member list. */
-const seedsMax = 100
 
 export interface FeedOptions extends Pick<RequestOptions, 'token' | 'addressMap'> {
   /** Returns the URLs of the nodes from which the rest of the fleet is discovered. */
@@ -100,6 +99,7 @@ export class FleetFeed {
   readonly #addressMap: AddressMap | undefined
   readonly #listeners = new Set<Listener>()
   readonly #samples: Sample[] = []
+  readonly #follower = new FleetFollower()
   readonly #refusals = new RefusalWatch()
   /** Recent statistics by node name, oldest first. */
   #readings = new Map<string, readonly Reading[]>()
@@ -107,7 +107,6 @@ export class FleetFeed {
   #views = new Map<string, { readonly at: number; readonly view: Topology }>()
   #evictions = new EvictionWatch()
   #last: FeedEvent | undefined
-  #urls: readonly string[] = []
   #timer: NodeJS.Timeout | undefined
   #isWorking = false
   #isClosed = false
@@ -120,9 +119,9 @@ export class FleetFeed {
     this.#schedule(sampleMs)
   }
 
-  /** The URLs of the nodes that responded to the last poll, or the seed URLs if none did. */
-  get urls(): readonly string[] {
-    return this.#urls.length > 0 ? this.#urls : this.#seeds()
+  /** The nodes that responded to the last successful poll, followed by the seeds. */
+  get targets(): readonly Target[] {
+    return this.#follower.targets(this.#seeds())
   }
 
   /** The access token that the console sends to the nodes. Setting it triggers an immediate poll. */
@@ -164,7 +163,6 @@ export class FleetFeed {
     try {
       this.#last = { type: 'picture', data: await this.#fetchSnapshot() }
     } catch (error) {
-      this.#urls = []
       const wantsToken = errorCodeOf(error) === 'RINGHOLD_UNAUTHORIZED'
       this.#last = { type: 'lost', data: { reason: (error as Error).message, wantsToken } }
     }
@@ -181,20 +179,19 @@ export class FleetFeed {
   }
 
   async #fetchSnapshot(): Promise<FleetSnapshot> {
-    const seeds = [...new Set([...this.#urls, ...this.#seeds()])].slice(0, seedsMax)
-    const survey = this.#withRecentViews(await surveyFleet(seeds, this.#requestOptions))
+    const survey = this.#withRecentViews(await this.#follower.survey(this.#seeds(), this.#requestOptions))
     // The snapshot does not wait for the misses. Without an open page, they are requested only to clear a notice.
     if (this.#listeners.size > 0 || this.#evictions.caches.length > 0)
-      void this.#evictions.poll(seeds, this.#requestOptions)
+      void this.#evictions.poll(this.targets, this.#requestOptions)
     const measured = await this.#measure(survey)
-    this.#urls = survey.members.flatMap((member) => (member.view ? addressOf(member, this.#requestOptions) : []))
     this.#sample(measured)
     const figures = new Map([...measured].map(([name, { metrics }]) => [name, metrics]))
     const stats = [...measured.values()].map((each) => each.stats)
     return snapshotOf(survey, figures, stats, this.#evictions.caches, this.#refusals.update(stats, performance.now()))
   }
 
-  #withRecentViews({ fleet, members }: Survey): Survey {
+  #withRecentViews(survey: Survey): Survey {
+    const { members } = survey
     const now = performance.now()
     const patient = members.map((member) => {
       if (member.view) this.#views.set(member.name, { at: now, view: member.view })
@@ -203,7 +200,7 @@ export class FleetFeed {
       return before && now - before.at < staleViewMsMax ? { ...member, view: before.view, silence: undefined } : member
     })
     for (const name of this.#views.keys()) if (!members.some((member) => member.name === name)) this.#views.delete(name)
-    return { fleet, members: patient }
+    return { ...survey, members: patient }
   }
 
   async #measure({ members }: Survey): Promise<Map<string, Measurement>> {
@@ -211,7 +208,7 @@ export class FleetFeed {
     const answers = await Promise.all(
       present.map(async (member) => ({
         name: member.name,
-        stats: await fetchStats(addressOf(member, this.#requestOptions), this.#requestOptions).catch(() => undefined),
+        stats: await fetchStats(member.target, this.#requestOptions).catch(() => undefined),
       })),
     )
     const at = performance.now()

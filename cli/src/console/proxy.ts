@@ -2,11 +2,15 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { pipeline } from 'node:stream/promises'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import { failureReasonOf, isConnectionRefused } from '../fleet/node-api.ts'
+import { errorCodeOf } from '../exit-code.ts'
+import { failureReasonOf, fetchTopology, isConnectionRefused } from '../fleet/node-api.ts'
+import { headersFor, type Target } from '../fleet/target.ts'
 import { fetchNode } from '../fleet/tls.ts'
 
 /** Timeout for a proxied request. It is long because counting or clearing a large cache takes time. */
 const answerMsMax = 60_000
+/** Timeout for checking which node responds at an address. */
+const checkMsMax = 5_000
 
 export interface ProxyRequest {
   readonly method: string
@@ -18,22 +22,28 @@ export interface ProxyRequest {
 }
 
 /**
- * Sends a request to the first node that accepts the connection. Rejects with RINGHOLD_NO_NODES if no node responds.
+ * Sends a request to the first node of the fleet that accepts the connection. Rejects with RINGHOLD_NO_NODES if no node
+ * responds.
  */
-export async function proxyRequest(question: ProxyRequest, urls: readonly string[]): Promise<Response> {
+export async function proxyRequest(question: ProxyRequest, targets: readonly Target[]): Promise<Response> {
   const { method, path, body, token } = question
   const silences: string[] = []
-  for (const url of urls) {
+  for (const target of targets) {
+    const objection = await objectionTo(target, token)
+    if (objection !== undefined) {
+      silences.push(`${target.url}: ${objection}`)
+      continue
+    }
     try {
-      return await fetchNode(`${url}${path}`, {
+      return await fetchNode(`${target.url}${path}`, {
         method,
-        headers: { 'content-type': 'application/json', ...authorizationOf(token) },
+        headers: { 'content-type': 'application/json', ...headersFor(target, token) },
         signal: AbortSignal.timeout(answerMsMax),
         redirect: 'error',
         ...(body.length > 0 && { body: new Uint8Array(body) }),
       })
     } catch (error) {
-      silences.push(`${url}: ${failureReasonOf(error)}`)
+      silences.push(`${target.url}: ${failureReasonOf(error)}`)
       // Try the next node only if this one refused the connection. After any other failure, it may have executed the
       // request.
       if (!isConnectionRefused(error)) break
@@ -49,17 +59,18 @@ export async function proxyRequest(question: ProxyRequest, urls: readonly string
 export async function proxyEvents(
   page: IncomingMessage,
   response: ServerResponse,
-  { urls, token }: { readonly urls: readonly string[]; readonly token: string | undefined },
+  { targets, token }: { readonly targets: readonly Target[]; readonly token: string | undefined },
 ): Promise<void> {
   const listening = new AbortController()
   response.on('close', () => listening.abort())
   const lastEventId = page.headers['last-event-id']
-  const headers = {
-    ...authorizationOf(token),
-    ...(lastEventId !== undefined && { 'last-event-id': String(lastEventId) }),
-  }
-  for (const url of urls) {
-    const answer = await fetchNode(`${url}/v1/events`, { headers, signal: listening.signal }).catch(() => undefined)
+  for (const target of targets) {
+    if ((await objectionTo(target, token)) !== undefined) continue
+    const headers = {
+      ...headersFor(target, token),
+      ...(lastEventId !== undefined && { 'last-event-id': String(lastEventId) }),
+    }
+    const answer = await fetchNode(`${target.url}/v1/events`, { headers, signal: listening.signal }).catch(() => undefined)
     if (!answer?.ok || !answer.body) continue
     response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' })
     return pipeline(answer.body, response).catch(() => undefined)
@@ -67,6 +78,24 @@ export async function proxyEvents(
   throw new RingholdError('RINGHOLD_NO_NODES')
 }
 
-function authorizationOf(token: string | undefined): Record<string, string> {
-  return token === undefined ? {} : { authorization: `Bearer ${token}` }
+/**
+ * Returns the seeds for a client of the fleet: the first target that leads to it, or all of them if the fleet is not
+ * known yet. Rejects with RINGHOLD_NO_NODES if no target leads to the fleet.
+ */
+export async function clientSeedsOf(targets: readonly Target[], token: string | undefined): Promise<string[]> {
+  if (targets.every(({ identity }) => identity === undefined)) return targets.map(({ url }) => url)
+  for (const target of targets) if ((await objectionTo(target, token)) === undefined) return [target.url]
+  throw new RingholdError('RINGHOLD_NO_NODES')
+}
+
+/**
+ * Returns the reason why a request must not go to a target, or undefined if it may. It reads the topology first, because
+ * a node up to version 0.4.0 would execute a request for any fleet. The page gets to see a refused access token.
+ */
+async function objectionTo(target: Target, token: string | undefined): Promise<string | undefined> {
+  if (target.identity === undefined) return undefined
+  return fetchTopology(target, { timeoutMs: checkMsMax, token }).then(
+    () => undefined,
+    (error: unknown) => (errorCodeOf(error) === 'RINGHOLD_UNAUTHORIZED' ? undefined : failureReasonOf(error)),
+  )
 }

@@ -1,7 +1,8 @@
 /** Sends one request to every node of a fleet, and records which nodes gave no answer and why. */
 import { RingholdError } from '@ringhold/sdk/protocol'
-import { addressOf, failureReasonOf, type RequestOptions } from '../fleet/node-api.ts'
-import { type Survey, type SurveyedMember, surveyFleet } from '../fleet/survey.ts'
+import { failureReasonOf, type RequestOptions } from '../fleet/node-api.ts'
+import { type Seed, type Survey, type SurveyedMember, surveyFleet } from '../fleet/survey.ts'
+import { isMisdirected, type Target } from '../fleet/target.ts'
 
 export interface NodeAnswer<Answer> {
   readonly node: string
@@ -23,25 +24,24 @@ export interface FleetAnswers<Answer> {
   readonly missing: readonly MissingNode[]
 }
 
-/** Requests the answer of the node at a base URL. */
-export type AskNode<Answer> = (url: string, options: RequestOptions, node: string) => Promise<Answer>
+/** Requests the answer of one node. */
+export type AskNode<Answer> = (target: Target) => Promise<Answer>
 
 /**
  * Discovers the members through the seeds, and calls `ask` for all of them concurrently. Rejects like `surveyFleet` if
  * no seed responds. If no node answers and one of them refused the request, it rejects with that node's error.
  */
 export async function askFleet<Answer>(
-  seeds: readonly string[],
+  seeds: readonly Seed[],
   options: RequestOptions,
   ask: AskNode<Answer>,
 ): Promise<FleetAnswers<Answer>> {
-  return askMembers(await surveyFleet(seeds, options), options, ask)
+  return askMembers(await surveyFleet(seeds, options), ask)
 }
 
 /** Does the same as `askFleet` for a fleet that has already been surveyed. */
 export async function askMembers<Answer>(
   { fleet, members }: Survey,
-  options: RequestOptions,
   ask: AskNode<Answer>,
 ): Promise<FleetAnswers<Answer>> {
   let refusal: unknown
@@ -49,7 +49,7 @@ export async function askMembers<Answer>(
     const { name: node, view, silence = 'unreachable' } = member
     if (view === undefined) return { node, cause: 'unreachable', detail: silence }
     try {
-      return { node, answer: await ask(addressOf(member, options), options, node) }
+      return { node, answer: await ask(member.target) }
     } catch (error) {
       const missing = missingNodeOf(node, error)
       if (missing.cause === 'refused') refusal ??= error
@@ -63,7 +63,7 @@ export async function askMembers<Answer>(
 }
 
 function missingNodeOf(node: string, error: unknown): MissingNode {
-  if (!(error instanceof RingholdError)) return { node, cause: 'unreachable', detail: failureReasonOf(error) }
+  if (!(error instanceof RingholdError) || isMisdirected(error)) return { node, cause: 'unreachable', detail: failureReasonOf(error) }
   // The node has just served its topology at this URL, so a missing route cannot mean a wrong port.
   if (error.code === 'RINGHOLD_ROUTE_NOT_FOUND') return { node, cause: 'older-version', detail: 'upgrade it' }
   return { node, cause: 'refused', detail: failureReasonOf(error) }

@@ -1,6 +1,7 @@
 /** Gathers the client connections of all nodes into one list. */
 import type { ClientsReply } from '@ringhold/cache-node'
 import { fetchJson, type RequestOptions } from '../fleet/node-api.ts'
+import type { Seed } from '../fleet/survey.ts'
 import { askFleet, type MissingNode } from './ask-fleet.ts'
 
 export type ClientConnection = { readonly node: string } & ClientsReply['clients'][number]
@@ -23,12 +24,12 @@ export interface ClientsQuery {
 
 /** Returns the first connections of the fleet in the given order. Rejects like `askFleet`. */
 export async function gatherClients(
-  seeds: readonly string[],
+  seeds: readonly Seed[],
   options: RequestOptions,
   { limit, sort }: ClientsQuery,
 ): Promise<FleetClients> {
-  const { fleet, answers, missing } = await askFleet(seeds, options, (url) =>
-    fetchJson<ClientsReply>(`${url}/v1/clients?limit=${limit}&sort=${sort}`, options),
+  const { fleet, answers, missing } = await askFleet(seeds, options, (target) =>
+    fetchJson<ClientsReply>(target, `/v1/clients?limit=${limit}&sort=${sort}`, options),
   )
   const total = (kind: ClientConnection['interface']): number =>
     answers.reduce((sum, { answer }) => sum + answer.connections[kind], 0)

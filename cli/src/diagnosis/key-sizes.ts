@@ -22,8 +22,10 @@ import {
 import { checkCacheName, checkKey, RingholdError } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { fetchJson, type RequestOptions } from '../fleet/node-api.ts'
+import { type Seed, surveyFleet, targetsOf } from '../fleet/survey.ts'
+import type { Target } from '../fleet/target.ts'
 import { bytesText, countText, percentText } from '../output/format.ts'
-import { askFleet, type MissingNode } from './ask-fleet.ts'
+import { askMembers, type MissingNode } from './ask-fleet.ts'
 import { missingNotes } from './missing-nodes.ts'
 
 export interface KeySizesQuery {
@@ -65,21 +67,22 @@ const retryDelayMs = 100
  * requested again until there has been no progress for `options.timeoutMs`. Rejects like `askFleet`.
  */
 export async function gatherKeySizes(
-  seeds: readonly string[],
+  seeds: readonly Seed[],
   options: RequestOptions,
   query: KeySizesQuery,
 ): Promise<FleetKeySizes> {
   checkQuery(query)
   const sums = new KeySizeSums(query)
-  const knownUrls = new Set(seeds)
-  const askNode = async (url: string): Promise<void> => {
-    knownUrls.add(url)
+  let known = seeds
+  const askNode = async (target: Target): Promise<void> => {
     let hasMore = true
-    while (hasMore && sums.remaining.size > 0) hasMore = sums.add(await fetchPage(url, options, query, sums.remaining))
+    while (hasMore && sums.remaining.size > 0) hasMore = sums.add(await fetchPage(target, options, query, sums.remaining))
   }
   for (let progressAt = performance.now(); ; await sleep(retryDelayMs)) {
     const before = sums.remaining.size
-    const { fleet, missing } = await askFleet([...knownUrls], options, askNode)
+    const survey = await surveyFleet(known, options)
+    known = targetsOf(survey, seeds)
+    const { fleet, missing } = await askMembers(survey, askNode)
     options.signal?.throwIfAborted()
     if (sums.remaining.size < before) progressAt = performance.now()
     // A node that is too old or refuses the request keeps its ring tokens, so waiting would not complete the answer.
@@ -151,7 +154,7 @@ export class KeySizeSums {
 
 /** Requests one page. While the node is busy or the rate limit is used up, it retries until the timeout. */
 async function fetchPage(
-  url: string,
+  target: Target,
   options: RequestOptions,
   { cache, prefix, biggest }: KeySizesQuery,
   tokens: TokenSet,
@@ -164,7 +167,7 @@ async function fetchPage(
   })
   for (const endsAt = performance.now() + options.timeoutMs; ; ) {
     try {
-      return await fetchJson<KeySizesPage>(`${url}/v1/key-sizes?${query}`, options)
+      return await fetchJson<KeySizesPage>(target, `/v1/key-sizes?${query}`, options)
     } catch (error) {
       if (!isBusy(error) || performance.now() >= endsAt) throw error
       await sleep(error.facts.retryAfterMs ?? retryDelayMs)

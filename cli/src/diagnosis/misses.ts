@@ -2,7 +2,8 @@
 import { checkCacheName } from '@ringhold/sdk/protocol'
 import type { Finding } from '../fleet/diagnosis.ts'
 import { fetchJson, type RequestOptions } from '../fleet/node-api.ts'
-import type { Survey } from '../fleet/survey.ts'
+import type { Target } from '../fleet/target.ts'
+import type { Seed, Survey } from '../fleet/survey.ts'
 import { countText, percentText, plural } from '../output/format.ts'
 import { askFleet, askMembers, type FleetAnswers, type MissingNode } from './ask-fleet.ts'
 
@@ -70,21 +71,21 @@ const emptyCacheAdvice = 'The cache is read but has no entries, so check for a m
 
 /** Returns the recent misses of all caches that the access token may read, or of one cache. Rejects like `askFleet`. */
 export async function gatherMisses(
-  seeds: readonly string[],
+  seeds: readonly Seed[],
   options: RequestOptions,
   cache?: string,
 ): Promise<FleetMisses> {
   if (cache !== undefined) checkCacheName(cache)
-  return mergeMisses(await askFleet(seeds, options, (url) => fetchMisses(url, options, cache)))
+  return mergeMisses(await askFleet(seeds, options, (target) => fetchMisses(target, options, cache)))
 }
 
 /** Returns the notice of `doctor` about caches that are short of memory, if there are any. It never rejects. */
 export async function gatherEvictionNotices(survey: Survey, options: RequestOptions): Promise<Finding[]> {
-  return askMembers(survey, options, (url) => fetchMisses(url, options)).then(evictionNoticesOf, () => [])
+  return askMembers(survey, (target) => fetchMisses(target, options)).then(evictionNoticesOf, () => [])
 }
 
-function fetchMisses(url: string, options: RequestOptions, cache?: string): Promise<NodeMisses> {
-  return fetchJson(`${url}/v1/misses${cache === undefined ? '' : `?cache=${encodeURIComponent(cache)}`}`, options)
+function fetchMisses(target: Target, options: RequestOptions, cache?: string): Promise<NodeMisses> {
+  return fetchJson(target, `/v1/misses${cache === undefined ? '' : `?cache=${encodeURIComponent(cache)}`}`, options)
 }
 
 export function mergeMisses({ fleet, answers, missing }: FleetAnswers<NodeMisses>): FleetMisses {

@@ -1,6 +1,7 @@
 /** Gathers the slow logs of all nodes into one list. */
 import type { SlowLogReply } from '@ringhold/cache-node'
 import { fetchJson, type RequestOptions } from '../fleet/node-api.ts'
+import type { Seed } from '../fleet/survey.ts'
 import { plural } from '../output/format.ts'
 import { askFleet, type MissingNode } from './ask-fleet.ts'
 
@@ -26,13 +27,13 @@ export interface SlowLogQuery {
 
 /** Returns the fleet's newest slow commands. Rejects like `askFleet`. */
 export async function gatherSlowCommands(
-  seeds: readonly string[],
+  seeds: readonly Seed[],
   options: RequestOptions,
   { limit, cache }: SlowLogQuery,
 ): Promise<FleetSlowLog> {
   const query = new URLSearchParams({ limit: String(limit), ...(cache !== undefined && { cache }) })
-  const { fleet, answers, missing } = await askFleet(seeds, options, (url) =>
-    fetchJson<SlowLogReply>(`${url}/v1/slowlog?${query}`, options),
+  const { fleet, answers, missing } = await askFleet(seeds, options, (target) =>
+    fetchJson<SlowLogReply>(target, `/v1/slowlog?${query}`, options),
   )
   const commands = answers.flatMap(({ node, answer }) => answer.commands.map((command) => ({ node, ...command })))
   return {

@@ -3,6 +3,7 @@
  * For the containers in docker-compose.yml, the template is `http://{name}:7001`.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
+import { withoutSecrets } from './seeds.ts'
 
 const place = '{name}'
 
@@ -16,9 +17,9 @@ export type AddressMap = (name: string) => string
 export function parseAddressMap(text: string, source: string): AddressMap {
   const addressOf = (name: string) => text.replace(/\/$/, '').replaceAll(place, () => name)
   const example = addressOf('node')
-  const isOrigin = URL.canParse(example) && /^https?:$/.test(new URL(example).protocol) && !/\/\/.*[/?#@]/.test(example)
-  if (isOrigin && text.includes(place)) return addressOf
+  const isBase = URL.canParse(example) && /^https?:$/.test(new URL(example).protocol) && !/[?#@]/.test(example)
+  if (isBase && text.includes(place)) return addressOf
   throw new RingholdError('RINGHOLD_BAD_OPTION', {
-    detail: `invalid ${source} ${JSON.stringify(text)}: expected an http(s) URL without a path that contains ${place}, such as http://${place}:7001`,
+    detail: `invalid ${source} ${JSON.stringify(withoutSecrets(text))}: expected an http(s) URL that contains ${place} and has no query or credentials, such as http://${place}:7001`,
   })
 }

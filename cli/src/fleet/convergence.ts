@@ -70,7 +70,7 @@ export function waitForRemoval(
 
 async function fetchViews(nodes: readonly NodeAddress[], token: string | undefined): Promise<Topology[]> {
   const answers = await Promise.allSettled(
-    nodes.map(({ url }) => fetchTopology(url, { timeoutMs: answerMsMax, token })),
+    nodes.map(({ url }) => fetchTopology({ url }, { timeoutMs: answerMsMax, token })),
   )
   return answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []))
 }

@@ -8,7 +8,7 @@ import { largeCollectionAdvice, largeCollectionsOf } from './large-collections.t
 import type { NodeHealth, NodeNotice, NodeStats } from './node-api.ts'
 import { fleetSettingsOf } from './node-settings.ts'
 import { refusedCommandsOf } from './refused-commands.ts'
-import { type Survey, shownStatus, viewsOf } from './survey.ts'
+import { type Survey, shownStatus, splitsOf, viewsOf } from './survey.ts'
 
 export interface Finding {
   /** A stable identifier that scripts can rely on. */
@@ -154,8 +154,8 @@ function missingMembers({ survey }: Evidence): Finding[] {
 
 function disagreement({ survey }: Evidence): Finding[] {
   const views = viewsOf(survey)
-  const { agree, differences } = agreementOf(views)
-  if (agree) return []
+  const differences = [...agreementOf(views).differences, ...splitsOf(survey)]
+  if (differences.length === 0) return []
   const advice =
     'All nodes must be able to reach each other on their peer ports (7101 by default). Check RINGHOLD_SEEDS, RINGHOLD_PEER_URL and your firewalls.'
   const names = views.map(({ node }) => node)

@@ -8,6 +8,8 @@ import type { AddressMap } from './address-map.ts'
 import type { HotKey } from './hot-keys.ts'
 import type { LargeCollection } from './large-collections.ts'
 import type { PubSubStats } from './pubsub-activity.ts'
+import type { Survey } from './survey.ts'
+import { checkSender, headersFor, isOtherFleet, otherFleetReason, type Target } from './target.ts'
 import { textLinesOf } from './text-lines.ts'
 import { fetchNode } from './tls.ts'
 import type { Load } from './totals.ts'
@@ -88,39 +90,33 @@ export interface RequestOptions {
   readonly addressMap?: AddressMap | undefined
   /** Aborts the request before its timeout. */
   readonly signal?: AbortSignal | undefined
+  /** Called with each survey that is made with these options. */
+  readonly onSurvey?: ((survey: Survey) => void) | undefined
 }
 
-/**
- * Returns the URL for requests to a node: the one from the address map if there is a map, otherwise the advertised one.
- */
-export function addressOf(
-  { name, url }: { readonly name: string; readonly url: string },
-  options: RequestOptions,
-): string {
-  return options.addressMap?.(name) ?? url
-}
-
-export async function fetchTopology(url: string, options: RequestOptions): Promise<Topology> {
-  return readTopology(await fetchBody(`${url}/v1/topology`, options))
+export async function fetchTopology(target: Target, options: RequestOptions): Promise<Topology> {
+  const topology = readTopology((await request(target, '/v1/topology', options, replyOf)).body)
+  checkSender(target, topology)
+  return topology
 }
 
 /**
  * Fetches a node's statistics. A node normally reports only its largest caches; pass `cache` to include a specific
  * cache as well. Rejects with RINGHOLD_BAD_REPLY if the response does not look like a node's statistics.
  */
-export async function fetchStats(url: string, options: RequestOptions, cache?: string): Promise<NodeStats> {
-  const stats = await readStats(url, '', options)
+export async function fetchStats(target: Target, options: RequestOptions, cache?: string): Promise<NodeStats> {
+  const stats = await readStats(target, '', options)
   const { caches, cacheCount = 0 } = stats
   // Older nodes list all caches and reject the `cache` parameter, so send it only if the list was truncated.
   const isListed = cache === undefined || Object.hasOwn(caches, cache) || cacheCount <= Object.keys(caches).length
-  return isListed ? stats : readStats(url, `?cache=${encodeURIComponent(cache)}`, options)
+  return isListed ? stats : readStats(target, `?cache=${encodeURIComponent(cache)}`, options)
 }
 
 /** Fetches the statistics of all of a node's caches, page by page. */
-export async function fetchAllCaches(url: string, options: RequestOptions): Promise<NodeStats['caches']> {
+export async function fetchAllCaches(target: Target, options: RequestOptions): Promise<NodeStats['caches']> {
   const all: Record<string, NodeStats['caches'][string]> = {}
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const { caches }: Pick<NodeStats, 'caches'> = await fetchJson(`${url}/v1/caches?after=${after}`, options)
+    const { caches }: Pick<NodeStats, 'caches'> = await fetchJson(target, `/v1/caches?after=${after}`, options)
     Object.assign(all, caches)
     // Sort the names, because an object lists names that look like integers first.
     after = Object.keys(caches).sort().at(-1)
@@ -128,11 +124,11 @@ export async function fetchAllCaches(url: string, options: RequestOptions): Prom
   return all
 }
 
-async function readStats(url: string, query: string, options: RequestOptions): Promise<NodeStats> {
-  const stats = await fetchJson<Partial<NodeStats> | null>(`${url}/v1/stats${query}`, options)
+async function readStats(target: Target, query: string, options: RequestOptions): Promise<NodeStats> {
+  const stats = await fetchJson<Partial<NodeStats> | null>(target, `/v1/stats${query}`, options)
   const isStats = typeof stats?.entries === 'number' && typeof stats.caches === 'object'
   if (isStats && typeof stats.copies === 'object') return stats as NodeStats
-  throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: `the server at ${url} is not a Ringhold node` })
+  throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: `the server at ${target.url} is not a Ringhold node` })
 }
 
 /** The failure reason for a request that timed out. Such a node may be slow rather than down. */
@@ -161,10 +157,10 @@ export interface NodeHealth {
   readonly clockLeadMs: number | undefined
 }
 
-export async function fetchHealth(url: string, options: RequestOptions): Promise<NodeHealth> {
+export async function fetchHealth(target: Target, options: RequestOptions): Promise<NodeHealth> {
   const begunMs = Date.now()
   try {
-    const { headers, body } = await fetchReply(`${url}/readyz`, options)
+    const { headers, body } = await request(target, '/readyz', options, replyOf)
     const { warnings = [], notices } = JSON.parse(new TextDecoder().decode(body)) as Partial<NodeHealth>
     // The `Date` header is truncated to seconds, so add 500 ms and compare it with the midpoint of the request.
     const clockLeadMs = Date.parse(headers.get('date') ?? '') + 500 - (begunMs + Date.now()) / 2
@@ -182,6 +178,7 @@ export async function fetchHealth(url: string, options: RequestOptions): Promise
 
 /** Returns a short reason for a failed request to a node, such as "connection refused". */
 export function failureReasonOf(error: unknown): string {
+  if (isOtherFleet(error)) return otherFleetReason
   if (error instanceof RingholdError) {
     const { detail, node } = error.facts
     // Every client port serves all routes that the CLI requests. A missing route therefore means that the URL points to
@@ -205,9 +202,11 @@ function socketCodeOf(error: unknown): string | undefined {
   return typeof cause === 'object' && cause !== null && 'code' in cause ? String(cause.code) : undefined
 }
 
-/** Fetches a JSON document. Its type is not checked. */
-export async function fetchJson<Document>(url: string, options: RequestOptions): Promise<Document> {
-  return JSON.parse(new TextDecoder().decode(await fetchBody(url, options)))
+/** Fetches a JSON document. Its sender is checked, but not its type. */
+export async function fetchJson<Document>(target: Target, path: string, options: RequestOptions): Promise<Document> {
+  const document = JSON.parse(new TextDecoder().decode((await request(target, path, options, replyOf)).body))
+  checkSender(target, document)
+  return document
 }
 
 /**
@@ -215,10 +214,10 @@ export async function fetchJson<Document>(url: string, options: RequestOptions):
  * iteration throws if the connection breaks before the node has ended the stream.
  */
 export async function followEvents(
-  url: string,
+  target: Target,
   options: RequestOptions,
 ): Promise<AsyncIterable<Record<string, unknown>>> {
-  const body = await request(`${url}/v1/events`, options, ({ body }) => body as ReadableStream<Uint8Array>)
+  const body = await request(target, '/v1/events', options, ({ body }) => body as ReadableStream<Uint8Array>)
   const bytes = Readable.fromWeb(body, options.signal && { signal: options.signal })
   return (async function* () {
     for await (const { text } of textLinesOf(bytes, eventCharsMax))
@@ -229,17 +228,6 @@ export async function followEvents(
 /** The maximum length of one event in a node's event stream. Longer ones are skipped; real events are far shorter. */
 const eventCharsMax = 65_536
 
-async function fetchBody(url: string, options: RequestOptions): Promise<Uint8Array> {
-  return (await fetchReply(url, options)).body
-}
-
-function fetchReply(
-  url: string,
-  options: RequestOptions,
-): Promise<{ readonly headers: Headers; readonly body: Uint8Array }> {
-  return request(url, options, replyOf)
-}
-
 async function replyOf(response: Response) {
   return { headers: response.headers, body: new Uint8Array(await response.arrayBuffer()) }
 }
@@ -249,17 +237,18 @@ async function replyOf(response: Response) {
  * reject with the node's error.
  */
 async function request<Result>(
-  url: string,
+  target: Target,
+  path: string,
   { timeoutMs, token, signal }: RequestOptions,
   read: (response: Response) => Result | Promise<Result>,
 ): Promise<Result> {
   const timeout = new AbortController()
   const timer = setTimeout(() => timeout.abort(new DOMException('The request timed out', 'TimeoutError')), timeoutMs)
   try {
-    const response = await fetchNode(url, {
+    const response = await fetchNode(target.url + path, {
       signal: signal === undefined ? timeout.signal : AbortSignal.any([signal, timeout.signal]),
       redirect: 'error',
-      ...(token !== undefined && { headers: { authorization: `Bearer ${token}` } }),
+      headers: headersFor(target, token),
     })
     if (response.ok) return await read(response)
     const { headers, body } = await replyOf(response)

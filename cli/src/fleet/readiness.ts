@@ -2,7 +2,7 @@
 import { plural } from '../output/format.ts'
 import { agreementOf } from './agreement.ts'
 import type { Evidence } from './diagnosis.ts'
-import { shownStatus, viewsOf } from './survey.ts'
+import { shownStatus, splitsOf, viewsOf } from './survey.ts'
 
 /**
  * Returns the reason why the fleet is not ready, or undefined if it is. A fleet is ready if at least `count` nodes are
@@ -13,6 +13,8 @@ export function unreadinessOf({ survey, stats, health }: Evidence, count: number
   const members = survey.members.filter(({ status, view }) => view || (status !== 'dead' && status !== 'left'))
   const changing = members.find((member) => shownStatus(member) !== 'alive')
   if (changing) return `${changing.name} is ${shownStatus(changing)}${changing.silence ? ` (${changing.silence})` : ''}`
+  const [split] = splitsOf(survey)
+  if (split) return split
   if (members.length < count) return `only ${members.length} of ${plural(count, 'node')} joined`
   const { agree, differences } = agreementOf(viewsOf(survey))
   if (!agree) return `the nodes disagree: ${differences.join('; ')}`

@@ -26,20 +26,28 @@ export function findSeeds(option: string | undefined, env: NodeJS.ProcessEnv): s
 }
 
 /**
- * Parses a list of URLs that are separated by commas or spaces. A bare `host:port` means http. Throws
- * RINGHOLD_BAD_OPTION if the list is invalid.
+ * Parses a list of URLs that are separated by commas or spaces. A bare `host:port` means http. A path is kept as a
+ * prefix, and credentials and a query are dropped. Throws RINGHOLD_BAD_OPTION if the list is invalid.
  */
 export function parseSeeds(text: string, source: string): string[] {
   const parts = listOf(text)
   if (parts.length === 0) throw badSeeds(`${source} is empty`)
   if (parts.length > seedsMax) throw badSeeds(`${source} lists more than ${seedsMax} nodes`)
   return parts.map((part) => {
-    const text = part.includes('://') ? part : `http://${part}`
-    const url = URL.canParse(text) ? new URL(text) : undefined
-    if (!url || !/^https?:$/.test(url.protocol))
-      throw badSeeds(`${source} contains ${JSON.stringify(withoutCredentials(part))}, which is not a valid http(s) URL`)
-    return url.origin
+    const address = part.includes('://') ? part : `http://${part}`
+    const url = URL.canParse(address) ? new URL(address) : undefined
+    // An @ after the host means that a password with a slash was taken for a port and a path.
+    if (url && /^https?:$/.test(url.protocol) && !url.pathname.includes('@'))
+      return url.origin + url.pathname.replace(/\/+$/, '')
+    // A password may contain a separator, so that it is spread over several parts.
+    const shown = withoutSecrets(text.includes('@') ? text : part)
+    throw badSeeds(`${source} contains ${JSON.stringify(shown)}, which is not a valid http(s) URL`)
   })
+}
+
+/** Returns an address without its credentials, query and fragment, any of which may hold a secret. */
+export function withoutSecrets(address: string): string {
+  return withoutCredentials(address).replace(/([?#]).+/s, '$1***')
 }
 
 function badSeeds(detail: string): RingholdError {

@@ -8,60 +8,132 @@
  */
 import { type Status, statuses } from '@ringhold/sdk/membership'
 import { addressAdviceOf, isOnRing, RingholdError, type Topology, type TopologyMember } from '@ringhold/sdk/protocol'
-import { addressOf, failureReasonOf, fetchTopology, type RequestOptions } from './node-api.ts'
+import { failureReasonOf, fetchTopology, type RequestOptions, timedOutReason } from './node-api.ts'
+import { type FleetIdentity, isMisdirected, isOtherFleet, isSameFleet, type Target, targetOf } from './target.ts'
 
 /**
- * Request timeout for members that are reported as dead. Most refuse the connection immediately, but a frozen one never
- * responds.
+ * Request timeout for an address that may never respond: that of a dead member, or that of a member which has already
+ * responded at a seed.
  */
-const deadAnswerMsMax = 1_000
+const doubtfulAnswerMsMax = 1_000
+/** The most members at which a repeated survey starts, besides the seeds. */
+const rememberedMax = 100
 
 export interface SurveyedMember {
   readonly name: string
+  /** The URL that the member advertises. */
   readonly url: string
+  /** Where further requests to the member go. */
+  readonly target: Target
   /** The member's status after merging the views of all seed nodes. */
   readonly status: Status
   /** The topology that the node itself reports. Undefined if it did not respond. */
   readonly view: Topology | undefined
   /** The reason why the node did not respond, such as "connection refused". */
   readonly silence: string | undefined
+  /** Whether another node responded at the member's address. */
+  readonly isMisdirected?: boolean
 }
 
 export interface Survey {
   readonly fleet: string
+  readonly identity: FleetIdentity
   /** All members, sorted by name, including those that have left. */
   readonly members: readonly SurveyedMember[]
+  /**
+   * The seeds that lead to another fleet. One with the same name may also be a part of this fleet that has not found
+   * the other parts.
+   */
+  readonly strangers: readonly { readonly url: string; readonly hasSameName: boolean }[]
 }
+
+/** An address at which a survey starts. A plain URL may lead to any fleet. */
+export type Seed = string | Target
 
 /**
  * Discovers the members through the seeds and fetches each one's topology. If no seed returns a topology, it rejects
  * with RINGHOLD_UNAUTHORIZED if one of them refused the access token, and otherwise with RINGHOLD_NO_NODES.
  */
-export async function surveyFleet(seeds: readonly string[], options: RequestOptions): Promise<Survey> {
-  const answers = await Promise.all(seeds.map(async (url) => ({ url, ...(await tryFetchView(url, options)) })))
-  const first = answers.find(({ view }) => view !== undefined)?.view
-  if (!first) throw answers.find(({ error }) => error?.code === 'RINGHOLD_UNAUTHORIZED')?.error ?? noNodes(answers)
-  const deadMemberOptions = { ...options, timeoutMs: Math.min(options.timeoutMs, deadAnswerMsMax) }
-  const known = mergeMembers(answers.flatMap(({ view }) => (view?.fleet === first.fleet ? [view] : [])))
-  const members = await Promise.all(
-    known.map(async (member): Promise<SurveyedMember> => {
-      const { name, url, status } = member
-      const asked = answers.find((answer) => answer.view?.node === name && answer.view.fleet === first.fleet)
-      if (asked) return { name, url, status, view: asked.view, silence: undefined }
-      if (status === 'left') return { name, url, status, view: undefined, silence: undefined }
-      const answer = await tryFetchView(addressOf(member, options), status === 'dead' ? deadMemberOptions : options)
-      if (answer.view === undefined || answer.view.node === name)
-        return { name, url, status, view: answer.view, silence: answer.silence }
-      return {
-        name,
-        url,
-        status,
-        view: undefined,
-        silence: `a different node, ${answer.view.node}, responds at this URL`,
-      }
-    }),
-  )
-  return { fleet: first.fleet, members }
+export async function surveyFleet(seeds: readonly Seed[], options: RequestOptions): Promise<Survey> {
+  const targets = seeds.map((seed) => (typeof seed === 'string' ? { url: seed } : seed))
+  const answers = await Promise.all(targets.map((target) => tryFetchView(target, options)))
+  const leading = leadingView(answers)
+  if (!leading) throw answers.find(({ error }) => error?.code === 'RINGHOLD_UNAUTHORIZED')?.error ?? new NoNodesError(answers)
+  const own = answers.filter(({ view }) => view && belongsTo(view, leading))
+  const views = own.map(({ view }) => view as Topology)
+  const identity = identityOf([leading, ...views].find(({ fleetIds }) => fleetIds?.length) ?? leading)
+  const members = await Promise.all(mergeMembers(views).map((member) => surveyMember(member, identity, own, options)))
+  const strangers = answers
+    .filter((answer) => answer.target.node === undefined && !own.includes(answer))
+    .filter(({ view, error }) => view !== undefined || isOtherFleet(error))
+    .map(({ target, view }) => ({ url: target.url, hasSameName: view?.fleet === identity.fleet }))
+  const survey = { fleet: identity.fleet, identity, members, strangers }
+  options.onSurvey?.(survey)
+  return survey
+}
+
+/** Returns the seeds for another survey of the same fleet: its responding members, and then the original seeds. */
+export function targetsOf({ identity, members }: Survey, seeds: readonly Seed[]): Target[] {
+  const urls = new Set(seeds.map((seed) => (typeof seed === 'string' ? seed : seed.url)))
+  const responding = new Set<string>()
+  const targets = members.slice(0, rememberedMax).flatMap(({ view, target }) => {
+    if (view === undefined) return []
+    responding.add(target.url)
+    // A seed may be a load balancer, at which any member can respond.
+    return urls.has(target.url) ? { url: target.url, identity } : target
+  })
+  return [...targets, ...[...urls].filter((url) => !responding.has(url)).map((url) => ({ url, identity }))]
+}
+
+/**
+ * Picks the topology that decides which fleet is meant, in case the seeds lead to several. It is the one that accounts
+ * for the most seeds. On a tie, it is the one with the most members, and then the first.
+ */
+function leadingView(answers: readonly Answer[]): Topology | undefined {
+  const ranked = answers.flatMap(({ view }) => {
+    if (view === undefined) return []
+    const urls = new Set(view.members.map(({ url }) => url))
+    const covered = answers.filter((other) => urls.has(other.target.url) || (other.view && belongsTo(other.view, view)))
+    return { view, seeds: covered.length }
+  })
+  return ranked.sort((a, b) => b.seeds - a.seeds || b.view.members.length - a.view.members.length)[0]?.view
+}
+
+/** Returns whether a topology comes from the same fleet as `leading`. */
+function belongsTo(view: Topology, leading: Topology): boolean {
+  if (!isSameFleet(view, leading)) return false
+  if (!view.fleetIds?.length === !leading.fleetIds?.length) return true
+  // Only one of the nodes has IDs, so the other one is still joining, or runs version 0.4.0 or older.
+  const knows = (a: Topology, b: Topology) => a.members.some(({ name }) => name === b.node)
+  return knows(leading, view) || knows(view, leading) || view.members.every(({ status }) => status === 'joining')
+}
+
+function identityOf({ fleet, fleetIds }: Topology): FleetIdentity {
+  return { fleet, ...(fleetIds && { fleetIds }) }
+}
+
+/**
+ * Fetches a member's topology at its own address. If the member responds only at a seed, such as a forwarded port, the
+ * seed becomes its target.
+ */
+async function surveyMember(
+  member: TopologyMember,
+  identity: FleetIdentity,
+  seeds: readonly Answer[],
+  options: RequestOptions,
+): Promise<SurveyedMember> {
+  const { name, url, status } = member
+  const target = targetOf(member, identity, options)
+  const surveyed = { name, url, status, target, view: undefined, silence: undefined }
+  const atSeeds = seeds.filter(({ view }) => view?.node === name)
+  const atOwnAddress = atSeeds.find((seed) => seed.target.url === target.url)
+  if (atOwnAddress) return { ...surveyed, view: atOwnAddress.view }
+  const [atSeed] = atSeeds
+  if (status === 'left' && !atSeed) return surveyed
+  const timeoutMs = Math.min(options.timeoutMs, status === 'dead' || atSeed ? doubtfulAnswerMsMax : options.timeoutMs)
+  const { view, silence, error } = await tryFetchView(target, { ...options, timeoutMs })
+  if (view === undefined && atSeed) return { ...surveyed, target: { ...target, url: atSeed.target.url }, view: atSeed.view }
+  return { ...surveyed, view, silence, isMisdirected: isMisdirected(error) }
 }
 
 /**
@@ -95,26 +167,38 @@ export function shownStatus({ status, view }: SurveyedMember): Status | 'unreach
   return view === undefined && (isOnRing(status) || status === 'joining') ? 'unreachable' : status
 }
 
-/** Returns true if no member is dead or unreachable. Members that left gracefully do not count as missing. */
+/** Returns one sentence for each seed that may belong to a part of the fleet that has not found the other parts. */
+export function splitsOf({ strangers }: Survey): string[] {
+  return strangers.flatMap(({ url, hasSameName }) =>
+    hasSameName ? `the node at ${url} belongs to a separate fleet with the same name` : [],
+  )
+}
+
+/**
+ * Returns true if no member is dead, unreachable or possibly split off. Members that left gracefully do not count as
+ * missing.
+ */
 export function areAllMembersUp(survey: Survey): boolean {
+  if (splitsOf(survey).length > 0) return false
   return survey.members.every((member) => !['dead', 'unreachable'].includes(shownStatus(member)))
 }
 
-interface Answer extends Pick<SurveyedMember, 'view' | 'silence'> {
+interface Answer extends Pick<SurveyedMember, 'target' | 'view' | 'silence'> {
   /** The error with which the server replied. Undefined if the request succeeded or got no reply. */
   readonly error?: RingholdError
   /** What to do, if the failure points to a mistake in the address or the TLS settings. */
   readonly advice?: string | undefined
 }
 
-async function tryFetchView(url: string, options: RequestOptions): Promise<Answer> {
+async function tryFetchView(target: Target, options: RequestOptions): Promise<Answer> {
   try {
-    return { view: await fetchTopology(url, options), silence: undefined }
+    return { target, view: await fetchTopology(target, options), silence: undefined }
   } catch (error) {
     return {
+      target,
       view: undefined,
       silence: failureReasonOf(error),
-      advice: addressAdviceOf(error, url),
+      advice: addressAdviceOf(error, target.url),
       ...(error instanceof RingholdError && { error }),
     }
   }
@@ -124,13 +208,20 @@ function compare(a: TopologyMember, b: TopologyMember): number {
   return a.incarnation - b.incarnation || statuses.indexOf(a.status) - statuses.indexOf(b.status)
 }
 
-function noNodes(answers: readonly (Answer & { url: string })[]): RingholdError {
-  const reasons = answers.slice(0, 5).map(({ url, silence }) => `${url}: ${silence}`)
-  const isLocal = (url: string) => /\/\/(127\.0\.0\.1|localhost|\[::1\])\b/.test(url)
-  const isAbsent = answers.every(({ url, silence }) => isLocal(url) && silence === 'connection refused')
-  const hint = isAbsent ? '. To start a local fleet, run: npx ringhold up' : ''
-  return new RingholdError('RINGHOLD_NO_NODES', {
-    detail: `no node responded (${reasons.join('; ')}${answers.length > 5 ? '; …' : ''})${hint}`,
-    advice: answers.find(({ advice }) => advice)?.advice,
-  })
+/** The error for a survey in which no seed responded. */
+export class NoNodesError extends RingholdError {
+  /** Whether a seed timed out, so that the fleet may be slow rather than gone. */
+  readonly hasTimeout: boolean
+
+  constructor(answers: readonly Answer[]) {
+    const reasons = answers.slice(0, 5).map(({ target, silence }) => `${target.url}: ${silence}`)
+    const isLocal = (url: string) => /\/\/(127\.0\.0\.1|localhost|\[::1\])\b/.test(url)
+    const isAbsent = answers.every(({ target, silence }) => isLocal(target.url) && silence === 'connection refused')
+    const hint = isAbsent ? '. To start a local fleet, run: npx ringhold up' : ''
+    super('RINGHOLD_NO_NODES', {
+      detail: `no node responded (${reasons.join('; ')}${answers.length > 5 ? '; …' : ''})${hint}`,
+      advice: answers.find(({ advice }) => advice)?.advice,
+    })
+    this.hasTimeout = answers.some(({ silence }) => silence === timedOutReason)
+  }
 }

@@ -239,9 +239,10 @@ test('the proxy tries the next node after a refused connection, but not after a 
   const hangsUp = createServer(({ socket }) => socket.destroy())
   await once(hangsUp.listen(port, '127.0.0.1'), 'listening')
   t.teardown(() => hangsUp.close())
+  const targets = (first: number | undefined) => [{ url: `http://127.0.0.1:${first}` }, { url: nodeUrl }]
   const question = { method: 'GET', path: '/v1/caches', body: Buffer.alloc(0), token: undefined }
-  t.match(await (await proxyRequest(question, [`http://127.0.0.1:${closedPort}`, nodeUrl])).json(), { cacheCount: 0 })
-  await t.rejects(proxyRequest(question, [`http://127.0.0.1:${port}`, nodeUrl]), { code: 'RINGHOLD_NO_NODES' })
+  t.match(await (await proxyRequest(question, targets(closedPort))).json(), { cacheCount: 0 })
+  await t.rejects(proxyRequest(question, targets(port)), { code: 'RINGHOLD_NO_NODES' })
 })
 
 test("listening on another machine's address is rejected", async (t) => {

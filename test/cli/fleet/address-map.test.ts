@@ -9,10 +9,11 @@ test('an address map substitutes the node name into a URL', (t) => {
   for (const [text, address] of [
     ['http://{name}:7001', 'http://node-1:7001'],
     ['https://{name}.cache.internal/', 'https://node-1.cache.internal'],
+    ['https://proxy/cache/{name}', 'https://proxy/cache/node-1'],
   ] as const) {
     t.equal(parseAddressMap(text, '--address-map')('node-1'), address)
   }
-  for (const text of ['', 'http://a:7001', '{name}:7001', 'ftp://{name}', 'http://a/{name}', 'http://{name}:99999']) {
+  for (const text of ['', 'http://a:7001', '{name}:7001', 'ftp://{name}', 'http://a?{name}', 'http://{name}:99999']) {
     t.throws(() => parseAddressMap(text, '--address-map'), { code: 'RINGHOLD_BAD_OPTION' }, text)
   }
   t.end()

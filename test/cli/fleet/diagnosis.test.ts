@@ -3,7 +3,7 @@ import { test } from 'tap'
 import { diagnose, type Evidence, withRefusalsAsProblems } from '#cli/fleet/diagnosis.js'
 import type { NodeHealth, NodeStats } from '#cli/fleet/node-api.js'
 import type { SurveyedMember } from '#cli/fleet/survey.js'
-import { topologyOf } from './topologies.ts'
+import { surveyOf, topologyOf } from './topologies.ts'
 
 const names = ['a', 'b', 'c']
 const alive: Record<string, Status> = { a: 'alive', b: 'alive', c: 'alive' }
@@ -12,6 +12,7 @@ function memberOf(name: string, more: Partial<SurveyedMember> = {}): SurveyedMem
   return {
     name,
     url: `http://${name}.test`,
+    target: { url: `http://${name}.test` },
     status: 'alive',
     view: topologyOf(name, alive),
     silence: undefined,
@@ -40,7 +41,7 @@ interface Changes {
 function fleetWhere({ member, stats, health }: Changes = {}): Evidence {
   const ofC = (name: string, changes: object = {}) => (name === 'c' ? changes : {})
   return {
-    survey: { fleet: 'test', members: names.map((name) => memberOf(name, ofC(name, member))) },
+    survey: surveyOf(names.map((name) => memberOf(name, ofC(name, member)))),
     stats: new Map(names.map((name) => [name, { ...healthyStats, ...ofC(name, stats) }])),
     health: new Map(names.map((name) => [name, { ...healthyReport, ...ofC(name, health) }])),
   }
@@ -124,7 +125,7 @@ test('too few nodes for the replication factor is a notice, and suppresses the u
   const single = { a: 'alive' } as const
   const members = [memberOf('a', { view: topologyOf('a', single) })]
   const stats = new Map([['a', { ...healthyStats, copies: { underReplicatedTokens: 9 } } as NodeStats]])
-  const findings = diagnose({ survey: { fleet: 'test', members }, stats, health: new Map([['a', healthyReport]]) })
+  const findings = diagnose({ survey: surveyOf(members), stats, health: new Map([['a', healthyReport]]) })
   t.match(findings, [{ code: 'too-few-nodes', level: 'notice' }])
   t.equal(findings.length, 1)
 })

@@ -2,7 +2,7 @@ import type { Status } from '@ringhold/sdk/membership'
 import { test } from 'tap'
 import type { NodeStats } from '#cli/fleet/node-api.js'
 import { unreadinessOf } from '#cli/fleet/readiness.js'
-import { topologyOf } from './topologies.ts'
+import { surveyOf, topologyOf } from './topologies.ts'
 
 interface NodeB {
   readonly status?: Status
@@ -18,12 +18,12 @@ function verdictOf(count: number, b: NodeB): string | undefined {
   const idle = { tokens: { claiming: 0 }, syncingTokens: 0, underReplicatedTokens: 0 }
   const nodes = Object.entries<NodeB>({ a: {}, b })
   const members = nodes.map(([name, { status = 'alive', isSilent }]) => {
-    return { name, url: '', status, view: isSilent ? undefined : topologyOf(name, statuses), silence: undefined }
+    return { name, url: '', target: { url: '' }, status, view: isSilent ? undefined : topologyOf(name, statuses), silence: undefined }
   })
   const statsOf = ({ copies, stretch }: NodeB) => ({ copies: { ...idle, ...copies }, gossip: { stretch } }) as NodeStats
   const stats = new Map(nodes.map(([name, node]) => [name, statsOf(node)]))
   const health = new Map(nodes.map(([name, { unready }]) => [name, { unready, warnings: [], clockLeadMs: 0 }]))
-  return unreadinessOf({ survey: { fleet: 'test', members }, stats, health }, count)
+  return unreadinessOf({ survey: surveyOf(members), stats, health }, count)
 }
 
 test('a fleet is ready when enough nodes serve and nothing is changing, however busy they are', async (t) => {

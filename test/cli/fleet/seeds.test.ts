@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { test } from 'tap'
 import { findSeeds, parseSeeds } from '#cli/fleet/seeds.js'
 import { StateFolder } from '#cli/local-fleet/state-folder.js'
+import { called } from '../ringhold.ts'
 
 test('seeds come from --seeds, then RINGHOLD_NODES, then the local fleet, then the default', async (t) => {
   const parent = mkdtempSync(join(tmpdir(), 'ringhold-test-'))
@@ -26,5 +27,20 @@ test('seeds come from --seeds, then RINGHOLD_NODES, then the local fleet, then t
 test('an invalid seed list is rejected with RINGHOLD_BAD_OPTION', async (t) => {
   for (const text of ['', ' , ', 'http://', 'ftp://a', 'a:b:c', 'http://a:99999', Array(101).fill('a').join()]) {
     t.throws(() => parseSeeds(text, '--seeds'), { code: 'RINGHOLD_BAD_OPTION' }, JSON.stringify(text.slice(0, 20)))
+  }
+})
+
+test('a seed keeps its path, and loses its credentials and query', async (t) => {
+  t.same(parseSeeds('https://me:secret@a/cache/?token=secret b:1/x', '--seeds'), ['https://a/cache', 'http://b:1/x'])
+})
+
+test('an error about an address does not contain its password or access token', async (t) => {
+  const addresses = ['ftp://me:secret@a', 'http://me:secret,secret@a', 'http://me:1/secret@a', 'ftp://a?token=secret']
+  for (const address of addresses) {
+    for (const words of [['--nodes', address], ['--address-map', address], [`--node=${address}`]]) {
+      const { code, stderr } = await called(['stats', ...words], {})
+      t.equal(code, 2, words.join(' '))
+      t.notMatch(stderr, 'secret')
+    }
   }
 })

@@ -1,5 +1,6 @@
 import type { Status } from '@ringhold/sdk/membership'
 import { ringOf, type Topology } from '@ringhold/sdk/protocol'
+import type { Survey, SurveyedMember } from '#cli/fleet/survey.js'
 
 /** Returns the topology that a node with these member statuses would report, including the correct ring checksum. */
 export function topologyOf(node: string, statuses: Readonly<Record<string, Status>>): Topology {
@@ -13,4 +14,8 @@ export function topologyOf(node: string, statuses: Readonly<Record<string, Statu
   }))
   const facts = { fleet: 'test', ringSeed: 7, copies: 2, tokens: 16_384, node, members }
   return { ...facts, ring: ringOf(facts).checksum }
+}
+
+export function surveyOf(members: readonly SurveyedMember[]): Survey {
+  return { fleet: 'test', identity: { fleet: 'test' }, members, strangers: [] }
 }

@@ -1,0 +1,29 @@
+/** Explains why the addresses of a fleet keep a survey from covering all of its members. */
+import { type Survey, shownStatus } from './survey.ts'
+
+/** The most names or URLs that a sentence lists. */
+const namedMax = 5
+
+const cure =
+  'This command needs a separate address for each node: run it where the advertised URLs work, correct RINGHOLD_URL on the nodes, or pass --address-map.'
+
+/** Returns one sentence for each problem, followed by the cure. */
+export function addressNotes({ members, strangers }: Survey): string[] {
+  const notes: string[] = []
+  const unreachable = members.filter((member) => shownStatus(member) === 'unreachable')
+  const misdirected = unreachable.filter(({ isMisdirected }) => isMisdirected).map(({ name }) => name)
+  const [only, second] = members.filter(({ view }) => view !== undefined)
+  if (misdirected.length > 0)
+    notes.push(`The address of ${listOf(misdirected)} leads to another node.`, cure)
+  else if (only && !second && unreachable.length > 0) {
+    const names = listOf(unreachable.map(({ name }) => name))
+    notes.push(`Only ${only.name} is reachable, at ${only.target.url}, although it lists ${names} as running.`, cure)
+  }
+  if (strangers.length > 0)
+    notes.push(`Another fleet responds at ${listOf(strangers.map(({ url }) => url))}, and is left out.`)
+  return notes
+}
+
+function listOf(names: readonly string[]): string {
+  return names.slice(0, namedMax).join(', ') + (names.length > namedMax ? ', …' : '')
+}
