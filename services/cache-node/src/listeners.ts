@@ -41,7 +41,7 @@ import { AcceptBacklog } from './net/accept-backlog.ts'
 import { Admission } from './net/admission.ts'
 import { detectHangUp } from './net/connection-end.ts'
 import { ConnectionLimit } from './net/connection-limit.ts'
-import { fleetRefusal } from './net/fleet-check.ts'
+import { fleetConfirmation, fleetRefusal } from './net/fleet-check.ts'
 import { type ListenerOptions, newListener } from './net/listener.ts'
 import type { OpenFiles } from './net/open-files.ts'
 import { commandLog, traceOf } from './net/traces.ts'
@@ -61,7 +61,7 @@ import type { Scans } from './scans/scans.ts'
 import { commandsRoute } from './session/commands-route.ts'
 import type { SessionHandler } from './session/handler.ts'
 import { Streams } from './session/streams.ts'
-import { channelsOffer, commandsOffer, streamRoute, upgradeTo } from './session/upgrade.ts'
+import { channelsOffer, commandsOffer, streamRoute, type UpgradeOffer, upgradeTo } from './session/upgrade.ts'
 import {
   explanationOf,
   type FleetSource,
@@ -156,7 +156,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   const offers = [
     commandsOffer({ streams, refusal: upgradeRefusal, handlerOf }),
     channelsOffer({ streams, refusal: upgradeRefusal, host, recordOf }),
-  ]
+  ].map(confirmingFleet)
   const backlog = new AcceptBacklog(() => performance.now())
   const admission = new Admission(() => performance.now())
   const execute: RestExecute = (request, command, origin, sink) => {
@@ -276,6 +276,16 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   app.register(explainRoute, { explain: (cache, key) => explanationOf(node, cache, key) })
   app.register(healthRoutes, healthOf(node))
   return { app, streams }
+}
+
+/** Returns an offer whose 101 response repeats the fleet ID of the request. */
+function confirmingFleet(offer: UpgradeOffer): UpgradeOffer {
+  const accept: UpgradeOffer['accept'] = (request) => {
+    const accepted = offer.accept(request)
+    if (accepted instanceof RingholdError) return accepted
+    return { ...accepted, headers: { ...accepted.headers, ...fleetConfirmation(request) } }
+  }
+  return { ...offer, accept }
 }
 
 /** Returns the TLS settings and the connection limit, which are the same on all ports for clients. */

@@ -64,6 +64,7 @@ export const responseHeaders = {
   ),
   'x-accel-buffering': text('"no", so that proxies do not buffer the events.'),
   [headerNames.copies]: integer(0, 'The number of nodes that hold the write.'),
+  [headerNames.fleetId]: text('The fleet ID of the request, if it had one.'),
   [headerNames.lease]: integer(
     1,
     'The lease that the client now holds. Load the value, and write it with this header.',

@@ -24,3 +24,9 @@ export function fleetRefusal({ headers }: IncomingMessage, node: FleetIdentity):
     detail: 'the node at this address does not belong to the fleet that the Ringhold-Fleet-Id header names',
   })
 }
+
+/** Returns the headers with which an accepted upgrade shows that the node has checked the request's fleet ID. */
+export function fleetConfirmation({ headers }: IncomingMessage): Record<string, string> {
+  const named = headers[headerNames.fleetId] as string | undefined
+  return named === undefined ? {} : { [headerNames.fleetId]: named }
+}

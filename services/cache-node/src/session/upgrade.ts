@@ -181,7 +181,7 @@ const schema = {
   summary: 'Upgrade the connection to the binary protocol that the SDK uses',
   fields: { upgrade: Type.Enum([upgradeProtocol], { description: 'Send it together with "Connection: Upgrade".' }) },
   replies: {
-    101: { description: 'The connection now uses the binary protocol.', headers: ['upgrade'] },
+    101: { description: 'The connection now uses the binary protocol.', headers: ['upgrade', 'ringhold-fleet-id'] },
     426: { description: 'The request does not ask for the upgrade.', headers: ['upgrade'] },
   },
 } as const
