@@ -2,7 +2,7 @@
 import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isGone } from '@ringhold/sdk/membership'
-import { RingholdError, type Topology, type TopologyMember } from '@ringhold/sdk/protocol'
+import { isOtherFleet, RingholdError, type Topology, type TopologyMember } from '@ringhold/sdk/protocol'
 import {
   fetchStats,
   fetchTopology,
@@ -12,7 +12,7 @@ import {
   type RequestOptions,
 } from '../fleet/node-api.ts'
 import { surveyFleet } from '../fleet/survey.ts'
-import { type FleetIdentity, isOtherFleet, type Target, targetOf } from '../fleet/target.ts'
+import { type FleetIdentity, type Target, targetOf } from '../fleet/target.ts'
 import type { FleetAccess } from '../fleet/with-cache.ts'
 import { Completeness, type NodeReport, type Verdict } from './completeness.ts'
 

@@ -158,7 +158,9 @@ function selectedCaches({ caches, path }: BackupReader, wanted: readonly string[
 /** Returns the sum of the nodes' eviction counters, or NaN if a node does not respond. */
 async function evictionsOf({ topology }: Ringhold, { requestOptions }: FleetAccess): Promise<number> {
   const members = topology?.members.filter(({ status }) => isOnRing(status)) ?? []
-  return Promise.all(members.map((member) => fetchStats(targetOf(member, topology, requestOptions), requestOptions))).then(
+  return Promise.all(
+    members.map((member) => fetchStats(targetOf(member, topology, requestOptions), requestOptions)),
+  ).then(
     (nodes) => nodes.reduce((sum, { evictions }) => sum + evictions, 0),
     () => Number.NaN,
   )

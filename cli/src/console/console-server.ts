@@ -28,7 +28,7 @@ import { type EntryEdit, listEntries, readEntry, saveEntry } from './entries.ts'
 import { type FeedOptions, FleetFeed } from './fleet-feed.ts'
 import { withoutContents } from './fleet-snapshot.ts'
 import { pageFile } from './page-files.ts'
-import { proxyEvents, proxyRequest, clientSeedsOf } from './proxy.ts'
+import { clientSeedsOf, proxyEvents, proxyRequest } from './proxy.ts'
 import { keyRequired, RequestGuard } from './request-guard.ts'
 import { type Access, noRoute, type Route, readOnlyBatchOf, routeOf, supervisorRequestOf } from './routes.ts'
 
@@ -217,7 +217,9 @@ export class ConsoleServer {
     const waiting = new AbortController()
     response.on('close', () => waiting.abort())
     const gather = answers[pathname.slice('/answers/'.length) as Question]
-    return jsonReply(await gather(this.#feed.targets, { ...this.#requestOptions, signal: waiting.signal }, searchParams))
+    return jsonReply(
+      await gather(this.#feed.targets, { ...this.#requestOptions, signal: waiting.signal }, searchParams),
+    )
   }
 
   get #requestOptions(): RequestOptions {

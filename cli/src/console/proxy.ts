@@ -70,7 +70,9 @@ export async function proxyEvents(
       ...headersFor(target, token),
       ...(lastEventId !== undefined && { 'last-event-id': String(lastEventId) }),
     }
-    const answer = await fetchNode(`${target.url}/v1/events`, { headers, signal: listening.signal }).catch(() => undefined)
+    const answer = await fetchNode(`${target.url}/v1/events`, { headers, signal: listening.signal }).catch(
+      () => undefined,
+    )
     if (!answer?.ok || !answer.body) continue
     response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' })
     return pipeline(answer.body, response).catch(() => undefined)

@@ -63,7 +63,8 @@ export async function askMembers<Answer>(
 }
 
 function missingNodeOf(node: string, error: unknown): MissingNode {
-  if (!(error instanceof RingholdError) || isMisdirected(error)) return { node, cause: 'unreachable', detail: failureReasonOf(error) }
+  if (!(error instanceof RingholdError) || isMisdirected(error))
+    return { node, cause: 'unreachable', detail: failureReasonOf(error) }
   // The node has just served its topology at this URL, so a missing route cannot mean a wrong port.
   if (error.code === 'RINGHOLD_ROUTE_NOT_FOUND') return { node, cause: 'older-version', detail: 'upgrade it' }
   return { node, cause: 'refused', detail: failureReasonOf(error) }

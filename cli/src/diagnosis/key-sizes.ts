@@ -76,7 +76,8 @@ export async function gatherKeySizes(
   let known = seeds
   const askNode = async (target: Target): Promise<void> => {
     let hasMore = true
-    while (hasMore && sums.remaining.size > 0) hasMore = sums.add(await fetchPage(target, options, query, sums.remaining))
+    while (hasMore && sums.remaining.size > 0)
+      hasMore = sums.add(await fetchPage(target, options, query, sums.remaining))
   }
   for (let progressAt = performance.now(); ; await sleep(retryDelayMs)) {
     const before = sums.remaining.size

@@ -2,8 +2,8 @@
 import { checkCacheName } from '@ringhold/sdk/protocol'
 import type { Finding } from '../fleet/diagnosis.ts'
 import { fetchJson, type RequestOptions } from '../fleet/node-api.ts'
-import type { Target } from '../fleet/target.ts'
 import type { Seed, Survey } from '../fleet/survey.ts'
+import type { Target } from '../fleet/target.ts'
 import { countText, percentText, plural } from '../output/format.ts'
 import { askFleet, askMembers, type FleetAnswers, type MissingNode } from './ask-fleet.ts'
 

@@ -13,8 +13,7 @@ export function addressNotes({ members, strangers }: Survey): string[] {
   const unreachable = members.filter((member) => shownStatus(member) === 'unreachable')
   const misdirected = unreachable.filter(({ isMisdirected }) => isMisdirected).map(({ name }) => name)
   const [only, second] = members.filter(({ view }) => view !== undefined)
-  if (misdirected.length > 0)
-    notes.push(`The address of ${listOf(misdirected)} leads to another node.`, cure)
+  if (misdirected.length > 0) notes.push(`The address of ${listOf(misdirected)} leads to another node.`, cure)
   else if (only && !second && unreachable.length > 0) {
     const names = listOf(unreachable.map(({ name }) => name))
     notes.push(`Only ${only.name} is reachable, at ${only.target.url}, although it lists ${names} as running.`, cure)

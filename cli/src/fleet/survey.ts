@@ -7,9 +7,16 @@
  * them.
  */
 import { type Status, statuses } from '@ringhold/sdk/membership'
-import { addressAdviceOf, isOnRing, RingholdError, type Topology, type TopologyMember } from '@ringhold/sdk/protocol'
+import {
+  addressAdviceOf,
+  isOnRing,
+  isOtherFleet,
+  RingholdError,
+  type Topology,
+  type TopologyMember,
+} from '@ringhold/sdk/protocol'
 import { failureReasonOf, fetchTopology, type RequestOptions, timedOutReason } from './node-api.ts'
-import { type FleetIdentity, isMisdirected, isOtherFleet, isSameFleet, type Target, targetOf } from './target.ts'
+import { type FleetIdentity, isMisdirected, isSameFleet, type Target, targetOf } from './target.ts'
 
 /**
  * Request timeout for an address that may never respond: that of a dead member, or that of a member which has already
@@ -58,7 +65,8 @@ export async function surveyFleet(seeds: readonly Seed[], options: RequestOption
   const targets = seeds.map((seed) => (typeof seed === 'string' ? { url: seed } : seed))
   const answers = await Promise.all(targets.map((target) => tryFetchView(target, options)))
   const leading = leadingView(answers)
-  if (!leading) throw answers.find(({ error }) => error?.code === 'RINGHOLD_UNAUTHORIZED')?.error ?? new NoNodesError(answers)
+  if (!leading)
+    throw answers.find(({ error }) => error?.code === 'RINGHOLD_UNAUTHORIZED')?.error ?? new NoNodesError(answers)
   const own = answers.filter(({ view }) => view && belongsTo(view, leading))
   const views = own.map(({ view }) => view as Topology)
   const identity = identityOf([leading, ...views].find(({ fleetIds }) => fleetIds?.length) ?? leading)
@@ -132,7 +140,8 @@ async function surveyMember(
   if (status === 'left' && !atSeed) return surveyed
   const timeoutMs = Math.min(options.timeoutMs, status === 'dead' || atSeed ? doubtfulAnswerMsMax : options.timeoutMs)
   const { view, silence, error } = await tryFetchView(target, { ...options, timeoutMs })
-  if (view === undefined && atSeed) return { ...surveyed, target: { ...target, url: atSeed.target.url }, view: atSeed.view }
+  if (view === undefined && atSeed)
+    return { ...surveyed, target: { ...target, url: atSeed.target.url }, view: atSeed.view }
   return { ...surveyed, view, silence, isMisdirected: isMisdirected(error) }
 }
 

@@ -2,7 +2,7 @@
  * Says where the CLI sends a request, and which fleet and node it expects there. An address alone is not enough, because
  * it can pass to a node of another fleet, or lead to a load balancer.
  */
-import { headerNames, RingholdError, type Topology } from '@ringhold/sdk/protocol'
+import { headerNames, isOtherFleet, RingholdError, type Topology } from '@ringhold/sdk/protocol'
 import type { AddressMap } from './address-map.ts'
 
 /** The name and the IDs of a fleet. Nodes up to version 0.4.0 report no IDs. */
@@ -61,12 +61,8 @@ export function checkSender({ identity, node }: Target, reply: unknown): void {
 
 export const otherFleetReason = 'a node of another fleet responds at this URL'
 
-export function otherFleetError(): RingholdError {
+function otherFleetError(): RingholdError {
   return new RingholdError('RINGHOLD_OTHER_FLEET', { detail: otherFleetReason })
-}
-
-export function isOtherFleet(error: unknown): boolean {
-  return error instanceof RingholdError && error.code === 'RINGHOLD_OTHER_FLEET'
 }
 
 /** Returns whether a request failed because its address leads to another fleet or node than expected. */

@@ -157,5 +157,5 @@ export {
 export { readMembers } from './set-members.ts'
 export { freshOf, keptOf, keptType, missingType, staleMsOf, unmarkedType } from './stale-value.ts'
 export { encodeTag, packTags, tagHashSeed, tagsBytes, tagsIn, unpackTags, writeTags } from './tags.ts'
-export { isOnRing, readTopology, ringOf, type Topology, type TopologyMember } from './topology.ts'
+export { isFleetId, isOnRing, readTopology, ringOf, type Topology, type TopologyMember } from './topology.ts'
 export { parseTraceparent } from './traceparent.ts'

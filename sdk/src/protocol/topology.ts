@@ -60,9 +60,10 @@ export function readTopology(body: Uint8Array): Topology {
 
 function isTopology(value: unknown): value is Topology {
   if (typeof value !== 'object' || value === null) return false
-  const { fleet, ringSeed, copies, ring, node, members } = value as Partial<Record<keyof Topology, unknown>>
+  const { fleet, fleetIds, ringSeed, copies, ring, node, members } = value as Partial<Record<keyof Topology, unknown>>
   return (
     [fleet, ring, node].every((text) => typeof text === 'string') &&
+    (fleetIds === undefined || (Array.isArray(fleetIds) && fleetIds.every(isFleetId))) &&
     Number.isInteger(ringSeed) &&
     isIntegerFrom(1, copies) &&
     Array.isArray(members) &&
@@ -70,6 +71,11 @@ function isTopology(value: unknown): value is Topology {
     members.every(isTopologyMember) &&
     new Set(members.map(({ name }: TopologyMember) => name)).size === members.length
   )
+}
+
+/** Returns whether a value can be a fleet ID, which must fit into a header. */
+export function isFleetId(value: unknown): value is string {
+  return typeof value === 'string' && /^[\w-]{1,64}$/.test(value)
 }
 
 function isTopologyMember(value: unknown): value is TopologyMember {

@@ -84,7 +84,16 @@ export function topologyOf({ config, ring, view, fleetIds }: FleetSource): Topol
       return { name, url: urls.client, status, incarnation, zone, weight }
     })
   const { fleet, copies, name: node } = config
-  return { fleet, ...(fleetIds.length > 0 && { fleetIds }), ringSeed: ring.seed, copies, tokens: tokenCount, ring: ring.checksum, node, members }
+  return {
+    fleet,
+    ...(fleetIds.length > 0 && { fleetIds }),
+    ringSeed: ring.seed,
+    copies,
+    tokens: tokenCount,
+    ring: ring.checksum,
+    node,
+    members,
+  }
 }
 
 /** Returns the node's statistics. They list only the given cache or, if none is given, the largest caches. */

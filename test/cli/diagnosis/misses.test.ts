@@ -90,7 +90,9 @@ test('misses on three nodes', async (t) => {
   await t.test('an answer names the nodes that it leaves out, and fails if all refuse', async (t) => {
     const options = { timeoutMs: patienceMs }
     const paths: Record<string, string> = { n1: 'misses', n2: 'a-later-route', n3: 'misses?cache=' }
-    const { missing } = await askFleet(urls, options, (target) => fetchJson(target, `/v1/${paths[target.node as string]}`, options))
+    const { missing } = await askFleet(urls, options, (target) =>
+      fetchJson(target, `/v1/${paths[target.node as string]}`, options),
+    )
     t.match(missingNotes(missing), [/n2, which runs an older version/, /n3, which refused/])
     const refused = askFleet(urls, options, (target) => fetchJson(target, `/v1/${paths.n3}`, options))
     await t.rejects(refused, { code: 'RINGHOLD_BAD_CACHE' })

@@ -117,19 +117,22 @@ test('commands keep to their fleet and its members when addresses lead elsewhere
     t.match(await run('stats', n1.url), { code: 4, stdout: /n1 +alive[\s\S]*n2 +unreachable/, stderr })
   })
 
-  await t.test('a running command moves only to a fleet of its name at a seed, and only as a last resort', async (t) => {
-    const fleetId = async () => viewsOf(await follower.survey([one.url], options))[0]?.fleetIds?.[0]
-    lead(twin.url, n2.url)
-    t.equal(await fleetId(), n1.node.fleetIds[0], 'a member still responds')
-    lead(undefined, twin.url)
-    await t.rejects(fleetId(), { code: 'RINGHOLD_NO_NODES' }, 'the other fleet is not at a seed')
-    lead(staging.url, undefined)
-    await t.rejects(fleetId(), { code: 'RINGHOLD_NO_NODES' }, 'the other fleet has another name')
-    lead(twin.url, undefined)
-    t.equal(await fleetId(), twin.node.fleetIds[0])
-    lead(n1.url, twin.url)
-    t.equal(await fleetId(), n1.node.fleetIds[0], 'the former fleet is back')
-  })
+  await t.test(
+    'a running command moves only to a fleet of its name at a seed, and only as a last resort',
+    async (t) => {
+      const fleetId = async () => viewsOf(await follower.survey([one.url], options))[0]?.fleetIds?.[0]
+      lead(twin.url, n2.url)
+      t.equal(await fleetId(), n1.node.fleetIds[0], 'a member still responds')
+      lead(undefined, twin.url)
+      await t.rejects(fleetId(), { code: 'RINGHOLD_NO_NODES' }, 'the other fleet is not at a seed')
+      lead(staging.url, undefined)
+      await t.rejects(fleetId(), { code: 'RINGHOLD_NO_NODES' }, 'the other fleet has another name')
+      lead(twin.url, undefined)
+      t.equal(await fleetId(), twin.node.fleetIds[0])
+      lead(n1.url, twin.url)
+      t.equal(await fleetId(), n1.node.fleetIds[0], 'the former fleet is back')
+    },
+  )
 
   await t.test('top outlasts a restart of the whole fleet', async (t) => {
     lead(n1.url, n2.url)

@@ -18,7 +18,14 @@ function verdictOf(count: number, b: NodeB): string | undefined {
   const idle = { tokens: { claiming: 0 }, syncingTokens: 0, underReplicatedTokens: 0 }
   const nodes = Object.entries<NodeB>({ a: {}, b })
   const members = nodes.map(([name, { status = 'alive', isSilent }]) => {
-    return { name, url: '', target: { url: '' }, status, view: isSilent ? undefined : topologyOf(name, statuses), silence: undefined }
+    return {
+      name,
+      url: '',
+      target: { url: '' },
+      status,
+      view: isSilent ? undefined : topologyOf(name, statuses),
+      silence: undefined,
+    }
   })
   const statsOf = ({ copies, stretch }: NodeB) => ({ copies: { ...idle, ...copies }, gossip: { stretch } }) as NodeStats
   const stats = new Map(nodes.map(([name, node]) => [name, statsOf(node)]))

@@ -50,6 +50,7 @@ test('an invalid topology throws RINGHOLD_BAD_REPLY', async (t) => {
     { ...topology, ringSeed: 'x' },
     { ...topology, copies: 0 },
     { ...topology, fleet: undefined },
+    ...['a', [1], [''], ['a\r\nb'], ['a'.repeat(65)]].map((fleetIds) => ({ ...topology, fleetIds })),
   ]
   for (const value of wrong)
     t.throws(() => read(value), { code: 'RINGHOLD_BAD_REPLY' }, JSON.stringify(value).slice(0, 200))

@@ -39,7 +39,14 @@ export class MessageBuilder {
   envelope(): GossipEnvelope {
     const { fleet, fleetIds, self, heartbeat } = this.#core
     const { name, copies, grouping } = fleet
-    return { fleet: name, copies, ...(grouping !== undefined && { grouping }), ...(fleetIds.length > 0 && { fleetIds }), from: self, heartbeat }
+    return {
+      fleet: name,
+      copies,
+      ...(grouping !== undefined && { grouping }),
+      ...(fleetIds.length > 0 && { fleetIds }),
+      from: self,
+      heartbeat,
+    }
   }
 
   /** Builds the request that asks another node to probe a member. */

@@ -19,7 +19,10 @@ export function fleetRefusal({ headers }: IncomingMessage, node: FleetIdentity):
   const named = headers[headerNames.fleetId] as string | undefined
   if (named === undefined || node.fleetIds.includes(named)) return undefined
   if (node.fleetIds.length === 0)
-    return new RingholdError('RINGHOLD_NOT_READY', { detail: 'the node is still joining its fleet', retryAfterMs: 1_000 })
+    return new RingholdError('RINGHOLD_NOT_READY', {
+      detail: 'the node is still joining its fleet',
+      retryAfterMs: 1_000,
+    })
   return new RingholdError('RINGHOLD_OTHER_FLEET', {
     detail: 'the node at this address does not belong to the fleet that the Ringhold-Fleet-Id header names',
   })

@@ -2,7 +2,14 @@ import fc from 'fast-check'
 import { test } from 'tap'
 import { MembershipCore } from '#node/membership/core.js'
 import { MessageBuilder } from '#node/membership/message-builder.js'
-import { fleetIdsMax, type Gossip, jsonBytes, messageBytesMax, updateBytes, utf8Bytes } from '#node/membership/messages/message.js'
+import {
+  fleetIdsMax,
+  type Gossip,
+  jsonBytes,
+  messageBytesMax,
+  updateBytes,
+  utf8Bytes,
+} from '#node/membership/messages/message.js'
 import { parsePeerMessage } from '#node/membership/messages/parse-message.js'
 import { settingsOf } from '#node/membership/settings.js'
 import { holds } from '../../../property.ts'
