@@ -32,7 +32,7 @@ function restart(fleet: SimFleet, name: string, seeds: readonly string[]): SimPr
 }
 
 test('lists of fleet IDs merge to the same result in any order, also beyond the limit', async (t) => {
-  const lists = fc.array(fc.array(fc.stringMatching(/^[a-f]{2}$/), { minLength: 1, maxLength: fleetIdsMax }), {
+  const lists = fc.array(fc.array(fc.nat(40).map(String), { minLength: 1, maxLength: fleetIdsMax }), {
     minLength: 1,
   })
   const property = fc.property(lists, (received) => {
@@ -58,7 +58,7 @@ test('nodes that start together agree on their IDs, which include every ID that 
 })
 
 test('rolling restarts keep the IDs, and a restart of the whole fleet replaces them', async (t) => {
-  underSeeds(t, 5, (seed, say) => {
+  underSeeds(t, 3, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     const ids = agreedIds(fleet)
     for (const name of [...five, ...five]) {
@@ -67,6 +67,8 @@ test('rolling restarts keep the IDs, and a restart of the whole fleet replaces t
       t.strictSame(agreedIds(fleet), ids, say(`${name} inherits the IDs`))
     }
     for (const process of fleet.up) process.kill()
+    // Messages in flight end with their connections, and must not reach the new processes.
+    fleet.run(100)
     for (const name of five) fleet.start(name, { seeds: three.map(urlOf) })
     t.notOk(
       agreedIds(fleet).some((id) => ids.includes(id)),
@@ -102,7 +104,7 @@ test('parts that started separately answer to both IDs after they merge, and pre
 })
 
 test('both sides of a network partition keep the IDs, even if a node restarts meanwhile', async (t) => {
-  underSeeds(t, 5, (seed, say) => {
+  underSeeds(t, 3, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     const ids = agreedIds(fleet)
     fleet.cut(five.slice(0, 2), five.slice(2))

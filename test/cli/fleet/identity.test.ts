@@ -100,7 +100,7 @@ test('commands keep to their fleet and its members when addresses lead elsewhere
     const seeds = `${twin.url},${one.url}`
     const stdout = /belongs to a separate fleet with the same name/
     t.match(await run('members', seeds), { code: 4, stdout, stderr: `Another fleet responds at ${twin.url}` })
-    t.match(await run('wait --timeout 500ms', seeds), { code: 4 })
+    t.match(await run('wait 2 --timeout 1s', seeds), { code: 4 })
   })
 
   await t.test("one node's figures do not appear under several names", async (t) => {

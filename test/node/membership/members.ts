@@ -40,7 +40,7 @@ export const anyMember: fc.Arbitrary<Member> = fc.record({
 const envelope = {
   fleet: fc.string({ unit: 'binary', minLength: 1, maxLength: 20 }),
   copies: fc.integer({ min: 1, max: 9 }),
-  fleetIds: fc.array(fc.stringMatching(/^[a-z0-9]{1,23}$/), { maxLength: 16 }),
+  fleetIds: fc.array(fc.nat().map(String), { maxLength: 16 }),
   from: anyMember,
   heartbeat: fc.nat(),
 }

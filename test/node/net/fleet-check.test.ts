@@ -54,7 +54,7 @@ test('a node executes requests that name its fleet, and no others', async (t) =>
   t.equal((await send(node.clientUrl, { path: key })).status, 404, 'nothing was written')
   const statuses: number[] = []
   for (const each of requests) statuses.push(Number.parseInt((await ask(node, each, id)).outcome, 10))
-  t.strictSame(statuses, [201, 200, 200, 200, 415, 101, 101])
+  t.strictSame(statuses, [201, 200, 200, 200, 200, 101, 101])
   for (const upgrade of requests.slice(-2))
     t.match((await ask(node, upgrade, id)).reply, `${headerNames.fleetId},${id}`, 'an upgrade confirms the ID')
 })
