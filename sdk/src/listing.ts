@@ -167,7 +167,7 @@ async function sendToAnyNode(engine: Engine, request: ListingRequest, signal: Ab
       if (answer.type !== 'answered') failure = answer.error
       else if (answer.reply.status < 300) return answer.reply.status === 204 ? undefined : jsonOf(answer.reply.body)
       else failure = translateError(replyErrorOf(answer.reply))
-      if (answer.type === 'answered' && !failure.retryable) throw failure
+      if (!failure.retryable) throw failure
     }
     await engine.routing.firstChoice
     if (engine.fleet.gateway !== gateway) continue

@@ -7,6 +7,7 @@ import type { NearCacheOptions } from './call-options.ts'
 import { checkFailOpen, timeoutMsMax } from './call-options.ts'
 import { type Codec, checkCodec } from './codecs/codec.ts'
 import type { Routing } from './fleet/fleet.ts'
+import { withoutCredentials } from './protocol/addresses.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { checkTtlMs, defaultLimits } from './protocol/index.ts'
 import { type AddressMap, baseUrlOf } from './transport/address.ts'
@@ -17,8 +18,9 @@ import type { TlsOptions } from './transport/upgrade.ts'
 export interface RingholdOptions {
   /**
    * The addresses of the seed nodes, such as `['http://127.0.0.1:7001']`, or one string that separates them with commas
-   * or spaces. `host:port` without a scheme means https if `tls` is set, and http otherwise. The client discovers the
-   * other nodes from the seeds, and can always fall back to them. Three are enough for any fleet.
+   * or spaces. `host:port` without a scheme means https if `tls` is set, and http otherwise. An address may end in a
+   * proxy's path prefix. The client discovers the other nodes from the seeds, and can always fall back to them. Three
+   * are enough for any fleet.
    */
   readonly nodes: string | readonly string[]
   /** The name of the cache that the client's own methods use. Default: 'default'. */
@@ -204,7 +206,7 @@ export function settingsOf(options: RingholdOptions): Settings {
   }
   if (typeof addressMap === 'object')
     for (const [from, to] of Object.entries(addressMap))
-      if (to !== undefined) baseUrlOf(to, `addressMap[${JSON.stringify(from)}]`)
+      if (to !== undefined) baseUrlOf(to, `addressMap[${JSON.stringify(withoutCredentials(from))}]`)
   checkFailOpen(failOpen)
   if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
   checkCodec(options.codec)
@@ -270,7 +272,7 @@ function addressesIn(item: unknown): unknown[] {
 }
 
 function isHostAndPort(address: unknown): boolean {
-  return typeof address === 'string' && /^[^/@]+:\d+\/?$/.test(address)
+  return typeof address === 'string' && /^[^/@]+:\d+(\/|$)/.test(address)
 }
 
 function tokenOf(token: Token | undefined): Token | undefined {

@@ -5,12 +5,25 @@ import { type RingholdOptions, settingsOf } from '#sdk/options.js'
 
 const nodes = ['http://127.0.0.1:7001']
 
-test('the error for an invalid address never shows its password', async (t) => {
-  for (const address of ['redis://ada:hunter2@cache:6379', 'ada:hunter2@cache:6379', 'http://ada:hunter2@cache:port']) {
-    t.throws(() => settingsOf({ nodes: [address] }), {
-      code: 'RINGHOLD_BAD_OPTION',
-      message: /^(?!.*hunter2).*cache:/s,
-    })
+test('the error for an invalid address never shows a password or an access token', async (t) => {
+  const withHost = [
+    ...['redis://ada:hunter2@cache:6379', 'ada:hunter2@cache:6379', 'http://ada:hunter2@cache:port'],
+    ...['http://ada:1/hunter2@cache:1', 'http://ada:hunter2, hunter2@cache:1', 'ringhold://cache:1?token=hunter2'],
+    ...[
+      'http://cache:1/a?hunter2',
+      'https://cache:1#hunter2',
+      'cache:1?token=hunter2,hunter2',
+      'x://cache:1;p=hunter2',
+    ],
+  ]
+  const others = [
+    ...['redis://cache?password=hunter2@hunter2', 'redis://:hunter2#hunter2@cache', 'cache:1,password=hunter2'],
+    ...[`rh_${'hunter2'.repeat(6)}`, new URL('http://:hunter2@cache'), { password: 'hunter2' }],
+  ]
+  for (const address of [...withHost, ...others] as string[]) {
+    const message = withHost.includes(address) ? /^(?!.*hunter2).*cache:/s : /^(?!.*hunter2)/s
+    for (const options of [{ nodes: [address] }, { nodes, addressMap: { [address]: address } }])
+      t.throws(() => settingsOf(options), { code: 'RINGHOLD_BAD_OPTION', message })
   }
 })
 
@@ -62,6 +75,7 @@ test("a call's options override its cache's, which override the client's", async
 
 test('nodes accepts one URL or an array, which is normalized and deduplicated', async (t) => {
   t.strictSame(settingsOf({ nodes: 'http://LOCALHOST:80/' }).seeds, ['http://localhost'])
+  t.strictSame(settingsOf({ nodes: 'a:1/b/, https://a/b/c' }).seeds, ['http://a:1/b', 'https://a/b/c'])
   t.strictSame(settingsOf({ nodes: ['http://a:1', 'http://a:1/', 'https://[::1]:2'] }).seeds, [
     'http://a:1',
     'https://[::1]:2',
@@ -78,7 +92,7 @@ test('an invalid option is rejected immediately, and the error names it', async 
     ['nodes', { nodes: Array(257).fill('http://a') }],
     ['nodes[0]', { nodes: ['127.0.0.1'] }],
     ['nodes[0]', { nodes: ['redis://a'] }],
-    ['nodes[1]', { nodes: [...nodes, 'http://a/path'] }],
+    ['nodes[1]', { nodes: [...nodes, 'http://a/path#x'] }],
     ['nodes[0]', { nodes: ['http://a?x'] }],
     ['nodes[0]', { nodes: ['http://user:secret@a'] }],
     ['nodes[0]', { nodes: ['http://:secret@a'] }],

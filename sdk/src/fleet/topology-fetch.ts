@@ -118,9 +118,12 @@ async function fetchFrom(
   if (answer.type !== 'topology') {
     const { error } = answer
     // Every client port serves the topology. A missing route therefore means that the URL points to the node's peer
-    // port.
-    if (error.code === 'RINGHOLD_ROUTE_NOT_FOUND' && error.facts.node !== undefined)
-      return `this is the peer port of ${error.facts.node}; use its client port, 7001 by default`
+    // port, or has a path that no proxy removes.
+    if (error.code === 'RINGHOLD_ROUTE_NOT_FOUND' && error.facts.node !== undefined) {
+      return new URL(url).pathname === '/'
+        ? `this is the peer port of ${error.facts.node}; use its client port, 7001 by default`
+        : `${error.facts.node} has no such path; remove the path from the address, or make the proxy strip it`
+    }
     return error
   }
   if (signal.aborted) return 'responded too late'

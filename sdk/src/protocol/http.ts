@@ -60,11 +60,22 @@ export function keyPath(cache: string, key: string): string {
   return `/v1/caches/${cache}/keys/${encodeURIComponent(key)}`
 }
 
-/** Converts an HTTP error response to an error. Returns `RINGHOLD_BAD_REPLY` if the body has no known error code. */
+/**
+ * Returns whether a proxy uses this status for a passing failure: it has got no response from the node (502, 503, 504),
+ * or has given up on the request itself (408, 429).
+ */
+export function isProxyFailure(status: number): boolean {
+  return status === 408 || status === 429 || (status >= 502 && status <= 504)
+}
+
+/**
+ * Converts an HTTP error response to an error. If the body has no known error code, returns `RINGHOLD_CONNECTION_LOST`
+ * for a proxy's passing failure, and otherwise `RINGHOLD_BAD_REPLY`.
+ */
 export function errorOf(reply: HttpReply): RingholdError {
   const problem = readProblem(reply.body)
   if (!isErrorCode(problem?.code)) {
-    return new RingholdError('RINGHOLD_BAD_REPLY', {
+    return new RingholdError(isProxyFailure(reply.status) ? 'RINGHOLD_CONNECTION_LOST' : 'RINGHOLD_BAD_REPLY', {
       detail: `the server responded with status ${reply.status} and no Ringhold error code`,
     })
   }

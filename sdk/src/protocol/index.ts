@@ -103,6 +103,7 @@ export {
   etagOf,
   type HttpReply,
   headerNames,
+  isProxyFailure,
   keyPath,
   parseEtags,
   parseTags,

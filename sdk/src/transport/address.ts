@@ -1,5 +1,6 @@
 /** Validates and normalizes the URLs at which a client reaches nodes. */
 
+import { normalizedUrlOf, withoutCredentials } from '../protocol/addresses.ts'
 import { badOption } from '../protocol/bad-option.ts'
 
 /**
@@ -11,18 +12,13 @@ export type AddressMap =
   | ((node: { readonly name: string; readonly url: string }) => string | undefined)
 
 /**
- * Returns the normalized form of a node's URL. Throws `RINGHOLD_BAD_OPTION` unless the URL consists of only an HTTP(S)
- * scheme, a host and a port.
+ * Returns the normalized form of a node's URL, to which the path of a route can be appended. Throws
+ * `RINGHOLD_BAD_OPTION` unless the URL consists of only an HTTP(S) scheme, a host, a port and a path prefix.
  */
 export function baseUrlOf(address: unknown, option: string): string {
-  const url = typeof address === 'string' && URL.canParse(address) ? new URL(address) : undefined
-  const isOfHttp = url?.protocol === 'http:' || url?.protocol === 'https:'
-  // Compare the whole URL, so that a path, query or user name is rejected instead of silently dropped.
-  if (url && isOfHttp && url.href === `${url.origin}/`) return url.origin
-  // Leave the credentials out of the message, so that a password cannot end up in a log.
-  const shown =
-    url && isOfHttp ? url.host + url.pathname : JSON.stringify(address)?.replace(/^("[a-z+]+:\/\/|").*@/i, '$1')
-  throw badOption(
-    `\`${option}\` must be a URL like http://127.0.0.1:7001, with no path, query or credentials, not ${shown}`,
-  )
+  const url = typeof address === 'string' ? normalizedUrlOf(address) : undefined
+  if (url !== undefined) return url
+  const found =
+    typeof address === 'string' ? JSON.stringify(withoutCredentials(address)) : `a value of type ${typeof address}`
+  throw badOption(`\`${option}\` must be a URL like http://127.0.0.1:7001, with no query or credentials, not ${found}`)
 }

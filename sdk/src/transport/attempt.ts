@@ -42,6 +42,8 @@ export interface Attempt {
   readonly sequence: number
   readonly sentMs: number
   readonly leftMs: number
+  /** Set by a transport that sends the attempt again after it may have been executed. */
+  mayHaveRun?: boolean
   /** Whether the attempt was cancelled. A transport then skips it, or discards its response. */
   isCancelled: boolean
   /** The POST request that carries this attempt, if any. It is notified when the attempt is cancelled. */
@@ -78,7 +80,7 @@ export interface Carrier {
 
 /** The options that a connection to a node shares with its transports and streams. */
 export interface TransportOptions {
-  /** The node's origin: scheme, host and port. */
+  /** The node's URL, with any path prefix and without a trailing slash. */
   readonly url: string
   readonly connectTimeoutMs: number
   readonly limits: Limits

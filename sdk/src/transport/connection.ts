@@ -4,6 +4,9 @@
  *       submit ─┬─► streams          frames over an upgraded connection
  *               └─► POST requests    the fallback if a proxy declines the upgrade; streams are retried periodically
  *
+ * A proxy whose node is down refuses the upgrade too. After such a passing refusal, a handshake by POST tells the two
+ * apart: if it fails as well, the commands are refused and the connection stays with streams.
+ *
  * Every attempt gets exactly one result unless it is cancelled, and an attempt cancelled before it was sent is never
  * sent. Response sizes are limited. Topology requests use separate sockets, because the topology is needed most when
  * commands are piling up.
@@ -22,11 +25,12 @@ import {
   type Topology,
 } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
-import { now, setImmediate, soon, Waiters } from '../time/timers.ts'
+import { now, soon, Waiters } from '../time/timers.ts'
 import type { Attempt, AttemptFailure, TransportOptions } from './attempt.ts'
 import { connectionFailure } from './attempt.ts'
 import { Credentials, fleetHeadersOf, type NodeReply, replyErrorOf } from './credentials.ts'
-import { type Exchanged, type ExchangeRequest, HttpExchange, HttpPool } from './http.ts'
+import { type Exchanged, type ExchangeRequest, HttpExchange } from './http.ts'
+import { BuiltinPool, type HttpPool, UndiciPool } from './http-pools.ts'
 import { PostTransport } from './post-transport.ts'
 import { StreamTransport } from './stream-transport.ts'
 
@@ -45,7 +49,7 @@ const pingAfterMs = 40
 
 /** The interface through which the rest of the client communicates with one node. */
 export interface Connection {
-  /** The node's origin: scheme, host and port. */
+  /** The node's URL, with any path prefix and without a trailing slash. */
   readonly url: string
   /** Bit mask of the capabilities that the node has announced. It is 0 before the handshake. */
   readonly capabilities: number
@@ -100,21 +104,22 @@ export interface ConnectionOptions extends Omit<TransportOptions, 'onHello' | 'o
   readonly streams: number
   readonly connectionsMax: number
   /**
-   * How long to use POST requests after a declined upgrade before trying a stream again, in milliseconds. Up to 50 %
-   * jitter is added. Default: 30,000.
+   * How long to use POST requests after a declined upgrade before trying a stream again, in milliseconds. It is at
+   * most a second after a passing refusal. Up to 50 % jitter is added. Default: 30,000.
    */
   readonly declinedMs?: number
 }
 
 /** Maximum size of a plain HTTP response. It is enough for a topology with tens of thousands of members. */
 const replyBytesMax = 16_777_216
-/**
- * Maximum number of concurrent plain HTTP requests to a node, so that a topology fetch does not wait behind a slow
- * request such as a key count.
- */
+/** Maximum number of concurrent plain HTTP requests to a node, such as key counts. */
 const plainConnectionsMax = 16
 /** How long `handshake()` waits for the node's hello frame. */
 const handshakeTimeoutMs = 500
+/** How long to use POST requests after a passing refusal of the upgrade. */
+const passingRefusalMs = 1_000
+/** How long a node that has answered a POST request is expected to get further ones through a load balancer. */
+const backendMs = 60_000
 
 /** Creates a connection to a node. It connects lazily, on first use. */
 export function openConnection(options: ConnectionOptions): Connection {
@@ -131,6 +136,10 @@ class NodeConnection implements Connection {
   readonly #posts: PostTransport
   readonly #streams: StreamTransport
   readonly #plainPool: HttpPool
+  /** The pool for the topology and the handshake. */
+  readonly #controlPool: HttpPool
+  /** The capabilities of each node that has recently answered a POST request, by name. */
+  readonly #backends = new Map<string, { readonly knows: number; readonly seenMs: number }>()
   readonly #declinedMs: number
   readonly #connectTimeoutMs: number
   readonly #credentials: Credentials
@@ -143,33 +152,55 @@ class NodeConnection implements Connection {
   #postHandshake: Promise<AttemptFailure | undefined> | undefined
   /** The time at which to try a connection upgrade again, after the server or a proxy declined the last one. */
   #retryMs = Number.POSITIVE_INFINITY
+  /** Whether the last refusal of an upgrade was a passing one. */
+  #isRefusalPassing = false
 
   constructor(options: ConnectionOptions) {
-    const { url, connectTimeoutMs, transport, declinedMs = 30_000, credentials = new Credentials(), tls } = options
-    const onHello = (hello: Hello) => this.#onHello(hello)
+    const { url, connectTimeoutMs, transport, declinedMs = 30_000, credentials = new Credentials() } = options
     this.#admit = options.admit
     this.#declinedMs = declinedMs
     this.#connectTimeoutMs = connectTimeoutMs
     this.#credentials = credentials
     this.url = url
     this.#usesStreams = transport === 'stream'
-    this.#posts = new PostTransport({ ...options, onHello })
+    this.#posts = new PostTransport({
+      ...options,
+      onHello: (hello) => this.#onPostHello(hello),
+      successor: () => (this.#usesStreams ? this.#streams : undefined),
+    })
     this.#streams = new StreamTransport({
       ...options,
-      onHello,
+      onHello: (hello) => {
+        this.#usesStreams = true
+        this.#onHello(hello, hello.knows)
+      },
       onResponse: () => this.#responded(),
-      onDeclined: (waiting) => this.#declined(waiting),
+      onDeclined: (waiting, _error, isPassing) => this.#declined(waiting, isPassing),
     })
-    const timeouts = { connect: { timeout: connectTimeoutMs, ...tls }, headersTimeout: 0, bodyTimeout: 0 }
-    this.#plainPool = new HttpPool(url, { ...timeouts, connections: plainConnectionsMax })
+    this.#plainPool = new UndiciPool(options, plainConnectionsMax)
+    this.#controlPool = new BuiltinPool(options)
   }
 
   #responded(): void {
     this.isPinged = false
   }
 
-  #onHello(hello: Hello): void {
-    const { limits, knows } = hello
+  /**
+   * Behind a load balancer, each POST request may reach a node of another version. Requests therefore use only the
+   * capabilities that all of those nodes have.
+   */
+  #onPostHello(hello: Hello): void {
+    const nowMs = now()
+    let common = hello.knows
+    for (const [name, { knows, seenMs }] of this.#backends) {
+      if (name === hello.name || nowMs - seenMs > backendMs) this.#backends.delete(name)
+      else common &= knows
+    }
+    this.#onHello(hello, common)
+    this.#backends.set(hello.name, { knows: hello.knows, seenMs: nowMs })
+  }
+
+  #onHello(hello: Hello, knows: number): void {
     this.#responded()
     // If the node is refused, the next write needs a handshake again, so that no POST request carries it there.
     this.#hasHello = false
@@ -178,7 +209,7 @@ class NodeConnection implements Connection {
     this.#posts.capabilities = knows
     this.#hasHello = true
     this.#helloWaiters.notify()
-    this.#valueBytesMax = limits.valueBytesMax
+    this.#valueBytesMax = hello.limits.valueBytesMax
   }
 
   async handshake(): Promise<void> {
@@ -187,7 +218,7 @@ class NodeConnection implements Connection {
 
   submit(attempt: Attempt): void {
     if (this.#held !== undefined) this.#held.push(attempt)
-    else if (this.#needsHandshake(attempt)) void this.#hold(attempt)
+    else if (this.#needsHandshake(attempt)) void this.#hold([attempt])
     else this.#send(attempt)
   }
 
@@ -235,20 +266,19 @@ class NodeConnection implements Connection {
 
   async topology(etag: string | undefined, signal: AbortSignal, fleetId?: string): Promise<TopologyAnswer> {
     const headers: Record<string, string> = etag === undefined ? {} : { 'if-none-match': etag }
-    const fleetHeaders = fleetHeadersOf(fleetId)
-    const exchanged = await this.exchange({ method: 'GET', path: '/v1/topology', headers, fleetHeaders }, signal)
+    const request = { method: 'GET', path: '/v1/topology', headers, fleetHeaders: fleetHeadersOf(fleetId) } as const
+    const exchanged = await this.#exchange(this.#controlPool, request, signal)
     return exchanged.type === 'aborted' ? exchanged : topologyAnswerOf(exchanged)
   }
 
   exchange(request: ExchangeRequest, signal: AbortSignal): Promise<Exchanged | Aborted> {
+    return this.#exchange(this.#plainPool, request, signal)
+  }
+
+  #exchange(pool: HttpPool, request: ExchangeRequest, signal: AbortSignal): Promise<Exchanged | Aborted> {
     if (signal.aborted) return Promise.resolve({ type: 'aborted' })
     return new Promise((resolve) => {
-      const wire = {
-        url: this.url,
-        pool: this.#plainPool,
-        bytesMax: replyBytesMax,
-        credentials: this.#credentials,
-      }
+      const wire = { url: this.url, pool, bytesMax: replyBytesMax, credentials: this.#credentials }
       const exchange = new HttpExchange(wire, request, (exchanged) => {
         offAbort(signal, onAborted)
         resolve(exchanged)
@@ -262,11 +292,12 @@ class NodeConnection implements Connection {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#posts.close(), this.#streams.close(), this.#plainPool.close()])
+    await Promise.all([this.#posts.close(), this.#streams.close(), this.#plainPool.close(), this.#controlPool.close()])
   }
 
   async destroy(): Promise<void> {
-    await Promise.all([this.#posts.destroy(), this.#streams.destroy(), this.#plainPool.destroy()])
+    this.#helloWaiters.notify()
+    await Promise.all([this.#posts, this.#streams, this.#plainPool, this.#controlPool].map((part) => part.destroy()))
   }
 
   /**
@@ -275,7 +306,7 @@ class NodeConnection implements Connection {
    */
   #needsHandshake({ command }: Attempt): boolean {
     if (command.type === 'get') return false
-    if (this.#usesStreams || this.#streams.isOpen)
+    if (this.#usesStreams)
       return !this.#hasHello && command.type === 'set' && command.value.length > this.#valueBytesMax
     // Without a persistent connection, the client does not notice that the node now runs a newer version. Repeat the
     // handshake if the command needs a capability that the node has not announced.
@@ -286,10 +317,10 @@ class NodeConnection implements Connection {
     const { command } = attempt
     if (command.type === 'set' && command.value.length > this.#valueBytesMax)
       this.#refuseLarge(attempt, command.value.length)
-    else if (this.#usesStreams || this.#streams.isOpen) this.#streams.submit(attempt)
+    else if (this.#usesStreams && this.#posts.isIdle) this.#streams.submit(attempt)
     else {
       this.#posts.submit(attempt)
-      if (now() >= this.#retryMs) this.#retry()
+      if (!this.#usesStreams && now() >= this.#retryMs) this.#retry()
     }
   }
 
@@ -306,14 +337,15 @@ class NodeConnection implements Connection {
   }
 
   /**
-   * Holds an attempt until the handshake has completed. Later attempts are held too, so that commands on the same key
+   * Holds attempts until the handshake has completed. Later attempts are held too, so that commands on the same key
    * stay in order.
    */
-  async #hold(first: Attempt): Promise<void> {
-    this.#held = [first]
+  async #hold(first: readonly Attempt[]): Promise<void> {
+    this.#held = [...first]
     const failure = await this.#handshake(this.#connectTimeoutMs)
     const held = this.#held
     this.#held = undefined
+    if (failure?.type === 'refused' && this.#isRefusalPassing) this.#usesStreams = true
     for (const attempt of held) {
       if (attempt.isCancelled) continue
       if (failure === undefined) this.#send(attempt)
@@ -337,15 +369,13 @@ class NodeConnection implements Connection {
 
   /** Performs the handshake with an empty POST request, to which the node responds with only its hello frame. */
   async #handshakeByPost(timeoutMs: number): Promise<AttemptFailure | undefined> {
-    // Wait one event-loop iteration, so that the socket that has just delivered the topology can be reused.
-    await new Promise((resolve) => setImmediate(resolve))
     const request = { method: 'POST', path: '/v1/commands', headers: { 'content-type': framesContentType } } as const
-    const exchanged = await this.exchange(request, AbortSignal.timeout(timeoutMs))
+    const exchanged = await this.#exchange(this.#controlPool, request, AbortSignal.timeout(timeoutMs))
     if (exchanged.type === 'aborted') return this.#handshakeFailure()
     if (exchanged.type === 'lost') return this.#handshakeFailure(exchanged.error)
     if (exchanged.type !== 'answered') return exchanged
     try {
-      this.#onHello(helloOf(exchanged.reply))
+      this.#onPostHello(helloOf(exchanged.reply))
       return undefined
     } catch (error) {
       if (error instanceof RingholdError) return { type: 'reply', error, ring: error.facts.ring }
@@ -357,13 +387,16 @@ class NodeConnection implements Connection {
     return connectionFailure(this.url, { isSent: false, cause })
   }
 
-  #declined(waiting: readonly Attempt[]): void {
+  #declined(waiting: readonly Attempt[], isPassing: boolean): void {
+    const mayBeDown = isPassing && this.#usesStreams
+    this.#isRefusalPassing = isPassing
     this.#usesStreams = false
     this.#helloWaiters.notify()
     this.#planRetry()
     // Keep the submission order. The commands that waited for the failed connection upgrade are older than the commands
     // that wait for the handshake, so they go first.
     if (this.#held !== undefined) this.#held = [...waiting, ...this.#held]
+    else if (mayBeDown) void this.#hold(waiting)
     else for (const attempt of waiting) if (!attempt.isCancelled) this.submit(attempt)
   }
 
@@ -373,7 +406,8 @@ class NodeConnection implements Connection {
   }
 
   #planRetry(): void {
-    this.#retryMs = now() + this.#declinedMs * (1 + Math.random() / 2)
+    const waitMs = this.#isRefusalPassing ? Math.min(passingRefusalMs, this.#declinedMs) : this.#declinedMs
+    this.#retryMs = now() + waitMs * (1 + Math.random() / 2)
   }
 }
 

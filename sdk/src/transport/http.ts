@@ -1,69 +1,8 @@
-/**
- * Plain HTTP on top of undici: a lazily loaded pool of keep-alive connections to one node, and the handler for
- * requests that are sent through it.
- */
-import type { Dispatcher, Pool } from 'undici'
-import { type HttpReply, RingholdError } from '../protocol/index.ts'
-import { clearTimeout, setTimeout } from '../time/timers.ts'
+/** One HTTP request to a node, with its access token and its response, whichever pool of connections carries it. */
+import { errorOf, type HttpReply, isProxyFailure, RingholdError } from '../protocol/index.ts'
 import { type AttemptFailure, connectionFailure } from './attempt.ts'
 import { type Credentials, type NodeReply, renewalsMax, type TokenHeaders } from './credentials.ts'
-
-/** Loads undici on first use, because importing it takes longer than importing the rest of the SDK. */
-export function loadHttp(): Promise<typeof import('undici')> {
-  // Import the file rather than the package, because Bun replaces `undici` with a built-in module that lacks the API
-  // used here. The magic comment stops webpack from emitting a separate chunk.
-  return import(/* webpackMode: "eager" */ 'undici/index.js')
-}
-
-/** Maximum wait for `destroy()`. undici may never resolve it if a connection breaks at the same moment. */
-const destroyMsMax = 500
-
-export class HttpPool {
-  readonly #url: string
-  readonly #options: Pool.Options
-  #pool: Promise<Pool> | undefined
-  #isClosed = false
-
-  constructor(url: string, options: Pool.Options) {
-    this.#url = url
-    this.#options = options
-  }
-
-  /** Sends a request, and reports its progress to the handler. */
-  dispatch(request: Dispatcher.DispatchOptions, handler: Dispatcher.DispatchHandler): void {
-    this.#pool ??= this.#open()
-    void this.#pool.then((pool) => pool.dispatch(request, handler))
-  }
-
-  /** Closes the pool gracefully, and resolves when the requests in flight have completed. */
-  async close(): Promise<void> {
-    this.#isClosed = true
-    await (await this.#pool)?.close()
-  }
-
-  /** Closes the pool immediately, failing the requests in flight. */
-  async destroy(): Promise<void> {
-    this.#isClosed = true
-    const pool = await this.#pool
-    if (pool === undefined) return
-    await new Promise<void>((resolve) => {
-      const done = () => {
-        clearTimeout(timer)
-        resolve()
-      }
-      const timer = setTimeout(done, destroyMsMax)
-      // Ignore errors from destroying the pool, because its requests have already ended.
-      pool.destroy().then(done, done)
-    })
-  }
-
-  async #open(): Promise<Pool> {
-    const { Pool } = await loadHttp()
-    const pool = new Pool(this.#url, this.#options)
-    if (this.#isClosed) void pool.close()
-    return pool
-  }
-}
+import type { Abortable, HttpPool, ResponseHandler } from './http-pools.ts'
 
 export interface ExchangeRequest {
   readonly method: 'GET' | 'DELETE' | 'POST'
@@ -96,11 +35,13 @@ export type Exchanged = { readonly type: 'answered'; readonly reply: NodeReply }
  * the access token and the `token` function has a new one, the request is sent again. That is safe for writes, because
  * nodes authenticate a request before they execute any of it.
  */
-export class HttpExchange implements Dispatcher.DispatchHandler {
+export class HttpExchange implements ResponseHandler {
   readonly #target: HttpTarget
   readonly #request: ExchangeRequest
   readonly #onEnd: (exchanged: Exchanged) => void
-  #controller: Dispatcher.DispatchController | undefined
+  #controller: Abortable | undefined
+  /** Whether the request has left the pool's queue, so that the node may have received it. */
+  #isSent = false
   #hasEnded = false
   #status = 0
   #headers: HttpReply['headers'] = {}
@@ -121,9 +62,9 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
     )
   }
 
-  /** Whether the request has left the pool's queue, so that the node may have received it. */
-  get isSent(): boolean {
-    return this.#controller !== undefined
+  /** Whether the headers of a response have arrived. */
+  get hasResponse(): boolean {
+    return this.#status !== 0
   }
 
   /** Aborts the request and discards any response. */
@@ -132,18 +73,19 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
     this.#controller?.abort(aborted)
   }
 
-  onRequestStart(controller: Dispatcher.DispatchController): void {
+  onRequestStart(controller: Abortable): void {
+    this.#isSent = true
     this.#controller = controller
     if (this.#hasEnded) controller.abort(aborted)
   }
 
-  onResponseStart(_controller: Dispatcher.DispatchController, status: number, headers: HttpReply['headers']): void {
+  onResponseStart(_controller: Abortable, status: number, headers: HttpReply['headers']): void {
     this.#status = status
     this.#headers = headers
     this.#receive = this.#request.onResponse?.(status, headers)
   }
 
-  onResponseData(controller: Dispatcher.DispatchController, chunk: Uint8Array): void {
+  onResponseData(controller: Abortable, chunk: Uint8Array): void {
     if (this.#hasEnded) return
     if (this.#receive !== undefined) {
       this.#receive(chunk)
@@ -153,7 +95,9 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
     this.#bytes += chunk.byteLength
     if (this.#bytes <= this.#target.bytesMax) return
     const detail = `the response with status ${this.#status} is larger than ${this.#target.bytesMax} bytes`
-    this.#end({ type: 'reply', error: new RingholdError('RINGHOLD_BAD_REPLY', { detail }), ring: undefined })
+    // A node's error document is small, so this is the error page of a proxy, of which only the status matters.
+    if (this.#status >= 400) this.#end(this.#resultOf({ status: this.#status, headers: this.#headers, body: noBytes }))
+    else this.#end({ type: 'reply', error: new RingholdError('RINGHOLD_BAD_REPLY', { detail }), ring: undefined })
     controller.abort(aborted)
   }
 
@@ -162,12 +106,14 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
     const body = this.#chunks.length > 1 ? Buffer.concat(this.#chunks, this.#bytes) : first
     const reply = { status: this.#status, headers: this.#headers, body }
     const isAnonymous = this.#token.authorization === undefined
-    const answered = { type: 'answered', reply: this.#status === 401 ? { ...reply, isAnonymous } : reply } as const
+    const answered = this.#resultOf(this.#status === 401 ? { ...reply, isAnonymous } : reply)
     if (this.#status !== 401 || this.#hasEnded || this.#renewals++ === renewalsMax) {
       this.#end(answered)
       return
     }
     this.#controller = undefined
+    this.#isSent = false
+    this.#status = 0
     this.#chunks = []
     this.#bytes = 0
     this.#target.credentials.renewed(this.#token).then(
@@ -176,15 +122,25 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
     )
   }
 
-  onResponseError(_controller: Dispatcher.DispatchController, cause: Error): void {
-    this.#end(connectionFailure(this.#target.url, { isSent: this.isSent, cause }))
+  onResponseError(_controller: Abortable | undefined, cause: Error): void {
+    if (cause instanceof RingholdError) this.#end({ type: 'reply', error: cause, ring: undefined })
+    else this.#end(connectionFailure(this.#target.url, { isSent: this.#isSent, cause }))
+  }
+
+  /** Returns a response as the result, unless a proxy has sent it because it got no response from the node. */
+  #resultOf(reply: NodeReply): Exchanged {
+    if (!isProxyFailure(reply.status) || errorOf(reply).code !== 'RINGHOLD_CONNECTION_LOST')
+      return { type: 'answered', reply }
+    const cause = new Error(`a proxy responded with status ${reply.status}`)
+    return connectionFailure(this.#target.url, { isSent: true, cause })
   }
 
   #send(token: TokenHeaders): void {
     if (this.#hasEnded) return
     this.#token = token
-    const { method, path, headers, body = null, fleetHeaders = this.#target.credentials.fleetHeaders } = this.#request
-    this.#target.pool.dispatch({ method, path, headers: { ...headers, ...fleetHeaders, ...token }, body }, this)
+    const { method, path, body = null, fleetHeaders = this.#target.credentials.fleetHeaders } = this.#request
+    const headers = { 'accept-encoding': 'identity', ...this.#request.headers, ...fleetHeaders, ...token }
+    this.#controller = this.#target.pool.dispatch({ method, path, headers, body }, this)
   }
 
   #end(exchanged: Exchanged): void {

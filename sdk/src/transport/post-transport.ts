@@ -6,6 +6,10 @@
  *
  * Concurrent requests can be reordered, so a command waits until earlier requests have answered for its key. A request
  * whose commands have all been cancelled is aborted, which frees its socket for the next one.
+ *
+ * No command fails because of the others in its request. If a proxy refuses a body as too large, its commands return
+ * to the queue and leave in smaller requests. A lease request that may wait shares its request only with others that
+ * may, because nodes and proxies buffer a response until it is complete.
  */
 
 import {
@@ -34,24 +38,26 @@ import {
   type TransportOptions,
   writeAttempt,
 } from './attempt.ts'
+import { BodyLimit } from './body-limit.ts'
 import { Credentials, replyErrorOf } from './credentials.ts'
-import { type Exchanged, HttpExchange, HttpPool, type HttpTarget } from './http.ts'
+import { type Exchanged, HttpExchange, type HttpTarget } from './http.ts'
+import { type HttpPool, UndiciPool } from './http-pools.ts'
 import { PendingRequests, type PendingRequestsOptions, pendingMax } from './pending-requests.ts'
 
 export interface PostTransportOptions extends TransportOptions {
   readonly connectionsMax: number
+  /** Returns the transport that has replaced this one, if any. It gets each command that overtakes no POST request. */
+  readonly successor: () => Transport | undefined
 }
 
-/**
- * The body size at which a POST request stops taking more commands. The body then stays within the node's size limit,
- * even if the last command has the maximum size.
- */
-const bodyBytesHigh = 1_048_576
+/** If a body of at most this size is lost with its connection, a proxy's size limit is ruled out as the cause. */
+const smallBodyBytes = 1_024
 /** Maximum size of a response body that does not consist of frames, such as an error document. */
 const problemBytesMax = 65_536
 
 export class PostTransport implements Transport {
   readonly #options: PostTransportOptions
+  readonly #bodyLimit = new BodyLimit()
   #pool: HttpPool
   #queue: Attempt[] = []
   #sweepAt = pendingMax
@@ -61,12 +67,17 @@ export class PostTransport implements Transport {
   /** The time when the current pool last received a response or, before its first response, when it was created. */
   #silentSinceMs = now()
   #isScheduled = false
-  /** Bit mask of the node's capabilities. Undefined until a handshake on any transport has completed. */
+  /** Bit mask of the capabilities that requests may use. Undefined until a handshake on any transport has completed. */
   capabilities: number | undefined
 
   constructor(options: PostTransportOptions) {
     this.#options = options
     this.#pool = poolOf(options)
+  }
+
+  /** Whether no command is queued or in flight. */
+  get isIdle(): boolean {
+    return this.#active === 0 && this.#queue.length === 0
   }
 
   submit(attempt: Attempt): void {
@@ -124,8 +135,39 @@ export class PostTransport implements Transport {
   }
 
   #flush(): void {
-    let isSent = true
+    const successor = this.#options.successor()
+    if (successor !== undefined) this.#handOver(successor)
+    let isSent = successor === undefined
     while (isSent && this.#queue.length > 0 && this.#active < this.#options.connectionsMax) isSent = this.#post()
+  }
+
+  /** Passes the queued commands to another transport, except for those that must wait for a request in flight. */
+  #handOver(successor: Transport): void {
+    const deferredKeys = new KeysInFlight()
+    for (const attempt of this.#queue.splice(0)) {
+      if (attempt.isCancelled) continue
+      if (this.#keys.mustWait(attempt, successor) || deferredKeys.mustWait(attempt, successor)) {
+        this.#queue.push(attempt)
+        deferredKeys.add(attempt, this)
+      } else successor.submit(attempt)
+    }
+  }
+
+  /**
+   * Returns commands to the front of the queue, to be sent in smaller requests. Returns false, and leaves them to their
+   * calls, if they may have been executed and the node would execute them twice.
+   */
+  #split(attempts: Attempt[], { bytes, mayHaveRun }: Oversized): boolean {
+    this.#bodyLimit.refused(bytes, now())
+    const deduplicates = ((this.capabilities ?? 0) & capabilities.identity) !== 0
+    if (mayHaveRun && !deduplicates && attempts.some(isWrite)) return false
+    for (const attempt of attempts) {
+      attempt.id = 0
+      attempt.carrier = undefined
+      if (mayHaveRun) attempt.mayHaveRun = true
+    }
+    this.#queue = [...attempts, ...this.#queue]
+    return true
   }
 
   /** Sends one request with the queued commands that may be sent now. Returns false if there were none. */
@@ -138,10 +180,7 @@ export class PostTransport implements Transport {
       ...this.#options,
       keys,
       valueBytesMax: limits.valueBytesMax,
-      onHello: (hello) => {
-        this.capabilities = hello.knows
-        this.#options.onHello?.(hello)
-      },
+      split: (attempts, oversized) => this.#split(attempts, oversized),
       onResponse: () => {
         if (pool === this.#pool) this.#silentSinceMs = now()
       },
@@ -156,16 +195,19 @@ export class PostTransport implements Transport {
     let taken = 0
     const deferred: Attempt[] = []
     const deferredKeys = new KeysInFlight()
+    const bytesMax = this.#bodyLimit.bytesAt(now())
+    let isForWaits: boolean | undefined
     for (const attempt of this.#queue) {
-      if (pending.size === batchCommandsMax || writer.length > bodyBytesHigh) break
+      if (pending.size === batchCommandsMax || (pending.size > 0 && writer.length + bytesOf(attempt) > bytesMax)) break
       taken++
       if (attempt.isCancelled || attempt.withdraw?.()) continue
-      if (keys.mustWait(attempt, post) || deferredKeys.mustWait(attempt, post)) {
+      if (isForWaits === !mayWait(attempt) || keys.mustWait(attempt, post) || deferredKeys.mustWait(attempt, post)) {
         deferred.push(attempt)
         deferredKeys.add(attempt, deferred)
         continue
       }
       if (failIfUnsupported(attempt, this.capabilities ?? allCapabilities, this.#options.url)) continue
+      isForWaits = mayWait(attempt)
       pending.add(attempt)
       keys.add(attempt, post)
       attempt.carrier = post
@@ -180,10 +222,25 @@ export class PostTransport implements Transport {
   }
 }
 
-function poolOf({ url, connectionsMax, connectTimeoutMs, tls }: PostTransportOptions): HttpPool {
-  // Disable undici's coarse response timeouts, because each command has its own exact deadline.
-  const timeouts = { connect: { timeout: connectTimeoutMs, ...tls }, headersTimeout: 0, bodyTimeout: 0 }
-  return new HttpPool(url, { ...timeouts, connections: connectionsMax })
+function poolOf(options: PostTransportOptions): HttpPool {
+  return new UndiciPool(options, options.connectionsMax)
+}
+
+/** Returns a lower bound for the size of an attempt's frame. */
+function bytesOf({ command }: Attempt): number {
+  return command.key.length + (command.type === 'set' ? command.value.length : 0)
+}
+
+/** Returns whether the node may hold a command back until another client has loaded its key. */
+function mayWait({ command }: Attempt): boolean {
+  return command.type === 'lease' && command.waitMs > 0
+}
+
+/** A request body that was, or may have been, too large for a proxy. */
+interface Oversized {
+  readonly bytes: number
+  /** Whether the connection broke without a response, so that the node may have executed the commands. */
+  readonly mayHaveRun: boolean
 }
 
 const headers = { 'content-type': framesContentType }
@@ -195,6 +252,8 @@ interface PostOptions extends PendingRequestsOptions {
    * cancelled.
    */
   readonly keys: KeysInFlight
+  /** Offers the commands of an oversized request for another try, and returns whether they were taken. */
+  readonly split: (attempts: Attempt[], oversized: Oversized) => boolean
   /** Called when the response headers arrive. */
   readonly onResponse: () => void
   /** Called once, when the request has ended. */
@@ -231,7 +290,17 @@ class Post implements Carrier {
       return isOfFrames({ status, headers }) ? (chunk: Uint8Array) => this.#receive(chunk) : undefined
     }
     const request = { method: 'POST', path: '/v1/commands', headers, body, onResponse } as const
-    this.#exchange = new HttpExchange(target, request, (exchanged) => this.#end(this.#failureOf(exchanged)))
+    this.#exchange = new HttpExchange(target, request, (exchanged) =>
+      this.#end(this.#failureOf(exchanged, body.length), this.#oversizedOf(exchanged, body.length)),
+    )
+  }
+
+  /** Returns undefined unless smaller requests may succeed. A proxy refuses a body with status 413, or with a reset. */
+  #oversizedOf(exchanged: Exchanged, bytes: number): Oversized | undefined {
+    if (this.pending.size < 2) return undefined
+    if (exchanged.type === 'answered') return exchanged.reply.status === 413 ? { bytes, mayHaveRun: false } : undefined
+    const isReset = exchanged.type === 'lost' && this.#exchange?.hasResponse === false
+    return isReset && bytes > smallBodyBytes ? { bytes, mayHaveRun: true } : undefined
   }
 
   #receive(chunk: Uint8Array): void {
@@ -245,23 +314,32 @@ class Post implements Carrier {
   }
 
   /** Returns the failure of the commands that are still unanswered when the request ends. */
-  #failureOf(exchanged: Exchanged): AttemptFailure {
+  #failureOf(exchanged: Exchanged, bytes: number): AttemptFailure {
     if (exchanged.type !== 'answered') return exchanged
     if (isOfFrames(exchanged.reply)) {
       const cause = new Error('the response ended before all commands were answered')
       return connectionFailure(this.#options.url, { isSent: true, cause })
     }
     const error = replyErrorOf(exchanged.reply)
-    return { type: 'reply', error, ring: error.facts.ring }
+    if (exchanged.reply.status !== 413 || error.code !== 'RINGHOLD_BAD_REPLY')
+      return { type: 'reply', error, ring: error.facts.ring }
+    const refusal = new RingholdError('RINGHOLD_VALUE_TOO_LARGE', {
+      detail: `a proxy refused a request of ${bytes} bytes with status 413`,
+      advice: "Raise the proxy's limit for request bodies, or let it forward HTTP upgrades.",
+      node: this.#options.url,
+    })
+    return { type: 'reply', error: refusal, ring: undefined }
   }
 
-  #end(failure: AttemptFailure | undefined): void {
+  #end(failure: AttemptFailure | undefined, oversized?: Oversized): void {
     if (this.#hasEnded) return
     this.#hasEnded = true
-    for (const attempt of this.pending.clear()) {
+    const attempts = this.pending.clear()
+    const isSplit = oversized !== undefined && this.#options.split(attempts, oversized)
+    for (const attempt of attempts) {
       if (attempt.isCancelled) continue
       this.#options.keys.delete(attempt)
-      if (failure !== undefined) attempt.fail(failure)
+      if (failure !== undefined && !isSplit) attempt.fail(failure)
     }
     this.#options.onEnd()
   }

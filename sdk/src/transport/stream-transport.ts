@@ -10,7 +10,7 @@ import { now, soon } from '../time/timers.ts'
 import type { Attempt, AttemptFailure, Transport, TransportOptions } from './attempt.ts'
 import { connectionFailure } from './attempt.ts'
 import { Stream } from './stream.ts'
-import { type Opened, type Upgraded, upgradeWith } from './upgrade.ts'
+import { isPassing, type Opened, type Upgraded, upgradeWith } from './upgrade.ts'
 
 const backoffBaseMs = 25
 const backoffMaxMs = 400
@@ -25,8 +25,11 @@ export function backoffMs(failures: number): number {
 export interface StreamTransportOptions extends TransportOptions {
   /** Number of streams to keep open to the node. */
   readonly streams: number
-  /** Called when the server declines the HTTP upgrade, with the commands that were waiting for the connection. */
-  readonly onDeclined: (waiting: readonly Attempt[], error: Error) => void
+  /**
+   * Called when the server declines the HTTP upgrade, with the commands that were waiting for the connection.
+   * `isPassing` says whether a later upgrade may succeed.
+   */
+  readonly onDeclined: (waiting: readonly Attempt[], error: Error, isPassing: boolean) => void
   /** Called when a stream takes no more commands, although it may still wait for replies. */
   readonly onStreamRetired?: () => void
 }
@@ -121,7 +124,7 @@ export class StreamTransport implements Transport {
       if ((upgraded.error as NodeJS.ErrnoException).code !== 'ETIMEDOUT') this.#options.onResponse?.()
       if (this.#streams.length > 0) return
       if (upgraded.type === 'failed' || this.#isClosed) this.#refuse(upgraded.error)
-      else this.#options.onDeclined(this.#waiting.splice(0), upgraded.error)
+      else this.#options.onDeclined(this.#waiting.splice(0), upgraded.error, isPassing(upgraded))
     }
   }
 

@@ -1,14 +1,13 @@
 /** Opens a stream with an HTTP/1.1 Upgrade request. By default it upgrades to the clients' binary protocol. */
 
-import type { ClientRequest, IncomingHttpHeaders } from 'node:http'
-import { request as httpsRequest } from 'node:https'
+import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
-import { upgradeProtocol } from '../protocol/index.ts'
+import { errorOf, type RingholdError, upgradeProtocol } from '../protocol/index.ts'
 import { clearTimeout, setTimeout } from '../time/timers.ts'
 import {
+  builtinClientOf,
   canReuseReadBuffer,
-  request as httpRequest,
   type Receive,
   ReusedBufferSocket,
 } from '../tuning/reused-buffer-socket.ts'
@@ -31,15 +30,20 @@ export type Upgraded =
   | ({ readonly type: 'upgraded'; readonly knows: number; readonly headers: IncomingHttpHeaders } & Opened)
   /**
    * The server was reachable but did not upgrade, typically because it is a proxy that does not forward upgrades.
-   * `status` is that of its response, if it sent one.
+   * `status` is that of its response, if it sent one, and `problem` is the error in a node's response.
    */
-  | { readonly type: 'declined'; readonly error: Error; readonly status?: number | undefined }
+  | {
+      readonly type: 'declined'
+      readonly error: Error
+      readonly status?: number | undefined
+      readonly problem?: RingholdError | undefined
+    }
   | { readonly type: 'failed'; readonly error: Error }
 
 export interface UpgradeOptions {
   readonly connectTimeoutMs: number
   readonly signal: AbortSignal
-  /** The request path. Default: `/v1/stream`, the endpoint for clients. */
+  /** The request path, below any path prefix of the URL. Default: `/v1/stream`, the endpoint for clients. */
   readonly path?: string
   readonly protocol?: string
   readonly headers?: Readonly<Record<string, string>>
@@ -69,8 +73,28 @@ class ConnectTimeout extends Error {
   }
 }
 
-/** Works like `upgrade`, and sends the client's access token. */
+/** Returns whether a later upgrade may succeed although this one was declined, for example because a node was down. */
+export function isPassing({ error, status }: Extract<Upgraded, { type: 'declined' }>): boolean {
+  if (status === undefined) return (error as NodeJS.ErrnoException).code === 'ECONNRESET'
+  return status === 401 || status === 408 || status === 429 || (status >= 500 && status !== 501)
+}
+
+/**
+ * Works like `upgrade`, and sends the client's access token and fleet ID. It fails if the node is not ready or belongs
+ * to another fleet, because no other kind of request would succeed there.
+ */
 export async function upgradeWith(
+  credentials: Credentials | undefined,
+  url: string,
+  options: UpgradeOptions,
+): Promise<Upgraded> {
+  const upgraded = await authenticatedUpgrade(credentials, url, options)
+  const error = upgraded.type === 'declined' ? upgraded.problem : undefined
+  const isUnusable = error?.code === 'RINGHOLD_NOT_READY' || error?.code === 'RINGHOLD_OTHER_FLEET'
+  return isUnusable ? { type: 'failed', error } : upgraded
+}
+
+async function authenticatedUpgrade(
   credentials: Credentials | undefined,
   url: string,
   options: UpgradeOptions,
@@ -92,14 +116,15 @@ export async function upgradeWith(
 /** Connects to a node and upgrades the connection. Never rejects; a failure is returned as a result. */
 export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded> {
   const { connectTimeoutMs, signal, headersOf, path = '/v1/stream', protocol = upgradeProtocol } = options
-  const target = new URL(path, url)
+  const target = new URL(url.replace(/\/$/, '') + path)
+  const client = builtinClientOf(target.href)
   const isTls = target.protocol === 'https:'
   let wire: ReusedBufferSocket | undefined
   return new Promise((resolve) => {
     const headers = { ...options.headers, connection: 'Upgrade', upgrade: protocol }
     const request: ClientRequest =
       options.reusesChunks && canReuseReadBuffer && !isTls
-        ? httpRequest(target, {
+        ? client.request(target, {
             headers,
             signal,
             createConnection: ({ host, port }) => {
@@ -107,7 +132,7 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
               return wire.socket
             },
           })
-        : (isTls ? httpsRequest : httpRequest)(target, { agent: false, headers, signal, ...(isTls && options.tls) })
+        : client.request(target, { agent: false, headers, signal, ...(isTls && options.tls) })
     let isConnected = false
     // The socket need not keep the process alive, because the deadline timers of the waiting commands do.
     request.on('socket', (socket) => {
@@ -140,13 +165,12 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
         })
       }
     })
-    request.on('response', (response) => {
-      response.destroy()
-      settle({
-        type: 'declined',
-        error: new Error(`the upgrade request was answered with status ${response.statusCode}`),
-        status: response.statusCode,
-      })
+    request.on('response', async (response) => {
+      const { socket } = response
+      const { statusCode: status } = response
+      const error = new Error(`the upgrade request was answered with status ${status}`)
+      settle({ type: 'declined', error, status, problem: await problemIn(response) })
+      socket.destroy()
     })
     request.on('error', (error: NodeJS.ErrnoException) => {
       // Some proxies respond to an upgrade request by closing the connection.
@@ -155,4 +179,23 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
     })
     if (headersOf === undefined) request.end()
   })
+}
+
+/** Maximum size of an error document in response to an upgrade request. */
+const problemBytesMax = 16_384
+
+/** Returns the error in a node's response, or undefined if it has none. */
+async function problemIn(response: IncomingMessage): Promise<RingholdError | undefined> {
+  const { statusCode: status = 0, headers } = response
+  let body = Buffer.alloc(0)
+  try {
+    if (!headers['content-type']?.startsWith('application/problem+json')) return undefined
+    for await (const chunk of response) {
+      body = Buffer.concat([body, chunk])
+      if (body.length > problemBytesMax) return undefined
+    }
+    return errorOf({ status, headers, body })
+  } catch {
+    return undefined
+  }
 }

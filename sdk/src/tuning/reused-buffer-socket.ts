@@ -39,7 +39,9 @@ export class ReusedBufferSocket {
 }
 
 /**
- * Node's own HTTP client, loaded without an `import`. Since Node 22, importing node:http also loads Node's copy of
- * undici for the module's WebSocket export, which costs 14 MiB of memory.
+ * Returns Node's own HTTP client for a URL's scheme, loaded on first use and without an `import`. Since Node 22,
+ * importing node:http also loads Node's copy of undici for the module's WebSocket export, which costs 14 MiB of memory.
  */
-export const { request } = process.getBuiltinModule('node:http')
+export function builtinClientOf(url: string): Pick<typeof import('node:http'), 'Agent' | 'request'> {
+  return url.startsWith('https:') ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http')
+}

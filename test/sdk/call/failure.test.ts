@@ -405,7 +405,7 @@ testEachTransport(
     const fleet = await fakeFleet(t, 1)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     const node: FakeNode = fleet.node('node-1')
-    for (const status of transport === 'post' ? [200, 204, 301, 404, 500, 502] : []) {
+    for (const status of transport === 'post' ? [200, 204, 301, 404, 500] : []) {
       node.hook = (_request, response) => {
         response.writeHead(status, { location: '/' }).end(status === 204 ? undefined : '<html>')
         return true

@@ -71,7 +71,7 @@ test('any error response without a known code becomes RINGHOLD_BAD_REPLY', async
     '{"code":1}',
     '{"code":"RINGHOLD_NEW"}',
   ]) {
-    t.equal(errorOf({ status: 503, headers: {}, body: Buffer.from(body) }).code, 'RINGHOLD_BAD_REPLY', body)
+    t.equal(errorOf({ status: 500, headers: {}, body: Buffer.from(body) }).code, 'RINGHOLD_BAD_REPLY', body)
   }
   t.notOk(isErrorCode('constructor'))
   t.notOk(isErrorCode(undefined))

@@ -16,9 +16,10 @@ test('a problem details body is parsed into the error with its code and facts', 
   t.match(read.facts, { detail: 'full', retryAfterMs: 2_000 })
 })
 
-test('an error response without a Ringhold problem body becomes RINGHOLD_BAD_REPLY', async (t) => {
+test("an error response without a Ringhold problem body is a bad reply, or a proxy's lost connection", async (t) => {
   for (const body of ['', '<html>', '[]', 'null', '{"code":"OTHER"}', '{"code":7}']) {
-    t.equal(errorOf({ status: 502, headers: {}, body: Buffer.from(body) }).code, 'RINGHOLD_BAD_REPLY', body)
+    t.equal(errorOf({ status: 500, headers: {}, body: Buffer.from(body) }).code, 'RINGHOLD_BAD_REPLY', body)
+    t.equal(errorOf({ status: 502, headers: {}, body: Buffer.from(body) }).code, 'RINGHOLD_CONNECTION_LOST', body)
   }
 })
 

@@ -1,0 +1,206 @@
+/**
+ * Pools of keep-alive HTTP connections to one node. Calls use undici, which is fast, but takes longer to load than the
+ * rest of the SDK. The topology and the handshake, which every process needs, therefore use the client of Node.js.
+ */
+import type { Agent, ClientRequest } from 'node:http'
+import type { Pool } from 'undici'
+import { type HttpReply, RingholdError } from '../protocol/index.ts'
+import { clearTimeout, setTimeout, soon, Waiters } from '../time/timers.ts'
+import { builtinClientOf } from '../tuning/reused-buffer-socket.ts'
+import type { TlsOptions } from './upgrade.ts'
+
+export interface Abortable {
+  abort(reason: Error): void
+}
+
+/** Receives the progress of a request. It is a subset of undici's `DispatchHandler`. */
+export interface ResponseHandler {
+  /** Called when the request has a connection. */
+  onRequestStart(controller: Abortable): void
+  onResponseStart(controller: Abortable, status: number, headers: HttpReply['headers']): void
+  onResponseData(controller: Abortable, chunk: Uint8Array): void
+  onResponseEnd(): void
+  onResponseError(controller: Abortable | undefined, cause: Error): void
+}
+
+export interface PoolRequest {
+  readonly method: string
+  /** The path below the node's URL. */
+  readonly path: string
+  readonly headers: Record<string, string>
+  readonly body: Uint8Array | null
+}
+
+export interface HttpPool {
+  /**
+   * Sends a request, and reports its progress to the handler. Returns a controller if the request can be aborted while
+   * it waits for a connection.
+   */
+  dispatch(request: PoolRequest, handler: ResponseHandler): Abortable | undefined
+  /** Closes the pool gracefully, and resolves when the requests in flight have completed. */
+  close(): Promise<void>
+  /** Closes the pool immediately, failing the requests in flight. */
+  destroy(): Promise<void>
+}
+
+export interface PoolOptions {
+  readonly url: string
+  readonly connectTimeoutMs: number
+  readonly tls?: TlsOptions | undefined
+}
+
+let undici: Promise<typeof Pool | RingholdError> | undefined
+
+/** Returns undici's pool class, or the reason why it cannot be loaded. */
+function loadUndici(): Promise<typeof Pool | RingholdError> {
+  // Import the file rather than the package, because Bun replaces `undici` with a built-in module that lacks the API
+  // used here. The magic comment stops webpack from emitting a separate chunk.
+  undici ??= import(/* webpackMode: "eager" */ 'undici/index.js').then(
+    ({ Pool }) => Pool,
+    (cause) =>
+      new RingholdError('RINGHOLD_UNSUPPORTED', {
+        detail: `this call needs the HTTP client undici, which cannot be loaded: ${cause?.message ?? cause}`,
+        advice: 'If the application is bundled as an ES module, define `require` with `createRequire` in a banner.',
+        cause,
+      }),
+  )
+  return undici
+}
+
+/** Maximum wait for `destroy()`. undici may never resolve it if a connection breaks at the same moment. */
+const destroyMsMax = 500
+
+export class UndiciPool implements HttpPool {
+  readonly #options: PoolOptions
+  readonly #connections: number
+  readonly #prefix: string
+  #pool: Promise<Pool | RingholdError> | undefined
+  #isClosed = false
+
+  constructor(options: PoolOptions, connections: number) {
+    this.#options = options
+    this.#connections = connections
+    this.#prefix = new URL(options.url).pathname.replace(/\/$/, '')
+  }
+
+  dispatch(request: PoolRequest, handler: ResponseHandler): undefined {
+    this.#pool ??= this.#open()
+    void this.#pool.then((pool) => {
+      if (pool instanceof RingholdError) handler.onResponseError(undefined, pool)
+      else pool.dispatch({ ...request, path: this.#prefix + request.path }, handler)
+    })
+  }
+
+  async close(): Promise<void> {
+    await (await this.#stop())?.close()
+  }
+
+  async destroy(): Promise<void> {
+    const pool = await this.#stop()
+    if (pool === undefined) return
+    await new Promise<void>((resolve) => {
+      const done = () => {
+        clearTimeout(timer)
+        resolve()
+      }
+      const timer = setTimeout(done, destroyMsMax)
+      // Ignore errors from destroying the pool, because its requests have already ended.
+      pool.destroy().then(done, done)
+    })
+  }
+
+  /** Marks the pool as closed, and returns undici's pool if there is one. */
+  async #stop(): Promise<Pool | undefined> {
+    this.#isClosed = true
+    const pool = await this.#pool
+    return pool instanceof RingholdError ? undefined : pool
+  }
+
+  async #open(): Promise<Pool | RingholdError> {
+    const Pool = await loadUndici()
+    if (Pool instanceof RingholdError) return Pool
+    const { url, connectTimeoutMs, tls } = this.#options
+    // Disable undici's coarse response timeouts, because each call has its own exact deadline.
+    const timeouts = { connect: { timeout: connectTimeoutMs, ...tls }, headersTimeout: 0, bodyTimeout: 0 }
+    const pool = new Pool(new URL(url).origin, { ...timeouts, connections: this.#connections })
+    if (this.#isClosed) void pool.close()
+    return pool
+  }
+}
+
+/** How long a connection is idle before TCP keep-alive probes begin. */
+const keepAliveMsecs = 60_000
+
+/** A pool for requests that are safe to repeat. It has no timeouts, so the caller must abort a request in time. */
+export class BuiltinPool implements HttpPool {
+  readonly #options: PoolOptions
+  readonly #requests = new Set<ClientRequest>()
+  readonly #ended = new Waiters()
+  #agent: Agent | undefined
+  #isClosed = false
+
+  constructor(options: PoolOptions) {
+    this.#options = options
+  }
+
+  dispatch({ method, path, headers, body }: PoolRequest, handler: ResponseHandler): Abortable {
+    const { url, tls } = this.#options
+    const client = builtinClientOf(url)
+    const isTls = url.startsWith('https:')
+    let current: ClientRequest | undefined
+    const controller = { abort: (reason: Error) => void current?.destroy(reason) }
+    const fail = (cause: Error) => handler.onResponseError(controller, cause)
+    const send = (): void => {
+      if (this.#isClosed) throw closed
+      this.#agent ??= new client.Agent({ keepAlive: true, keepAliveMsecs })
+      const request = client.request(url + path, { method, headers, agent: this.#agent, ...(isTls && tls) })
+      current = request
+      this.#requests.add(request)
+      let mayBeStale = true
+      request.on('socket', (socket) => {
+        if (request.reusedSocket) handler.onRequestStart(controller)
+        else socket.once(isTls ? 'secureConnect' : 'connect', () => handler.onRequestStart(controller))
+      })
+      request.on('response', (response) => {
+        mayBeStale = false
+        handler.onResponseStart(controller, response.statusCode ?? 0, response.headers)
+        response.on('data', (chunk: Uint8Array) => handler.onResponseData(controller, chunk))
+        response.on('end', () => handler.onResponseEnd())
+        response.on('error', fail)
+      })
+      request.on('error', (error: NodeJS.ErrnoException) => {
+        // A node or a proxy may close an idle connection just as the request is sent.
+        if (mayBeStale && request.reusedSocket && (error.code === 'ECONNRESET' || error.code === 'EPIPE')) trySend()
+        else fail(error)
+      })
+      request.on('close', () => {
+        this.#requests.delete(request)
+        this.#ended.notify()
+      })
+      request.end(body ?? undefined)
+    }
+    const trySend = (): void => {
+      try {
+        send()
+      } catch (error) {
+        soon(() => fail(error as Error))
+      }
+    }
+    trySend()
+    return controller
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    while (this.#requests.size > 0) await this.#ended.wait()
+    this.#agent?.destroy()
+  }
+
+  async destroy(): Promise<void> {
+    this.#isClosed = true
+    for (const request of this.#requests) request.destroy(closed)
+    this.#agent?.destroy()
+  }
+}
+
+const closed = new Error('the connection is closed')
