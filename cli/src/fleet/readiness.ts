@@ -14,7 +14,7 @@ export function unreadinessOf({ survey, stats, health }: Evidence, count: number
   const changing = members.find((member) => shownStatus(member) !== 'alive')
   if (changing) return `${changing.name} is ${shownStatus(changing)}${changing.silence ? ` (${changing.silence})` : ''}`
   const [split] = splitsOf(survey)
-  if (split) return split
+  if (split) return `the nodes disagree: ${split}`
   if (members.length < count) return `only ${members.length} of ${plural(count, 'node')} joined`
   const { agree, differences } = agreementOf(viewsOf(survey))
   if (!agree) return `the nodes disagree: ${differences.join('; ')}`
