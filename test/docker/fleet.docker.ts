@@ -10,6 +10,7 @@ import { freePorts } from '#support/free-ports.js'
 import { patienceMs, until } from '#support/until.js'
 import { addressOf, Compose, docker, ports, redisReplies, requireFreePorts, respPorts, services } from './compose.ts'
 import { stretched } from './machine-load.ts'
+import { readmeExample } from './readme-example.ts'
 
 const urls = ports.map((port) => `http://127.0.0.1:${port}`)
 const keys = Array.from({ length: 500 }, (_, index) => `key:${index}`)
@@ -85,6 +86,14 @@ test('five containers form one fleet', async (t) => {
       nodes: unknown[]
     }
     t.equal(nodes.length, services.length)
+  })
+
+  await t.test("the README's example runs in a container of the project, with only its URL changed", async (t) => {
+    const { file, output, keys } = await readmeExample(t, 'http://node-2:7001')
+    const container = ['--rm', `--network=${compose.network}`, `--volume=${file}:/example.mjs:ro`, 'ringhold-node']
+    t.equal(await docker('run', ...container, 'node', '/example.mjs'), output)
+    for (const key of keys)
+      t.equal((await fetch(`${urls[0]}/v1/caches/default/keys/${key}`, { method: 'DELETE' })).status, 204, key)
   })
 
   await t.test('any node serves any key', async (t) => {

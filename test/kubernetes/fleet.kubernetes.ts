@@ -2,11 +2,14 @@
  * `npm test -- kubernetes` tests deploy/kubernetes on the current `kubectl` cluster, which must have the
  * `ringhold-node` image. A test application inside the cluster reports what clients experience.
  */
+import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
+import { promisify } from 'node:util'
 import { test } from 'tap'
 import { isOnRing, type Topology } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { stretched } from '../docker/machine-load.ts'
+import { readmeExample } from '../docker/readme-example.ts'
 import { underLoad } from './application.ts'
 import { changeWithin, fleetObjects, Namespace, waitOptions } from './kubectl.ts'
 
@@ -24,6 +27,13 @@ test('rollouts, scaling and pod deletion cause no failed calls and no lost entri
   await oneFleet(space, 3)
   t.comment(`three pods are ready after ${Math.round(tookMs / 1_000)} s`)
   t.ok(tookMs <= stretched(readyWithinMs), `${tookMs} ms`)
+
+  await t.test("the README's example runs outside the cluster, through a forwarded port", async (t) => {
+    const forwarding = new AbortController()
+    t.teardown(() => forwarding.abort())
+    const { file, output } = await readmeExample(t, await space.forward('service/ringhold', 7001, forwarding.signal))
+    t.equal((await promisify(execFile)(process.execPath, [file])).stdout.trim(), output)
+  })
 
   const changes: Record<string, () => Promise<unknown>> = {
     'a rollout': async () => {

@@ -1,5 +1,6 @@
 /** Runs `kubectl` commands for tests in a temporary namespace of the current cluster. */
 import { spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 
@@ -36,6 +37,20 @@ export class Namespace {
    */
   make(objects: string): Promise<string> {
     return run(['--namespace', this.name, 'create', '--filename', '-'], objects)
+  }
+
+  /** Forwards a free local port to a port of a resource until `signal` aborts, and returns the local URL. */
+  async forward(resource: string, port: number, signal: AbortSignal): Promise<string> {
+    const args = ['--namespace', this.name, 'port-forward', '--address=127.0.0.1', resource, `:${port}`]
+    const child = spawn('kubectl', args, { signal })
+    const problem = text(child.stderr)
+    return await new Promise((resolve, reject) => {
+      createInterface({ input: child.stdout }).on('line', (line) => {
+        const address = /127\.0\.0\.1:\d+/.exec(line)?.[0]
+        if (address !== undefined) resolve(`http://${address}`)
+      })
+      child.on('error', reject).on('close', async () => reject(new Error(`kubectl port-forward: ${await problem}`)))
+    })
   }
 
   /** Sends a GET request to a node through the API server's proxy, which avoids starting a process in the pod. */
