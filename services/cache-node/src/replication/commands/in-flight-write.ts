@@ -52,6 +52,8 @@ export class Write implements IdempotencyKey, Pooled {
   pendingReplicas = 0
   /** The number of nodes that hold the write, counting this one. */
   copies = 1
+  /** The most copies that the write may report (`Ownership.copiesMaxOf`). */
+  copiesMax = 1
   /** The callback that acknowledges the write to the client, for as long as the client is waiting. */
   done: CommandCallback | undefined = undefined
   /** The result of applying the write to the local store, or undefined until then. */

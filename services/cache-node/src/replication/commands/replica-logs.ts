@@ -295,7 +295,7 @@ export class ReplicaLogs {
       const isStored = results?.[at] === 'stored'
       if (results === undefined) this.#options.hints.add(replica.name, write)
       else if (!isStored) this.#options.hints.leaveToRepair(replica.name, write.location)
-      if (isStored) write.copies++
+      if (isStored && write.copies < write.copiesMax) write.copies++
       write.pendingReplicas = reduced(write.pendingReplicas, 1, "a write's pending replicas")
       const largeRecord = write.pendingReplicas === 0 ? write.largeRecord : undefined
       write.onReplicaResult(write, isStored)

@@ -1,6 +1,9 @@
 /**
  * The replica's side of replication: applies the records that a coordinator sent, keeping the higher version of each
  * key. The records are decoded into a few reused views, so that the store can prefetch their keys.
+ *
+ * A node that coordinates a record's ring token stores the record but does not confirm it, because the token then has
+ * two coordinators. A handover is not affected: the next coordinator begins only after the last write of the previous one.
  */
 import type { Limits } from '@ringhold/sdk/protocol'
 import type { Leases } from '../../leases/leases.ts'
@@ -19,13 +22,16 @@ import { RecordReader, RecordView } from '../wire/records.ts'
 
 type RecordResult = (typeof applyResults)[number]
 
+/** The result for a record that must not count as a copy. Nodes of every version leave such a write to repair. */
+const unconfirmed: RecordResult = 'full'
+
 export interface ReplicaWritesOptions {
   readonly context: ReplicationContext
   readonly floorExchange: FloorExchange
   readonly dedup: DedupTable
   readonly leases: Leases
   readonly watches: Watches
-  readonly ownership: Pick<Ownership, 'state'>
+  readonly ownership: Pick<Ownership, 'holds'>
   readonly claims: Pick<Claims, 'handleAnnouncement'>
   readonly fill: { readonly hasRequestedWrites: boolean }
   readonly limits: Limits
@@ -61,10 +67,9 @@ export class ReplicaWrites {
     const results = new Array<RecordResult>(count)
     for (let done = 0; count > 0; count = this.#readAhead()) {
       for (let at = 0; at < count; at++)
-        results[done++] = isRefused ? 'full' : this.#applyRecord(this.#views[at] as RecordView)
+        results[done++] = isRefused ? unconfirmed : this.#applyRecord(this.#views[at] as RecordView)
     }
-    // The sender replicated writes for ring tokens that this node coordinates, so it must have taken them over in a
-    // failover. Take the tokens back.
+    // The sender coordinates ring tokens that this node coordinates too. Take back those that the ring assigns here.
     if (this.#contested !== undefined) this.#options.claims.handleAnnouncement(this.#contested, from)
     return results
   }
@@ -95,7 +100,7 @@ export class ReplicaWrites {
     context.observeVersion(version)
     // This write arrived so late that a tombstone for it may have been dropped, so refuse it. If the entry still
     // exists, anti-entropy repair will deliver it later.
-    if (this.#options.floorExchange.isTooLate(location, record)) return 'full'
+    if (this.#options.floorExchange.isTooLate(location, record)) return unconfirmed
     let type: OutcomeType = 'replaced'
     let applied: ApplyResult | WriteResult
     if (record.type === 'entry') {
@@ -116,12 +121,13 @@ export class ReplicaWrites {
     // Hinted handoff or a retry can deliver the same write twice. Keep the outcome of the first delivery.
     const isNew = record.hasIdempotencyKey && (applied !== 'stale' || !this.#options.dedup.hasExecuted(record))
     if (isNew) this.#options.dedup.add(record, token, version, type)
-    if (applied !== 'stale' && this.#options.ownership.state(token) === 'held') {
+    if (!this.#options.ownership.holds(token)) return 'stored'
+    if (applied !== 'stale') {
       this.#options.leases.changed(location)
       this.#options.watches.changed(location)
       this.#contested ??= new TokenSet()
       this.#contested.add(token)
     }
-    return 'stored'
+    return unconfirmed
   }
 }

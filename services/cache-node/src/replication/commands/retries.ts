@@ -4,7 +4,8 @@
  * A reply reports how many nodes hold the write, but the table cannot supply that number: a replica never learns it,
  * and after a failover the original count is out of date. So the coordinator sends the key's current record to the
  * other owners, and counts their acknowledgements as it does for a new write. A record that has expired or been evicted
- * since counts as one copy.
+ * since counts as one copy. So does a conditional write that has been overwritten, because two coordinators may each
+ * have found the same condition true, and only the write that won may be reported as replicated.
  */
 import { type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
@@ -72,12 +73,18 @@ export class Retries {
     const { version = 0 } = firstOutcome
     const change = store.change(command, now)
     if (change === undefined || change.version < version) return firstOutcome
+    if (command.condition !== undefined && change.version !== version) return firstOutcome
+    const { ownership } = this.#options
+    const { token } = command
     const write = new Write(({ pendingReplicas, copies }) => {
-      if (pendingReplicas === 0) acknowledge(this.#options, write, { outcome: { ...firstOutcome, copies }, by })
+      if (pendingReplicas > 0) return
+      acknowledge(this.#options, write, { outcome: { ...firstOutcome, copies }, by })
+      ownership.writeEnded(token)
     })
     write.start(command, change)
     write.done = done
-    write.epoch = this.#options.ownership.epoch
+    write.epoch = ownership.epoch
+    write.copiesMax = ownership.copiesMaxOf(token)
     const hasSavedReply = command.type !== 'set' && command.type !== 'delete' && command.type !== 'get-and-touch'
     const savedReply = hasSavedReply ? firstOutcome : undefined
     if (idempotencyKeyIn(change, { version, idempotencyKey: { client, sequence, savedReply } }) !== undefined) {
@@ -85,7 +92,10 @@ export class Retries {
       write.savedReply = savedReply
     }
     this.#options.replicas.send(write, others)
-    return write.pendingReplicas === 0 ? firstOutcome : undefined
+    if (write.pendingReplicas === 0) return firstOutcome
+    // A handover waits for this write like for any other, because the next coordinator would not confirm it.
+    ownership.writeBegan(token)
+    return undefined
   }
 
   /**

@@ -254,6 +254,7 @@ export class Writes {
     const change = this.#change(command, derived, reserved, write.entry)
     write.start(command, change)
     write.epoch = this.#options.ownership.epoch
+    write.copiesMax = this.#options.ownership.copiesMaxOf(command.token)
     write.slot = slotOf(command)
     write.derived = derived
     write.usesGroupCommit = usesGroupCommit(command)

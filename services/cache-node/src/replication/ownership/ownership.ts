@@ -27,6 +27,9 @@ export type TokenState = 'none' | 'claiming' | 'held' | 'provisional'
 
 type ActiveState = Exclude<TokenState, 'none'>
 
+/** A number of copies that no write reaches. Unlike Infinity, V8 stores it in an object without an allocation. */
+const anyCopies = 0xffff
+
 interface Release {
   /** The released tokens that still have writes in flight. */
   readonly busy: TokenSet
@@ -88,6 +91,15 @@ export class Ownership {
   state(token: number): TokenState {
     if (this.#holding.has(token)) return this.#byState.held.has(token) ? 'held' : 'provisional'
     return this.#byState.claiming.has(token) ? 'claiming' : 'none'
+  }
+
+  /**
+   * Returns the most copies that a write of the ring token may report if it begins now. After a failover, that is less
+   * than the replication factor. The regular coordinator may still be serving, and under a newer ring it has replicas
+   * that know nothing of the failover. A write with all its copies therefore comes from the node that claimed the token.
+   */
+  copiesMaxOf(token: number): number {
+    return this.#byState.provisional.has(token) ? this.#context.ring.ownersPerToken - 1 : anyCopies
   }
 
   /** Returns the time at which this node last acquired the ring token, that is, when its state became 'held'. */
