@@ -232,3 +232,57 @@ test('the search for strays visits only the ring tokens that have some', async (
   peers.run(11_000)
   t.strictSame(new Set(counted.args().flat()), new Set([peers.place(key).token]))
 })
+
+const tombstoneGraceMs = 6_000
+
+test('a stray expires before the owners forget a delete, even if the cleanup makes no progress', async (t) => {
+  const peers = new Peers({ names: ['a', 'b'], copies: 1, settings: { tombstoneGraceMs } })
+  peers.ring(['b'])
+  peers.claim()
+  peers.put('a', 'key', { version: 5 })
+  peers.putTombstone('b', 'key', 6, tombstoneGraceMs)
+  // The cleanup's comparisons time out until the tombstone has expired.
+  const until = peers.now + tombstoneGraceMs
+  peers.latencyMsOf = (request) =>
+    request.type === 'compare' && request.digests.some(({ entries }) => entries > 0) && peers.now < until ? 60_000 : 1
+  peers.run(tombstoneGraceMs / 2 - 100)
+  t.equal(peers.version('a', 'key'), 5)
+  peers.run(500)
+  t.equal(peers.version('a', 'key'), undefined)
+  peers.run(2 * tombstoneGraceMs)
+  t.equal(peers.version('b', 'key'), undefined)
+})
+
+test('an expired stray is not offered to its owner when that becomes reachable again', async (t) => {
+  const peers = new Peers({ names: ['a', 'b'], copies: 1, settings: { tombstoneGraceMs: 60_000 } })
+  peers.ring(['b'])
+  peers.claim()
+  peers.put('a', 'key', { version: 5 })
+  peers.node('b').isCutOff = true
+  peers.run(32_000)
+  peers.node('b').isCutOff = false
+  // The check for expiry is too slow, so the cleanup has many chances to run first.
+  peers.latencyMsOf = (request) => (request.type === 'compare' && request.digests[0]?.entries === 0 ? 600 : 1)
+  peers.run(15_000)
+  t.equal(peers.version('b', 'key'), undefined)
+  peers.latencyMsOf = () => 1
+  t.ok(peers.runUntil(hasNone(peers), 2_000))
+})
+
+test('an expired stray is kept until its coordinator has claimed and synced the ring token', async (t) => {
+  const peers = new Peers({ names: ['a', 'b'], copies: 1, settings: { tombstoneGraceMs } })
+  peers.ring(['a'])
+  peers.claim()
+  for (const key of keys) peers.put('a', key, { version: 5 })
+  peers.ring(['b'])
+  peers.node('a').holder.tokens.clear()
+  peers.run(tombstoneGraceMs)
+  t.equal(strays(peers), keys.length, 'before the claim')
+  peers.latencyMsOf = ({ type }) => (type === 'compare' ? 1 : 60_000)
+  peers.claim()
+  peers.run(tombstoneGraceMs)
+  t.equal(strays(peers), keys.length, 'during the sync')
+  peers.latencyMsOf = () => 1
+  t.ok(peers.runUntil(hasNone(peers), 30_000))
+  t.ok(isPlaced(peers, () => 5))
+})

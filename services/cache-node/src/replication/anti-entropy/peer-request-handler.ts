@@ -13,6 +13,7 @@ import type { Ownership } from '../ownership/ownership.ts'
 import type { PullFilter } from '../rebalance/pull-filter.ts'
 import type { Pulls } from '../rebalance/pulls.ts'
 import { expiryMarginMs } from '../rebalance/record-applier.ts'
+import { isExpiryCheck } from '../rebalance/stray-expiry.ts'
 import type { Strays } from '../rebalance/strays.ts'
 import { keyReferenceBytes, recordBytes, recordOf, ttlMsOf } from '../record.ts'
 import { tokensOf } from '../ring-tokens.ts'
@@ -98,8 +99,10 @@ export class PeerRequestHandler {
     const { ownership, differences, pulls, pullFilter } = this.#options
     if (!digests.every(({ token }) => ownership.isOwner(token)))
       return this.#refusal('does not own all of these ring tokens')
-    // A former owner would list all keys only to find them missing, so it must come back later.
     const isFormerOwner = digests[0] !== undefined && !this.#context.ring.owners(digests[0].token).includes(from)
+    if (isFormerOwner && isExpiryCheck(digests))
+      return { type: 'compared', differing: [], known: digests.filter(({ token }) => this.#awaitsEntries(token)) }
+    // A former owner would list all keys only to find them missing, so it must come back later.
     if (isFormerOwner && pulls.isCopying) return this.#refusal('is still copying its ring tokens')
     const differing: TokenDigest[] = []
     const known: TokenDigest[] = []
@@ -135,6 +138,12 @@ export class PeerRequestHandler {
     pulls.pump()
     this.#options.repair.bytesSent += replyBytes + (differing.length + known.length) * digestBytes
     return { type: 'compared', differing, known }
+  }
+
+  /** Returns whether the ring makes this node a token's coordinator, and the node has yet to claim or sync the token. */
+  #awaitsEntries(token: number): boolean {
+    const { ownership, completeness } = this.#options
+    return ownership.isMine(token) && (!ownership.holds(token) || completeness.isSyncing(token))
   }
 
   #verify({ digest, tokens }: Extract<DataRequest, { type: 'verify' }>, from: string): PeerReply {

@@ -1,6 +1,6 @@
 /**
  * Drops strays: leftover entries of ring tokens that this node no longer owns or coordinates. An entry is dropped only
- * after every current owner has it.
+ * after every current owner has it, or when it has expired (stray-expiry.ts).
  *
  * Two nodes with different rings must not both drop an entry, each relying on the other's copy. Two rules prevent that.
  * First, node A drops an entry only if node B considers itself an owner and then lists the entry. Second, a node stops
@@ -16,10 +16,12 @@ import type { FloorExchange } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { PeerStates } from '../peer-states.ts'
 import { keyReferenceText } from '../record.ts'
+import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { KeyVersion, PeerReply, PeerRequest, RpcResult, TokenDigest } from '../wire/messages.ts'
 import { decodeRecords } from '../wire/records.ts'
 import type { RecordApplier } from './record-applier.ts'
+import { StrayExpiry } from './stray-expiry.ts'
 
 /**
  * The delay before this node tries to drop the entries of ring tokens that it no longer owns. It doubles after each
@@ -41,6 +43,7 @@ interface StrayBatch {
 }
 
 export interface StraysOptions extends Omit<StrayRoundOptions, 'tokens' | 'owners' | 'ended'> {
+  readonly rpc: PeerRpc
   readonly peers: PeerStates
   readonly ownership: Ownership
 }
@@ -48,6 +51,7 @@ export interface StraysOptions extends Omit<StrayRoundOptions, 'tokens' | 'owner
 export class Strays {
   readonly #context: ReplicationContext
   readonly #options: StraysOptions
+  readonly #expiry: StrayExpiry
   /** The number of ring changes when the current cleanup started. Another ring change restarts the cleanup. */
   #ringChanges: number
   #currentRound: StrayRound | undefined
@@ -61,6 +65,7 @@ export class Strays {
   constructor(options: StraysOptions) {
     this.#context = options.context
     this.#options = options
+    this.#expiry = new StrayExpiry({ ...options, strayTokens: () => this.#strayTokens() })
     this.#ringChanges = options.context.ringChanges
   }
 
@@ -73,6 +78,7 @@ export class Strays {
   }
 
   tick(): void {
+    this.#expiry.tick()
     if (this.#context.ringChanges !== this.#ringChanges) this.#restart()
     this.#context.tickBy(this.#dueAt)
     if (this.#currentRound !== undefined || this.#context.now < this.#dueAt || this.#context.isJoining) return
@@ -101,8 +107,8 @@ export class Strays {
     if (batch === undefined) return void this.#endPass()
     const { owners } = batch
     // Since the cleanup pass started, this node may have dropped the entries of some of these tokens, or become their
-    // owner again.
-    const tokens = batch.tokens.filter((token) => this.#isStray(token))
+    // owner again. Expired entries must not be offered to the owners.
+    const tokens = batch.tokens.filter((token) => this.#isStray(token) && !this.#expiry.isExpired(token))
     if (tokens.length === 0) return void this.#nextRound()
     const ended = (dropped: number, refusedBy?: string): void => {
       if (this.#currentRound !== round) return
