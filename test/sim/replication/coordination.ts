@@ -6,12 +6,14 @@
  *   - Nodes A and B both coordinate a token for such a reason, and A hands the token to a node C that saw no fault.
  *     B and C may then both coordinate the token until B is also asked to release it.
  */
+import type { Overlaps } from './overlaps.ts'
 import type { SimNode } from './sim-node.ts'
 
 /** How long after a fault has ended two nodes may still coordinate the same ring token. */
 const overlapGraceMs = 15_000
 
 export interface CoordinationEvents {
+  readonly overlaps: Overlaps
   readonly now: () => number
   readonly breach: (text: string) => void
   /**
@@ -56,16 +58,19 @@ export class Coordination {
       if (isCoordinator === coordinators.has(node)) continue
       if (!isCoordinator) {
         coordinators.delete(node)
+        this.#events.overlaps.ended(node, token)
         this.#excusedUntil[index]?.delete(node)
       } else {
         if (ownership === 'provisional') this.#failedOver(node)
         for (const other of coordinators) this.#both(node, other, index)
+        this.#events.overlaps.began(node, token, coordinators)
         coordinators.add(node)
       }
     }
   }
 
   gone(node: SimNode): void {
+    for (const token of this.#tokens) this.#events.overlaps.ended(node, token)
     for (const coordinators of this.#coordinators) coordinators.delete(node)
     for (const excused of this.#excusedUntil) excused.delete(node)
   }

@@ -15,6 +15,7 @@ import { runWorkers } from './worker-pool.ts'
 const sometimes = [
   'refutations',
   'provisional coordination',
+  'write beside another coordinator',
   'announce',
   'other-ring',
   'claim',

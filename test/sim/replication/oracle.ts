@@ -6,7 +6,7 @@
  *   - The version of a key in a store never decreases, and entries expire on time.
  *   - A write acknowledged with N copies was held by N processes, and its token had no other coordinator at that time.
  *   - An acknowledged write stays on some node until it is overwritten, expires or is evicted, or until as many of its
- *     holders have crashed as it had copies, with no repair in between.
+ *     holders have crashed as it had copies, with no repair in between. A stray that has expired is not a copy.
  *   - A version floor, which stands in for dropped tombstones, removes an acknowledged entry only after a link failure
  *     or a crash.
  *   - A write does not start after its deadline, unless nodes with skewed clocks forwarded it over faulty links.
@@ -23,6 +23,7 @@ import { decodeResult, Program } from '#node/resp/wire/program.js'
 import type { Change } from '#node/store/store.js'
 import { History, type IssuedVersion } from './history.ts'
 import { readValue, type SimKey } from './keys.ts'
+import type { Acknowledgement } from './overlaps.ts'
 import type { SimNode } from './sim-node.ts'
 import type { Cause } from './watched-store.ts'
 
@@ -84,6 +85,8 @@ export interface OracleOptions {
   readonly highestDropped: (token: number) => number
   /** Returns another node that also coordinates the token, if there is one. */
   readonly coordinatorBeside: (node: SimNode, token: number) => SimNode | undefined
+  /** Called when a node acknowledges a write to which it has assigned the version. */
+  readonly onAcknowledged: (write: Acknowledgement) => void
 }
 
 function isAckAll(command: ByteCommand): boolean {
@@ -115,15 +118,17 @@ export class Oracle {
   readonly #highestDropped: (token: number) => number
   readonly #note: (text: string) => void
   readonly #coordinatorBeside: (node: SimNode, token: number) => SimNode | undefined
+  readonly #onAcknowledged: (write: Acknowledgement) => void
 
   constructor(
     keys: readonly SimKey[],
-    { now, copies, note, coordinatorBeside, highestFloor, highestDropped }: OracleOptions,
+    { now, copies, note, coordinatorBeside, onAcknowledged, highestFloor, highestDropped }: OracleOptions,
   ) {
     this.#highestDropped = highestDropped
     this.#highestFloor = highestFloor
     this.#copies = copies
     this.#coordinatorBeside = coordinatorBeside
+    this.#onAcknowledged = onAcknowledged
     this.histories = keys.map((key) => new History(key))
     for (const history of this.histories) this.#byName.set(history.key.name, history)
     this.#now = now
@@ -270,9 +275,15 @@ export class Oracle {
     history.excusedUpTo = Math.max(history.excusedUpTo, version - 1)
   }
 
-  #mayFloorHide({ key, issued }: History, version: number): boolean {
-    const wasPartitioned = !this.isStrict || (issued.get(version)?.at ?? Number.POSITIVE_INFINITY) < this.healedAt
-    return (wasPartitioned || this.crashes > 0) && version < this.#highestFloor(key.token)
+  #mayFloorHide(history: History, version: number): boolean {
+    return (
+      (this.#wasPartitioned(history, version) || this.crashes > 0) && version < this.#highestFloor(history.key.token)
+    )
+  }
+
+  /** Returns whether a link has failed since a version was written. */
+  #wasPartitioned({ issued }: History, version: number): boolean {
+    return !this.isStrict || (issued.get(version)?.at ?? Number.POSITIVE_INFINITY) < this.healedAt
   }
 
   #issue(node: SimNode, history: History, change: Change): IssuedVersion {
@@ -316,7 +327,15 @@ export class Oracle {
     const now = this.#now()
     if (node.isLeaving && cause === 'dropped') this.#lowerExpectedCopies(node, history)
     if (held.expiresAt <= now + 1) return
-    const { name } = history.key
+    const { name, token } = history.key
+    if (cause === 'dropped' && node.mayExpireStrays(token)) {
+      // An expired stray does not wait for the replicas. It may be the only copy only if its coordinator could not ask
+      // for it.
+      const { acknowledged: promise } = history
+      if (promise) promise.copies = Math.min(promise.copies, Math.max(1, history.holdersOf(promise.version, now)))
+      if (history.holdersOf(held.version, now) === 0 && this.#wasPartitioned(history, held.version))
+        return this.#excuse(history, held.version)
+    }
     const isFloored = held.type === 'tombstone' && this.#isUnderFloor(node, history, cause, held.version)
     if (isFloored || ((cause === 'told' || cause === 'dropped') && this.#mayFloorHide(history, held.version))) {
       history.excusedUpTo = Math.max(history.excusedUpTo, held.version)
@@ -440,6 +459,8 @@ export class Oracle {
     if (other !== undefined) {
       this.breach(`${node.name} acknowledged ${name} at ${version} after ${other.name} had become its coordinator`)
     }
+    if (node.hasIssued(version))
+      this.#onAcknowledged({ node, token, beganAt: this.#stampedAt.get(version) ?? 0, copies })
     if (copies > ever)
       this.breach(`${node.name} acknowledged ${copies} copies of ${name} at ${version}, but only ${ever} existed`)
     // Cap the count at the replication factor, because one of the copies may be on a former owner that will drop it.

@@ -1,12 +1,16 @@
 /** Deliberate bugs that the simulator must catch. Each one replaces a piece of one module's compiled source. */
 import { brokenStream, retriesAcrossClaims, slowLeave, slowSync } from './join-plans.ts'
 import {
+  leaveAfterFailover,
   longPause,
   lostIncrements,
   lostReplies,
   overflowingPartition,
   overflowingTags,
+  retryDuringHandover,
   shortPauses,
+  slowCleanup,
+  slowCoordinators,
   slowOperations,
 } from './kept-plans.ts'
 import { tinyFrom } from './plan.ts'
@@ -124,6 +128,35 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '/replication/rebalance/strays.js',
     find: 'this.#context.now < this.#dueAt',
     replace: 'true',
+  },
+  {
+    name: 'strays never expire',
+    seed: slowCleanup,
+    file: '/replication/rebalance/strays.js',
+    find: 'this.#expiry.tick();',
+    replace: '',
+  },
+  {
+    name: "a coordinator confirms another coordinator's writes",
+    seed: slowCoordinators,
+    file: '/replication/commands/replica-writes.js',
+    find: 'this.#contested.add(token);\n        }',
+    replace: "this.#contested.add(token); } return 'stored';",
+  },
+  {
+    name: 'a replica that has taken over reports all copies',
+    seed: leaveAfterFailover,
+    file: '/replication/ownership/ownership.js',
+    find: 'this.#context.ring.ownersPerToken - 1',
+    replace: 'anyCopies',
+  },
+  {
+    name: 'a token is released while a retry waits for its replicas',
+    seed: retryDuringHandover,
+    file: '/replication/commands/retries.js',
+    find: 'const { ownership } = this.#options;',
+    replace:
+      'const ownership = { epoch: this.#options.ownership.epoch, copiesMaxOf: () => 9, writeBegan() {}, writeEnded() {} };',
   },
   {
     name: 'anti-entropy repair never runs',

@@ -87,6 +87,7 @@ export class SimNode implements Server {
   readonly #clock: LocalClock
   readonly #nodeId: number
   readonly #rings: RingOfView
+  readonly #formerRings: { readonly ring: Ring; readonly until: number }[] = []
   readonly #waiting: (() => void)[] = []
   readonly #gossipAnswers = new Map<number, (message: PeerMessage) => void>()
   readonly #answers = new Map<number, { commands: NodeCommand[]; reply: (answered: Replied) => void }>()
@@ -223,6 +224,13 @@ export class SimNode implements Server {
    */
   hasIssued(version: number): boolean {
     return version % nodeIdsMax === this.#nodeId
+  }
+
+  /** Returns true if the node has not owned a ring token for half of the tombstone grace period. */
+  mayExpireStrays(token: number): boolean {
+    const since = this.localNow - this.#world.plan.tombstoneGraceMs / 2
+    const rings = [this.ring, ...this.#formerRings.flatMap(({ ring, until }) => (until > since ? ring : []))]
+    return this.membership.self.status !== 'joining' && !rings.some((ring) => ring.owners(token).includes(this.name))
   }
 
   member(name: string): Member | undefined {
@@ -486,7 +494,9 @@ export class SimNode implements Server {
   }
 
   #viewChanged(): void {
+    const before = this.ring
     if (this.#rings.update(this.membership.view)) {
+      this.#formerRings.push({ ring: before, until: this.localNow })
       this.ringChangedAt = this.#world.now
       this.#world.joins.ringChanged(this)
     }

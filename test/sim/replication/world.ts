@@ -22,6 +22,7 @@ import { cacheName, keysOf, type SimKey } from './keys.ts'
 import { LocalClock } from './local-clock.ts'
 import { Network } from './network.ts'
 import { Oracle } from './oracle.ts'
+import { Overlaps } from './overlaps.ts'
 import type { Plan } from './plan.ts'
 import { SimClient } from './sim-client.ts'
 import { SimNode, urlOf } from './sim-node.ts'
@@ -72,6 +73,7 @@ export class World {
   readonly lines: string[] = []
   isChaos = false
   readonly #keepsLines: boolean
+  readonly #overlaps: Overlaps
   readonly #byName = new Map<string, SimNode>()
   readonly #runs = new Map<string, number>()
   readonly #clocks = new Map<string, LocalClock>()
@@ -91,6 +93,8 @@ export class World {
     this.keys = keysOf(plan.keys)
     this.network = new Network(this.schedule, plan)
     const now = () => this.now
+    const breach = (text: string) => this.oracle.breach(text)
+    this.#overlaps = new Overlaps({ now, copies: plan.copies, breach, count: (what) => this.count(what) })
     this.oracle = new Oracle(this.keys, {
       now,
       copies: plan.copies,
@@ -98,13 +102,15 @@ export class World {
       highestFloor: (token) => Math.max(0, ...this.running.map(({ store }) => store.floors.floor(token))),
       highestDropped: (token) => Math.max(0, ...this.running.map(({ store }) => store.floors.dropped(token))),
       coordinatorBeside: (node, token) => this.coordination.otherThan(node, token),
+      onAcknowledged: (write) => this.#overlaps.acknowledged(write),
     })
     this.oracle.transferMs = this.transferMs
     this.coordination = new Coordination(
       this.keys.map(({ token }) => token),
       {
         now,
-        breach: (text) => this.oracle.breach(text),
+        breach,
+        overlaps: this.#overlaps,
         unsettled: (why) => this.#notStrict(why),
         isBroken: (a, b) => this.#isBroken(a, b),
       },
@@ -251,6 +257,7 @@ export class World {
       if (!isGone(status)) present.add(name)
       const accused = this.#byName.get(name)
       if (accused?.isRunning && isAccused(accused, member, presentBefore?.has(name) === true)) wrong.add(name)
+      if (status === 'dead' || (status === 'left' && wrong.has(name))) this.#overlaps.memberDeclaredDead()
     }
     this.#wrong.set(node, wrong)
     this.#present.set(node, present)
