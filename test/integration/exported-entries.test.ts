@@ -1,7 +1,8 @@
 /** Tests `exportEntry`, `importEntry` and `includeStale`. test/cli/backup tests them as part of a whole backup. */
 import { test } from 'tap'
-import { type ExportedEntry, Ringhold } from '#sdk/index.js'
+import type { ExportedEntry } from '#sdk/index.js'
 import { fakeFleet } from '../sdk/fake-fleet.ts'
+import { Ringhold } from './client.ts'
 import { addNode, agree } from './in-process-fleet.ts'
 
 const entry = { value: Buffer.from('v'), contentType: 'text/plain' }

@@ -1,6 +1,6 @@
 /** Tests leases over plain HTTP against an in-process fleet. */
 import { test } from 'tap'
-import { Ringhold } from '#sdk/index.js'
+import { Ringhold } from './client.ts'
 import { sharedFleet } from './in-process-fleet.ts'
 
 test('one lease is granted among HTTP and SDK clients that miss a key, and a later write or delete voids it', async (t) => {

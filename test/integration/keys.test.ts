@@ -1,6 +1,6 @@
 /** Tests listing, counting and clearing the keys of a cache, through the SDK and HTTP, against an in-process fleet. */
 import { test } from 'tap'
-import { Ringhold } from '#sdk/index.js'
+import { Ringhold } from './client.ts'
 import { addNode, settle, startFleet } from './in-process-fleet.ts'
 
 const users = Array.from({ length: 300 }, (_, at) => `user:${at}`)

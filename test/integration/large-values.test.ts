@@ -3,9 +3,9 @@ import { randomFillSync } from 'node:crypto'
 import { test } from 'tap'
 import { readCaches } from '#node/config/caches.js'
 import type { CacheNode } from '#node/index.js'
-import { Ringhold } from '#sdk/index.js'
 import { defaultLimits, highestLimits } from '#sdk/protocol/index.js'
 import { patienceMs } from '#support/until.js'
+import { Ringhold } from './client.ts'
 import { addNode, agree, settle } from './in-process-fleet.ts'
 
 const { valueBytesMax } = highestLimits

@@ -2,9 +2,9 @@
 import { test } from 'tap'
 import { conditionOf } from '#node/http/keys/preconditions.js'
 import type { CacheNode } from '#node/node.js'
-import { Ringhold } from '#sdk/index.js'
 import { conditionVersionsMax } from '#sdk/protocol/index.js'
 import { patienceMs } from '#support/until.js'
+import { Ringhold } from './client.ts'
 import { settle, startFleet } from './in-process-fleet.ts'
 
 const etags = (count: number, first = 1): string => Array.from({ length: count }, (_, at) => `"${first + at}"`).join()

@@ -1,9 +1,10 @@
 /** Tests that `getOrSet` neither returns nor stores invalidated values, with several clients and real nodes. */
 import fc from 'fast-check'
 import { test } from 'tap'
-import { type Cache, Ringhold } from '#sdk/index.js'
+import type { Cache } from '#sdk/index.js'
 import { until } from '#support/until.js'
 import { sampledRuns } from '../sample.ts'
+import { Ringhold } from './client.ts'
 import { sharedFleet } from './in-process-fleet.ts'
 
 const keys = ['a:1', 'a:2', 'b:1'] as const

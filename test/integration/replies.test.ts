@@ -10,7 +10,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import t, { test } from 'tap'
 import type { CacheNode } from '#node/index.js'
-import { Ringhold } from '#sdk/index.js'
+import { Ringhold } from './client.ts'
 import { addNode, agree, settle } from './in-process-fleet.ts'
 
 const caches = new Map([

@@ -6,10 +6,11 @@ import { pino } from 'pino'
 import { type Test, test } from 'tap'
 import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/index.js'
-import { type Message, Ringhold, type RingholdError, type RingholdOptions, typedJson } from '#sdk/index.js'
+import { type Message, type RingholdError, type RingholdOptions, typedJson } from '#sdk/index.js'
 import { channelBytesMax, messageBytesMax } from '#sdk/protocol/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { stateFolder } from '../cli/ringhold.ts'
+import { Ringhold } from './client.ts'
 import { addNode, sharedFleet } from './in-process-fleet.ts'
 
 function clientOf(t: Test, node: CacheNode | undefined, options: Partial<RingholdOptions> = {}): Ringhold {

@@ -1,7 +1,7 @@
 /** Tests how values that are kept for stale-while-revalidate appear to commands other than `getOrSet`. */
 import { test } from 'tap'
-import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
+import { Ringhold } from './client.ts'
 import { sharedFleet } from './in-process-fleet.ts'
 
 test('only getOrSet serves a stale value', async (t) => {

@@ -1,6 +1,6 @@
 /** Tests tags through the SDK and HTTP against an in-process fleet. */
 import { test } from 'tap'
-import { Ringhold } from '#sdk/index.js'
+import { Ringhold } from './client.ts'
 import { settle, sharedFleet, startFleet } from './in-process-fleet.ts'
 
 test('every kind of write can set tags, and one call deletes all entries with a tag', async (t) => {

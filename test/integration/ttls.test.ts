@@ -1,7 +1,7 @@
 /** Tests very long TTLs, and timestamps that are passed as TTLs by mistake, against an in-process fleet. */
 import { test } from 'tap'
-import { Ringhold } from '#sdk/index.js'
 import { timestampMarginMs, ttlMsMax } from '#sdk/protocol/index.js'
+import { Ringhold } from './client.ts'
 import { addNode, settle, sharedFleet, startFleet } from './in-process-fleet.ts'
 
 const yearMs = 365 * 86_400_000

@@ -4,8 +4,9 @@ import fc from 'fast-check'
 import { test } from 'tap'
 import { RateLimits } from '#node/auth/principal.js'
 import { batchInFlightMax } from '#sdk/call/batch.js'
-import { type Cache, Ringhold, RingholdError } from '#sdk/index.js'
+import { type Cache, RingholdError } from '#sdk/index.js'
 import { patienceMs } from '#support/until.js'
+import { Ringhold } from './client.ts'
 import { addNode } from './in-process-fleet.ts'
 
 const codes = ['QUOTA_EXCEEDED', 'OVERLOADED', 'RING_UNSETTLED', 'NOT_READY', 'WRONG_OWNER'] as const

@@ -294,6 +294,7 @@ export class Recovery {
     if (endpoint !== undefined && !endpoint.connection.noteTimeout(settings.timeoutMs)) {
       this.#noteSilence(endpoint, call.sentMs)
       endpoint.connection.distrust(call.sentMs)
+      if (!isSent) this.#options.routing.doubt()
     }
     counters.timeouts++
     if (isSent) budget.timedOut()
@@ -330,13 +331,13 @@ export class Recovery {
     }
     endpoint.lastError = failure.error
     this.#noteSilence(endpoint, sentMs)
+    if (failure.type === 'refused') this.#options.routing.doubt()
   }
 
   #noteSilence(endpoint: Endpoint, sentMs: number): void {
     endpoint.failures++
     endpoint.breaker.failed(sentMs, now())
     this.#options.fleet.availability.failed(now())
-    this.#options.routing.doubt()
   }
 
   async #perform(decision: Exclude<Decision, { type: 'give-up' }>, call: Call, url?: string): Promise<void> {

@@ -36,7 +36,9 @@ export interface NodeStats {
 }
 
 /** The options of a connection that depend on its endpoint. */
-export type EndpointOptions = Partial<Pick<ConnectionOptions, 'admit' | 'onStreamRetired' | 'streams' | 'near'>>
+export type EndpointOptions = Partial<
+  Pick<ConnectionOptions, 'admit' | 'isRefused' | 'onStreamRetired' | 'streams' | 'near'>
+>
 
 export interface FleetOptions {
   readonly seeds: readonly string[]
@@ -246,6 +248,7 @@ export class Fleet {
   #open(endpoint: Endpoint): Connection {
     const hooks = {
       admit: (hello: Hello) => this.#admit(endpoint, hello),
+      isRefused: endpoint.isForeign,
       // The next stream may lead to another node than the one that is still working on this stream's commands.
       onStreamRetired: () => endpoint.forwards && this.#options.onNewPath(),
     }
@@ -260,7 +263,7 @@ export class Fleet {
     const hasCheckedId = identity?.id !== undefined && (knows & capabilities.fleetIds) !== 0
     const isKnown = () => identity?.topology.members.some((member) => member.name === name) !== false
     if (!hasCheckedId && (endpoint.isForeign || !isKnown())) {
-      const detail = `the address leads to ${name}, which is not a known member of this client's fleet`
+      const detail = `the address leads to ${name}, which does not belong to this client's fleet`
       throw new RingholdError('RINGHOLD_OTHER_FLEET', { detail, node: endpoint.url })
     }
     if (endpoint.isGateway) this.#gatewayCapabilities = knows

@@ -110,29 +110,26 @@ export class RoutingChoice {
   /** Probes the doubted addresses. A member that has not answered after `provisionalMs` counts as unreachable so far. */
   async #survey(sample: readonly Endpoint[], doubted: readonly Endpoint[], onChosen: () => void): Promise<void> {
     const { fleet, refresher, deadlines, provisionalMs } = this.#options
+    const wasDirect = fleet.gateway === undefined
     const unanswered = new Set(doubted)
     const probes = Promise.all(doubted.map(async (one) => (await this.#probe(one)) && unanswered.delete(one)))
-    // The members may have moved to new addresses, and only a seed that answers now is worth forwarding through.
-    if (!refresher.isFresh(doubted.some(({ hasAnswered }) => hasAnswered) ? 0 : surveyIntervalMs))
-      await refresher.refresh()
     const choose = () => this.#choose(sample, unanswered)
-    if (fleet.gateway === undefined && !this.#isStopped) {
-      const alarm = new Alarm(() => {
-        if (!this.#isStopped) choose()
-        onChosen()
-      })
-      // A slow network gets more time. Addresses that are known to lead elsewhere need none.
-      const isKnown = doubted.every(({ forwards }) => forwards)
-      if (isKnown) choose()
-      deadlines.add(alarm, Math.ceil(Math.max(provisionalMs, 2 * refresher.lastFetchMs)), now())
-      await probes
-      deadlines.remove(alarm)
-    } else await probes
-    if (!this.#isStopped) choose()
+    const alarm = new Alarm(() => void choose().then(onChosen))
+    // Addresses that are known to lead to other members need no wait, and a slow network gets a longer one.
+    if (doubted.every(({ forwards }) => forwards)) void choose()
+    else if (wasDirect) deadlines.add(alarm, Math.ceil(Math.max(provisionalMs, 2 * refresher.lastFetchMs)), now())
+    await probes
+    deadlines.remove(alarm)
+    await choose()
+    onChosen()
+    // The calls need not wait for this last check that the members have not just moved to other addresses.
+    if (wasDirect && fleet.gateway !== undefined) {
+      await refresher.refresh()
+      if (!this.#isStopped && !this.#isNeeded(sample, unanswered)) fleet.routeDirectly()
+    }
     if (fleet.gateway !== undefined) this.#warn(fleet.gateway, sample, unanswered)
     this.#isSurveying = false
     this.#surveyedMs = now()
-    onChosen()
   }
 
   /** Returns whether a node of the client's fleet answers at a member's address. */
@@ -144,16 +141,25 @@ export class RoutingChoice {
     return true
   }
 
-  #choose(sample: readonly Endpoint[], unanswered: ReadonlySet<Endpoint>): void {
+  async #choose(sample: readonly Endpoint[], unanswered: ReadonlySet<Endpoint>): Promise<void> {
     const { fleet, refresher, seeds } = this.#options
+    // The members may have moved to new addresses, and only a seed that answers now is worth forwarding through.
+    const isCurrent = refresher.isFresh(surveyIntervalMs) && ![...unanswered].some(({ hasAnswered }) => hasAnswered)
+    if (fleet.gateway === undefined && !isCurrent && this.#isNeeded(sample, unanswered)) await refresher.refresh()
+    const isNeeded = this.#isNeeded(sample, unanswered)
+    if (this.#isStopped || isNeeded === undefined || refresher.lastError !== undefined) return
     const source = refresher.sourceUrl as string
-    // Leave out the addresses that the latest topology no longer lists. Without any, a later survey decides.
-    const current = sample.filter((one) => one.name !== undefined && fleet.node(one.name) === one)
-    if (refresher.lastError !== undefined || (current.length < sample.length && current.length < 2)) return
-    const reaches = current.map((one) => reachOf(one, unanswered.has(one) && one.url !== source))
-    const isNeeded = fleet.urls.size === 0 || needsForwarding(reaches)
     if (!isNeeded || !seeds.includes(source)) fleet.routeDirectly()
     else if (fleet.gateway === undefined) fleet.forwardThrough(source)
+  }
+
+  /** Returns whether a survey calls for forwarding, or undefined if too few of its addresses are still in the topology. */
+  #isNeeded(sample: readonly Endpoint[], unanswered: ReadonlySet<Endpoint>): boolean | undefined {
+    const { fleet, refresher } = this.#options
+    if (fleet.urls.size === 0) return true
+    const current = sample.filter((one) => one.name !== undefined && fleet.node(one.name) === one)
+    if (current.length < Math.min(2, sample.length)) return undefined
+    return needsForwarding(current.map((one) => reachOf(one, unanswered.has(one) && one.url !== refresher.sourceUrl)))
   }
 
   #warn({ url }: Endpoint, sample: readonly Endpoint[], unanswered: ReadonlySet<Endpoint>): void {

@@ -1,6 +1,6 @@
 /** Fetches the topology of the client's own fleet from the first of several addresses that answers. */
 
-import { addressAdviceOf, isOtherFleet, RingholdError } from '../protocol/index.ts'
+import { addressAdviceOf, errorTable, isOtherFleet, RingholdError } from '../protocol/index.ts'
 import { onAbort } from '../time/aborts.ts'
 import { Waiters } from '../time/timers.ts'
 import type { Fleet } from './fleet.ts'
@@ -100,7 +100,7 @@ function failedFetch(
 
 /** Returns whether an error comes from a running node that has not denied being part of the client's fleet. */
 function isRefusal(error: RingholdError): boolean {
-  return error.status !== undefined && error.code !== 'RINGHOLD_NOT_READY' && !isOtherFleet(error)
+  return errorTable[error.code].status !== undefined && error.code !== 'RINGHOLD_NOT_READY' && !isOtherFleet(error)
 }
 
 /**

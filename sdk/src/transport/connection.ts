@@ -98,6 +98,8 @@ export interface ConnectionOptions extends Omit<TransportOptions, 'onHello' | 'o
    * read. It throws a `RingholdError` to refuse the node, which ends the stream or the request.
    */
   readonly admit?: (hello: Hello) => void
+  /** Whether `admit` is likely to refuse the node, so that even a read must wait for the handshake. Default: false. */
+  readonly isRefused?: boolean
   /** Called when a stream takes no more commands, although it may still wait for replies. */
   readonly onStreamRetired?: () => void
   readonly transport: TransportName
@@ -132,6 +134,8 @@ class NodeConnection implements Connection {
   isPinged = false
   #pingedMs = 0
   #hasHello = false
+  /** Whether the client has refused the node that answered last. POST requests then wait for another handshake. */
+  #isRefused: boolean
   readonly #helloWaiters = new Waiters()
   readonly #posts: PostTransport
   readonly #streams: StreamTransport
@@ -158,6 +162,7 @@ class NodeConnection implements Connection {
   constructor(options: ConnectionOptions) {
     const { url, connectTimeoutMs, transport, declinedMs = 30_000, credentials = new Credentials() } = options
     this.#admit = options.admit
+    this.#isRefused = options.isRefused ?? false
     this.#declinedMs = declinedMs
     this.#connectTimeoutMs = connectTimeoutMs
     this.#credentials = credentials
@@ -202,9 +207,9 @@ class NodeConnection implements Connection {
 
   #onHello(hello: Hello, knows: number): void {
     this.#responded()
-    // If the node is refused, the next write needs a handshake again, so that no POST request carries it there.
-    this.#hasHello = false
+    this.#isRefused = true
     this.#admit?.(hello)
+    this.#isRefused = false
     this.capabilities = knows
     this.#posts.capabilities = knows
     this.#hasHello = true
@@ -305,6 +310,7 @@ class NodeConnection implements Connection {
    * for the handshake by itself, but a POST request sent too early would carry writes without their idempotency keys.
    */
   #needsHandshake({ command }: Attempt): boolean {
+    if (this.#isRefused && !this.#usesStreams) return true
     if (command.type === 'get') return false
     if (this.#usesStreams)
       return !this.#hasHello && command.type === 'set' && command.value.length > this.#valueBytesMax

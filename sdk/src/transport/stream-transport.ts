@@ -148,8 +148,8 @@ export class StreamTransport implements Transport {
     this.#streams.push(stream)
     stream.begin()
     if (!this.#streams.includes(stream)) {
-      this.#failed(leaving)
-      if (this.#streams.length === 0) this.#refuse(leaving)
+      this.#failed(stream.failure ?? leaving)
+      if (this.#streams.length === 0) this.#refuse(this.#lastError)
       return
     }
     this.#failures = 0

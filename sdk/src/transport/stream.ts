@@ -70,6 +70,8 @@ export interface StreamOptions extends Omit<TransportOptions, 'connectTimeoutMs'
 }
 
 export class Stream {
+  /** The error that has broken the stream, if one has. */
+  failure: Error | undefined = undefined
   readonly #options: StreamOptions
   readonly #socket: Duplex
   readonly #head: Uint8Array
@@ -418,6 +420,7 @@ export class Stream {
   }
 
   #break(cause?: Error): void {
+    this.failure ??= cause
     clearInterval(this.#checks)
     this.#invalidations?.end()
     this.#socket.destroy()

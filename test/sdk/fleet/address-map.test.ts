@@ -40,7 +40,12 @@ testEachTransport(
 
 testEachTransport('if no node has a usable address, the error lists the nodes', async (t, transport) => {
   const fleet = await fakeFleet(t, 2)
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, addressMap: () => 'nowhere' })
+  await using cache = await Ringhold.connect({
+    transport,
+    nodes: fleet.urls,
+    addressMap: () => 'nowhere',
+    routing: 'direct',
+  })
   await t.rejects(cache.get('a'), {
     code: 'RINGHOLD_NO_NODES',
     message: /node-1 \(no usable address\), node-2 \(no usable address\)/,

@@ -187,7 +187,11 @@ testEachTransport('a topology from another fleet is rejected', async (t, transpo
   await until(() => errors.length > 0, 'an error event')
   t.match(errors[0], { code: 'RINGHOLD_NO_NODES', message: /belongs to fleet other/ })
   t.equal(cache.topology?.fleet, 'ringhold')
-  t.equal((await cache.set('a', 1)).stored, true)
+  await t.rejects(cache.set('a', 1, { timeoutMs: 200 }), { message: /does not belong to this client's fleet/ })
+  const commands = node.seen.filter(({ url }) => url !== '/v1/topology')
+  t.strictSame(commands, [], 'a node without a fleet ID gets no command once it has named another fleet')
   await until(() => cache.stats().refreshFailures > 2, 'more failures')
   t.equal(errors.length, 1, 'one event when fetches begin to fail')
+  node.hook = undefined
+  await until(() => cache.set('a', 1).catch(() => false), 'the node is back in its fleet')
 })
