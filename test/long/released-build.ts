@@ -36,7 +36,8 @@ export async function releasedNode(release: string): Promise<string> {
   return join(await releasedBuild(release), 'services/cache-node/dist/main.js')
 }
 
-async function releasedBuild(release: string): Promise<string> {
+/** Returns the folder with the build of a released version. */
+export async function releasedBuild(release: string): Promise<string> {
   const folder = join(builds, release)
   if (existsSync(folder)) return folder
   await mkdir(builds, { recursive: true })

@@ -1,4 +1,5 @@
 /** Compares the adapters for Keyv, BentoCache and unstorage with those libraries' in-memory stores. */
+import { createRequire } from 'node:module'
 import { ringholdDriver as bentoDriver } from '@ringhold/sdk/bentocache'
 import { KeyvRinghold } from '@ringhold/sdk/keyv'
 import { ringholdDriver as storageDriver } from '@ringhold/sdk/unstorage'
@@ -7,6 +8,7 @@ import { memoryDriver } from 'bentocache/drivers/memory'
 import fc from 'fast-check'
 import Keyv5 from 'keyv'
 import Keyv6 from 'keyv6'
+import LowestKeyv6 from 'keyv6-lowest'
 import { createStorage } from 'unstorage'
 import memory from 'unstorage/drivers/memory'
 import { expect, test, vi } from 'vitest'
@@ -66,6 +68,21 @@ test('Keyv 6 clears a namespace with one command, and reports each key of delete
   expect(deletes).not.toHaveBeenCalled()
   expect(await outer.get('x')).toBe(undefined)
   expect(await inner.deleteMany(['x', 'absent', 'y'])).toEqual([true, false, true])
+})
+
+test.each([
+  // Vitest cannot load the ES module of this release.
+  ['5', createRequire(import.meta.url)('keyv-lowest')],
+  ['6', LowestKeyv6],
+])('the first release of Keyv %s stores, lists and clears its namespace', async (_version, Keyv) => {
+  const cache = emptyCache()
+  const [shop, other] = ['shop', 'other'].map((namespace) => new Keyv({ store: new KeyvRinghold(cache), namespace }))
+  await Promise.all([shop.set('a', { list: [1] }, 3_600_000), shop.set('b', 2), other.set('a', 3)])
+  expect(await shop.get(['a', 'b', 'c'])).toEqual([{ list: [1] }, 2, undefined])
+  expect([await shop.delete('b'), await shop.has('b'), await shop.has('a')]).toEqual([true, false, true])
+  expect(await all(shop.iterator())).toEqual([['a', { list: [1] }]])
+  await shop.clear()
+  expect([await shop.get('a'), await other.get('a')]).toEqual([undefined, 3])
 })
 
 const bentoOf = (store) => new BentoCache({ default: 'store', stores: { store } })

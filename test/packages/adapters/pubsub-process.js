@@ -1,14 +1,20 @@
 /** One process of an application with Socket.IO and BentoCache. It runs the calls that its parent sends. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import { Ringhold } from '@ringhold/sdk'
-import { ringholdBus, ringholdDriver } from '@ringhold/sdk/bentocache'
-import { createAdapter } from '@ringhold/sdk/socket.io'
 import { BentoCache, bentostore } from 'bentocache'
 import { memoryDriver } from 'bentocache/drivers/memory'
-import { Server } from 'socket.io'
 
-const client = await Ringhold.connect({ nodes: process.argv[2], timeoutMs: 30_000, connectTimeoutMs: 30_000 })
+// The last argument is the folder of a released SDK, to use instead of the installed one.
+const [nodes, socketIo, released] = process.argv.slice(2)
+const load = (name, file) => import(released ? `${released}/${file}.js` : name)
+const { Ringhold } = await load('@ringhold/sdk', 'index')
+const { ringholdBus, ringholdDriver } = await load('@ringhold/sdk/bentocache', 'adapters/bentocache')
+const { createAdapter } = await load('@ringhold/sdk/socket.io', 'adapters/socket-io')
+const { Server } = await import(socketIo)
+
+const warnings = []
+process.on('warning', ({ name, message }) => name === 'RingholdWarning' && warnings.push(message))
+const client = await Ringhold.connect({ nodes, timeoutMs: 30_000, connectTimeoutMs: 30_000 })
 const http = createServer().listen(0, '127.0.0.1')
 await once(http, 'listening')
 const io = new Server(http, { adapter: createAdapter(client, { heartbeatTimeout: 120_000 }) })
@@ -29,6 +35,7 @@ const calls = {
   state: async () => ({
     port: http.address().port,
     servers: await io.of('/').adapter.serverCount(),
+    warnings,
     ...client.stats().pubsub,
   }),
   emit: (room, ...values) => void (room ? io.to(room) : io).emit('news', ...values),
@@ -39,6 +46,7 @@ const calls = {
   get: (key) => bento.get({ key }),
   set: (key, value, skipBusNotify) => bento.set({ key, value, skipBusNotify }),
   delete: (key) => bento.delete({ key }),
+  deleteMany: (keys) => bento.deleteMany({ keys }),
   clear: () => bento.clear(),
 }
 

@@ -1,4 +1,7 @@
-/** Runs Socket.IO and BentoCache's bus in three processes, each of which is connected to a different node. */
+/**
+ * Runs Socket.IO and BentoCache's bus in three processes, each of which is connected to a different node. The second
+ * has the lowest version of Socket.IO that the manual names.
+ */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { createTestFleet } from '@ringhold/cache-node/testing'
@@ -13,8 +16,8 @@ let fleet
 let apps
 let browsers
 
-async function start(url) {
-  const child = fork('pubsub-process.js', [url], { serialization: 'advanced', execArgv: [] })
+async function start(...args) {
+  const child = fork('pubsub-process.js', args, { serialization: 'advanced', execArgv: [] })
   children.push(child)
   await once(child, 'message')
   return async (...call) => {
@@ -38,7 +41,9 @@ const all = (...call) => Promise.all(apps.map((app) => app(...call)))
 
 beforeAll(async () => {
   fleet = await createTestFleet({ nodes: 3 })
-  apps = await Promise.all(names.map((name) => start(fleet.nodes[name])))
+  apps = await Promise.all(
+    names.map((name, at) => start(fleet.nodes[name], at === 1 ? 'socket.io-lowest' : 'socket.io')),
+  )
   const ready = names.map((name) => ({ url: fleet.nodes[name], servers: 3, subscriptions: 3 }))
   await vi.waitFor(async () => expect(await all('state')).toMatchObject(ready), patience)
   browsers = await Promise.all(apps.map((app, at) => browserOf(app, 'abc'[at], at === 1 ? 'blue' : 'red')))
@@ -80,6 +85,48 @@ test("BentoCache's bus invalidates the memory of the other processes", async () 
     await apps[writer](...call)
     await everywhere(value)
   }
+})
+
+test('a `deleteMany` of 100,000 keys reaches the memory of the other processes', async () => {
+  await apps[0]('set', 'product:7', 1, true)
+  expect(await all('get', 'product:7')).toEqual([1, 1, 1])
+  await apps[0](
+    'deleteMany',
+    Array.from({ length: 100_000 }, (_, at) => `product:${at}`),
+  )
+  await expect.poll(() => all('get', 'product:7'), patience).toEqual([undefined, undefined, undefined])
+})
+
+test('a process with the adapters of the previous release shares the channels', async () => {
+  const old = await start(fleet.nodes['node-1'], 'socket.io', process.env.RELEASED_SDK)
+  await expect.poll(async () => (await old('state')).servers, patience).toBe(4)
+  const { socket, news } = await browserOf(old, 'old', 'red')
+  const large = 'x'.repeat(2_000_000)
+  await apps[0]('emit', undefined, large)
+  await apps[0]('emit', undefined, 'from a new one')
+  await expect.poll(() => news, patience).toEqual([['from a new one']])
+  await expect.poll(() => browsers[1].news.slice(-2), patience).toEqual([[large], ['from a new one']])
+  await old('emit', undefined, 'from the old one')
+  await expect.poll(() => browsers[1].news.at(-1), patience).toEqual(['from the old one'])
+  for (const app of [old, apps[1]]) expect((await app('ask')).sort()).toEqual(['a', 'b', 'c', 'old'])
+
+  for (const [writer, reader] of [
+    [old, apps[0]],
+    [apps[0], old],
+  ]) {
+    for (const value of [1, 2]) {
+      await writer('set', 'shared', value)
+      await expect.poll(() => reader('get', 'shared'), patience).toBe(value)
+    }
+  }
+  await apps[0]('deleteMany', ['shared', ...Array.from({ length: 3_000 }, (_, at) => `${at}`.padEnd(400))])
+  await expect.poll(() => old('get', 'shared'), patience).toBe(undefined)
+  expect((await old('state')).warnings).toEqual([])
+
+  socket.close()
+  children.at(-1).kill('SIGKILL')
+  await once(children.at(-1), 'exit')
+  expect((await apps[1]('ask')).sort()).toEqual(['a', 'b', 'c'])
 })
 
 test("after a gap, BentoCache's memory is cleared and Socket.IO continues", async () => {
