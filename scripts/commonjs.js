@@ -1,6 +1,6 @@
 /**
- * Converts the SDK's compiled ES modules to CommonJS, file by file. Jest's default configuration and TypeScript's
- * `node10` module resolution need this build. The script does nothing if the output is up to date.
+ * Bundles the SDK's client, and converts the compiled ES modules to CommonJS, file by file. Jest's default configuration
+ * and TypeScript's `node10` module resolution need that build. The script does nothing if the output is up to date.
  *
  *       dist/commonjs    code and type declarations
  *       dist/types       declarations for ES modules, which re-export those in dist/commonjs
@@ -8,17 +8,24 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { bundleSdk } from './sdk-bundle.js'
 
 const sdk = fileURLToPath(new URL('../sdk', import.meta.url))
 const dist = join(sdk, 'dist')
 const manifest = join(sdk, 'package.json')
 const folder = join(dist, 'commonjs')
 const mark = join(folder, 'package.json')
-const origins = [join(dist, '.tsbuildinfo'), manifest, fileURLToPath(import.meta.url)]
+const origins = [
+  join(dist, '.tsbuildinfo'),
+  manifest,
+  new URL(import.meta.url),
+  new URL('sdk-bundle.js', import.meta.url),
+]
 
 if (!existsSync(mark) || origins.some((origin) => statSync(origin).mtimeMs >= statSync(mark).mtimeMs)) await convert()
 
 async function convert() {
+  await bundleSdk(sdk)
   const { build } = await import('esbuild')
   for (const made of [folder, join(dist, 'types')]) rmSync(made, { recursive: true, force: true })
   const files = readdirSync(dist, { recursive: true })

@@ -3,7 +3,6 @@
  * sent.
  */
 
-import { createHash } from 'node:crypto'
 import { type CacheSettings, type CallOptions, checkCallOptions } from './call-options.ts'
 import { type Codec, encode } from './codecs/codec.ts'
 import type { Engine } from './engine.ts'
@@ -398,6 +397,8 @@ function shortened(key: string, limits: Limits): string {
   checkKey(key, { ...limits, keyBytesMax: longKeyBytesMax })
   const bytes = Buffer.from(key)
   if (bytes.length <= limits.keyBytesMax) return key
+  // Load node:crypto only now, because most processes never have a long key.
+  const { createHash } = process.getBuiltinModule('node:crypto')
   return shortenedStartOf(bytes, limits) + createHash('sha256').update(bytes).digest('hex')
 }
 

@@ -4,7 +4,7 @@
  *      await fastify.register(ringholdPlugin, { nodes: 'http://127.0.0.1:7001' })
  */
 import type { FastifyInstance } from 'fastify'
-import { Ringhold } from '../client.ts'
+import { Ringhold } from '../index.ts'
 import type { RingholdOptions } from '../options.ts'
 
 declare module 'fastify' {

@@ -7,7 +7,7 @@
  *      export default defineNuxtConfig({ nitro: { storage: { cache } } })
  */
 import type { Cache } from '../cache.ts'
-import { Ringhold } from '../client.ts'
+import { Ringhold } from '../index.ts'
 import { clientOptionNames, type RingholdOptions } from '../options.ts'
 import { replaceCached } from './writes.ts'
 

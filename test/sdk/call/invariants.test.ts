@@ -1,10 +1,11 @@
 /** Breaks the invariants of calls on purpose. Each breach must be reported, and must neither throw nor lose a call. */
 import { type Test, test } from 'tap'
 import { Admission, Call } from '#sdk/call/call.js'
+// The entry point is a bundle, whose client has its own copy of `Call`.
+import { Ringhold } from '#sdk/client.js'
 import type { Endpoint } from '#sdk/fleet/fleet.js'
 import { RecentWrites } from '#sdk/fleet/recent-writes.js'
-import { Ringhold, RingholdError } from '#sdk/index.js'
-import { selfChecks } from '#sdk/protocol/index.js'
+import { RingholdError, selfChecks } from '#sdk/protocol/index.js'
 import type { Attempt } from '#sdk/transport/attempt.js'
 import { PendingRequests } from '#sdk/transport/pending-requests.js'
 import { SendWindow, windowMin } from '#sdk/transport/send-window.js'

@@ -1,0 +1,55 @@
+import { execFile } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { build } from 'esbuild'
+import { test } from 'tap'
+import { ringholdDriver } from '#sdk/adapters/unstorage.js'
+import * as sdk from '#sdk/index.js'
+import { RingholdError } from '#sdk/protocol/index.js'
+import { Ring } from '#sdk/ring/index.js'
+import { patienceMs } from '#support/until.js'
+import { stateFolder } from '../cli/ringhold.ts'
+import { fakeFleet } from './fake-fleet.ts'
+
+const entry = fileURLToPath(new URL('../../../sdk/dist/index.js', import.meta.url))
+
+test('the bundled client shares its classes with the other entry points, and keeps their names', async (t) => {
+  await using cache = await sdk.Ringhold.connect({ nodes: (await fakeFleet(t, 1)).urls })
+  t.equal(sdk.RingholdError, RingholdError)
+  t.ok(cache.ring instanceof Ring)
+  const handle = ringholdDriver({ nodes: 'http://127.0.0.1:7001' }).getInstance()
+  t.equal(handle.constructor, cache.cache('a').constructor)
+  t.strictSame(
+    [sdk.Ringhold, handle.constructor, sdk.RingholdPartialError].map(({ name }) => name),
+    ['Ringhold', 'Cache', 'RingholdPartialError'],
+  )
+})
+
+test('streams need neither undici nor TLS, and a call that needs undici rejects if it cannot be loaded', async (t) => {
+  const options = { nodes: (await fakeFleet(t, 1)).urls, timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
+  const contents = `
+    import { Ringhold } from ${JSON.stringify(entry)}
+    const options = ${JSON.stringify(options)}
+    const [cache, posting] = [new Ringhold(options), new Ringhold({ ...options, transport: 'post' })]
+    await cache.set('a', 1)
+    const results = [await cache.get('a'), process.moduleLoadList.filter((name) => / (https|tls)$/.test(name))]
+    for (const call of [() => cache.count(), () => posting.set('a', 2), () => posting.get('a')])
+      results.push(await call().catch(({ code, executed }) => code + ' ' + executed))
+    await Promise.all([cache.close(), posting.close()])
+    console.log(JSON.stringify(results))`
+  // An ES module bundle without a definition of `require` cannot load undici.
+  const resolveDir = stateFolder(t)
+  const bundle = await build({
+    stdin: { contents, resolveDir },
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    write: false,
+  })
+  const program = join(resolveDir, 'program.mjs')
+  writeFileSync(program, bundle.outputFiles[0]?.text ?? '')
+  const { stdout } = await promisify(execFile)(process.execPath, [program], { env: {} })
+  t.strictSame(JSON.parse(stdout), [1, [], ...Array(3).fill('RINGHOLD_UNSUPPORTED no')])
+})
