@@ -1,10 +1,9 @@
 /** The context that every command receives: the global options, the environment and the output streams. */
 import { unquoted, unquotedEnvironment } from '@ringhold/cache-node/settings'
 import type { TlsOptions } from '@ringhold/sdk'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { parseAddressMap, RingholdError } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import { type ExitCode, errorCodeOf, exitCodes } from './exit-code.ts'
-import { parseAddressMap } from './fleet/address-map.ts'
 import { addressNotes } from './fleet/address-notes.ts'
 import type { RequestOptions } from './fleet/node-api.ts'
 import { findSeeds, parseSeeds } from './fleet/seeds.ts'

@@ -1,5 +1,6 @@
 /** Defines the `ringhold` program: its global options, its commands and the handling of usage errors. */
 import { readFileSync } from 'node:fs'
+import { withoutCredentials } from '@ringhold/sdk/protocol'
 import { Command, CommanderError } from 'commander'
 import { DurationOption, examples, integerInRange } from './arguments.ts'
 import { addBackup } from './commands/backup.ts'
@@ -38,7 +39,7 @@ import { addUp } from './commands/up.ts'
 import { addWait } from './commands/wait.ts'
 import { convergenceTimeoutMs, requestTimeoutMs, Shell } from './context.ts'
 import { type ExitCode, exitCodeOf, exitCodes } from './exit-code.ts'
-import { defaultSeed, withoutSecrets } from './fleet/seeds.ts'
+import { defaultSeed } from './fleet/seeds.ts'
 import { home } from './home.ts'
 import { escaping } from './output/escaping.ts'
 import { errorLine, type Terminal } from './output/report.ts'
@@ -158,7 +159,7 @@ function usageCodeOf(error: CommanderError, terminal: Terminal): ExitCode {
     .replace(/\s*\n\s*/g, ' ')
     .replace(/\.$/, '')
     // Commander repeats an unknown command or option, which may be a URL.
-    .replace(/\w+:\/\/[^']*/g, withoutSecrets)
+    .replace(/\w+:\/\/[^']*/g, withoutCredentials)
   terminal.stderr.write(
     `ringhold: RINGHOLD_BAD_OPTION: ${detail}. Run "ringhold --help" to list the commands and options.\n`,
   )

@@ -3,6 +3,7 @@ import { Cache } from './cache.ts'
 import { type CacheOptions, checkTimeoutMs, noOptions } from './call-options.ts'
 import { storedKeyOf } from './commands.ts'
 import { type ClientStats, Engine } from './engine.ts'
+import { type EnvOptions, optionsFrom } from './environment.ts'
 import type { ClientStatus, RingholdEvents } from './events.ts'
 import { plaintextWarningOf, type RingholdOptions, settingsOf } from './options.ts'
 import type { Topology } from './protocol/index.ts'
@@ -51,6 +52,15 @@ export class Ringhold extends Cache {
       await client.destroy()
       throw error
     }
+  }
+
+  /**
+   * Creates a client like `new Ringhold`, from the environment variables that the CLI reads: RINGHOLD_NODES,
+   * RINGHOLD_TOKEN, RINGHOLD_ADDRESS_MAP, RINGHOLD_TLS_CA, RINGHOLD_TLS_CERT and RINGHOLD_TLS_KEY. The options take
+   * precedence. Throws RINGHOLD_BAD_OPTION if no addresses are given, or if a variable or an option is invalid.
+   */
+  static fromEnv(options: EnvOptions = {}): Ringhold {
+    return new Ringhold(optionsFrom(process.env, options))
   }
 
   /**

@@ -15,6 +15,7 @@ export type {
   WriteOptions,
 } from './commands.ts'
 export type { ClientStats } from './engine.ts'
+export type { EnvOptions } from './environment.ts'
 export type { ClientStatus, RingholdEvents } from './events.ts'
 export type { NodeStats, Routing } from './fleet/fleet.ts'
 export type { KeysOptions, ListOptions } from './listing.ts'

@@ -8,7 +8,6 @@
 
 import type { Topology } from '@ringhold/sdk/protocol'
 import { errorCodeOf } from '../exit-code.ts'
-import type { AddressMap } from '../fleet/address-map.ts'
 import { FleetFollower } from '../fleet/follower.ts'
 import {
   fetchStats,
@@ -19,7 +18,7 @@ import {
 } from '../fleet/node-api.ts'
 import { type Rates, ratesOf } from '../fleet/rates.ts'
 import type { Survey } from '../fleet/survey.ts'
-import type { Target } from '../fleet/target.ts'
+import type { AddressMap, Target } from '../fleet/target.ts'
 import { EvictionWatch } from './eviction-watch.ts'
 import { type FleetSnapshot, metricsOf, type NodeMetrics, snapshotOf } from './fleet-snapshot.ts'
 import { type Latency, latencyOf, recordedBetween } from './latency.ts'

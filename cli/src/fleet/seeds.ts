@@ -40,14 +40,9 @@ export function parseSeeds(text: string, source: string): string[] {
     if (url && /^https?:$/.test(url.protocol) && !url.pathname.includes('@'))
       return url.origin + url.pathname.replace(/\/+$/, '')
     // A password may contain a separator, so that it is spread over several parts.
-    const shown = withoutSecrets(text.includes('@') ? text : part)
+    const shown = withoutCredentials(text.includes('@') ? text : part)
     throw badSeeds(`${source} contains ${JSON.stringify(shown)}, which is not a valid http(s) URL`)
   })
-}
-
-/** Returns an address without its credentials, query and fragment, any of which may hold a secret. */
-export function withoutSecrets(address: string): string {
-  return withoutCredentials(address).replace(/([?#]).+/s, '$1***')
 }
 
 function badSeeds(detail: string): RingholdError {

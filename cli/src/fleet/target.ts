@@ -3,7 +3,9 @@
  * it can pass to a node of another fleet, or lead to a load balancer.
  */
 import { headerNames, isOtherFleet, RingholdError, type Topology } from '@ringhold/sdk/protocol'
-import type { AddressMap } from './address-map.ts'
+
+/** Returns the URL at which the node with the given name can be reached. */
+export type AddressMap = (name: string) => string
 
 /** The name and the IDs of a fleet. Nodes up to version 0.4.0 report no IDs. */
 export type FleetIdentity = Pick<Topology, 'fleet' | 'fleetIds'>

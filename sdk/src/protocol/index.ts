@@ -5,6 +5,7 @@
  * can change or disappear in any version.
  */
 
+export { parseAddressMap, unquoted, withoutCredentials } from './addresses.ts'
 export {
   type HitHead,
   isAnswer,

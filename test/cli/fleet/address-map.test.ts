@@ -1,6 +1,6 @@
 import { test } from 'tap'
-import { parseAddressMap } from '#cli/fleet/address-map.js'
 import { startNode } from '#node/index.js'
+import { parseAddressMap } from '#sdk/protocol/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { endNode } from '../../node/end-node.ts'
 import { called } from '../ringhold.ts'

@@ -3,17 +3,12 @@
  * and the CLI share these rules through `@ringhold/cache-node/settings`.
  */
 import { existsSync } from 'node:fs'
+import { unquoted } from '@ringhold/sdk/protocol'
+
+export { unquoted, withoutCredentials } from '@ringhold/sdk/protocol'
 
 /** The variables whose value may be a path. */
 const pathVariables = /^RINGHOLD_(CACHES|SECRET_FILE|STATE_DIR|TOKENS|TLS_(CA|CERT|KEY))$/
-
-/** Removes surrounding whitespace and one pair of quotes, which `docker --env-file` and `set` on Windows leave in. */
-export function unquoted(text: string): string {
-  return text
-    .trim()
-    .replace(/^(["'])(.*)\1$/s, '$2')
-    .trim()
-}
 
 /**
  * Returns a copy of the environment in which the RINGHOLD_* variables have no surrounding whitespace and quotes. Two
@@ -45,11 +40,6 @@ export function secretWarnings({ RINGHOLD_SECRET: secret = '' }: NodeJS.ProcessE
 export function listOf(text: string): string[] {
   const items = text.split(/,|\s(?!\s*\d+(?:[\s,]|$))/)
   return items.map((item) => item.trim().replace(/^["']|["']$/g, '')).filter((item) => item !== '')
-}
-
-/** Replaces the user name and password in an address, so that the address can appear in an error message. */
-export function withoutCredentials(address: string): string {
-  return address.replace(/^([a-z+]+:\/\/)?.*@/is, '$1***@')
 }
 
 /** Parses 1, true, yes and on, or 0, false, no and off, in any letter case. Returns undefined for any other text. */

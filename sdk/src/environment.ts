@@ -1,0 +1,61 @@
+/** Reads a client's options from the environment variables that the `ringhold` command reads. */
+import type { RingholdOptions } from './options.ts'
+import { parseAddressMap, unquoted, withoutCredentials } from './protocol/addresses.ts'
+import { badOption } from './protocol/bad-option.ts'
+import { bearerTokenOf } from './transport/credentials.ts'
+import type { TlsOptions } from './transport/upgrade.ts'
+
+/** The options of `Ringhold.fromEnv`. Each one that is given replaces its environment variable. */
+export type EnvOptions = Omit<RingholdOptions, 'nodes'> & { readonly nodes?: RingholdOptions['nodes'] | undefined }
+
+type Environment = Readonly<Record<string, string | undefined>>
+
+/**
+ * Completes the options from the environment, in which an empty variable counts as not set. Throws RINGHOLD_BAD_OPTION,
+ * naming the variable, if one is missing or invalid.
+ */
+export function optionsFrom(env: Environment, options: EnvOptions): RingholdOptions {
+  if (typeof options !== 'object' || options === null) throw badOption('the options of `fromEnv` must be an object')
+  const read = (name: string) => unquoted(env[name] ?? '') || undefined
+  const nodes = options.nodes ?? read('RINGHOLD_NODES')
+  if (nodes === undefined)
+    throw badOption('RINGHOLD_NODES is not set; set it to the addresses of a few nodes, such as http://127.0.0.1:7001')
+  return {
+    ...options,
+    nodes,
+    token: options.token ?? tokenOf(read('RINGHOLD_TOKEN')),
+    addressMap: options.addressMap ?? addressMapOf(read('RINGHOLD_ADDRESS_MAP')),
+    tls: options.tls ?? tlsOf(read('RINGHOLD_TLS_CA'), read('RINGHOLD_TLS_CERT'), read('RINGHOLD_TLS_KEY')),
+  }
+}
+
+function tokenOf(text: string | undefined): string | undefined {
+  if (text === undefined || bearerTokenOf(text) !== undefined) return text
+  throw badOption(
+    'RINGHOLD_TOKEN has several lines or invalid characters; expected only the access token, such as rh_…',
+  )
+}
+
+function addressMapOf(template: string | undefined): RingholdOptions['addressMap'] {
+  if (template === undefined) return undefined
+  const addressOf = parseAddressMap(template, 'RINGHOLD_ADDRESS_MAP')
+  return ({ name }) => addressOf(name)
+}
+
+/** Reads the TLS files. As in the CLI, a client certificate counts only together with its key. */
+function tlsOf(ca: string | undefined, cert: string | undefined, key: string | undefined): TlsOptions | undefined {
+  const own =
+    cert && key ? { cert: fileOf('RINGHOLD_TLS_CERT', cert), key: fileOf('RINGHOLD_TLS_KEY', key) } : undefined
+  return ca === undefined ? own : { ca: fileOf('RINGHOLD_TLS_CA', ca), ...own }
+}
+
+function fileOf(variable: string, path: string): Buffer {
+  try {
+    return process.getBuiltinModule('node:fs').readFileSync(path)
+  } catch (error) {
+    // A text that does not look like a path may be the private key itself.
+    const shown = /^[^\n+=]{1,200}$/.test(path) ? ` ${withoutCredentials(path)}` : ''
+    const { code } = error as NodeJS.ErrnoException
+    throw badOption(`cannot read the file${shown} (${code}); ${variable} must be the path of a PEM file`)
+  }
+}
