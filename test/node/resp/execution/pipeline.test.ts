@@ -21,13 +21,14 @@ test('a transaction that has begun is completed although its connection is reset
   const port = new Interceptor(t, node)
   let caller: NodeCommand['caller']
   const resetDuringExec = async (count: number): Promise<void> => {
-    await redis.one('FLUSHDB')
     port.rule = (_, command) => {
       caller = command.caller
       return 'hold'
     }
     const client = new RedisClient(t, listener.port)
-    await client.all('MULTI', ...sets(count))
+    // The client flushes by itself. After a stall of this process, another client's flush would count as later than the
+    // transaction, whose writes would then be refused as late (presence.ts).
+    await client.all('FLUSHDB', 'MULTI', ...sets(count))
     void client.one('EXEC')
     await port.held()
     client.socket.resetAndDestroy()
