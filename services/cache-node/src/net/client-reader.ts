@@ -90,7 +90,7 @@ export abstract class ClientReader<T extends Transport = Transport> {
     this.work()
   }
 
-  /** For the transport: it has closed. A reader that `isFinishing` a Redis transaction calls `close` later. */
+  /** For the transport: it has closed. A reader that `isFinishing` Redis requests calls `close` later. */
   disconnected(isFinishing = false): void {
     this.#isDisconnected = true
     if (!isFinishing || this.isClosed) this.close()

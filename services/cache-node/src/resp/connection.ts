@@ -5,6 +5,9 @@
  *
  * A connection stops executing commands while its client does not read the replies or exceeds its rate limit, and
  * stops reading when it holds too much input.
+ *
+ * A connection that is reset drops its requests, with two exceptions. An `EXEC` that has begun runs to its end. If a
+ * request can publish, all that have been read run as after an orderly close, so that no write loses its message.
  */
 
 import type { Socket } from 'node:net'
@@ -47,6 +50,8 @@ export interface Shared {
   readonly refusals: Refusals
   readonly facts: () => ServerInfo
   readonly unreadiness: () => Unreadiness
+  /** The connections whose socket has closed, and that still execute requests. Each has a promise of its end. */
+  readonly finishing: Map<Connection, Promise<void>>
 }
 
 export class Connection extends ClientReader<SocketTransport> implements Caller, Watched {
@@ -58,7 +63,10 @@ export class Connection extends ClientReader<SocketTransport> implements Caller,
   readonly #pipeline: Pipeline
   readonly #output: Output
   readonly #presence: Presence
-  #finishTimer: NodeJS.Timeout | undefined
+  /** Set while the connection outlives its socket. It must be called when the connection closes. */
+  #onFinished: (() => void) | undefined
+  /** Whether a request could still publish when the socket closed. It is undefined until then. */
+  #hasMessages: boolean | undefined
   /**
    * When the client was last seen to be authenticated, or when it connected. The timeout for authenticating counts from
    * this time.
@@ -121,9 +129,12 @@ export class Connection extends ClientReader<SocketTransport> implements Caller,
     transport.listen(this, () => input.isNextReadShort)
   }
 
-  /** Whether the socket is closed, and no transaction is left half done. */
+  /** Whether the socket is closed, and neither a transaction nor a message is left to finish. */
   get destroyed(): boolean {
-    return this.#socket.destroyed && (this.isClosed || this.#isAbandoned || !this.#requests.isInExec)
+    if (!this.#socket.destroyed) return false
+    if (this.isClosed || this.#isAbandoned) return true
+    this.#hasMessages ??= this.#requests.mayPublish()
+    return !this.#hasMessages && !this.#requests.isInExec
   }
 
   get hasGone(): boolean {
@@ -223,15 +234,32 @@ export class Connection extends ClientReader<SocketTransport> implements Caller,
     setTimeout(() => abortSocket(this.#socket), this.#shared.timeouts.revokedMs).unref()
   }
 
-  /** Closes the connection. An `EXEC` that has begun first runs to its end, for at most the request timeout. */
+  /** Closes the connection. Transactions and messages are finished first, for at most the request timeout. */
   override disconnected(): void {
-    this.#client.access.close()
-    super.disconnected(!this.destroyed)
-    if (this.isClosed) return
+    const { finishing, timeouts } = this.#shared
+    const { access } = this.#client
+    if (this.destroyed) {
+      access.close()
+      super.disconnected()
+      return
+    }
+    super.disconnected(true)
+    const timer = setTimeout(() => this.destroy(), timeouts.requestMs).unref()
+    const finished = new Promise<void>((resolve) => {
+      this.#onFinished = () => {
+        clearTimeout(timer)
+        access.close()
+        finishing.delete(this)
+        resolve()
+      }
+    })
+    finishing.set(this, finished)
     this.#presence.gone()
-    this.input.parser.clear()
-    this.quit()
-    this.#finishTimer = setTimeout(() => this.destroy(), this.#shared.timeouts.requestMs).unref()
+    if (this.#hasMessages) super.finish()
+    else {
+      this.input.parser.clear()
+      this.quit()
+    }
   }
 
   override receive(chunk: Uint8Array): void {
@@ -346,7 +374,7 @@ export class Connection extends ClientReader<SocketTransport> implements Caller,
   }
 
   protected discard(): void {
-    clearTimeout(this.#finishTimer)
+    this.#onFinished?.()
     this.#client.subscriptions.clear()
     this.#requests.close()
     this.#pipeline.close()

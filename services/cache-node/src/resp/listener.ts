@@ -98,6 +98,7 @@ export class RespListener {
       counters: this.#counters,
       refusals: new Refusals(options.logger, options.oversizedWrites),
       unreadiness: options.unreadiness,
+      finishing: new Map(),
       facts: () => ({
         ...backend.pubsub.broker.stats,
         closedSubscribers: backend.pubsub.outboxes.closedSubscribers,
@@ -158,8 +159,10 @@ export class RespListener {
    */
   async close(ms: number): Promise<void> {
     if (!this.#server.listening) return
+    const { finishing } = this.#shared
     const closed = once(this.#server.close(), 'close')
     const destroyAll = (): void => {
+      for (const connection of [...this.#connections, ...finishing.keys()]) connection.destroy()
       for (const socket of this.#sockets) socket.destroy()
     }
     const quitAll = (): void => {
@@ -170,6 +173,9 @@ export class RespListener {
     if (ms === 0) destroyAll()
     for (const connection of this.#connections) connection.leave()
     await closed
+    // The server reports its close before the last socket does.
+    await Promise.all([...this.#sockets].map((socket) => new Promise((resolve) => socket.once('close', resolve))))
+    await Promise.all(finishing.values())
     for (const timer of timers) clearTimeout(timer)
     for (const stop of this.#stopTasks) stop()
   }
@@ -193,6 +199,12 @@ export class RespListener {
     this.#counters.acceptedConnections++
     const connection = new Connection(socket, this.#shared)
     this.#connections.add(connection)
+    // Connections that outlive their sockets count against the limit too, and make way for new ones.
+    const { finishing } = this.#shared
+    if (this.#connections.size + finishing.size > this.#options.connectionLimit.connectionsMax) {
+      const [oldest] = finishing.keys()
+      if (oldest !== undefined && finishing.delete(oldest)) oldest.destroy()
+    }
     this.#shared.share.setConnections(this.#connections.size)
     socket.once('close', () => {
       this.#connections.delete(connection)

@@ -10,6 +10,9 @@ import { largeRequestBytes, type Request } from './wire/request.ts'
 /** How many commands, or keys of a multi-key command, a connection starts between checks of its time slice. */
 const partsBetweenChecks = 32
 
+/** Matches the names of the commands that can publish a message. */
+const publishingName = /publish|eval/i
+
 export interface RequestsOptions {
   readonly parser: RequestParser
   readonly client: Client
@@ -55,6 +58,17 @@ export class Requests {
   /** Whether an `EXEC` has begun and is not answered yet. */
   get isInExec(): boolean {
     return this.#answeredBytes < this.#execEnd
+  }
+
+  /**
+   * Returns whether a request that has been read, and is not answered yet, can publish a message. It can be a false
+   * positive, for example because the unread input is searched without parsing it.
+   */
+  mayPublish(): boolean {
+    const { pipeline, parser, client } = this.#options
+    if (pipeline.mayPublish || publishingName.test(client.record.lastCommand ?? '')) return true
+    const queued = client.transaction?.calls?.countOf(({ name }) => publishingName.test(name)) ?? 0
+    return queued > 0 || parser.contains(publishingName)
   }
 
   /** The memory that the requests occupy, from when they are parsed until they are answered. */

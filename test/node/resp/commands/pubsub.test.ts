@@ -5,7 +5,10 @@ import { pino } from 'pino'
 import tap, { type Test, test } from 'tap'
 import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/index.js'
+import { ConnectionLimit } from '#node/net/connection-limit.js'
 import { subscriptionsMax } from '#node/pubsub/subscriptions.js'
+import { stepsMax } from '#node/resp/fair-share.js'
+import type { RespListener } from '#node/resp/listener.js'
 import { defaultRespTimeouts } from '#node/resp/timeouts.js'
 import { channelBytesMax, messageBytesMax, RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
@@ -138,15 +141,58 @@ test('a script publishes once if it takes effect, and otherwise not at all', asy
   t.strictSame(await received(), ['keyless', 'two keys', 'repeated'])
 })
 
-test("a script's message is sent even if its client disconnects while the message waits for an earlier write", async (t) => {
-  const { client, received } = await subscriber(t)
-  const port = new Interceptor(t, node, (key) => (key === 'never' ? 'hold' : undefined))
-  const publisher = new RedisClient(t, node.respPort)
-  void publisher.all('SET never 1', announce('sent', 'gone'), 'PUBLISH news dropped')
-  await until(() => port.results.length === 1, 'the script has run')
-  t.strictSame(await received(), [])
+/** Sends commands, and resets the connection while the write of the key `held` is in flight. */
+async function resetDuringWrite(t: Test, port: Interceptor, listener: RespListener, commands: Words[]): Promise<void> {
+  port.rule = (key) => (key === 'held' ? 'hold' : undefined)
+  const publisher = new RedisClient(t, listener.port)
+  void publisher.all(...commands)
+  await port.held()
+  port.rule = undefined
   publisher.socket.resetAndDestroy()
-  t.strictSame([await next(client), await received()], [['message', 'news', 'sent'], []])
+  await until(() => listener.stats.connections === 0, 'the node has seen the reset')
+}
+
+test('a message follows its write even if the connection is reset in between', async (t) => {
+  const { client, received } = await subscriber(t)
+  const listener = await listenerOn(t, node, {})
+  const port = new Interceptor(t, node)
+  const beyondPipeline = Array.from({ length: stepsMax }, (_, at) => `SET k${at} 1`)
+  const endings: Words[][] = [
+    ['PUBLISH news sent'],
+    ['SET held 2', 'PUBLISH news sent'],
+    ['DBSIZE', 'Publish news sent'],
+    [...beyondPipeline, 'PUBLISH news sent'],
+    ['MULTI', 'SET other 1', 'PUBLISH news sent', 'EXEC'],
+    ['DBSIZE', 'MULTI', 'PUBLISH news sent', 'EXEC'],
+    [announce('sent', 'held')],
+    ['DBSIZE', announce('sent', 'other')],
+  ]
+  for (const ending of endings) {
+    await resetDuringWrite(t, port, listener, ['SET held 1', ...ending])
+    t.strictSame(await received(), [])
+    port.release()
+    t.strictSame(await next(client), ['message', 'news', 'sent'], `${ending.slice(-3)}`)
+  }
+  await resetDuringWrite(t, port, listener, ['SET held 1', 'PUBLISH news last'])
+  const closed = listener.close(60_000).then(received)
+  t.strictSame(await received(), [])
+  port.release()
+  t.strictSame(await closed, ['last'], 'a listener that closes waits for the message')
+})
+
+test("at the time limit or the connection limit, a reset connection sends only its scripts' messages", async (t) => {
+  const { client, received } = await subscriber(t)
+  const port = new Interceptor(t, node)
+  const logger = pino({ level: 'silent' })
+  const connectionLimit = new ConnectionLimit({ port: 'Redis', openFiles: node.openFiles, logger, connectionsMax: 1 })
+  const timeouts = { ...defaultRespTimeouts, requestMs: 1, checkMs: 600_000 }
+  for (const limit of [{ timeouts }, { connectionLimit }]) {
+    const listener = await listenerOn(t, node, limit)
+    await resetDuringWrite(t, port, listener, ['SET held 1', announce('sent', 'gone'), 'PUBLISH news dropped'])
+    await new RedisClient(t, listener.port).one('PING')
+    t.strictSame([await next(client), await received()], [['message', 'news', 'sent'], []])
+    t.throws(() => port.release(), /after its deadline/)
+  }
 })
 
 test('other clients run between costly messages, which keep their order even if their client disconnects', async (t) => {
@@ -166,6 +212,7 @@ test('other clients run between costly messages, which keep their order even if 
   void publisher.all('SET never 1', script(1), script(3))
   await until(() => port.results.length === 2, 'the scripts have run')
   publisher.socket.resetAndDestroy()
+  port.release()
   await until(() => events.length === 8, 'all messages are sent')
   t.equal(events.join(), '1,others,2,others,3,others,4,others')
   await costly.one('RESET')
@@ -271,14 +318,11 @@ test('channel permissions, rate limits and revocation apply', async (t) => {
 
   const gone = await clientOf('slow')
   const flood = "for at = 1, 30 do redis.call('PUBLISH', 'a', at) end return redis.call('INCR', KEYS[1])"
+  const { published } = guarded.pubsub.broker.stats
   void gone.one(evalOf(flood, 'flood'))
   await until(async () => (await all.one('GET flood')) === '1', 'the script has run')
-  const connections = [...guarded.clients.values()].length
   gone.socket.resetAndDestroy()
-  await until(() => [...guarded.clients.values()].length < connections, 'the node has seen the disconnect')
-  const { published } = guarded.pubsub.broker.stats
-  await slow.one(evalOf(flood, 'flood'))
-  t.equal(guarded.pubsub.broker.stats.published, published + 30, 'throttled messages end with their connection')
+  await until(() => guarded.pubsub.broker.stats.published === published + 30, 'the throttled messages are sent')
 
   writeFileSync(tokens, lines[0] as string)
   await guarded.authorizer.files?.reload(pino({ level: 'silent' }))

@@ -59,7 +59,7 @@ export class OperationMessages {
     const unpaced = [...counts]
     const proceed = (isAdmitted = true): void => {
       const [publisher, count = 0] = unpaced.pop() ?? []
-      // A closed connection has no memory for messages that wait for the rate limit, so they are dropped.
+      // Messages that still wait for the rate limit are dropped when the node gives up on the connection.
       if (!isAdmitted) done()
       else if (publisher !== undefined) publisher.pace(count, proceed)
       else if (permitted.length > 0) step.host.publish(step, new Messages(step, permitted, isLast, done))

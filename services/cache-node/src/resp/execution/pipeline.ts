@@ -97,6 +97,11 @@ export class Pipeline implements StepHost {
     return this.#steps[0]
   }
 
+  /** Whether an unanswered step can publish a message. */
+  get mayPublish(): boolean {
+    return this.#steps.some((step) => step.mayPublish)
+  }
+
   /** Returns whether the pipeline can take another step or reply, or the connection must wait. */
   hasCapacity(): boolean {
     return !this.#isFull() && this.output.hasCapacity()

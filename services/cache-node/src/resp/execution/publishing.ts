@@ -17,7 +17,7 @@ const afterFailedWrite = new CommandError(
 /** A message that a step has to publish. */
 export interface Outgoing {
   readonly publication: Publication
-  /** Whether a script has published it. Such a message is sent even if the connection has closed. */
+  /** Whether a script has published it. Such a message is sent even if the node has given up on the connection. */
   readonly isCommitted: boolean
   /** Receives the number of subscribers, or the reason why the message was not sent. */
   answer(reply: number | CommandError): void

@@ -14,7 +14,7 @@ import { highestLimits } from '@ringhold/sdk/protocol'
 import { allocateManual, free, leaveToCollector } from '../../runtime/tuning/free.ts'
 import { oversizedWrite, ProtocolError } from './errors.ts'
 import { parseInline } from './inline.ts'
-import { largeRequestBytes, memoryOf, Request } from './request.ts'
+import { largeRequestBytes, latin1Of, memoryOf, Request } from './request.ts'
 
 /** The largest request. It fits the largest value, or an `MSET` of many smaller ones. */
 export const requestBytesMax = 16_777_216
@@ -123,6 +123,20 @@ export class RequestParser {
     if (restBytes === 0) this.#dropBuffer()
     else if (this.#bytes.length > largeBufferBytes && restBytes < this.#bytes.length / 4) this.#move(2 * restBytes)
     return request
+  }
+
+  /** Returns whether the unread input contains a short text that matches a pattern. */
+  contains(pattern: RegExp): boolean {
+    const unread = this.#bytes.subarray(this.#start, this.#end)
+    const blocks = this.#backlog.map((block, at) => block.subarray(0, this.#backlogBytes - at * blockBytes))
+    let text = ''
+    for (const bytes of [unread, ...blocks]) {
+      for (let at = 0; at < bytes.length; at += blockBytes) {
+        text = text.slice(-pattern.source.length) + latin1Of(bytes.subarray(at, at + blockBytes))
+        if (pattern.test(text)) return true
+      }
+    }
+    return false
   }
 
   /** Discards all unread input. */
