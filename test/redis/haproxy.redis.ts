@@ -14,7 +14,7 @@ import { until } from '#support/until.js'
 import { stateFolder } from '../cli/ringhold.ts'
 import { addNode } from '../integration/in-process-fleet.ts'
 import { listenerOn } from '../node/resp/redis-client.ts'
-import { type RespNode, replicated, startNodes } from './servers.ts'
+import { replicated, startNodes } from './servers.ts'
 
 /** Starts HAProxy with only the addresses changed, and with a socket that tells the state of each node. */
 async function startHaproxy(t: Test, ports: readonly number[], env: Record<string, string> = {}) {
@@ -76,7 +76,6 @@ test('users behind HAProxy keep their sessions when one node freezes, and anothe
     t,
     nodes.map((node) => node.port),
   )
-  const [first, second] = nodes as [RespNode, RespNode]
   await Promise.all([1, 2, 3].map((node) => reaches(node, 'UP', 'L7OK')))
   const open = async (): Promise<Connection> => {
     const connection = await Connection.open(port)
@@ -99,15 +98,64 @@ test('users behind HAProxy keep their sessions when one node freezes, and anothe
     )
   }
 
-  first.process.signal('SIGSTOP')
-  await checkSessions('while a node is frozen')
-  first.process.signal('SIGCONT')
-  await replicated(nodes)
-  await reaches(1, 'UP', 'L7OK')
+  const nodeOf = async (user: User): Promise<number> => {
+    const info = String(await user.send('INFO', 'server'))
+    return nodes.findIndex((node) => info.includes(`tcp_port:${node.port}\r`))
+  }
+  /** Returns the index of the node that has all connections, including some new ones. */
+  const commonNode = async (): Promise<number> => {
+    const found = await Promise.all([...users, ...Array.from({ length: 5 }, () => new User(open))].map(nodeOf))
+    t.equal(new Set(found).size, 1, 'all connections are on one node')
+    return found[0] as number
+  }
 
-  await second.process.end('SIGKILL')
+  const first = await commonNode()
+  nodes[first]?.process.signal('SIGSTOP')
+  await checkSessions('while a node is frozen')
+  nodes[first]?.process.signal('SIGCONT')
+  await replicated(nodes)
+  await reaches(first + 1, 'UP', 'L7OK')
+
+  await nodes[await commonNode()]?.process.end('SIGKILL')
   await checkSessions('after a node was killed')
+  await commonNode()
 })
+
+test(
+  'different hosts use different nodes, and move on when theirs leaves or refuses connections',
+  options,
+  async (t) => {
+    const node = await addNode(t, [], 'n1')
+    let leaving = -1
+    const listeners = await Promise.all(
+      [0, 1, 2].map((at) => listenerOn(t, node, { unreadiness: () => (at === leaving ? 'leaving' : undefined) })),
+    )
+    const ports = listeners.map(({ port }) => port as number)
+    /** Opens a connection that stays open, and returns the index of its node. */
+    const connectThrough = async (port: number): Promise<number> => {
+      const connection = await Connection.open(port)
+      t.teardown(() => connection.close())
+      return ports.indexOf(Number(/tcp_port:(\d+)/.exec(String(await connection.send('INFO', 'server')))?.[1]))
+    }
+    const startHost = async () => {
+      const proxy = await startHaproxy(t, ports)
+      await proxy.reaches(1, 'UP', 'L7OK')
+      return { ...proxy, home: await connectThrough(proxy.port) }
+    }
+    const { port, reaches, home } = await startHost()
+    await until(async () => (await startHost()).home !== home, 'another host uses another node')
+
+    leaving = home
+    await reaches(home + 1, 'NOLB', 'L7OKC')
+    const next = await connectThrough(port)
+    t.not(next, home)
+    leaving = -1
+    await reaches(home + 1, 'UP', 'L7OK')
+    t.equal(await connectThrough(port), next, 'the host stays when its first node returns')
+    await listeners[next]?.close(0)
+    t.not(await connectThrough(port), next, 'a connection succeeds before a check has failed')
+  },
+)
 
 test(
   'HAProxy checks with its access token, drains a leaving node, and disconnects a fenced one',
@@ -123,7 +171,7 @@ test(
     const ports = [listener.port as number, ...(await freePorts(2))]
     await (await startHaproxy(t, ports)).reaches(1, 'DOWN', 'L7RSP')
     const { port, reaches } = await startHaproxy(t, ports, { RINGHOLD_TOKEN: 'token-of-haproxy' })
-    await reaches(1, 'UP', 'L7OK')
+    await Promise.all([reaches(1, 'UP', 'L7OK'), reaches(2, 'DOWN', 'L4CON'), reaches(3, 'DOWN', 'L4CON')])
     const connection = await Connection.open(port)
     t.teardown(() => connection.close())
     t.equal(await connection.send('AUTH', 'token-of-shop'), '+OK')
