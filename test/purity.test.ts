@@ -21,7 +21,7 @@ const pure = [
   'services/cache-node/src/leases',
   'services/cache-node/src/membership',
   'services/cache-node/src/memory/sizes.ts',
-  ...['broker', 'exchange', 'interest', 'message', 'remote-broker', 'subscriptions'].map(
+  ...['broker', 'exchange', 'grants', 'interest', 'message', 'pattern', 'remote-broker', 'subscriptions'].map(
     (name) => `services/cache-node/src/pubsub/${name}.ts`,
   ),
   'services/cache-node/src/replication',

@@ -76,7 +76,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/resp/access': {
-    'a revoked access token gets no more of a long reply, with or without TLS': ['resp/timeouts#revokedMs'],
+    'a revoked access token gets no more of a long reply, with or without TLS': ['net/abort-socket#revokedMs'],
   },
   'node/resp/execution/operations': {
     'a short transaction runs strictly in order, and a longer one only for each key': [
@@ -548,7 +548,20 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'pubsub/subscriptions#patternsMax',
     ],
     'a pattern that needs too many steps for a channel gets a gap instead of the message': [
-      'pubsub/subscriptions#patternStepsMax',
+      'pubsub/pattern#patternStepsMax',
+    ],
+  },
+  'sim/pubsub/shares': {
+    "patterns that together need too many steps cause a gap for their own access token's subscribers": [
+      'pubsub/subscriptions#shareStepsMax',
+    ],
+    'access tokens that find the memory for subscriptions full each get half of the remaining reserve': [
+      'memory/sizes#subscriptionReserveBytes',
+    ],
+  },
+  'node/resp/commands/pubsub': {
+    "an access token's listings take turns at a limited rate, and those that wait share one list": [
+      'pubsub/listings#listedBytesPerSecondMax',
     ],
   },
   'node/pubsub/outboxes': {

@@ -1,19 +1,22 @@
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
-import { connect } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import { join } from 'node:path'
-import { channelBytesMax, messageBytesMax } from '@ringhold/sdk/protocol'
+import { channelBytesMax, messageBytesMax, RingholdError } from '@ringhold/sdk/protocol'
 import { pino } from 'pino'
 import { type Test, test } from 'tap'
 import { lineOf } from '#node/auth/token-list.js'
+import { PublishQueue } from '#node/http/channels/publish-queue.js'
 import { pipelinedMax } from '#node/http/channels/requests.js'
 import { subscribeRoutes } from '#node/http/channels/subscribe-routes.js'
 import { HttpClients } from '#node/http/http-clients.js'
 import type { CacheNode, ClientsReply, NodeStats } from '#node/index.js'
 import { newListener } from '#node/net/listener.js'
+import { workPerSlice } from '#node/pubsub/broker.js'
 import { until } from '#support/until.js'
 import { stateFolder } from '../../cli/ringhold.ts'
-import { addNode, sharedFleet } from '../../integration/in-process-fleet.ts'
+import { addNode, agree, sharedFleet } from '../../integration/in-process-fleet.ts'
+import { pausePeers } from '../pubsub/pause-peers.ts'
 import { subscribeOverHttp } from './event-source.ts'
 import { send, sendBytes } from './wire.ts'
 
@@ -134,6 +137,80 @@ test('a subscriber receives a gap when it reconnects, and when a node crashes', 
   t.match(fresh.text, /^id: /m)
   await other.cut()
   await until(() => fresh.events.at(-1)?.[0] === 'gap', 'the crash is reported')
+})
+
+test('a message that is published before a stream is confirmed follows the confirmation', async (t) => {
+  const node = await addNode(t, [], 'n1')
+  await agree([node, await addNode(t, [node], 'n2')])
+  const resume = pausePeers(node)
+  const subscriber = subscribe(t, node, '?channel=a&pattern=b*')
+  await until(() => node.pubsub.broker.stats.subscriptions === 2, 'the node has read the request')
+  const receivers = publish(node, 'a', 'early')
+  await until(() => node.pubsub.broker.stats.published === 1, 'the message is published')
+  resume()
+  t.equal(await receivers, 1)
+  t.match(await (await subscriber).received(2), [['subscribed'], ['message', { text: 'early' }]])
+})
+
+test('other clients run between the costly messages of an access token', async (t) => {
+  const broker = { work: 0 }
+  const queue = new PublishQueue(broker)
+  const events: (number | string)[] = []
+  for (const at of [1, 2, 3, 4, 5]) {
+    queue.run(() => {
+      events.push(at)
+      if (at % 2 === 1) setImmediate(() => events.push('others'))
+      broker.work += workPerSlice / 2 + 1
+    })
+  }
+  await until(() => events.length === 8, 'all messages are published')
+  t.strictSame(events, [1, 2, 'others', 3, 4, 'others', 5, 'others'])
+})
+
+test('an EventSource gets an empty stream instead of a temporary error, also on its first request', async (t) => {
+  const node = await addNode(t, [], 'n1')
+  for (const code of ['RINGHOLD_NOT_READY', 'RINGHOLD_TOO_MANY_SUBSCRIPTIONS'] as const) {
+    const error = new RingholdError(code)
+    node.pubsub.broker.subscribe = () => {
+      throw error
+    }
+    const replyTo = (headers: Headers) => send(node.clientUrl, { path: '/v1/channels/a', headers })
+    const { status, headers, body } = await replyTo({ accept: 'text/event-stream' })
+    t.match(
+      [status, headers['content-type'], String(body)],
+      [200, /^text\/event-stream/, /^retry: \d+\nid: 1\n: .*\n\n$/],
+    )
+    t.equal((await replyTo({})).status, error.status)
+  }
+})
+
+test('revoking an access token closes its streams although their clients do not read', async (t) => {
+  const tokens = join(stateFolder(t), 'tokens')
+  writeFileSync(tokens, `${lineOf('gone', 'gone', ['read'])}\nanonymous write`)
+  const node = await addNode(t, [], 'n1', { tokens })
+  const accepted: Socket[] = []
+  const clients = []
+  for (const path of ['/v1/channels/large', '/v1/events']) {
+    const deaf = connect(Number(new URL(node.clientUrl).port), '127.0.0.1').on('error', () => {})
+    t.teardown(() => void deaf.destroy())
+    deaf.write(`GET ${path} HTTP/1.1\r\nhost: a\r\nauthorization: Bearer gone\r\n\r\n`)
+    const [[request]] = await Promise.all([once(node.clientServer, 'request'), once(deaf, 'readable')])
+    accepted.push(request.socket)
+    clients.push(deaf)
+  }
+  const large = 'x'.repeat(messageBytesMax)
+  const hasBacklog = async () => (await publish(node, 'large', large)) && node.pubsub.outboxes.heldBytes > large.length
+  await until(hasBacklog, 'the stream has a backlog', { everyMs: 1 })
+  // Events would fill the kernel's buffers too slowly.
+  while (accepted[1]?.write(large));
+  writeFileSync(tokens, 'anonymous write')
+  await node.authorizer.files?.reload(pino({ level: 'silent' }))
+  await until(() => accepted.every(({ destroyed }) => destroyed), 'the node has closed the streams')
+  t.equal(node.pubsub.outboxes.closedSubscribers, 0, 'the stream was not closed for being slow')
+  for (const deaf of clients) {
+    await new Promise((closed) => deaf.resume().on('close', closed))
+    t.ok(deaf.bytesRead < messageBytesMax, "the kernel's backlog is discarded")
+  }
 })
 
 test('heartbeats keep a stream open beyond all timeouts of the listener', async (t) => {

@@ -59,3 +59,14 @@ test('silent surplus connections get 503 after a timeout, and the oldest at once
   t.notOk(silent.at(-1)?.accepted.destroyed)
   for (const { socket } of silent) t.match(await text(socket), refusal)
 })
+
+test('an EventSource beyond the limit gets an empty stream, so that it tries again', async (t) => {
+  const { get } = await fullListener(t)
+  const accept = 'Accept: text/event-stream\r\n'
+  const streamOf = (fields: string) => new RegExp(`^HTTP/1.1 200 .*\r\n\r\nretry: 1000\n${fields}: .*too many`, 's')
+  t.match(await get('/v1/channels?channel=a', accept), streamOf('id: 1\n'))
+  t.match(await get('/v1/events', accept), streamOf(''))
+  t.match(await get('/v1/events', 'Last-Event-ID: a-7\r\n'), streamOf('id: a-7\n'))
+  t.match(await get('/v1/stats', accept), refusal)
+  t.match(await get('/v1/channels/a'), refusal)
+})

@@ -9,6 +9,7 @@ import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/index.js'
 import { outputBytes } from '#node/memory/accounts.js'
 import { sliceMs } from '#node/net/time-slice.js'
+import { unrestrictedGrants } from '#node/pubsub/grants.js'
 import {
   channelFrameTypes,
   channelProtocol,
@@ -26,7 +27,8 @@ import {
 } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { stateFolder } from '../../cli/ringhold.ts'
-import { addNode } from '../../integration/in-process-fleet.ts'
+import { addNode, agree } from '../../integration/in-process-fleet.ts'
+import { pausePeers } from '../pubsub/pause-peers.ts'
 
 const request = ({ clientUrl }: CacheNode, headers: Record<string, string> = {}) =>
   get(`${clientUrl}/v1/stream`, { headers: { connection: 'Upgrade', upgrade: channelProtocol, ...headers } })
@@ -84,6 +86,24 @@ test('an invalid request gets an error, and a malformed frame also closes the co
   }
 })
 
+test('a message that is published before a subscription is confirmed follows the confirmation', async (t) => {
+  const node = await addNode(t, [], 'n1')
+  await agree([node, await addNode(t, [node], 'n2')])
+  const resume = pausePeers(node)
+  const { replies } = await send(t, node, (writer) => {
+    open(writer)
+    writeTopic(writer, 'subscribe', 1, { isPattern: false, bytes: 'news' })
+    writePublish(writer, 2, message)
+  })
+  await until(() => node.pubsub.broker.stats.published === 1, 'the message is published')
+  resume()
+  await until(() => replies.length === 3, 'all frames have arrived')
+  t.strictSame(
+    replies.filter((reply) => reply !== '2 done'),
+    ['1 done', `0 ${channelFrameTypes.message}`],
+  )
+})
+
 test('a node stops reading from a client that does not read its replies, and continues when it does', async (t) => {
   const node = await addNode(t, [], 'n1')
   const { socket, replies } = await send(t, node, open)
@@ -119,7 +139,7 @@ test('other clients run between messages that have very many subscribers', async
       setImmediate(() => events.push('others'))
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, sliceMs + 1)
     }
-    node.pubsub.broker.subscribe({ mayReceive: () => true, gap() {}, deliver }, 'channel', ['news'], () => {})
+    node.pubsub.broker.subscribe({ grants: unrestrictedGrants, gap() {}, deliver }, 'channel', ['news'], () => {})
   }
   const { replies } = await send(t, node, (writer) => {
     open(writer)

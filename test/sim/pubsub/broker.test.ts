@@ -17,7 +17,7 @@ test('a message reaches channels and patterns on all nodes, and the counts cover
     world.subscribe('c', 'pattern', '*.[0-9]'),
   ]
   const shard = world.subscribe('b', 'shard', 'news.1')
-  const forbidden = Object.assign(world.subscribe('c', 'pattern', '*'), { mayReceive: () => false })
+  const forbidden = world.subscribe('c', 'pattern', '*', [{ name: 'chat.', isPrefix: true }])
   t.equal(world.publish('a', 'news.1', '\x00\xff\r\n'), 3)
   t.equal(world.publish('c', 'news.1', 'sharded', { isSharded: true }), 1)
   for (const { payloads } of reached) t.strictSame(payloads, ['\x00\xff\r\n'])
@@ -188,4 +188,26 @@ test('views differ during a partition, and subscribers get a gap when a publishe
   world.start('b', ['a'])
   world.until(() => fleet.agreed(['a', 'b']))
   t.strictSame([subscriber.payloads, subscriber.gapsAt.length - gaps, digests()], [[], 1, 1])
+})
+
+test("an unconfirmed subscription gets its own node's messages, and announces each first", async (t) => {
+  const world = newWorld()
+  const { broker } = world.node('a')
+  world.subscribe('a', 'channel', 'news')
+  world.node('c').process.freeze()
+  const recorder = new Recorder(world.fleet)
+  const events: string[] = []
+  const onEarly = () => events.push(`early after ${recorder.messages.length}`)
+  broker.subscribe(recorder, 'pattern', ['n*'], () => events.push('confirmed'), onEarly)
+  broker.publish(publication('news', 'own'), () => {})
+  world.node('b').broker.publish(publication('news', 'foreign'), () => {})
+  world.until(() => events.includes('confirmed'))
+  world.publish('a', 'news', 'later')
+  t.strictSame(
+    [events, recorder.payloads],
+    [
+      ['early after 0', 'confirmed'],
+      ['own', 'later'],
+    ],
+  )
 })

@@ -6,6 +6,7 @@
 import { isGone, type View } from '@ringhold/sdk/membership'
 import { Broker, type OutgoingRequest } from '#node/pubsub/broker.js'
 import type { ExchangeResult } from '#node/pubsub/exchange.js'
+import { type Grants, unrestrictedGrants } from '#node/pubsub/grants.js'
 import type { Kind, Message, Publication, Subscriber } from '#node/pubsub/message.js'
 import { type PeerReply, peerProtocol } from '#node/pubsub/peer-protocol.js'
 import { tickMs } from '#node/pubsub/remote-broker.js'
@@ -26,10 +27,11 @@ export class Recorder implements Subscriber {
   readonly messages: Message[] = []
   readonly gapsAt: number[] = []
   confirmedAt: number | undefined
-  mayReceive = (_channel: string): boolean => true
+  readonly grants: Grants
   readonly #fleet: SimFleet
 
-  constructor(fleet: SimFleet) {
+  constructor(fleet: SimFleet, grants = unrestrictedGrants) {
+    this.grants = grants
     this.#fleet = fleet
   }
 
@@ -111,16 +113,16 @@ export class World {
   }
 
   /** Subscribes without waiting for the confirmation. */
-  beginSubscription({ broker }: SimNode, kind: Kind, name: string): Recorder {
-    const recorder = new Recorder(this.fleet)
+  beginSubscription({ broker }: SimNode, kind: Kind, name: string, grants?: Grants): Recorder {
+    const recorder = new Recorder(this.fleet, grants)
     broker.subscribe(recorder, kind, [name], () => {
       recorder.confirmedAt = this.fleet.now
     })
     return recorder
   }
 
-  subscribe(node: string, kind: Kind, name: string): Recorder {
-    const recorder = this.beginSubscription(this.node(node), kind, name)
+  subscribe(node: string, kind: Kind, name: string, grants?: Grants): Recorder {
+    const recorder = this.beginSubscription(this.node(node), kind, name, grants)
     this.until(() => recorder.confirmedAt !== undefined)
     return recorder
   }

@@ -6,15 +6,13 @@
 import type { RingholdError } from '@ringhold/sdk/protocol'
 import { AccessTokenError } from '../net/problems.ts'
 import { quoted } from '../net/validation-errors.ts'
-import type { Principal } from './principal.ts'
+import { covers, type Grant, type Grants, unrestrictedGrants } from '../pubsub/grants.ts'
+import { type Principal, unrestricted } from './principal.ts'
 
 export type ChannelAction = 'publish' | 'subscribe'
 
-/** The permission for one channel, or for all with a prefix. The name is a binary string, like a channel's. */
-export interface ChannelGrant {
+export interface ChannelGrant extends Grant {
   readonly action: ChannelAction
-  readonly name: string
-  readonly isPrefix: boolean
 }
 
 const grantPattern = /^(publish|subscribe)=(?=.)([^*]*)(\*?)$/i
@@ -32,11 +30,19 @@ export function mayUseChannel(principal: Principal, action: ChannelAction, chann
   const { channels, caches, scope } = principal
   if (channels === undefined)
     return caches.size === 0 && scope !== 'none' && (scope !== 'read' || action === 'subscribe')
-  return channels.some(
-    (grant) =>
-      grant.action === action &&
-      (channel === undefined || (grant.isPrefix ? channel.startsWith(grant.name) : channel === grant.name)),
-  )
+  return channels.some((grant) => grant.action === action && (channel === undefined || covers(grant, channel)))
+}
+
+const subscribeGrants = new WeakMap<Principal, Grants>([[unrestricted, unrestrictedGrants]])
+
+/** Returns the channels that a principal may receive. Each principal has a list object of its own. */
+export function subscribeGrantsOf(principal: Principal): Grants {
+  const grants =
+    subscribeGrants.get(principal) ??
+    principal.channels?.filter(({ action }) => action === 'subscribe') ??
+    (mayUseChannel(principal, 'subscribe', undefined) ? [...unrestrictedGrants] : [])
+  subscribeGrants.set(principal, grants)
+  return grants
 }
 
 /** Returns the error for a principal that lacks the permission for a channel. */

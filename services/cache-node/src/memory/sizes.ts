@@ -45,6 +45,8 @@ export const messageQueueBytesMax = accountBytesMax
 export const backlogBytesMax = accountBytesMax / 8
 /** All subscriptions. It must be the same on all nodes, because it also bounds the frames in which peers list them. */
 export const subscriptionBytesMax = accountBytesMax / 2
+/** The further subscriptions of access tokens that find that memory filled by others. */
+export const subscriptionReserveBytes = accountBytesMax / 4
 /** The keys that clients are loading. */
 export const loadKeyBytesMax = accountBytesMax / 8
 

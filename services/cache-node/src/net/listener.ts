@@ -22,6 +22,7 @@ import {
   type ServedPath,
   sendProblem,
 } from './problems.ts'
+import { retryLater } from './retry-later.ts'
 import { checkHead } from './strictness.ts'
 import { sliceMs } from './time-slice.ts'
 import { newTlsServer, servingEvent, type TlsOptions } from './tls-server.ts'
@@ -169,7 +170,10 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
     if (connectionLimit?.isSurplus(request.socket)) {
       response.setHeader('connection', 'close')
       if (monitoringUrl.test(request.url as string)) connectionLimit.serveOnce(request.socket)
-      else return sendRefusal(response, problemReply(connectionLimit.refuse(request.socket) as RingholdError, self))
+      else {
+        const error = connectionLimit.refuse(request.socket) as RingholdError
+        return sendRefusal(response, retryLater(request, error) ?? problemReply(error, self))
+      }
     }
     const error = refusal?.(request)
     if (error !== undefined) sendRefusal(response, problemReply(error, self))

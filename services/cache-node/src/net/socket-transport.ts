@@ -1,9 +1,11 @@
 /** A client's socket, with backpressure and the measurements that its timeouts need. */
 
+import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { outputBytesMax } from '../memory/sizes.ts'
 import { sendProgressOf } from '../runtime/tuning/send-progress.ts'
 import { useSharedReadBuffer } from '../runtime/tuning/shared-read-buffer.ts'
+import { abortSocket } from './abort-socket.ts'
 import type { ClientReader, Transport } from './client-reader.ts'
 
 /** Replies up to this size are copied if they must queue in the socket, so that the writer can reuse its buffer. */
@@ -96,5 +98,11 @@ export class SocketTransport implements Transport {
 
   destroy(): void {
     this.#socket.destroy()
+  }
+
+  /** Works like `destroy`, and also discards the output that the kernel still holds. */
+  abort(): void {
+    if (this.#socket instanceof Socket) abortSocket(this.#socket)
+    else this.destroy()
   }
 }

@@ -11,6 +11,7 @@ import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { Certificates } from '../config/certificates.ts'
 import { useSmallTlsWrites } from '../runtime/tuning/small-tls-writes.ts'
+import { tcpSockets } from './abort-socket.ts'
 import { originOf } from './connection-limit.ts'
 import { PlaintextConnections } from './plaintext.ts'
 
@@ -54,7 +55,11 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
     for (const socket of handshaking.values()) socket.destroy()
   }
   server.prependListener('secureConnection', useSmallTlsWrites)
-  server.on('secureConnection', (socket) => handshaking.delete(originOf(socket)))
+  server.on('secureConnection', (socket) => {
+    const tcp = handshaking.get(originOf(socket))
+    if (tcp !== undefined) tcpSockets.set(socket, tcp)
+    handshaking.delete(originOf(socket))
+  })
   server.removeAllListeners('connection').on('connection', (socket: Socket) => {
     const origin = originOf(socket)
     handshaking.set(origin, socket)

@@ -31,7 +31,7 @@ import {
   type Subscriber,
 } from './message.ts'
 import { Operation, RemoteBroker } from './remote-broker.ts'
-import { Subscriptions } from './subscriptions.ts'
+import { type OnEarly, Subscriptions } from './subscriptions.ts'
 
 /** How many publishing nodes, and how many SDK clients that changed their connection, a node remembers. */
 export const publishersMax = 16_384
@@ -141,18 +141,27 @@ export class Broker {
         this.#forwarded++
       }
     }
-    operation.count += this.#deliver(message)
+    operation.count += this.#deliver(message, true)
     this.#begin(operation)
   }
 
-  /** Adds subscriptions. Their deliveries begin when `done` is called, which is when every responsive peer knows them. */
-  subscribe(subscriber: Subscriber, kind: Kind, names: readonly string[], done: () => void): void {
+  /**
+   * Adds subscriptions, and calls `done` when every responsive peer knows them. Until then they get only this node's
+   * own messages, each after a call of `onEarly`, and the subscriber must hold those back.
+   */
+  subscribe(
+    subscriber: Subscriber,
+    kind: Kind,
+    names: readonly string[],
+    done: () => void,
+    onEarly: OnEarly = () => {},
+  ): void {
     this.#checkReady()
-    this.#subscriptions.add(subscriber, kind, names)
+    this.#subscriptions.add(subscriber, kind, names, onEarly)
     this.#removed.delete(subscriber)
     const operation = new Operation(() => {
       if (this.#removed.has(subscriber)) return
-      this.#subscriptions.confirm(subscriber, kind, names)
+      this.#subscriptions.confirm(subscriber, kind, names, onEarly)
       done()
     })
     for (const peer of this.#peers.values()) peer.confirm(operation, false)
@@ -162,6 +171,18 @@ export class Broker {
   unsubscribe(subscriber: Subscriber, kind: Kind, name: string): void {
     this.#subscriptions.delete(subscriber, kind, name)
     this.#options.onWork()
+  }
+
+  /** Applies a subscriber's new grants. Returns false if its subscriptions exceed the limits of its new access token. */
+  regrant(subscriber: Subscriber): boolean {
+    this.#options.onWork()
+    try {
+      this.#subscriptions.regrant(subscriber)
+      return true
+    } catch (error) {
+      if (error instanceof RingholdError) return false
+      throw error
+    }
   }
 
   /** Ends all subscriptions of a connection that has closed. */
@@ -313,7 +334,7 @@ export class Broker {
         counts.push(item.name === undefined ? 0 : (topics.get(item.name)?.count ?? 0))
       } else {
         // A request can still arrive after its connection broke and the peer reported its messages as lost.
-        counts.push(item.sequence > received ? this.#deliver(item) : 0)
+        counts.push(item.sequence > received ? this.#deliver(item, false) : 0)
         received = Math.max(received, item.sequence)
       }
       if (subscriptions.work > workEnd) break
@@ -328,11 +349,11 @@ export class Broker {
     this.#subscriptions.reportGap()
   }
 
-  #deliver(message: Message): number {
+  #deliver(message: Message, isOwn: boolean): number {
     const { publisher, term } = message
     const newestTerm = publisher === 0 ? term : (this.#terms.get(publisher) ?? 0)
     if (term > newestTerm) remember(this.#terms, publisher, term)
-    const count = this.#subscriptions.deliver(message, term < newestTerm)
+    const count = this.#subscriptions.deliver(message, term < newestTerm, isOwn)
     this.#delivered += count
     return count
   }

@@ -3,6 +3,7 @@
  * with one Latin-1 character per byte. They are immutable, so all queues and subscribers can share them.
  */
 import { channelBytesMax, messageBytesMax, RingholdError } from '@ringhold/sdk/protocol'
+import type { Grants } from './grants.ts'
 
 /** The kinds of subscription. Redis' shard channels are a namespace of their own, which no pattern matches. */
 export const kinds = ['channel', 'pattern', 'shard'] as const
@@ -29,8 +30,8 @@ export interface Message extends Publication {
 
 /** A client's connection that has subscriptions. */
 export interface Subscriber {
-  /** Returns whether the client has the permission for a channel that one of its patterns matches. */
-  mayReceive(channel: string): boolean
+  /** The channels that the client may receive. Its patterns match only those. */
+  readonly grants: Grants
   /** Called once for each subscription that matches the message. */
   deliver(message: Message, pattern: string | undefined): void
   /** Called when the client may have missed a message. */

@@ -174,7 +174,8 @@ export class Outbox {
   #pendingWrites = 0
   #isEnding = false
   #onEmpty: (() => void)[] = []
-  /** The messages that wait for `release`, and their size. */
+  /** The calls of `hold` whose messages still wait, oldest first. New messages join `#held`, the list of the last. */
+  readonly #holds: { readonly chunks: Chunk[]; isReleased: boolean }[] = []
   #held: Chunk[] | undefined
   #heldBytes = 0
 
@@ -198,15 +199,18 @@ export class Outbox {
     this.#add({ text, references: 0 }, undefined)
   }
 
-  /** Keeps further messages back until `release`, while a reply is written in parts. `write` is not affected. */
-  hold(): void {
-    this.#held ??= []
-  }
-
-  release(): void {
-    for (const chunk of this.#held ?? []) this.#enqueue(chunk)
-    this.#held = undefined
-    this.#heldBytes = 0
+  /**
+   * Keeps further messages back until the returned function is called, and earlier holds have ended. That lets a
+   * confirmation or a reply in parts go first, because `write` is not affected.
+   */
+  hold(): () => void {
+    const hold = { chunks: [], isReleased: false }
+    this.#holds.push(hold)
+    this.#held = hold.chunks
+    return () => {
+      hold.isReleased = true
+      this.#enqueueReleased()
+    }
   }
 
   /** Calls `callback` when everything has been passed to the socket, or the connection has closed. */
@@ -246,11 +250,12 @@ export class Outbox {
     this.#socket.destroy()
   }
 
-  /** For `Outboxes`: frees the queue. */
+  /** Frees the queue, and takes nothing more. */
   close(): void {
     if (this.#state === 'closed') return
     this.#state = 'closed'
-    this.release()
+    for (const hold of this.#holds) hold.isReleased = true
+    this.#enqueueReleased()
     while (this.#head < this.#queue.length) this.#shift()
     this.unsentBytes = 0
     this.#all.forget(this)
@@ -276,6 +281,16 @@ export class Outbox {
     }
     all.settleSoon()
     all.limit()
+  }
+
+  #enqueueReleased(): void {
+    while (this.#holds[0]?.isReleased) {
+      for (const chunk of this.#holds.shift()?.chunks ?? []) {
+        this.#heldBytes -= chunk.text.length
+        this.#enqueue(chunk)
+      }
+    }
+    if (this.#holds.length === 0) this.#held = undefined
   }
 
   #enqueue(chunk: Chunk): void {

@@ -11,6 +11,7 @@ import { defaultReplicationSettings } from '../replication/settings.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { Broker, type OutgoingRequest } from './broker.ts'
 import type { ExchangeRequest } from './exchange.ts'
+import { Listings } from './listings.ts'
 import { Outboxes } from './outboxes.ts'
 import { type PeerReply, peerProtocol } from './peer-protocol.ts'
 import { tickMs } from './remote-broker.ts'
@@ -29,6 +30,7 @@ const linkTickMs = 1_000
 export class PubSub {
   readonly broker: Broker
   readonly outboxes: Outboxes
+  readonly listings: Listings
   readonly server: PeerServer<ExchangeRequest, PeerReply>
   readonly #options: PubSubOptions
   /** The links by the instance id of the peer. A link connects only when it is used. */
@@ -49,6 +51,7 @@ export class PubSub {
     this.#options = options
     this.outboxes = new Outboxes(accounts.output)
     this.broker = new Broker({ self, origin: randomInt(1, 2 ** 48), hasJoined, onWork: () => this.#sendSoon() })
+    this.listings = new Listings(this.broker)
     this.server = new PeerServer({
       protocol: peerProtocol,
       pool: accounts.pool,

@@ -1,33 +1,54 @@
 /**
- * The subscriptions of one node's clients. A subscription counts from the moment that it is added, but receives messages
- * only once it is confirmed, so that no message precedes the confirmation.
+ * The subscriptions of one node's clients. A subscription counts from the moment that it is added. Until it is confirmed,
+ * it receives only this node's own messages, which its connection holds back so that none precedes the confirmation.
+ *
+ * Each access token has a share with its own patterns and its own limits. A message costs a share nothing unless the
+ * access token may receive its channel.
  */
 
-import { channelBytesMax, RingholdError } from '@ringhold/sdk/protocol'
-import { subscriptionBytesMax } from '../memory/sizes.ts'
-import { Glob } from '../scans/glob.ts'
+import { RingholdError } from '@ringhold/sdk/protocol'
+import { subscriptionBytesMax, subscriptionReserveBytes } from '../memory/sizes.ts'
+import { anyCovers, type Grants, unrestrictedGrants } from './grants.ts'
 import { slotOf } from './interest.ts'
 import { checkName, type Kind, kinds, type Message, type Subscriber } from './message.ts'
+import { Pattern } from './pattern.ts'
 
 /** The most channels and patterns of one connection. */
 export const subscriptionsMax = 16_384
 /** The part of a connection's own memory that is meant for its subscriptions. */
 const subscriberAllowanceBytes = 4_096
-/** The most distinct patterns on a node. Each message that the node receives is compared with all of them. */
+/** The most distinct patterns of one access token on a node. Each message that it may receive is compared with all. */
 export const patternsMax = 4_096
-/** The most comparisons of one pattern with one channel. Only a pattern that backtracks a lot needs this many. */
-export const patternStepsMax = 4_096
+/** The most comparisons of one message's channel with all patterns of one access token, which take about 1 ms. */
+export const shareStepsMax = 131_072
+/** The cost of encoding a message for a pattern that matches, in comparisons. */
+const matchSteps = 24
 
-/** A channel or a pattern that has subscriptions. */
+/** Called before each delivery to a subscription that is not confirmed yet. */
+export type OnEarly = () => void
+
+/** A channel, or a pattern of one share, that has subscriptions. */
 interface Topic {
-  readonly slot: number
-  readonly glob: Glob | undefined
+  readonly pattern: Pattern | undefined
+  /** The share that made the first subscription. The topic's memory counts against it. */
+  readonly share: Share
   readonly confirmed: Set<Subscriber>
+  unconfirmed: Map<Subscriber, OnEarly> | undefined
   /** The number of its subscriptions, including the unconfirmed ones. */
   count: number
 }
 
+interface Share {
+  readonly grants: Grants
+  readonly subscribers: Set<Subscriber>
+  readonly patterns: Map<string, Topic>
+  bytes: number
+  /** Whether its patterns have exceeded `shareStepsMax` since the last `reportWithheld`. They are skipped until then. */
+  isExhausted: boolean
+}
+
 interface SubscriberState {
+  readonly share: Share
   readonly names: Partial<Record<Kind, Set<string>>>
   /** The number of the subscriber's latest confirmation, or 0 before the first. */
   confirmation: number
@@ -46,13 +67,15 @@ export class Subscriptions {
   work = 0
   /** The number of gaps that were reported to subscribers. */
   gaps = 0
-  readonly #topics: Record<Kind, Map<string, Topic>> = { channel: new Map(), pattern: new Map(), shard: new Map() }
+  readonly #topics = { channel: new Map<string, Topic>(), shard: new Map<string, Topic>() }
+  /** The number of subscriptions to each pattern, in all shares. */
+  readonly #patterns = new Map<string, { count: number }>()
+  readonly #shares = new Map<Grants, Share>()
+  readonly #sharesWithPatterns = new Set<Share>()
   readonly #subscribers = new Map<Subscriber, SubscriberState>()
   /** The subscribers that have not been told yet that a message was withheld. */
   readonly #withheldFrom = new Set<Subscriber>()
   readonly #onSlotChanged: (slot: number) => void
-  readonly #channelBytes = new Uint8Array(channelBytesMax)
-  #bytes = 0
 
   constructor(onSlotChanged: (slot: number) => void) {
     this.#onSlotChanged = onSlotChanged
@@ -64,7 +87,7 @@ export class Subscriptions {
 
   /** Returns the channels or patterns of a kind that have subscriptions. */
   topics(kind: Kind): ReadonlyMap<string, { readonly count: number }> {
-    return this.#topics[kind]
+    return kind === 'pattern' ? this.#patterns : this.#topics[kind]
   }
 
   namesOf(subscriber: Subscriber, kind: Kind): ReadonlySet<string> {
@@ -72,7 +95,7 @@ export class Subscriptions {
   }
 
   /** Adds all of the subscriptions, or throws and adds none. */
-  add(subscriber: Subscriber, kind: Kind, names: readonly string[]): void {
+  add(subscriber: Subscriber, kind: Kind, names: readonly string[], onEarly: OnEarly): void {
     const known = this.namesOf(subscriber, kind)
     const added = new Set<string>()
     for (const name of names) {
@@ -80,60 +103,85 @@ export class Subscriptions {
       if (!known.has(name) && added.add(name).size > subscriptionsMax) break
     }
     if (added.size === 0) return
-    this.#checkLimits(subscriber, kind, added)
-    const state = this.#subscribers.get(subscriber) ?? { names: {}, confirmation: 0 }
+    const state = this.#subscribers.get(subscriber) ?? { share: this.#shareOf(subscriber), names: {}, confirmation: 0 }
+    const { share } = state
+    this.#checkLimits(subscriber, share, kind, added)
     this.#subscribers.set(subscriber, state)
+    this.#shares.set(share.grants, share)
+    share.subscribers.add(subscriber)
     state.names[kind] ??= new Set()
     for (const name of added) {
       state.names[kind].add(name)
-      const topic = this.#topics[kind].get(name) ?? this.#addTopic(kind, name)
+      const topic = this.#topicsOf(share, kind).get(name) ?? this.#addTopic(share, kind, name)
       topic.count++
-      this.#bytes += subscriptionBytesOf(name)
+      topic.unconfirmed ??= new Map()
+      topic.unconfirmed.set(subscriber, onEarly)
+      share.bytes += subscriptionBytesOf(name)
+      if (kind === 'pattern') this.#countPattern(share, name, 1)
     }
     this.size += added.size
   }
 
-  /** Starts the deliveries for those of the subscriptions that still exist. */
-  confirm(subscriber: Subscriber, kind: Kind, names: readonly string[]): void {
+  /** Starts all deliveries for those subscriptions that the call of `add` with `onEarly` made, and that still exist. */
+  confirm(subscriber: Subscriber, kind: Kind, names: readonly string[], onEarly: OnEarly): void {
     const state = this.#subscribers.get(subscriber)
     if (state === undefined) return
     state.confirmation = ++this.confirmations
-    for (const name of names) if (state.names[kind]?.has(name)) this.#topics[kind].get(name)?.confirmed.add(subscriber)
+    for (const name of names) {
+      const topic = this.#topicsOf(state.share, kind).get(name)
+      if (topic?.unconfirmed?.get(subscriber) !== onEarly) continue
+      dropUnconfirmed(topic, subscriber)
+      topic.confirmed.add(subscriber)
+    }
   }
 
   delete(subscriber: Subscriber, kind: Kind, name: string): void {
-    if (!this.#subscribers.get(subscriber)?.names[kind]?.delete(name)) return
-    const topic = this.#topics[kind].get(name) as Topic
+    const state = this.#subscribers.get(subscriber)
+    if (!state?.names[kind]?.delete(name)) return
+    const { share } = state
+    const topics = this.#topicsOf(share, kind)
+    const topic = topics.get(name) as Topic
     topic.confirmed.delete(subscriber)
+    dropUnconfirmed(topic, subscriber)
     this.size--
-    this.#bytes -= subscriptionBytesOf(name)
-    if (this.#countOf(subscriber) === 0) this.#subscribers.delete(subscriber)
-    if (--topic.count > 0) return
-    this.#topics[kind].delete(name)
-    this.#bytes -= topicBytesOf(kind, name)
-    this.#countSlot(topic.slot, -1)
+    this.#refund(share, subscriptionBytesOf(name))
+    if (this.#countOf(subscriber) === 0) {
+      this.#subscribers.delete(subscriber)
+      share.subscribers.delete(subscriber)
+    }
+    if (--topic.count === 0) {
+      topics.delete(name)
+      this.#refund(topic.share, topicBytesOf(kind, name))
+      this.#countSlots(topic, kind, name, -1)
+    }
+    if (kind === 'pattern') this.#countPattern(share, name, -1)
+  }
+
+  /** Moves confirmed subscriptions to the share of their subscriber's new grants. Throws like `add` if they do not fit. */
+  regrant(subscriber: Subscriber): void {
+    const state = this.#subscribers.get(subscriber)
+    if (state === undefined || state.share.grants === subscriber.grants) return
+    const all = kinds.map((kind) => [kind, [...this.namesOf(subscriber, kind)]] as const)
+    const onEarly = (): void => {}
+    for (const [kind, names] of all) for (const name of names) this.delete(subscriber, kind, name)
+    for (const [kind, names] of all) {
+      this.add(subscriber, kind, names, onEarly)
+      this.confirm(subscriber, kind, names, onEarly)
+    }
   }
 
   /**
    * Delivers a message, and returns the number of deliveries. If the message is too late to be delivered in order, its
-   * subscribers get a gap from the next `reportWithheld` instead.
+   * subscribers get a gap from the next `reportWithheld` instead. `isOwn` says that it was published through this node.
    */
-  deliver(message: Message, isLate: boolean): number {
+  deliver(message: Message, isLate: boolean, isOwn: boolean): number {
     const { channel, isSharded } = message
-    const { channel: channels, shard: shards, pattern: patterns } = this.#topics
-    const topic = (isSharded ? shards : channels).get(channel)
-    let count = topic === undefined ? 0 : this.#deliverTo(topic, message, undefined, isLate)
-    if (isSharded || patterns.size === 0) return count
-    const bytes = this.#channelBytes.subarray(0, channel.length)
-    for (let at = 0; at < bytes.length; at++) bytes[at] = channel.charCodeAt(at)
-    for (const [pattern, topic] of patterns) {
-      const glob = topic.glob as Glob
-      glob.steps = 0
-      // As in Redis, not even `*` matches the empty channel.
-      const isMatch = channel === '' ? pattern === '' : glob.matches(bytes, patternStepsMax)
-      const isUndecided = glob.steps > patternStepsMax
-      this.work += 1 + (glob.steps >>> 4)
-      if (isMatch || isUndecided) count += this.#deliverTo(topic, message, pattern, isLate || isUndecided)
+    const topic = (isSharded ? this.#topics.shard : this.#topics.channel).get(channel)
+    let count = topic === undefined ? 0 : this.#deliverTo(topic, message, undefined, isLate, isOwn)
+    if (isSharded || this.#patterns.size === 0) return count
+    for (const share of this.#sharesWithPatterns) {
+      this.work += 1 + (share.grants.length >>> 4)
+      if (!share.isExhausted && anyCovers(share.grants, channel)) count += this.#match(share, message, isLate, isOwn)
     }
     return count
   }
@@ -145,24 +193,51 @@ export class Subscriptions {
 
   /** Reports one gap for all messages that were withheld from a subscriber. A node that wakes up can send thousands. */
   reportWithheld(): void {
+    for (const share of this.#sharesWithPatterns) {
+      if (!share.isExhausted) continue
+      share.isExhausted = false
+      for (const each of share.subscribers) if (this.namesOf(each, 'pattern').size > 0) this.#withheldFrom.add(each)
+    }
     for (const subscriber of this.#withheldFrom) {
       this.#withheldFrom.delete(subscriber)
       if (this.#subscribers.has(subscriber)) this.#gap(subscriber)
     }
   }
 
-  #deliverTo({ confirmed }: Topic, message: Message, pattern: string | undefined, isGap: boolean): number {
-    let count = 0
-    this.work += confirmed.size
-    for (const subscriber of confirmed) {
-      if (pattern !== undefined && !subscriber.mayReceive(message.channel)) continue
-      if (isGap) this.#withheldFrom.add(subscriber)
-      else {
-        subscriber.deliver(message, pattern)
-        count++
+  /** Delivers a message to the patterns of a share. Without authentication, there is no other share to protect. */
+  #match(share: Share, message: Message, isLate: boolean, isOwn: boolean): number {
+    let [count, steps] = [0, 0]
+    for (const [name, topic] of share.patterns) {
+      if (steps > shareStepsMax && share.grants !== unrestrictedGrants) {
+        share.isExhausted = true
+        break
       }
+      const pattern = topic.pattern as Pattern
+      const isMatch = pattern.matches(message.channel)
+      steps += pattern.steps + (isMatch === false ? 0 : matchSteps)
+      this.work += 1 + (pattern.steps >>> 4)
+      if (isMatch !== false) count += this.#deliverTo(topic, message, name, isLate || isMatch === undefined, isOwn)
     }
     return count
+  }
+
+  #deliverTo(topic: Topic, message: Message, pattern: string | undefined, isGap: boolean, isOwn: boolean): number {
+    const { confirmed, unconfirmed } = topic
+    let count = confirmed.size
+    for (const subscriber of confirmed) {
+      if (isGap) this.#withheldFrom.add(subscriber)
+      else subscriber.deliver(message, pattern)
+    }
+    // Another node's messages could have holes before the confirmation, which no gap would report.
+    if (unconfirmed !== undefined && isOwn && !isGap) {
+      count += unconfirmed.size
+      for (const [subscriber, onEarly] of unconfirmed) {
+        onEarly()
+        subscriber.deliver(message, pattern)
+      }
+    }
+    this.work += count
+    return isGap ? 0 : count
   }
 
   #gap(subscriber: Subscriber): void {
@@ -174,14 +249,24 @@ export class Subscriptions {
     return kinds.reduce((sum, kind) => sum + this.namesOf(subscriber, kind).size, 0)
   }
 
-  #checkLimits(subscriber: Subscriber, kind: Kind, added: ReadonlySet<string>): void {
+  #shareOf({ grants }: Subscriber): Share {
+    const known = this.#shares.get(grants)
+    return known ?? { grants, subscribers: new Set(), patterns: new Map(), bytes: 0, isExhausted: false }
+  }
+
+  #topicsOf(share: Share, kind: Kind): Map<string, Topic> {
+    return kind === 'pattern' ? share.patterns : this.#topics[kind]
+  }
+
+  #checkLimits(subscriber: Subscriber, share: Share, kind: Kind, added: ReadonlySet<string>): void {
     const refuse = (detail: string): never => {
       throw new RingholdError('RINGHOLD_TOO_MANY_SUBSCRIPTIONS', { detail })
     }
     if (this.#countOf(subscriber) + added.size > subscriptionsMax)
       refuse(`a connection may have at most ${subscriptionsMax} subscriptions`)
-    const topics = this.#topics[kind]
-    let [bytes, topicCount] = [this.#bytes, topics.size]
+    const topics = this.#topicsOf(share, kind)
+    let bytes = excessBytesOf(share) - (share.subscribers.has(subscriber) ? 0 : subscriberAllowanceBytes)
+    let topicCount = topics.size
     for (const name of added) {
       bytes += subscriptionBytesOf(name)
       if (topics.has(name)) continue
@@ -189,47 +274,70 @@ export class Subscriptions {
       topicCount++
     }
     if (kind === 'pattern' && topicCount > patternsMax)
-      refuse(`a node may have at most ${patternsMax} distinct patterns`)
-    const subscribers = this.#subscribers.size + (this.#subscribers.has(subscriber) ? 0 : 1)
-    if (bytes > subscriptionBytesMax + subscribers * subscriberAllowanceBytes)
+      refuse(`a node may have at most ${patternsMax} distinct patterns for one access token`)
+    if (bytes > 0 && bytes > this.#bytesMaxOf(share))
       refuse(`the node's memory for subscriptions is full with ${this.size} of them`)
   }
 
-  #addTopic(kind: Kind, name: string): Topic {
-    const glob = kind === 'pattern' ? globOf(name) : undefined
-    const topic = { slot: slotOf(kind, glob?.prefix ?? name), glob, confirmed: new Set<Subscriber>(), count: 0 }
-    this.#topics[kind].set(name, topic)
-    this.#bytes += topicBytesOf(kind, name)
-    this.#countSlot(topic.slot, 1)
+  /**
+   * Returns the most memory that a share may have. When the others have filled the common part, it may still take half
+   * of what they have left of the reserve, so that some always remains for the next access token.
+   */
+  #bytesMaxOf(share: Share): number {
+    let leftBytes = subscriptionBytesMax
+    for (const other of this.#shares.values())
+      if (other !== share) leftBytes -= Math.max(0, Math.min(subscriptionBytesMax, excessBytesOf(other)))
+    return Math.max(leftBytes, (leftBytes + subscriptionReserveBytes) / 2)
+  }
+
+  #refund(share: Share, bytes: number): void {
+    share.bytes -= bytes
+    if (share.bytes === 0) this.#shares.delete(share.grants)
+  }
+
+  #addTopic(share: Share, kind: Kind, name: string): Topic {
+    const pattern = kind === 'pattern' ? new Pattern(name) : undefined
+    const topic = { pattern, share, confirmed: new Set<Subscriber>(), unconfirmed: undefined, count: 0 }
+    this.#topicsOf(share, kind).set(name, topic)
+    share.bytes += topicBytesOf(kind, name)
+    this.#countSlots(topic, kind, name, 1)
     return topic
   }
 
-  #countSlot(slot: number, change: number): void {
-    const before = this.slots.get(slot) ?? 0
-    if (before + change === 0) this.slots.delete(slot)
-    else this.slots.set(slot, before + change)
-    if (before === 0 || before + change === 0) this.#onSlotChanged(slot)
+  #countPattern(share: Share, name: string, change: number): void {
+    const count = (this.#patterns.get(name)?.count ?? 0) + change
+    if (count === 0) this.#patterns.delete(name)
+    else this.#patterns.set(name, { count })
+    if (share.patterns.size > 0) this.#sharesWithPatterns.add(share)
+    else if (this.#sharesWithPatterns.delete(share)) share.isExhausted = false
+  }
+
+  #countSlots({ pattern, share }: Topic, kind: Kind, name: string, change: number): void {
+    for (const slot of pattern?.slotsWithin(share.grants) ?? [slotOf(kind, name)]) {
+      const before = this.slots.get(slot) ?? 0
+      if (before + change === 0) this.slots.delete(slot)
+      else this.slots.set(slot, before + change)
+      if (before === 0 || before + change === 0) this.#onSlotChanged(slot)
+    }
   }
 }
 
 const noNames: ReadonlySet<string> = new Set()
 
+function dropUnconfirmed(topic: Topic, subscriber: Subscriber): void {
+  if (topic.unconfirmed?.delete(subscriber) && topic.unconfirmed.size === 0) topic.unconfirmed = undefined
+}
+
+/** Returns the memory of a share beyond the allowances of its connections. It is negative if they have some left. */
+function excessBytesOf({ bytes, subscribers }: Share): number {
+  return bytes - subscribers.size * subscriberAllowanceBytes
+}
+
 function subscriptionBytesOf(name: string): number {
   return 64 + name.length
 }
 
-/** Returns the memory of a topic. A pattern also has a list of its elements, a prefix, and a table for each class. */
+/** Returns the memory of a topic. A pattern also has a list of its elements, its literals, and a table for each class. */
 function topicBytesOf(kind: Kind, name: string): number {
   return 320 + (kind === 'pattern' ? 48 * name.length + 512 * name.split('[').length : name.length)
-}
-
-function globOf(pattern: string): Glob {
-  const parsing = Glob.parse(
-    Uint8Array.from(pattern, (sign) => sign.charCodeAt(0)),
-    channelBytesMax,
-  )
-  for (;;) {
-    const { done, value } = parsing.next()
-    if (done) return value
-  }
 }

@@ -3,10 +3,11 @@
 import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Authorizer } from '../auth/authorizer.ts'
-import { mayUseChannel } from '../auth/channels.ts'
+import { mayUseChannel, subscribeGrantsOf } from '../auth/channels.ts'
 import { type AccessRequest, allowed, type Principal, unrestricted } from '../auth/principal.ts'
 import { accessTokenNameOf, checkAdmin, visibleEntries } from '../auth/visibility.ts'
 import type { SlowEntry } from '../observability/slow-log.ts'
+import type { Grants } from '../pubsub/grants.ts'
 import { Pacer } from './pacer.ts'
 import { CommandError } from './wire/errors.ts'
 
@@ -68,6 +69,10 @@ export class Access {
     return this.#publisher
   }
 
+  get subscribeGrants(): Grants {
+    return subscribeGrantsOf(this.#principal as Principal)
+  }
+
   authenticate(token: string): boolean {
     const isAccepted = this.#use(`Bearer ${token}`)
     if (!isAccepted) this.auditRefusal('RINGHOLD_UNAUTHORIZED')
@@ -99,7 +104,8 @@ export class Access {
     this.#authorizer.checkPermission(this.#principal as Principal, access)
   }
 
-  mayUseChannel(use: 'publish' | 'subscribe', channel: string): boolean {
+  /** Returns whether the client may use a channel, or any channel if none is given. */
+  mayUseChannel(use: 'publish' | 'subscribe', channel: string | undefined): boolean {
     return mayUseChannel(this.#principal as Principal, use, channel)
   }
 

@@ -8,7 +8,7 @@ import { Call, type ClientState, type Command, type Transaction } from './comman
 import { cachesOf, databases } from './commands/databases.ts'
 import { workOf } from './commands/each-key.ts'
 import { asOneCall } from './commands/group-commands.ts'
-import { checkChannels, checkMode } from './commands/pubsub.ts'
+import { changesSubscriptions, checkChannels, checkMode } from './commands/pubsub.ts'
 import { distinctArguments, withoutRepeatedOptions } from './commands/repeated-options.ts'
 import { type Sliced, sliced } from './commands/sliced.ts'
 import { checkArity, commandOf } from './commands/table.ts'
@@ -63,7 +63,8 @@ export class Client implements ClientState {
 
   /**
    * Returns the steps that execute a request, or its reply if that is already known, as for an error. Returns
-   * undefined if the request must wait for the rate limit, and be dispatched again. Throws only an HttpRequestError.
+   * undefined if the request must wait for the rate limit or for the confirmation of a subscription, and be dispatched
+   * again. Throws only an HttpRequestError.
    */
   dispatch(request: Request): Work | undefined {
     const { transaction } = this
@@ -72,6 +73,7 @@ export class Client implements ClientState {
       command = commandOf(request)
       this.record.lastCommand = command.name
       checkArity(command, request)
+      if (this.subscriptions.isChanging && !changesSubscriptions(command)) return undefined
       if (!command.isOpen) this.access.checkAuthenticated()
       if (command.pubsub !== undefined || this.isInSubscriberMode) checkMode(command, this)
       const call = new Call(command, request, this, transaction?.cache ?? this.cache)

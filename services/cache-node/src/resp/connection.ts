@@ -15,6 +15,7 @@ import type { Authorizer } from '../auth/authorizer.ts'
 import type { Unreadiness } from '../http/admin/health-routes.ts'
 import { type Accounts, OutputBuffers } from '../memory/accounts.ts'
 import { outputBytesMax } from '../memory/sizes.ts'
+import { abortSoon } from '../net/abort-socket.ts'
 import { ClientReader } from '../net/client-reader.ts'
 import { SocketTransport } from '../net/socket-transport.ts'
 import type { LoopCounter } from '../net/time-slice.ts'
@@ -31,7 +32,6 @@ import type { Refusals } from './refusals.ts'
 import { Requests } from './requests.ts'
 import { Subscriptions } from './subscriptions.ts'
 import type { RespTimeouts } from './timeouts.ts'
-import { abortSocket } from './tls.ts'
 import { type CommandError, HttpRequestError } from './wire/errors.ts'
 
 /** The most reads with which `readToEnd` looks for a disconnect. A client that keeps sending counts as connected. */
@@ -231,7 +231,7 @@ export class Connection extends ClientReader<SocketTransport> implements Caller,
     this.#client.subscriptions.clear()
     this.quit()
     this.#isAbandoned = true
-    setTimeout(() => abortSocket(this.#socket), this.#shared.timeouts.revokedMs).unref()
+    abortSoon(this.#socket, this.#shared.timeouts.revokedMs)
   }
 
   /** Closes the connection. Transactions and messages are finished first, for at most the request timeout. */

@@ -37,7 +37,7 @@ export class Requests {
   #execEnd = 0
   /** The steps and replies of the current request that have not been added to the pipeline yet. */
   #parts: Iterator<Part> | undefined
-  /** The request that waits for the rate limit. */
+  /** The request that waits for the rate limit, or for the confirmation of a subscription. */
   #throttled: Request | undefined
   /** Whether the parser's last call returned no command to execute, although it may have more input to parse. */
   #isMidRequest = false
@@ -120,7 +120,7 @@ export class Requests {
 
   /**
    * Adds the next step or reply to the pipeline, parsing a new request if necessary. Returns false if there is none, or
-   * if the request must wait for the rate limit.
+   * if the request must wait.
    */
   #addPart(): boolean {
     const { client, pipeline, parser, counters } = this.#options

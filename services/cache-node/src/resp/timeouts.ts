@@ -1,3 +1,5 @@
+import { revokedMs } from '../net/abort-socket.ts'
+
 /** The timeouts of a Redis connection, in milliseconds. As in Redis, an idle connection stays open. */
 export interface RespTimeouts {
   /** The time allowed for a TLS handshake. */
@@ -21,7 +23,7 @@ export const defaultRespTimeouts: RespTimeouts = {
   requestMs: 30_000,
   lingerMs: 1_000,
   closingMs: 2_000,
-  revokedMs: 500,
+  revokedMs,
   heldRepliesMs: 2_000,
   checkMs: 1_000,
 }

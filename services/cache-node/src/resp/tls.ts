@@ -1,14 +1,12 @@
 /** TLS for the Redis port, with the same certificates and rules as the client port. */
 import type { Socket } from 'node:net'
 import { createServer } from 'node:tls'
+import { tcpSockets } from '../net/abort-socket.ts'
 import type { TlsOptions } from '../net/tls-server.ts'
 import { useSmallTlsWrites } from '../runtime/tuning/small-tls-writes.ts'
 
 /** The first byte of a TLS handshake record (RFC 8446 §5.1). */
 const handshakeByte = 0x16
-
-/** The TCP socket below each TLS socket. */
-const tcpSockets = new WeakMap<Socket, Socket>()
 
 /**
  * Returns a function that takes a new connection, and passes it to `serve` once it is secure. A plaintext client is
@@ -52,18 +50,6 @@ export function tlsAcceptor(
       }
     })
   }
-}
-
-/**
- * Closes a plaintext or TLS connection with a TCP reset. Unlike a normal close, this also discards the megabytes of
- * output that the kernel may still hold for a slow client.
- */
-export function abortSocket(socket: Socket): void {
-  // Node.js can reset only the TCP socket below a TLS socket, and only while it is not in the middle of a shutdown.
-  const tcp = tcpSockets.get(socket) ?? socket
-  const isShuttingDown = socket.writableEnded && !socket.writableFinished && socket.writableLength === 0
-  if (!socket.destroyed && !tcp.destroyed && !isShuttingDown) tcp.resetAndDestroy()
-  socket.destroy()
 }
 
 /** Returns a string that identifies a TCP connection of this port. */

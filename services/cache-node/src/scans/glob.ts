@@ -45,6 +45,16 @@ export class Glob {
     }
   }
 
+  /** Returns the longest run of given bytes after the prefix, as a binary string. Every matching key contains it. */
+  longestLiteral(): string {
+    let [longest, run] = [[] as number[], [] as number[]]
+    for (const element of this.#elements.slice(this.prefix.length)) {
+      if (typeof element !== 'number') run = []
+      else if (run.push(element) > longest.length) longest = run
+    }
+    return String.fromCharCode(...longest)
+  }
+
   /** Returns whether a key matches. It gives up, and returns false, once `steps` exceeds `stepsMax`. */
   matches(key: Uint8Array, stepsMax: number = Number.POSITIVE_INFINITY): boolean {
     if (key.length === 0) return this.#matchesEmpty

@@ -20,12 +20,13 @@ import {
   writeSignal,
 } from '@ringhold/sdk/protocol'
 import type { Authorizer } from '../auth/authorizer.ts'
-import { mayUseChannel } from '../auth/channels.ts'
+import { subscribeGrantsOf } from '../auth/channels.ts'
 import type { Principal } from '../auth/principal.ts'
 import { type Accounts, InputBuffers, outputBytes } from '../memory/accounts.ts'
 import { ClientReader, type ClientReaderOptions } from '../net/client-reader.ts'
 import type { ClientRecord } from '../observability/client-list.ts'
 import { type Broker, workPerSlice } from '../pubsub/broker.ts'
+import type { Grants } from '../pubsub/grants.ts'
 import type { Kind, Message, Subscriber } from '../pubsub/message.ts'
 import { type Outbox, type Outboxes, SharedEncoding } from '../pubsub/outboxes.ts'
 import { binaryOf, doneFrame, framesOf, gapFrame, messageFormat } from './channel-frames.ts'
@@ -95,8 +96,8 @@ export class ChannelStream extends ClientReader implements Subscriber {
     this.#releaseNode = pubsub.onLeaving(() => this.sendGoodbye())
   }
 
-  mayReceive(channel: string): boolean {
-    return mayUseChannel(this.#options.principal, 'subscribe', channel)
+  get grants(): Grants {
+    return subscribeGrantsOf(this.#options.principal)
   }
 
   deliver(message: Message, pattern: string | undefined): void {
@@ -222,7 +223,14 @@ export class ChannelStream extends ClientReader implements Subscriber {
     this.#request(0, (done) => {
       if (name === '') throw new RingholdError('RINGHOLD_BAD_CHANNEL', { detail: `the ${kind} is empty` })
       this.#authorize('subscribe', kind === 'channel' ? name : undefined)
-      this.#broker.subscribe(this, kind, [name], () => done(this.#broker.viewDigest))
+      let release: (() => void) | undefined
+      const confirm = (): void => {
+        done(this.#broker.viewDigest)
+        release?.()
+      }
+      this.#broker.subscribe(this, kind, [name], confirm, () => {
+        release ??= this.#outbox.hold()
+      })
       this.#countSubscriptions()
     })
   }
@@ -254,7 +262,7 @@ export class ChannelStream extends ClientReader implements Subscriber {
 
   /** Runs the request in the current frame, and replies with its result or with the error that it throws. */
   #request(bytes: number, run: (done: (result: number) => void) => void): void {
-    const { id } = this.#reader
+    const { id, type } = this.#reader
     this.#options.record.commands++
     this.#inFlight++
     this.#inFlightBytes += bytes
@@ -262,7 +270,9 @@ export class ChannelStream extends ClientReader implements Subscriber {
       run((result) => {
         this.#inFlight--
         this.#inFlightBytes -= bytes
-        this.#write(doneFrame(id, result))
+        // The reply to a flush must also follow the messages that wait for a subscription's confirmation.
+        if (type === channelFrameTypes.flush) this.#outbox.push({ text: doneFrame(id, result), references: 0 })
+        else this.#write(doneFrame(id, result))
         if (this.isPaused) this.workSoon()
       })
     } catch (error) {

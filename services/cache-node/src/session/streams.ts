@@ -109,7 +109,7 @@ export class Streams {
   #closeGracefully(ending: readonly Stream[], onClosed?: () => void): void {
     for (const stream of ending) stream.sendGoodbye()
     setTimeout(() => {
-      for (const stream of ending) stream.destroy()
+      for (const stream of ending) this.#open.get(stream)?.abort()
       onClosed?.()
     }, closeGraceMs).unref()
   }

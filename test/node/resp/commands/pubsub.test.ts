@@ -6,6 +6,7 @@ import tap, { type Test, test } from 'tap'
 import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/index.js'
 import { ConnectionLimit } from '#node/net/connection-limit.js'
+import { Listings, listedBytesPerSecondMax } from '#node/pubsub/listings.js'
 import { subscriptionsMax } from '#node/pubsub/subscriptions.js'
 import { stepsMax } from '#node/resp/fair-share.js'
 import type { RespListener } from '#node/resp/listener.js'
@@ -13,6 +14,7 @@ import { defaultRespTimeouts } from '#node/resp/timeouts.js'
 import { channelBytesMax, messageBytesMax, RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { addNode, agree } from '../../../integration/in-process-fleet.ts'
+import { pausePeers } from '../../pubsub/pause-peers.ts'
 import { Interceptor } from '../execution/interceptor.ts'
 import { deafSocket, listenerOn, RedisClient, type Value, type Words } from '../redis-client.ts'
 
@@ -198,7 +200,7 @@ test("at the time limit or the connection limit, a reset connection sends only i
 test('other clients run between costly messages, which keep their order even if their client disconnects', async (t) => {
   const channel = 'a'.repeat(channelBytesMax)
   const costly = new RedisClient(t, node.respPort)
-  await costly.all(...Array.from({ length: 400 }, (_, at) => `PSUBSCRIBE *aab${at}`))
+  await costly.all(...Array.from({ length: 400 }, (_, at) => `PSUBSCRIBE *aa[b${at}]`))
   const publisher = new RedisClient(t, node.respPort)
   const events: string[] = []
   onPublish(t, node, (publish) => (publication, done) => {
@@ -216,6 +218,56 @@ test('other clients run between costly messages, which keep their order even if 
   await until(() => events.length === 8, 'all messages are sent')
   t.equal(events.join(), '1,others,2,others,3,others,4,others')
   await costly.one('RESET')
+})
+
+test('subscriptions collect messages as soon as they are read, and deliver them after their confirmations', async (t) => {
+  const own = await addNode(t, [], 'n1', { respPort: 0 })
+  const peer = await addNode(t, [own], 'n2')
+  await agree([own, peer])
+  const [client, publisher] = [new RedisClient(t, own.respPort), new RedisClient(t, own.respPort)]
+  await client.all('HELLO 3', 'SUBSCRIBE old')
+  const resume = pausePeers(own)
+  const replies = client.all('SUBSCRIBE a', 'UNSUBSCRIBE none', 'PSUBSCRIBE b*', 'SET after 1')
+  await until(() => own.pubsub.broker.stats.subscriptions === 3, 'the node has read the subscriptions')
+  const counts = publisher.all('PUBLISH b 1', 'PUBLISH old 2', 'PUBLISH a 3')
+  await until(() => own.pubsub.broker.stats.published === 3, 'the messages are published')
+  t.equal(await new RedisClient(t, own.respPort).one('GET after'), null, 'other commands wait for the confirmations')
+  resume()
+  t.strictSame(await counts, [1, 1, 1])
+  t.strictSame(
+    [...(await replies), await client.next(), await client.next(), await client.next()],
+    [
+      ['subscribe', 'a', 2],
+      ['unsubscribe', 'none', 2],
+      ['psubscribe', 'b*', 3],
+      ['pmessage', 'b*', 'b', '1'],
+      ['message', 'old', '2'],
+      ['message', 'a', '3'],
+      '+OK',
+    ],
+  )
+})
+
+test("an access token's listings take turns at a limited rate, and those that wait share one list", async (t) => {
+  const names = [''.padEnd(listedBytesPerSecondMax / 20)]
+  const requests: number[] = []
+  const listings = new Listings({
+    list: (_, done) => {
+      requests.push(performance.now())
+      done(names)
+    },
+  })
+  const all = async (list: readonly string[]) => [...list]
+  let finish = (): void => {}
+  const first = listings.list('a', 'channel', () => new Promise((resolve) => (finish = () => resolve([]))))
+  await until(() => requests.length === 1, 'the first list has been requested')
+  const waiting = [1, 2, 3].map(() => listings.list('a', 'channel', all))
+  await listings.list('b', 'channel', all)
+  t.equal(requests.length, 2, 'another access token does not wait')
+  finish()
+  await Promise.all([first, ...waiting])
+  t.equal(requests.length, 3)
+  t.ok((requests[2] as number) - (requests[0] as number) > 25)
 })
 
 test('a message never interrupts a reply that is written in parts', async (t) => {
@@ -285,7 +337,7 @@ test("a script's messages leave from the client's node, and a crash of a node cl
 
 test('channel permissions, rate limits and revocation apply', async (t) => {
   const tokens = join(t.testdir(), 'tokens')
-  const rights = { all: 'admin', shop: 'write publish=shop:* subscribe=shop:*', slow: 'write 20/s' }
+  const rights = { all: 'admin', shop: 'write publish=shop:* subscribe=shop:*', slow: 'write 20/s', none: 'none' }
   const lines = Object.entries(rights).map(([name, words]) => lineOf(name, name, words.split(' ')))
   writeFileSync(tokens, lines.join('\n'))
   const guarded = await addNode(t, [], 'n1', { respPort: 0, tokens })
@@ -309,6 +361,13 @@ test('channel permissions, rate limits and revocation apply', async (t) => {
   t.strictSame(await all.all(...inspecting), [['news'], ['news', 1], 2])
   t.strictSame(await all.all('PUBLISH secret 1', 'PUBLISH shop:a 2'), [0, 1])
   t.strictSame(await next(watching), ['pmessage', '*', 'shop:a', '2'])
+  const changing = await clientOf('all', 'PSUBSCRIBE *', 'AUTH shop')
+  t.strictSame(await all.all('PUBLISH secret 1', 'PUBLISH shop:a 2'), [0, 2], 'a pattern follows a new access token')
+  await changing.one('RESET')
+  const { list } = guarded.pubsub.broker
+  guarded.pubsub.broker.list = () => t.fail('a client without channels causes no request for a list')
+  t.strictSame(await (await clientOf('none')).all('PUBSUB CHANNELS', 'PUBSUB NUMPAT'), [[], 0])
+  guarded.pubsub.broker.list = list
   t.equal(await listening.one('AUTH shop'), 'closed', 'a subscription does not outlast the permission for it')
 
   const slow = await clientOf('slow')

@@ -9,6 +9,7 @@ import type { IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import * as Type from 'typebox'
+import { abortSoon } from '../../net/abort-socket.ts'
 import type { EventLog, LoggedEvent } from '../../observability/event-log.ts'
 import { NoQuery } from '../schema.ts'
 
@@ -83,7 +84,10 @@ export const eventsRoute: FastifyPluginCallbackTypebox<EventsRouteOptions> = (ap
     const stop = events.follow((event) => write(textOf(event)))
     const pings = setInterval(() => write(':\n\n'), pingEveryMs)
     open.add(stream)
-    const forget = whenRevoked(request.raw, () => end(stream))
+    const forget = whenRevoked(request.raw, () => {
+      end(stream)
+      abortSoon(request.raw.socket)
+    })
     stream.on('close', () => {
       stop()
       forget()

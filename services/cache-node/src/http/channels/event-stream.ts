@@ -3,18 +3,14 @@
  * body is not chunked, so that all subscribers can share the bytes of a message.
  */
 import type { ServerResponse } from 'node:http'
+import { abortSoon } from '../../net/abort-socket.ts'
+import { streamHeaders } from '../../net/retry-later.ts'
 import type { ClientRecord } from '../../observability/client-list.ts'
+import type { Grants } from '../../pubsub/grants.ts'
 import type { Message, Subscriber } from '../../pubsub/message.ts'
 import { type Outbox, SharedEncoding } from '../../pubsub/outboxes.ts'
 import type { PubSub } from '../../pubsub/pubsub.ts'
 import { gapEvent, heartbeat, messageFormat, type Names, subscribedEvent } from './events.ts'
-
-export const streamHeaders = {
-  'content-type': 'text/event-stream; charset=utf-8',
-  'cache-control': 'no-store',
-  'x-accel-buffering': 'no',
-  connection: 'close',
-}
 
 const encoding = new SharedEncoding(messageFormat)
 
@@ -24,24 +20,26 @@ export interface EventStreamOptions {
   readonly response: ServerResponse
   readonly record: ClientRecord
   readonly names: Names
-  readonly mayReceive: (channel: string) => boolean
+  readonly grants: Grants
   /** Whether the client had a stream before, and so may have missed messages since. */
   readonly isReconnect: boolean
   readonly heartbeatMs: number
 }
 
 export class EventStream implements Subscriber {
-  readonly mayReceive: (channel: string) => boolean
+  readonly grants: Grants
   readonly #options: EventStreamOptions
   /** The outbox, from the confirmation until the end. */
   #outbox: Outbox | undefined
+  /** The outbox from its first use. It holds the messages back until `release` is called. */
+  #opened: { readonly outbox: Outbox; readonly release: () => void } | undefined
   #hasEarlyGap: boolean
   #heartbeats: NodeJS.Timeout | undefined
 
   /** Subscribes. If the broker refuses, it throws, and the response is untouched. */
   constructor(options: EventStreamOptions) {
     this.#options = options
-    this.mayReceive = options.mayReceive
+    this.grants = options.grants
     this.#hasEarlyGap = options.isReconnect
     const { pubsub, names } = options
     const kinds = (['channel', 'pattern'] as const).filter((kind) => names[`${kind}s`].length > 0)
@@ -59,7 +57,7 @@ export class EventStream implements Subscriber {
   }
 
   deliver(message: Message, pattern: string | undefined): void {
-    if (this.#outbox !== undefined) encoding.push(this.#outbox, message, pattern)
+    encoding.push(this.#outbox ?? this.#open().outbox, message, pattern)
   }
 
   gap(): void {
@@ -75,6 +73,15 @@ export class EventStream implements Subscriber {
     else outbox.end()
   }
 
+  /** Unsubscribes, drops the queued events, and closes the connection even if the client does not read. */
+  revoke(): void {
+    const { socket } = this.#options.response.req
+    this.release()
+    this.#opened?.outbox.close()
+    socket.end()
+    abortSoon(socket)
+  }
+
   /** Unsubscribes. Call it when the connection has closed. */
   release(): void {
     this.#outbox = undefined
@@ -83,15 +90,24 @@ export class EventStream implements Subscriber {
     this.#options.record.subscriptions = 0
   }
 
+  #open(): { readonly outbox: Outbox; readonly release: () => void } {
+    if (this.#opened !== undefined) return this.#opened
+    const { pubsub, response } = this.#options
+    const outbox = pubsub.outboxes.open(response.req.socket)
+    this.#opened = { outbox, release: outbox.hold() }
+    return this.#opened
+  }
+
   #confirm(): void {
-    const { pubsub, response, record, names, heartbeatMs } = this.#options
+    const { response, record, names, heartbeatMs } = this.#options
     response.removeHeader('transfer-encoding')
     response.writeHead(200, streamHeaders).flushHeaders()
-    const outbox = pubsub.outboxes.open(response.req.socket)
+    const { outbox, release } = this.#open()
     this.#outbox = outbox
     record.outbox = outbox
     record.subscriptions = names.channels.length + names.patterns.length
     outbox.write(subscribedEvent(names) + (this.#hasEarlyGap ? gapEvent : ''))
+    release()
     this.#heartbeats = setInterval(() => {
       if (outbox.unsentBytes === 0) outbox.write(heartbeat)
     }, heartbeatMs)

@@ -14,6 +14,7 @@
  * Names and events are binary strings, with one character per byte.
  */
 import { isUtf8 } from 'node:buffer'
+import { reconnectFields } from '../../net/retry-later.ts'
 import type { MessageFormat } from '../../pubsub/outboxes.ts'
 
 /** The names that one request subscribes to. */
@@ -25,17 +26,9 @@ export interface Names {
 export const gapEvent = 'event: gap\ndata: {}\n\n'
 export const heartbeat = ':\n\n'
 
-/** Messages cannot be replayed, so the ID is constant. It makes a reconnecting client send Last-Event-ID. */
-const reconnectFields = 'retry: 1000\nid: 1\n'
-
 export function subscribedEvent({ channels, patterns }: Names): string {
   const names = { channels: channels.map(textOf), patterns: patterns.map(textOf) }
   return `${reconnectFields}event: subscribed\ndata: ${jsonOf(names)}\n\n`
-}
-
-/** Returns a complete stream without events, after which an EventSource reconnects. */
-export function retryLater(reason: string): string {
-  return `${reconnectFields}: ${reason.replace(/[\r\n]/g, ' ')}\n\n`
 }
 
 /** Matches the control characters that mark a message as binary. In JSON, each of them would take six bytes. */

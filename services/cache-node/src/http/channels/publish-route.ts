@@ -3,11 +3,13 @@ import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebo
 import { checkContentType, defaultContentType, messageBytesMax, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
+import type { Principal } from '../../auth/principal.ts'
 import type { Accounts } from '../../memory/accounts.ts'
 import { isAborted } from '../../net/connection-end.ts'
 import { checkCoding } from '../../net/strictness.ts'
 import { type Body, bodyReaderOf, type ReadBody } from '../keys/body.ts'
 import { anyValue, NoQuery } from '../schema.ts'
+import { PublishQueue } from './publish-queue.ts'
 import { afterEarlierRequests, type ChannelRouteOptions, channelOf, channelUrl } from './requests.ts'
 
 const schema = {
@@ -32,11 +34,14 @@ export const publishRoute: FastifyPluginCallbackTypebox<ChannelRouteOptions & { 
   const readBody = bodyReaderOf(app, accounts)
   app.addContentTypeParser('*', (request: FastifyRequest) => readMessage(request, readBody))
   app.addHook('onRequest', afterEarlierRequests)
+  // The permission is checked before the body takes memory, and again because it may be revoked meanwhile.
+  app.addHook('onRequest', ({ raw }, _reply, next) => {
+    authorizer.checkChannel(authorizer.principalOf(raw), 'publish', channelOf(raw.url as string))
+    next()
+  })
+  const queues = new WeakMap<Principal, PublishQueue>()
 
   app.post(channelUrl, { schema }, async ({ raw, headers, body }, reply) => {
-    const bytes = (body as Body | undefined)?.bytes
-    const payload = bytes ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1') : ''
-    ;(body as Body | undefined)?.release()
     const channel = channelOf(raw.url as string)
     const contentType = headers['content-type'] ?? defaultContentType
     checkContentType(contentType)
@@ -44,13 +49,31 @@ export const publishRoute: FastifyPluginCallbackTypebox<ChannelRouteOptions & { 
     authorizer.checkChannel(principal, 'publish', channel)
     authorizer.rateLimits.take(principal)
     httpClients.countCommand(raw)
-    if (isAborted(reply.raw)) return { receivers: 0 }
-    const publication = { channel, payload, contentType, isSharded: false, publisher: 0, term: 0 }
-    const receivers = await new Promise<number>((resolve) => pubsub.broker.publish(publication, resolve))
+    const queue = queues.get(principal) ?? new PublishQueue(pubsub.broker)
+    queues.set(principal, queue)
+    const receivers = await new Promise<number>((resolve, reject) =>
+      queue.run(() => {
+        if (isAborted(reply.raw)) return resolve(0)
+        const payload = takePayload(body as Body | undefined)
+        try {
+          pubsub.broker.publish({ channel, payload, contentType, isSharded: false, publisher: 0, term: 0 }, resolve)
+        } catch (error) {
+          reject(error)
+        }
+      }),
+    )
     reply.header('cache-control', 'no-store')
     return { receivers }
   })
   done()
+}
+
+/** Returns a body as a binary string, and releases its buffer. */
+function takePayload(body: Body | undefined): string {
+  const bytes = body?.bytes
+  const payload = bytes ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1') : ''
+  body?.release()
+  return payload
 }
 
 async function readMessage(request: FastifyRequest, readBody: ReadBody): Promise<Body> {

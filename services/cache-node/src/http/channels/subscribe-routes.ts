@@ -1,18 +1,14 @@
-/**
- * GET /v1/channels/{channel} and GET /v1/channels stream messages as server-sent events.
- *
- * An EventSource gives up for good after any status other than 200. If a client that reconnects meets a temporary
- * error, it therefore gets a stream that ends at once, and tries again.
- */
+/** GET /v1/channels/{channel} and GET /v1/channels stream messages as server-sent events. */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
-import { mayUseChannel } from '../../auth/channels.ts'
+import { subscribeGrantsOf } from '../../auth/channels.ts'
 import { whenClosed } from '../../net/connection-end.ts'
+import { retryLater } from '../../net/retry-later.ts'
 import { NoQuery, strict } from '../schema.ts'
-import { EventStream, streamHeaders } from './event-stream.ts'
-import { type Names, retryLater } from './events.ts'
+import { EventStream } from './event-stream.ts'
+import type { Names } from './events.ts'
 import { afterEarlierRequests, type ChannelRouteOptions, channelOf, channelUrl, namesOf } from './requests.ts'
 
 export interface SubscribeRoutesOptions extends ChannelRouteOptions {
@@ -77,12 +73,12 @@ export const subscribeRoutes: FastifyPluginCallbackTypebox<SubscribeRoutesOption
     for (let paid = 0; paid < cost; paid++) authorizer.rateLimits.take(principal)
     if (isClosing) throw new RingholdError('RINGHOLD_NOT_READY', { detail: 'the node is shutting down' })
     const record = httpClients.countCommand(raw)
-    const mayReceive = (channel: string) => mayUseChannel(principal, 'subscribe', channel)
-    const stream = new EventStream({ pubsub, response, record, names, mayReceive, isReconnect, heartbeatMs })
+    const grants = subscribeGrantsOf(principal)
+    const stream = new EventStream({ pubsub, response, record, names, grants, isReconnect, heartbeatMs })
     open.add(stream)
     const forget = authorizer.whenRevoked(raw, () => {
       open.delete(stream)
-      stream.end()
+      stream.revoke()
     })
     whenClosed(response, () => {
       forget()
@@ -97,8 +93,9 @@ export const subscribeRoutes: FastifyPluginCallbackTypebox<SubscribeRoutesOption
       start(request, reply, names, isReconnect)
       reply.hijack()
     } catch (error) {
-      if (!(isReconnect && error instanceof RingholdError && error.retryable)) throw error
-      reply.headers(streamHeaders).send(retryLater(error.message))
+      const later = error instanceof RingholdError ? retryLater(request.raw, error) : undefined
+      if (later === undefined) throw error
+      reply.headers(later.headers).send(later.body)
     }
   }
 

@@ -9,15 +9,18 @@ import { Publishing } from '../execution/publishing.ts'
 import { Barrier, type Work } from '../execution/steps.ts'
 import { CommandError } from '../wire/errors.ts'
 import { bulkOf, publicationOf } from '../wire/push.ts'
-import { arrayOf, noReply } from '../wire/reply.ts'
+import { arrayOf } from '../wire/reply.ts'
 import { latin1Of, type Request } from '../wire/request.ts'
 import { BuiltReply, chunkBytes } from './built-reply.ts'
 import type { Call, ClientState, Command } from './command.ts'
 import { type Sliced, sliced } from './sliced.ts'
 import { withSubcommands } from './subcommands.ts'
 
-/** `PUBSUB CHANNELS` lets other clients run after this many comparisons with its pattern. */
+/** A listing lets other clients run after this many comparisons with its pattern. Each name counts as `nameSteps`. */
 const stepsPerYield = 1_000_000
+const nameSteps = 64
+/** `PUBSUB NUMSUB` requests this many counts at a time, because other clients' messages queue behind them. */
+const countsPerBatch = 256
 
 const subjects = { channel: 'channels', pattern: 'patterns', shard: 'shard channels' } as const
 const prefixes = { channel: '', pattern: 'p', shard: 's' } as const
@@ -28,20 +31,14 @@ const subscriptionCommands = (['channel', 'pattern', 'shard'] as const).flatMap(
     arity: -2,
     pubsub: kind === 'pattern' ? 'psubscribe' : 'subscribe',
     summary: `Subscribes to ${subjects[kind]}.`,
-    run: (call) => subscribe(call, kind),
+    run: ({ command, request, client }) => client.subscriptions.subscribe(command.name, kind, namesIn(request, 1)),
   },
   {
     name: `${prefixes[kind]}unsubscribe`,
     arity: -1,
     pubsub: 'unsubscribe',
     summary: `Ends the subscriptions to some or all ${subjects[kind]}.`,
-    run: ({ command, request, client }) => {
-      const names = namesIn(request, 1)
-      return new Barrier(async ({ host }) => {
-        host.output.write(client.subscriptions.remove(command.name, kind, names))
-        return noReply
-      })
-    },
+    run: ({ command, request, client }) => client.subscriptions.unsubscribe(command.name, kind, namesIn(request, 1)),
   },
 ])
 
@@ -78,12 +75,17 @@ export const pubsubCommands: readonly Command[] = [
   ]),
 ]
 
+export function changesSubscriptions({ pubsub }: Command): boolean {
+  return pubsub === 'subscribe' || pubsub === 'psubscribe' || pubsub === 'unsubscribe'
+}
+
 /** Throws if a command cannot run in a connection's mode: as a subscriber in RESP2, or inside `MULTI`. */
-export function checkMode({ name, pubsub }: Command, client: ClientState): void {
-  const changesSubscriptions = pubsub === 'subscribe' || pubsub === 'psubscribe' || pubsub === 'unsubscribe'
-  if (changesSubscriptions && client.transaction !== undefined)
+export function checkMode(command: Command, client: ClientState): void {
+  const { name } = command
+  const isChange = changesSubscriptions(command)
+  if (isChange && client.transaction !== undefined)
     throw new CommandError('ERR Command not allowed inside a transaction', 'multi:subscribe')
-  if (changesSubscriptions || !client.isInSubscriberMode || ['ping', 'quit', 'reset'].includes(name)) return
+  if (isChange || !client.isInSubscriberMode || ['ping', 'quit', 'reset'].includes(name)) return
   throw new CommandError(
     `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
   )
@@ -104,28 +106,17 @@ function publish({ command, request }: Call): Work {
   return new Publishing(publicationOf(request, command.name === 'spublish'))
 }
 
-function subscribe({ command, request, client }: Call, kind: Kind): Work {
-  const names = namesIn(request, 1)
-  return new Barrier((step) =>
-    withRetries(
-      client.backend,
-      step,
-      () =>
-        new Promise((resolve) => {
-          if (step.caller.destroyed) resolve(noReply)
-          else client.subscriptions.add(command.name, kind, names, () => resolve(noReply))
-        }),
-    ),
-  )
-}
-
 function countSubscribers({ request, client }: Call, kind: Kind): Work {
   const { backend } = client
   const names = namesIn(request, 2)
   const asked = names.filter((name) => name.length <= channelBytesMax && isVisible(client, name))
   return new Barrier(async (step) => {
-    const ask = () => new Promise<number[]>((resolve) => backend.pubsub.broker.count(kind, asked, resolve))
-    const counts = new Map((await withRetries(backend, step, ask)).map((count, at) => [asked[at], count]))
+    const counts = new Map<string | undefined, number>()
+    for (let from = 0; from < asked.length && !step.caller.destroyed; from += countsPerBatch) {
+      const batch = asked.slice(from, from + countsPerBatch)
+      const ask = () => new Promise<number[]>((resolve) => backend.pubsub.broker.count(kind, batch, resolve))
+      for (const [at, count] of (await withRetries(backend, step, ask)).entries()) counts.set(batch[at], count)
+    }
     return names.flatMap((name) => [name, counts.get(name) ?? 0])
   })
 }
@@ -140,35 +131,53 @@ function* listChannels({ request, client }: Call, kind: Kind): Sliced<Work> {
   const isEmptyPattern = glob !== undefined && request.lengthOf(2) === 0
   const reply = new BuiltReply(client, 'use a narrower pattern')
   return reply.steps(async (step) => {
-    let count = 0
-    let chunk = ''
     await reply.reserve(2 * chunkBytes)
-    for (const name of await visibleNames(step, client, kind)) {
-      if (glob === undefined || (name === '' ? isEmptyPattern : glob.matches(Buffer.from(name, 'latin1')))) {
-        count++
-        chunk += bulkOf(name)
-      }
-      if (chunk.length < chunkBytes && (glob?.steps ?? 0) < stepsPerYield) continue
+    const names = await visibleNames(step, client, kind, glob && { glob, isEmptyPattern })
+    let chunk = ''
+    for (const name of names) {
+      chunk += bulkOf(name)
+      if (chunk.length < chunkBytes) continue
       reply.add(chunk)
       chunk = ''
-      if (glob !== undefined) glob.steps = 0
       await reply.reserve(2 * chunkBytes)
       await nextIteration()
       if (step.caller.destroyed) break
     }
     reply.add(chunk)
-    return arrayOf(count)
+    return arrayOf(names.length)
   })
 }
 
-/** Returns the fleet's channels or patterns that have subscribers, and that the client may know of. */
-async function visibleNames(step: Barrier, client: ClientState, kind: Kind): Promise<string[]> {
-  const { backend } = client
-  const ask = () => new Promise<string[]>((resolve) => backend.pubsub.broker.list(kind, resolve))
-  return (await withRetries(backend, step, ask)).filter((name) => isVisible(client, name))
+/** Returns the fleet's channels or patterns that have subscribers, that the client may know of, and that match. */
+async function visibleNames(
+  step: Barrier,
+  client: ClientState,
+  kind: Kind,
+  filter?: { readonly glob: Glob; readonly isEmptyPattern: boolean },
+): Promise<string[]> {
+  if (!isVisible(client, undefined)) return []
+  const { backend, record } = client
+  const matches = (name: string): boolean =>
+    filter === undefined || (name === '' ? filter.isEmptyPattern : filter.glob.matches(Buffer.from(name, 'latin1')))
+  const select = async (names: readonly string[]): Promise<string[]> => {
+    const selected: string[] = []
+    let yieldAt = 0
+    for (const [at, name] of names.entries()) {
+      const steps = at * nameSteps + (filter?.glob.steps ?? 0)
+      if (steps >= yieldAt) {
+        yieldAt = steps + stepsPerYield
+        await nextIteration()
+        if (step.caller.destroyed) break
+      }
+      if (isVisible(client, name) && matches(name)) selected.push(name)
+    }
+    return selected
+  }
+  return withRetries(backend, step, () => backend.pubsub.listings.list(record.accessToken, kind, select))
 }
 
-function isVisible({ access }: ClientState, name: string): boolean {
+/** Returns whether the client may use a channel, or any channel if none is given. */
+function isVisible({ access }: ClientState, name: string | undefined): boolean {
   return access.mayUseChannel('subscribe', name) || access.mayUseChannel('publish', name)
 }
 

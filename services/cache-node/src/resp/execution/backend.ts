@@ -3,6 +3,7 @@ import type { Caches } from '../../config/caches.ts'
 import type { ClientList } from '../../observability/client-list.ts'
 import type { Sender, SlowLog } from '../../observability/slow-log.ts'
 import type { Broker } from '../../pubsub/broker.ts'
+import type { Listings } from '../../pubsub/listings.ts'
 import type { Outboxes } from '../../pubsub/outboxes.ts'
 import type { CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
 import type { Operate } from '../../replication/commands/operation.ts'
@@ -42,7 +43,7 @@ export interface Backend {
   /** Runs an encoded batch of Redis commands on a given entry locally, as the key's coordinator would. */
   readonly operate: Operate
   readonly scripts: Scripts
-  readonly pubsub: { readonly broker: Broker; readonly outboxes: Outboxes }
+  readonly pubsub: { readonly broker: Broker; readonly outboxes: Outboxes; readonly listings: Listings }
   readonly slowLog: SlowLog
   readonly clients: ClientList
   /** Returns a version that is at least as high as that of every write that this node has seen. */
