@@ -5,7 +5,7 @@ import { parseAddressMap, RingholdError } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import { type ExitCode, errorCodeOf, exitCodes } from './exit-code.ts'
 import { addressNotes } from './fleet/address-notes.ts'
-import type { RequestOptions } from './fleet/node-api.ts'
+import { fetchTopology, type RequestOptions } from './fleet/node-api.ts'
 import { findSeeds, parseSeeds } from './fleet/seeds.ts'
 import { readTls, type TlsFiles, tlsFilesOf, useTls } from './fleet/tls.ts'
 import { StateFolder } from './local-fleet/state-folder.ts'
@@ -39,6 +39,7 @@ export class Context {
   /** The problems with addresses that the command's latest survey of the fleet has found. */
   addressNotes: readonly string[] = []
   readonly #options: GlobalOptions
+  readonly #strayPaths = new Set<string>()
 
   constructor(terminal: Terminal, env: NodeJS.ProcessEnv, options: GlobalOptions) {
     this.terminal = terminal
@@ -55,7 +56,25 @@ export class Context {
 
   get seeds(): string[] {
     const { nodes, seeds } = this.#options
-    return nodes === undefined ? findSeeds(seeds, this.env) : parseSeeds(nodes, '--nodes')
+    const given = nodes === undefined ? findSeeds(seeds, this.env) : parseSeeds(nodes, '--nodes')
+    return given.map((url) => (this.#strayPaths.has(url) ? new URL(url).origin : url))
+  }
+
+  /**
+   * Finds the seeds whose path is not a proxy's prefix, such as a copied `/docs`, so that `seeds` drops it. The node
+   * then sees the path, and knows no such route. Any other problem is left to the command.
+   */
+  async findStrayPaths(): Promise<void> {
+    const check = (url: string) =>
+      fetchTopology({ url }, this.requestOptions).catch((error: unknown) => {
+        if (errorCodeOf(error) === 'RINGHOLD_ROUTE_NOT_FOUND') this.#strayPaths.add(url)
+      })
+    if ((this.#options.nodes ?? this.#options.seeds ?? this.env.RINGHOLD_NODES) === undefined) return
+    try {
+      await Promise.all(this.seeds.filter((url) => url !== new URL(url).origin).map(check))
+    } catch (error) {
+      if (errorCodeOf(error) !== 'RINGHOLD_BAD_OPTION') throw error
+    }
   }
 
   get stateFolder(): StateFolder {
@@ -142,6 +161,7 @@ export class Shell {
     const context = new Context(this.#terminal, this.#env, command.optsWithGlobals())
     useTls(() => context.tls)
     try {
+      await context.findStrayPaths()
       const report = await perform(context).catch((error: unknown) => {
         throw withCauseNamed(error, context)
       })

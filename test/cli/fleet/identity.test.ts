@@ -70,6 +70,7 @@ test('commands keep to their fleet and its members when addresses lead elsewhere
 
   lead(n1.url, n2.url)
   t.match(await run('stats'), { code: 0, stderr: /^$/ }, 'URLs may have a path prefix')
+  t.match(await run('members', `${n1.url}/docs`), { code: 0, stderr: /^$/ }, 'a path that is no prefix is ignored')
   const follower = new FleetFollower()
   await follower.survey([one.url], options)
 
