@@ -1,11 +1,12 @@
 /** Tests that a client stays with its own fleet when addresses change hands, and finds it again after a whole restart. */
 import type { AddressInfo } from 'node:net'
 import { type Test, test } from 'tap'
+import { withClient } from '#cli/fleet/with-cache.js'
 import type { CacheNode } from '#node/index.js'
 import { Ringhold, type RingholdError, type RingholdOptions } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { addNode, agree, settle } from './in-process-fleet.ts'
-import { type Relay, startRelay } from './relays.ts'
+import { inTurn, type Relay, startRelay } from './relays.ts'
 
 const keys = Array.from({ length: 30 }, (_, at) => `price:${at}`)
 const transports = ['stream', 'post'] as const
@@ -147,6 +148,34 @@ test('a client that has taken another fleet during an outage returns when its ow
   await until(() => changes.length === 2, 'the client returns')
   t.equal(await client.get(keys[0] as string), 'shop')
   t.match(changes[1]?.message, /left the fleet of staging-1 for the fleet of n1, n2/)
+})
+
+test('a load balancer with one node of another fleet does not move the client there', async (t) => {
+  const [hidden, service] = await relays(t, 2)
+  const node = await addNode(t, [], 'n1', { url: hidden.url })
+  const impostor = await impostorOf(t, 'n1', hidden)
+  service.point(socketOf(node))
+  const { client, changes } = await clientOf(t, [service], { routing: 'forwarded', checkIntervalMs: 20 })
+  service.point(inTurn(() => [impostor, impostor, impostor, node].map(socketOf)))
+  const { refreshes } = client.stats()
+  await until(async () => {
+    await client.set('session', 1)
+    return client.stats().refreshes > refreshes + 3
+  }, 'some topology fetches')
+  t.strictSame([changes, await keysOn(impostor)], [[], [...keys].sort()])
+})
+
+test('a command of the CLI fails instead of moving to another fleet', async (t) => {
+  const address = await startRelay(t)
+  const before = await nodeAt(t, address, 'n1')
+  const access = { seeds: [address.url], requestOptions: { timeoutMs: patienceMs }, tls: undefined }
+  const restore = withClient(access, async (client) => {
+    await client.set('a', 1)
+    await before.cut()
+    await nodeAt(t, address, 'n1')
+    await client.set('b', 1)
+  })
+  await t.rejects(restore, { code: 'RINGHOLD_FLEET_CHANGED' })
 })
 
 test('a fleet with another name is never taken', async (t) => {

@@ -55,7 +55,7 @@ async function subscribe(context: Context, request: Request): Promise<Report> {
   // Exit at once, because the command may be waiting for a node that does not respond, or for a reader of its output.
   void stop.received().then(() => process.exit())
   try {
-    await withClient(context, (client) => printMessages(client, context, request))
+    await withClient(context, (client) => printMessages(client, context, request), undefined, { followsRestarts: true })
     return {}
   } finally {
     stop.dispose()

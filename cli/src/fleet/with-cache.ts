@@ -11,12 +11,16 @@ export function withCache<T>(context: Context, name: string, use: (cache: Cache)
   return withClient(context, (client) => use(client.cache(name)))
 }
 
-/** Connects a client, passes it to `use`, and closes it afterwards. If `signal` aborts, all of its calls reject. */
+/**
+ * Connects a client, passes it to `use`, and closes it afterwards. If `signal` aborts, all of its calls reject. Unless
+ * `followsRestarts` is set, the command also fails if the client moves to a fleet with another ID, which lacks the
+ * command's earlier writes.
+ */
 export async function withClient<T>(
   context: FleetAccess,
   use: (client: Ringhold) => Promise<T>,
   signal?: AbortSignal,
-  options?: { readonly hedgeAfterMs: number },
+  { followsRestarts = false, ...options }: { readonly hedgeAfterMs?: number; readonly followsRestarts?: boolean } = {},
 ): Promise<T> {
   // Import the SDK client lazily: loading it takes longer than running the commands that do not need it.
   const { Ringhold } = await import('@ringhold/sdk')
@@ -34,9 +38,17 @@ export async function withClient<T>(
   })
   const abort = () => void client.destroy()
   signal?.addEventListener('abort', abort)
+  let fleetChange: Error | undefined
+  client.on('error', (error) => {
+    if (followsRestarts || error.code !== 'RINGHOLD_FLEET_CHANGED') return
+    fleetChange = error
+    abort()
+  })
   try {
     signal?.throwIfAborted()
-    const result = await use(client)
+    const result = await use(client).finally(() => {
+      if (fleetChange !== undefined) throw fleetChange
+    })
     await client.close()
     return result
   } finally {

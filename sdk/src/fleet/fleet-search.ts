@@ -15,6 +15,9 @@ export const formerFleetsMax = 4
 /** The most addresses of one former fleet that a search tries. */
 const addressesTriedMax = 5
 
+/** How many connections a search opens to a seed, because a load balancer may have only one node of another fleet. */
+const seedProbes = 8
+
 /** A topology and the address that it came from. */
 export interface Sighting {
   readonly url: string
@@ -44,14 +47,17 @@ export class FleetSearch {
 
   /**
    * Returns the fleet that the client should use after a fetch has found only other fleets, or undefined if there is
-   * none. That is still its own if one of the members that the fetch has not tried answers.
+   * none. That is still its own if a seed shows it after all, or a member whose address is not in `tried`.
    */
   async successor(tried: readonly string[], foreignUrls: readonly string[]): Promise<Sighting | undefined> {
     const { identity, urls } = this.#fleet
     const seeds = foreignUrls.filter((url) => this.#seeds.includes(url))
     if (identity === undefined || seeds.length === 0) return undefined
     const untried = [...urls.values()].filter((url) => !tried.includes(url))
-    const sightings = await this.#sightings([...untried, ...seeds])
+    const sightings = await this.#sightings([
+      ...untried,
+      ...seeds.flatMap((url) => Array<string>(seedProbes).fill(url)),
+    ])
     const own = sightings.find(({ topology }) => isSameFleet(identity, topology))
     return own ?? this.#likeliest(identity, sightings)
   }

@@ -185,11 +185,17 @@ export class Fleet {
     this.#reconnect(endpoint, 'close')
   }
 
-  /** Stops using an address whose topology belongs to another fleet. Only nodes without a fleet ID need this. */
-  markForeign(endpoint: Endpoint): void {
-    if (endpoint.isForeign) return
-    endpoint.isForeign = true
-    this.#reconnect(endpoint, 'destroy')
+  /**
+   * Records whether the topology at an address belongs to another fleet, and if so stops using the address. Only nodes
+   * without a fleet ID need this.
+   */
+  setForeign(url: string, isForeign: boolean): void {
+    const isGateway = this.gateway !== undefined && this.#options.seeds.includes(url)
+    for (const endpoint of [this.#endpoints.get(url), isGateway ? this.#gatewayAt(url) : undefined]) {
+      if (endpoint === undefined || endpoint.isForeign === isForeign) continue
+      endpoint.isForeign = isForeign
+      if (isForeign) this.#reconnect(endpoint, 'destroy')
+    }
   }
 
   /**

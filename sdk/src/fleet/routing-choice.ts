@@ -13,7 +13,7 @@ import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import { clearTimeout, now, setTimeout } from '../time/timers.ts'
 import type { Endpoint, Fleet, Routing } from './fleet.ts'
 import { shuffled } from './fleet-search.ts'
-import { type FleetIdentity, isSameFleet } from './identity.ts'
+import type { FleetIdentity } from './identity.ts'
 import type { TopologyRefresher } from './topology-refresher.ts'
 
 /** The most members that one survey covers. */
@@ -134,11 +134,9 @@ export class RoutingChoice {
 
   /** Returns whether a node of the client's fleet answers at a member's address. */
   async #probe(endpoint: Endpoint): Promise<boolean> {
-    const { fleet, refresher } = this.#options
-    const topology = await refresher.probe(endpoint.url, fleet.identity?.id)
-    if (topology === undefined || !isSameFleet(fleet.identity as FleetIdentity, topology)) return false
-    endpoint.answeredAs(topology.node)
-    return true
+    const topology = await this.#options.refresher.probeOwn(endpoint.url)
+    if (topology !== undefined) endpoint.answeredAs(topology.node)
+    return topology !== undefined
   }
 
   async #choose(sample: readonly Endpoint[], unanswered: ReadonlySet<Endpoint>): Promise<void> {
@@ -149,8 +147,16 @@ export class RoutingChoice {
     const isNeeded = this.#isNeeded(sample, unanswered)
     if (this.#isStopped || isNeeded === undefined || refresher.lastError !== undefined) return
     const source = refresher.sourceUrl as string
-    if (!isNeeded || !seeds.includes(source)) fleet.routeDirectly()
-    else if (fleet.gateway === undefined) fleet.forwardThrough(source)
+    const seed = isNeeded && (seeds.includes(source) ? source : await this.#answeringSeed())
+    if (this.#isStopped) return
+    if (!seed) fleet.routeDirectly()
+    else if (fleet.gateway === undefined) fleet.forwardThrough(seed)
+  }
+
+  async #answeringSeed(): Promise<string | undefined> {
+    const seeds = shuffled(this.#options.seeds).slice(0, sampleMax)
+    const answers = await Promise.all(seeds.map((url) => this.#options.refresher.probeOwn(url)))
+    return seeds.find((_, at) => answers[at] !== undefined)
   }
 
   /** Returns whether a survey calls for forwarding, or undefined if too few of its addresses are still in the topology. */

@@ -130,13 +130,13 @@ async function fetchFrom(
   if (answer.reply === undefined) {
     if (etag === undefined) return 'responded with 304 to an unconditional request'
     endpoint.breaker.succeeded()
-    endpoint.isForeign = false
+    fleet.setForeign(url, false)
     return { source: { url, etag }, problems: [] }
   }
   const { topology } = answer.reply
   const { identity } = fleet
   if (identity !== undefined && !isSameFleet(identity, topology)) {
-    fleet.markForeign(endpoint)
+    fleet.setForeign(url, true)
     const own = identity.topology.fleet
     const other = topology.fleet === own ? `another fleet named ${own}` : `fleet ${topology.fleet}, not ${own}`
     return new RingholdError('RINGHOLD_OTHER_FLEET', { detail: `${topology.node} belongs to ${other}` })
@@ -144,6 +144,7 @@ async function fetchFrom(
   endpoint.breaker.succeeded()
   try {
     const problems = fleet.adopt(topology)
+    fleet.setForeign(url, false)
     endpoint.answeredAs(topology.node)
     return { source: { url, etag: answer.reply.etag }, problems }
   } catch (error) {

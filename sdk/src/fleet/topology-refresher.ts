@@ -15,6 +15,7 @@ import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import { clearTimeout, now, setTimeout, Waiters } from '../time/timers.ts'
 import type { Fleet } from './fleet.ts'
 import { FleetSearch, type Sighting, shuffled } from './fleet-search.ts'
+import { isSameFleet } from './identity.ts'
 import type { Routes } from './router.ts'
 import { type FailedFetch, type FetchedTopology, fetchTopology, type TopologySource } from './topology-fetch.ts'
 
@@ -70,7 +71,7 @@ export class TopologyRefresher {
 
   constructor(options: TopologyRefresherOptions) {
     this.#options = options
-    this.#search = new FleetSearch(options.fleet, options.seeds, (url) => this.probe(url))
+    this.#search = new FleetSearch(options.fleet, options.seeds, (url) => this.#probe(url))
   }
 
   /** The error of the last fetch, or undefined if it succeeded. */
@@ -101,11 +102,14 @@ export class TopologyRefresher {
     return this.#lastError === undefined && now() - this.#lastEndMs < ms
   }
 
-  /**
-   * Requests the topology from one address without adopting it. Resolves to undefined if that fails. With `fleetId`, a
-   * node of any other fleet refuses.
-   */
-  async probe(url: string, fleetId?: string): Promise<Topology | undefined> {
+  /** Returns the topology at one address without adopting it, or undefined unless the client's fleet answers there. */
+  async probeOwn(url: string): Promise<Topology | undefined> {
+    const { identity } = this.#options.fleet
+    const topology = identity && (await this.#probe(url, identity.id))
+    return identity && topology && isSameFleet(identity, topology) ? topology : undefined
+  }
+
+  async #probe(url: string, fleetId?: string): Promise<Topology | undefined> {
     if (this.#isStopped) return undefined
     const connection = this.#options.fleet.borrowConnection(url)
     try {
@@ -187,7 +191,9 @@ export class TopologyRefresher {
     const urls = this.#addresses()
     const result = await this.#timed((abort) => fetchTopology(urls, { fleet, abort, timeoutMs, source: this.#source }))
     if (!('error' in result) || result.isRefused) return result
-    return this.#adopt(await this.#search.successor(urls, result.foreignUrls)) ?? result
+    // One failed fetch does not show that the members are gone, so they get a second chance after the first.
+    const tried = this.#lastError === undefined ? [] : urls
+    return this.#adopt(await this.#search.successor(tried, result.foreignUrls)) ?? result
   }
 
   /** Returns undefined if there is no sighting, or if its topology cannot be used for routing. */

@@ -1,7 +1,6 @@
 /** Chooses the node for a client's pub/sub connection, and opens the connection. */
 import type { Fleet } from '../fleet/fleet.ts'
 import { shuffled } from '../fleet/fleet-search.ts'
-import { isSameFleet } from '../fleet/identity.ts'
 import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
 import type { Settings } from '../options.ts'
 import { channelProtocol, headerNames, RingholdError } from '../protocol/index.ts'
@@ -57,12 +56,11 @@ async function open(url: string, { fleet, refresher, settings, credentials, sign
   const { connectTimeoutMs, tls } = settings
   const request = { protocol: channelProtocol, connectTimeoutMs, signal, tls, reusesChunks: true }
   const upgraded = await upgradeWith(credentials, url, request)
-  const { identity } = fleet
-  if (upgraded.type !== 'upgraded' || identity === undefined) return upgraded
-  if (identity.id !== undefined && upgraded.headers[headerNames.fleetId] === identity.id) return upgraded
+  if (upgraded.type !== 'upgraded') return upgraded
+  if (fleet.identity?.id !== undefined && upgraded.headers[headerNames.fleetId] === fleet.identity.id) return upgraded
   upgraded.socket.destroy()
-  const topology = await refresher.probe(url, identity.id)
-  if (topology !== undefined && isSameFleet(identity, topology)) return upgradeWith(credentials, url, request)
+  if (fleet.identity === undefined) await refresher.refresh(url)
+  if ((await refresher.probeOwn(url)) !== undefined) return upgradeWith(credentials, url, request)
   return { type: 'failed', error: new Error("the node did not show that it belongs to this client's fleet") }
 }
 

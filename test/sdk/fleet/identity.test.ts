@@ -7,7 +7,7 @@ import { needsForwarding } from '#sdk/fleet/routing-choice.js'
 import { Ringhold } from '#sdk/index.js'
 import { ringOf, type Topology } from '#sdk/protocol/index.js'
 import type { Connection } from '#sdk/transport/connection.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
 
 function topologyOf(id: string | undefined, names: readonly string[], fleet = 'ringhold'): Topology {
@@ -86,6 +86,24 @@ testEachTransport('a node without a fleet ID gets no command unless its name is 
     [],
   )
 })
+
+testEachTransport(
+  'a gateway without a fleet ID is left once its topology names another fleet',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 2)
+    const options = { transport, nodes: fleet.urls, checkIntervalMs: 20, timeoutMs: patienceMs }
+    await using client = await Ringhold.connect({ ...options, routing: 'forwarded' })
+    const gateway = fleet.node(client.topology?.node as string)
+    gateway.hook = (request, response) => {
+      if (request.url === '/v1/topology') response.end(JSON.stringify({ ...gateway.topology(), fleet: 'other' }))
+      return request.url === '/v1/topology'
+    }
+    const { refreshes } = client.stats()
+    await until(() => client.stats().refreshes > refreshes + 1, 'the next topology')
+    await client.set('a', 1)
+    t.notOk(gateway.seen.some(({ method, headers }) => method === 'PUT' && !headers['ringhold-forwarded-by']))
+  },
+)
 
 test('forwarding needs most addresses to be unusable, or all of them to fail', async (t) => {
   t.notOk(needsForwarding(['works', 'unusable']))
