@@ -2,6 +2,7 @@
 
 import { type BatchOptions, executeMany } from './call/batch.ts'
 import type { ResultDecoder } from './call/result-decoder.ts'
+import { asOneCall } from './call/whole-calls.ts'
 import {
   type CacheOptions,
   type CacheSettings,
@@ -171,7 +172,7 @@ export class Cache<Value = unknown> {
     compute: (value: T | undefined) => T | undefined | Promise<T | undefined>,
     options: UpdateOptions = noOptions,
   ): Promise<T | undefined> {
-    return update(this.#context, key, compute, options)
+    return this.#engine.runWhole(() => update(this.#context, key, compute, options))
   }
 
   /**
@@ -330,16 +331,18 @@ export class Cache<Value = unknown> {
    * is returned exactly once. `timeoutMs` applies to each page.
    */
   async *keys(options: KeysOptions = noOptions): AsyncGenerator<string> {
-    for await (const keys of pagesOf(this.#listingContext, options)) yield* keys
+    for await (const keys of this.#pages(options)) yield* keys
   }
 
   /** Iterates over keys and their values, with the same options and guarantees as `keys`. */
   async *entries<T = Value>(options: ListOptions = noOptions): AsyncGenerator<[key: string, value: T]> {
     const { prefix, ...others } = options
-    for await (const keys of pagesOf(this.#listingContext, options)) {
+    for await (const keys of this.#pages(options)) {
       for (let at = 0; at < keys.length; at += entriesPerBatch) {
         const requested = keys.slice(at, at + entriesPerBatch)
-        const values = await this.getMany<T>(requested, { ...others, failOpen: others.failOpen === true })
+        const values = await this.#engine.wholeCalls.within(() =>
+          this.getMany<T>(requested, { ...others, failOpen: others.failOpen === true }),
+        )
         for (const [index, value] of values.entries())
           if (value !== undefined) yield [requested[index] as string, value]
       }
@@ -348,7 +351,7 @@ export class Cache<Value = unknown> {
 
   /** Returns the number of keys, or of keys with a prefix. `timeoutMs` defaults to 60,000. */
   count(options: ListOptions = noOptions): Promise<number> {
-    return countOf(this.#listingContext, options)
+    return this.#engine.runWhole(() => countOf(this.#listingContext, options))
   }
 
   /**
@@ -356,15 +359,19 @@ export class Cache<Value = unknown> {
    * RINGHOLD_BAD_OPTION if `prefix` is present but empty or undefined.
    */
   clear(options: ListOptions = noOptions): Promise<void> {
-    this.#engine.loads.supersedeAll(this.name, { prefix: options?.prefix })
-    return this.#engine.near.clearing(this.name, clear(this.#listingContext, options))
+    return this.#engine.runWhole(() => {
+      this.#engine.loads.supersedeAll(this.name, { prefix: options?.prefix })
+      return this.#engine.near.clearing(this.name, clear(this.#listingContext, options))
+    })
   }
 
   /** Deletes every entry of this cache that has the tag, or any of the tags in an array. */
   async invalidateTag(tag: string | readonly string[], options: CallOptions = noOptions): Promise<void> {
     const tags = typeof tag === 'string' ? [tag] : listOf(tag, 'tags')
-    this.#engine.loads.supersedeAll(this.name, { tags })
-    return this.#engine.near.clearing(this.name, invalidate(this.#listingContext, tags, options), tags)
+    return this.#engine.runWhole(() => {
+      this.#engine.loads.supersedeAll(this.name, { tags })
+      return this.#engine.near.clearing(this.name, invalidate(this.#listingContext, tags, options), tags)
+    })
   }
 
   /**
@@ -394,14 +401,35 @@ export class Cache<Value = unknown> {
     }
   }
 
+  /**
+   * @internal Runs an adapter's calls as one call, for which `close` waits. If the client takes no new calls, `work`
+   * still runs, and each of its calls rejects.
+   */
+  [asOneCall]<T>(work: () => Promise<T>): Promise<T> {
+    const { admitsCall, wholeCalls } = this.#engine
+    return admitsCall ? wholeCalls.run(() => wholeCalls.within(work)) : work()
+  }
+
   get #listingContext(): ListingContext {
     return { engine: this.#engine, cache: this.name, settings: this.#settings }
   }
 
+  /** Yields the pages of a scan. `close` waits until the scan is complete, or its consumer has left the loop. */
+  async *#pages(options: KeysOptions): AsyncGenerator<string[]> {
+    this.#engine.admit()
+    this.#engine.wholeCalls.enter()
+    try {
+      yield* pagesOf(this.#listingContext, options)
+    } finally {
+      this.#engine.wholeCalls.leave()
+    }
+  }
+
   /** Runs a write, and prevents a `getOrSet` load that is in flight for the key from overwriting it. */
   #write<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
+    this.#engine.admit()
     this.#engine.loads.supersede(command)
-    return this.#engine.run(command, settings, decoder)
+    return this.#engine.step(command, settings, decoder)
   }
 
   async #entry<T>(
@@ -414,7 +442,8 @@ export class Cache<Value = unknown> {
     if (node === undefined) return this.#get(key, others, decoder, getWithTagsCommand)
     const settings = strictSettingsOf(others, this.#settings)
     try {
-      return await ownCopy({ engine: this.#engine, node, settings }, getCommand(this.#target, key), decoder)
+      const command = getCommand(this.#target, key)
+      return await this.#engine.runWhole(() => ownCopy({ engine: this.#engine, node, settings }, command, decoder))
     } catch (error) {
       return this.#engine.failOpen(error, undefined, { ack: 'all', failOpen: settings.failOpen })
     }
@@ -448,7 +477,9 @@ export class Cache<Value = unknown> {
     this.#engine.begin()
     for (const command of commands) if (command.type !== 'get') this.#engine.loads.supersede(command)
     const execute = () => executeMany(this.#engine, commands, { settings, ownSettings, read, onProgress, doneBefore })
-    const { values, failures } = await (isTraced() ? traced(commands, execute) : execute())
+    const { values, failures } = await this.#engine.wholeCalls.run(() =>
+      isTraced() ? traced(commands, execute) : execute(),
+    )
     if (failures.size === 0) return values as R[]
     const failed = new Map<string, RingholdError>()
     let isAwaited = false

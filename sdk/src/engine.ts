@@ -13,6 +13,7 @@ import { PlainCalls } from './call/plain-calls.ts'
 import { Recovery } from './call/recovery.ts'
 import type { ResultDecoder } from './call/result-decoder.ts'
 import { RetryBudget } from './call/retry-budget.ts'
+import { WholeCalls } from './call/whole-calls.ts'
 import type { CallSettings } from './call-options.ts'
 import { decodeShared } from './codecs/codec.ts'
 import { type ClientStatus, Events } from './events.ts'
@@ -38,7 +39,7 @@ import {
 import { PubSub, type PubSubStats } from './pubsub/pubsub.ts'
 import { hash32 } from './ring/index.ts'
 import { Deadlines } from './time/deadlines.ts'
-import { now } from './time/timers.ts'
+import { clearTimeout, now, setTimeout } from './time/timers.ts'
 import { isTraced, ringChannel, traced } from './tracing/channels.ts'
 import { type Connection, openConnection } from './transport/connection.ts'
 import { Credentials, fleetHeadersOf } from './transport/credentials.ts'
@@ -96,6 +97,7 @@ export class Engine implements CallDependencies {
     onChange: (change) => this.events.emit('lateDelete', change),
   })
   readonly plainCalls: PlainCalls = new PlainCalls(this)
+  readonly wholeCalls = new WholeCalls()
   readonly recovery: Recovery
   readonly busyWait: BusyWait
   readonly loads = new Loads()
@@ -180,7 +182,13 @@ export class Engine implements CallDependencies {
    * `failOpen` is set.
    */
   async connect(): Promise<void> {
-    this.begin()
+    this.admit()
+    await this.whenConnected()
+  }
+
+  /** Works like `connect`, for a step of a call in flight. */
+  async whenConnected(): Promise<void> {
+    this.beginStep()
     if (this.fleet.routes) return
     await this.#refresher.refresh()
     if (this.fleet.routes) return
@@ -200,10 +208,16 @@ export class Engine implements CallDependencies {
 
   /**
    * Executes one command, including retries, and returns its decoded result. Throws RINGHOLD_CLOSED if the client is
-   * closed.
+   * closing or closed.
    */
   run<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
-    this.begin()
+    this.admit()
+    return this.step(command, settings, decoder)
+  }
+
+  /** Works like `run`, for a command of a call in flight. It also runs while the client is closing. */
+  step<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
+    this.beginStep()
     return isTraced()
       ? traced([command], () => this.#run(command, settings, decoder))
       : this.#run(command, settings, decoder)
@@ -226,8 +240,30 @@ export class Engine implements CallDependencies {
    * closing or closed.
    */
   begin(): void {
+    this.admit()
+    this.beginStep()
+  }
+
+  /** Whether a new call may start. While the client is closing, only a part of a call in flight may. */
+  get admitsCall(): boolean {
+    return this.#status === 'closing' ? this.wholeCalls.isWithin() : this.#status !== 'closed'
+  }
+
+  /** Throws RINGHOLD_CLOSED unless a new call may start. */
+  admit(): void {
+    if (!this.admitsCall) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
+  }
+
+  /** Runs a call of several steps, for which `close` waits. Rejects with RINGHOLD_CLOSED unless a new call may start. */
+  async runWhole<T>(work: () => Promise<T>): Promise<T> {
+    this.admit()
+    return await this.wholeCalls.run(work)
+  }
+
+  /** Works like `begin`, for a step of a call in flight. It throws only if the client is closed. */
+  beginStep(): void {
     if (this.#status === 'ready') return
-    if (this.#isClosingOrClosed()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
+    if (this.#status === 'closed') throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
     if (this.#status !== 'idle') return
     this.#setStatus('connecting')
     selfChecks.listeners.add(this.#reportBug)
@@ -289,6 +325,7 @@ export class Engine implements CallDependencies {
     this.lateDeletes.giveUp()
     this.pubsub.destroy()
     this.deadlines.expireAll()
+    this.wholeCalls.stopWaiting()
     await this.fleet.destroy()
     selfChecks.listeners.delete(this.#reportBug)
     this.events.emit('close')
@@ -304,9 +341,13 @@ export class Engine implements CallDependencies {
 
   async #drain(timeoutMs: number): Promise<void> {
     const endMs = now() + timeoutMs
-    for (const inFlight of [this.admission, this.plainCalls, this.pubsub.publisher.admission]) {
-      while (inFlight.calls > 0 && now() < endMs) await inFlight.whenIdle(endMs - now())
+    // A paused scan has no deadline that would keep the process alive until `close` has resolved.
+    const keepAlive = setTimeout(() => {}, timeoutMs + 1_000)
+    // Whole calls come first, because they can start commands and messages.
+    for (const inFlight of [this.wholeCalls, this.admission, this.pubsub.publisher.admission]) {
+      while (inFlight.calls > 0 && now() < endMs && !this.isDestroyed) await inFlight.whenIdle(endMs - now())
     }
+    clearTimeout(keepAlive)
     await this.destroy()
   }
 

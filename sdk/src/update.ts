@@ -133,9 +133,12 @@ async function tryOnce<T>(
 ): Promise<T | undefined | typeof conflict> {
   call.signal?.throwIfAborted()
   const { key, compute, options } = round
-  const { entry, version } = await engine.run(getWithTagsCommand(target, key), call, decoders.present)
+  const { entry, version } = await engine.step(getWithTagsCommand(target, key), call, decoders.present)
   round.isComputing = true
-  const value = await round.task.run(() => compute(entry?.value as T | undefined), call.signal)
+  const value = await round.task.run(
+    () => engine.wholeCalls.within(() => compute(entry?.value as T | undefined)),
+    call.signal,
+  )
   round.isComputing = false
   if (value === undefined) return undefined
   const ttlMs = options.ttlMs ?? (entry === undefined ? target.ttlMs : entry.ttlMs)
@@ -147,7 +150,7 @@ async function tryOnce<T>(
   const stored = collection === undefined ? value : storedCollectionOf(collection, value)
   const command = setCommand({ ...target, ttlMs }, key, stored, { ...options, tags, contentType, ...condition })
   engine.loads.supersede(command)
-  return (await engine.run(command, call, setDecoder)).stored ? value : conflict
+  return (await engine.step(command, call, setDecoder)).stored ? value : conflict
 }
 
 function sleep(ms: number): Promise<void> {

@@ -9,7 +9,7 @@
 import { EventEmitter } from 'node:events'
 import type { Cache } from '../cache.ts'
 import type { RingholdError } from '../protocol/index.ts'
-import { type CachedItem, replaceCached } from './writes.ts'
+import { type CachedItem, oneCall, replaceCached } from './writes.ts'
 
 /** The maximum number of concurrent commands in one multi-key call. */
 const concurrency = 256
@@ -53,7 +53,7 @@ export class KeyvRinghold extends EventEmitter {
   }
 
   hasMany(keys: string[]): Promise<boolean[]> {
-    return forAll(keys, (key) => this.has(key))
+    return oneCall(this.#cache, () => forAll(keys, (key) => this.has(key)))
   }
 
   set(key: string, value: unknown, ttl?: number): Promise<boolean> {
@@ -61,7 +61,7 @@ export class KeyvRinghold extends EventEmitter {
   }
 
   setMany(entries: readonly CachedItem[]): Promise<boolean[]> {
-    return forAll(entries, ({ key, value, ttl }) => this.set(key, value, ttl))
+    return oneCall(this.#cache, () => forAll(entries, ({ key, value, ttl }) => this.set(key, value, ttl)))
   }
 
   delete(key: string): Promise<boolean> {
@@ -73,7 +73,7 @@ export class KeyvRinghold extends EventEmitter {
    * result per key.
    */
   async deleteMany(keys: string[]): Promise<boolean> {
-    const deleted = await forAll(keys, (key) => this.delete(key))
+    const deleted = await oneCall(this.#cache, () => forAll(keys, (key) => this.delete(key)))
     return this.#isKeyv6 ? (deleted as never) : deleted.every(Boolean)
   }
 

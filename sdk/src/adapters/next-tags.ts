@@ -16,6 +16,7 @@ import { isWellFormed } from '../protocol/key.ts'
 import { tagBytesMax } from '../protocol/limits.ts'
 import { longKeyBytesMax } from '../protocol/long-key.ts'
 import { setTimeout } from '../time/timers.ts'
+import { oneCall } from './writes.ts'
 
 /**
  * Options that Next.js passes with a tag invalidation. The tag's entries become stale immediately, and expire after
@@ -112,7 +113,7 @@ export class TagInvalidations {
     // when it is written to the fleet.
     const marker = { stale, expired: stale + Math.max(delayMs, 0), version: Number.POSITIVE_INFINITY }
     for (const tag of tags) this.#pending.set(tag, merged(this.#pending.get(tag), marker))
-    const attempt = this.#storeMarkers([...new Set(tags)])
+    const attempt = oneCall(this.#cache, () => this.#storeMarkers([...new Set(tags)]))
     for (const tag of tags) this.#marking.set(tag, attempt)
     await attempt
     for (const tag of tags) if (this.#marking.get(tag) === attempt) this.#marking.delete(tag)

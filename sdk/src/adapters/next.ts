@@ -16,6 +16,7 @@ import type { Cache } from '../cache.ts'
 import { tagsMax } from '../protocol/limits.ts'
 import { Build, type BuildContext } from './next-build.ts'
 import { type Durations, foreverMs, isStorableTag, storableKeyOf, TagInvalidations, warn } from './next-tags.ts'
+import { oneCall } from './writes.ts'
 
 /** A response as Next.js caches it, or null if there was no response. */
 type Page = { readonly kind: string; readonly headers?: Record<string, unknown> | undefined } | null
@@ -85,7 +86,15 @@ export function cacheHandler(cache: Cache): new (context?: HandlerContext) => Pa
       builds.set(context.serverDistDir, this.#build)
     }
 
-    async get(key: string, context: PageContext = {}): Promise<CachedPage | null> {
+    get(key: string, context: PageContext = {}): Promise<CachedPage | null> {
+      return oneCall(cache, () => this.#get(key, context))
+    }
+
+    set(key: string, value: Page, context: PageContext = {}): Promise<void> {
+      return oneCall(cache, () => this.#set(key, value, context))
+    }
+
+    async #get(key: string, context: PageContext): Promise<CachedPage | null> {
       const stored = await read<StoredPage>(cache, this.#storedKeyOf(key))
       if (stored === undefined) return this.#getPrerendered(key, context)
       const { version, prerendered, ...page } = stored
@@ -97,7 +106,7 @@ export function cacheHandler(cache: Cache): new (context?: HandlerContext) => Pa
       return state === 'stale' ? asStale(page) : null
     }
 
-    async set(key: string, value: Page, context: PageContext = {}): Promise<void> {
+    async #set(key: string, value: Page, context: PageContext): Promise<void> {
       const { tags = [], cacheControl } = context
       const storedKey = this.#storedKeyOf(key)
       const prerendered = await this.#relationToPrerendered(key, value, context)
@@ -217,26 +226,29 @@ export function cacheComponentsHandler(cache: Cache) {
     await write(cache, storableKeyOf(key), stored, entry)
   }
 
+  async function get(key: string, softTags: string[]): Promise<ComponentEntry | undefined> {
+    await writing.get(key)
+    const stored = await read<StoredComponent>(cache, storableKeyOf(key))
+    if (stored === undefined) return undefined
+    const { bytes, storedAt = stored.timestamp, version, ...entry } = stored
+    const creation = { startedAt: entry.timestamp, storedAt, version }
+    const state = await invalidations.stateOf([...entry.tags, ...softTags], creation)
+    if (state === 'expired' || state === 'unknown') return undefined
+    return { ...entry, revalidate: state === 'stale' ? -1 : entry.revalidate, value: new Blob([bytes]).stream() }
+  }
+
   return {
-    async get(key: string, softTags: string[] = []): Promise<ComponentEntry | undefined> {
-      await writing.get(key)
-      const stored = await read<StoredComponent>(cache, storableKeyOf(key))
-      if (stored === undefined) return undefined
-      const { bytes, storedAt = stored.timestamp, version, ...entry } = stored
-      const creation = { startedAt: entry.timestamp, storedAt, version }
-      const state = await invalidations.stateOf([...entry.tags, ...softTags], creation)
-      if (state === 'expired' || state === 'unknown') return undefined
-      return { ...entry, revalidate: state === 'stale' ? -1 : entry.revalidate, value: new Blob([bytes]).stream() }
-    },
+    get: (key: string, softTags: string[] = []): Promise<ComponentEntry | undefined> =>
+      oneCall(cache, () => get(key, softTags)),
     async set(key: string, pending: Promise<ComponentEntry>): Promise<void> {
       // If rendering failed or the result is too large, only warn. Next.js regenerates the entry on the next request.
-      const written = store(key, pending).catch(warn)
+      const written = oneCall(cache, () => store(key, pending)).catch(warn)
       writing.set(key, written)
       await written
       if (writing.get(key) === written) writing.delete(key)
     },
     async refreshTags(): Promise<void> {},
-    getExpiration: (tags: string[]): Promise<number> => invalidations.expiryOf(tags),
+    getExpiration: (tags: string[]): Promise<number> => oneCall(cache, () => invalidations.expiryOf(tags)),
     updateTags: (tags: string[], durations?: Durations): Promise<void> => invalidations.invalidate(tags, durations),
   }
 }

@@ -10,7 +10,7 @@
  */
 import type { Cache } from '../cache.ts'
 import { type RingholdError, ttlMsMax } from '../protocol/index.ts'
-import { withTtl } from './writes.ts'
+import { oneCall, withTtl } from './writes.ts'
 
 /** The count in a rate limit window, and the milliseconds until the window ends. */
 interface WindowCount {
@@ -22,7 +22,9 @@ const noWindow: WindowCount = { current: 0, ttl: 0 }
 
 /** Adds to a rate limit counter. A new counter expires after `windowMs`, but lasts at least one millisecond. */
 async function count(cache: Cache, key: string, { by = 1, windowMs }: { by?: number; windowMs: number }) {
-  const { value, ttlMs, created } = await withTtl(Math.max(windowMs, 1), (ttlMs) => cache.increment(key, by, { ttlMs }))
+  const { value, ttlMs, created } = await withTtl(cache, Math.max(windowMs, 1), (ttlMs) =>
+    cache.increment(key, by, { ttlMs }),
+  )
   // NaN means that the fleet is unreachable and the call failed open. Treat the request as the first in its window.
   if (Number.isNaN(value)) return { current: 1, ttl: Math.min(windowMs, ttlMsMax), created: true }
   return { current: Number(value), ttl: ttlMs ?? -1, created }
@@ -32,14 +34,16 @@ async function count(cache: Cache, key: string, { by = 1, windowMs }: { by?: num
  * Takes one request off a counter, unless the counter is zero or its window has ended. A negative count would let more
  * requests through than the limit allows.
  */
-async function refund(cache: Cache, key: string): Promise<WindowCount> {
-  try {
-    const { value, ttlMs = -1 } = await cache.decrement(key, 1, { min: 0 })
-    return Number.isNaN(value) ? noWindow : { current: Number(value), ttl: ttlMs }
-  } catch (error) {
-    if ((error as RingholdError).code !== 'RINGHOLD_OUT_OF_RANGE') throw error
-    return (await readCount(cache, key)) ?? noWindow
-  }
+function refund(cache: Cache, key: string): Promise<WindowCount> {
+  return oneCall(cache, async () => {
+    try {
+      const { value, ttlMs = -1 } = await cache.decrement(key, 1, { min: 0 })
+      return Number.isNaN(value) ? noWindow : { current: Number(value), ttl: ttlMs }
+    } catch (error) {
+      if ((error as RingholdError).code !== 'RINGHOLD_OUT_OF_RANGE') throw error
+      return (await readCount(cache, key)) ?? noWindow
+    }
+  })
 }
 
 async function readCount(cache: Cache, key: string): Promise<WindowCount | undefined> {
@@ -138,7 +142,10 @@ export function fastifyRateLimitStore(
     }
 
     incr(key: string, done: CountCallback, timeWindow: number, max: number): void {
-      answer(this.#count(this.#prefix + key, timeWindow, max), done)
+      answer(
+        oneCall(cache, () => this.#count(this.#prefix + key, timeWindow, max)),
+        done,
+      )
     }
 
     read(key: string, done: CountCallback): void {
@@ -166,7 +173,7 @@ export function fastifyRateLimitStore(
       const ttl = continueExceeding
         ? windowMs
         : Math.min(Math.max(windowMs, 1) * 2 ** (current - max - 1), Number.MAX_SAFE_INTEGER)
-      await withTtl(Math.max(ttl, 1), (ttlMs) => cache.touch(key, { ttlMs }))
+      await withTtl(cache, Math.max(ttl, 1), (ttlMs) => cache.touch(key, { ttlMs }))
       return { current, ttl }
     }
   }
@@ -233,7 +240,7 @@ export function flexibleRateLimiter<Limiter extends object>(
       // TTL would get the cache's default TTL.
       const windowMs = durationMs > 0 ? durationMs : Number.POSITIVE_INFINITY
       if (!isSet) return count(cache, key, { by: points, windowMs })
-      await withTtl(windowMs, (ttlMs) => cache.set(key, points, { ttlMs }))
+      await withTtl(cache, windowMs, (ttlMs) => cache.set(key, points, { ttlMs }))
       return { current: points, ttl: windowMs }
     }
 

@@ -96,7 +96,7 @@ export function sessionStore<Base extends EventEmitter = EventEmitter>(
     // A session that an earlier version of the library stored has its ID as its generation.
     const ifCurrent = (stored: FastifySession | undefined) =>
       stored && (stored.__fastifySessionMetadata?.generation ?? id) === generation ? data : undefined
-    const saved = await withTtl(Math.max(1, leftMsOf(session)), (leftMs) =>
+    const saved = await withTtl(cache, Math.max(1, leftMsOf(session)), (leftMs) =>
       cache.update(id, ifCurrent, { ttlMs: leftMs }),
     )
     if (saved === undefined)
@@ -108,7 +108,7 @@ export function sessionStore<Base extends EventEmitter = EventEmitter>(
   /** Calls `method` with the remaining lifetime of a session, or deletes the session if its cookie has expired. */
   async function write(id: string, session: Session, method: (leftMs: number) => Promise<unknown>): Promise<void> {
     const leftMs = leftMsOf(session)
-    await (leftMs > 0 ? withTtl(leftMs, method) : cache.delete(id))
+    await (leftMs > 0 ? withTtl(cache, leftMs, method) : cache.delete(id))
   }
 
   async function all(): Promise<Session[]> {

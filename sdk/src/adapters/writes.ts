@@ -3,6 +3,7 @@
  * they often ignore failed writes.
  */
 import type { Cache } from '../cache.ts'
+import { asOneCall } from '../call/whole-calls.ts'
 import type { RingholdError } from '../protocol/index.ts'
 
 /** Ten years: the longest TTL that nodes of version 0.1.0 accept. */
@@ -12,19 +13,30 @@ const tenYearsMs = 315_576_000_000
 const refusals: readonly unknown[] = ['RINGHOLD_VALUE_TOO_LARGE', 'RINGHOLD_BAD_VALUE', 'RINGHOLD_BAD_TTL']
 
 /**
+ * Runs an adapter's method that makes several calls, so that a `close` in between waits for it. `work` must await its
+ * calls. A cache of an earlier SDK version, or an application's mock, just runs it.
+ */
+export function oneCall<T>(cache: Cache, work: () => Promise<T>): Promise<T> {
+  return cache[asOneCall]?.(work) ?? work()
+}
+
+/**
  * Converts a positive duration to a TTL and calls `write` with it. The duration may be fractional or infinite.
  *
  * A very long TTL is refused if it looks like a timestamp, or if the node runs version 0.1.0. The write is then retried
  * with a TTL of ten years.
  */
-export async function withTtl<T>(durationMs: number, write: (ttlMs: number) => Promise<T>): Promise<T> {
+export function withTtl<T>(cache: Cache, durationMs: number, write: (ttlMs: number) => Promise<T>): Promise<T> {
   const ttlMs = Math.min(Math.ceil(durationMs), Number.MAX_SAFE_INTEGER)
-  try {
-    return await write(ttlMs)
-  } catch (error) {
-    if (ttlMs > tenYearsMs && (error as RingholdError).code === 'RINGHOLD_BAD_TTL') return write(tenYearsMs)
-    throw error
-  }
+  if (!(ttlMs > tenYearsMs)) return write(ttlMs)
+  return oneCall(cache, async () => {
+    try {
+      return await write(ttlMs)
+    } catch (error) {
+      if ((error as RingholdError).code === 'RINGHOLD_BAD_TTL') return write(tenYearsMs)
+      throw error
+    }
+  })
 }
 
 /** A value that a caching library stores. */
@@ -47,10 +59,12 @@ export async function replaceCached(cache: Cache, { key, value, ttl }: CachedIte
     return true
   }
   const set = async (ttlMs?: number) => (await cache.set(key, value, { ttlMs })).stored
-  try {
-    return await (!ttl || ttl === Number.POSITIVE_INFINITY ? set() : withTtl(ttl * unitMs, set))
-  } catch (error) {
-    if (refusals.includes((error as RingholdError).code)) await cache.delete(key)
-    throw error
-  }
+  return oneCall(cache, async () => {
+    try {
+      return await (!ttl || ttl === Number.POSITIVE_INFINITY ? set() : withTtl(cache, ttl * unitMs, set))
+    } catch (error) {
+      if (refusals.includes((error as RingholdError).code)) await cache.delete(key)
+      throw error
+    }
+  })
 }

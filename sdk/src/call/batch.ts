@@ -64,7 +64,8 @@ export async function executeMany<C extends Command, R>(
 
 /**
  * Runs commands for different keys, and returns their results in the same order. Unlike `executeMany`, it applies
- * `failOpen` to each command, and replaces each remaining failure with the result of `onError`.
+ * `failOpen` to each command, and replaces each remaining failure with the result of `onError`. The commands are steps
+ * of a call in flight, so they also run while the client is closing.
  */
 export async function runAll<C extends Command, R>(
   engine: Engine,
@@ -83,8 +84,8 @@ export async function runAll<C extends Command, R>(
   }
   if (commands.length === 0) return []
   try {
-    if (commands.length === 1) return [await engine.run(commands[0] as C, settings, decoder)]
-    engine.begin()
+    if (commands.length === 1) return [await engine.step(commands[0] as C, settings, decoder)]
+    engine.beginStep()
     const execute = () => executeMany(engine, commands, { settings, read })
     const { values, failures } = await (isTraced() ? traced(commands, execute) : execute())
     return commands.map(({ key }, at) => (failures.has(key) ? recover(failures.get(key)) : (values[at] as R)))

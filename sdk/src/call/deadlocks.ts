@@ -83,7 +83,7 @@ export class Task {
 }
 
 /** Returns the frames of the current stack, followed by the async functions that are waiting for it. */
-function callSites(): readonly NodeJS.CallSite[] {
+export function callSites(): readonly NodeJS.CallSite[] {
   const { prepareStackTrace, stackTraceLimit } = Error
   const trace: { stack?: unknown } = {}
   // Unlike an assignment, `Reflect.set` does not throw if the application has frozen `Error`.

@@ -6,19 +6,16 @@ import type { CallSettings } from '../call-options.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
-import { now, Waiters } from '../time/timers.ts'
+import { now } from '../time/timers.ts'
 
 interface PlainCaller {
   readonly deadlines: Deadlines
   readonly isDestroyed: boolean
-  connect(): Promise<void>
+  whenConnected(): Promise<void>
 }
 
 export class PlainCalls {
   readonly #client: PlainCaller
-  readonly #idle = new Waiters()
-  /** Number of plain HTTP calls in flight. */
-  calls = 0
 
   constructor(client: PlainCaller) {
     this.#client = client
@@ -26,18 +23,20 @@ export class PlainCalls {
 
   /**
    * Connects the client and runs `work`, which must reject with `RINGHOLD_TIMEOUT` when the signal passed to it is
-   * aborted.
+   * aborted. The caller counts the call as a whole call, so that `close` waits for it.
    */
   async run<T>({ timeoutMs, signal }: CallSettings, work: (ended: AbortSignal) => Promise<T>): Promise<T> {
     const client = this.#client
     const ended = new AbortController()
     const alarm = new Alarm(() => ended.abort())
-    this.calls++
     try {
       signal?.throwIfAborted()
       client.deadlines.add(alarm, timeoutMs, now())
       if (signal) onAbort(signal, alarm.expire)
-      await Promise.race([client.connect(), new Promise((resolve) => ended.signal.addEventListener('abort', resolve))])
+      await Promise.race([
+        client.whenConnected(),
+        new Promise((resolve) => ended.signal.addEventListener('abort', resolve)),
+      ])
       if (ended.signal.aborted) {
         const detail = `no node sent its topology within ${timeoutMs} ms`
         throw new RingholdError('RINGHOLD_TIMEOUT', { detail, executed: 'no' })
@@ -49,13 +48,7 @@ export class PlainCalls {
     } finally {
       client.deadlines.remove(alarm)
       if (signal) offAbort(signal, alarm.expire)
-      if (--this.calls === 0) this.#idle.notify()
     }
-  }
-
-  /** Resolves when the last plain HTTP call has ended, or after `ms` milliseconds at the latest. */
-  whenIdle(ms: number): Promise<void> {
-    return this.#idle.wait(ms)
   }
 
   #throwIfEnded(signal: AbortSignal | undefined): void {

@@ -149,7 +149,9 @@ export async function getOrSet<T, Args extends unknown[]>(
   const settings = loadSettingsOf(options, context.settings, () => args)
   const { engine, near } = context
   const command = getWithTagsCommand(context.target, key)
+  engine.admit()
   const requested: RequestedKey = { key, command, reader: engine.loads.enter(command), found: undefined }
+  engine.wholeCalls.enter()
   try {
     const decoder = cachedValueDecoder(context)
     try {
@@ -166,6 +168,7 @@ export async function getOrSet<T, Args extends unknown[]>(
     return values.get(key) as T
   } finally {
     engine.loads.leave(requested.reader)
+    engine.wholeCalls.leave()
   }
 }
 
@@ -194,12 +197,14 @@ export async function getOrSetMany<T>(
   const requested = commands.map(
     (each): RequestedKey => ({ ...each, reader: engine.loads.enter(each.command), found: undefined }),
   )
+  engine.wholeCalls.enter()
   try {
     await caller.read(requested)
     const values = await caller.valuesOf(requested)
     return allKeys.map((key) => values.get(key) as T)
   } finally {
     for (const { reader } of requested) engine.loads.leave(reader)
+    engine.wholeCalls.leave()
   }
 }
 
@@ -296,7 +301,8 @@ class Caller {
       if (isWithin(found, staleMs)) this.#serveCached(requested)
       else awaited.set(requested, flight)
     }
-    if (missing.length > 0) void loadAll(this.#request, missing)
+    // A load counts as a call of its own, because it goes on if its callers are served a stale value.
+    if (missing.length > 0) void context.engine.wholeCalls.run(() => loadAll(this.#request, missing))
     return awaited
   }
 

@@ -129,7 +129,7 @@ export async function loadAll(request: LoadRequest, keys: readonly MissingKey[])
     })
     ready = ready.concat(waiting.filter(({ flight }, at) => steps[at] === 'load' && !flight.hasEnded))
     waiting = waiting.filter((_, at) => steps[at] === 'request')
-    if (ready.length > 0) void loadTogether(request, ready, renewals)
+    if (ready.length > 0) void engine.wholeCalls.run(() => loadTogether(request, ready, renewals))
     ready = []
     if (mayWait && waiting.length > 0 && isAnyHeld && now() - sentMs < backoffMs) {
       await new Promise((resolve) => setTimeout(resolve, backoffMs))
@@ -185,7 +185,8 @@ function callLoader(
     onTimeout()
     return `the load did not finish within \`loadTimeoutMs\` (${timeoutMs} ms)`
   }
-  const work = (signal: AbortSignal) => task.run(() => load(keys, signal), signal)
+  const work = (signal: AbortSignal) =>
+    task.run(() => context.engine.wholeCalls.within(() => load(keys, signal)), signal)
   const advice = 'Find out why the loader is slow, or raise `loadTimeoutMs`.'
   return withTimeout(context.engine, work, { timeoutMs, executed: 'no', timeoutDetail, advice })
 }

@@ -87,9 +87,9 @@ test('a TTL that a node of version 0.1.0 refuses is shortened to ten years', asy
     if (!(ttlMs <= tenYearsMs)) throw new RingholdError('RINGHOLD_BAD_TTL')
     return ttlMs
   }
-  t.equal(await withTtl(0.2, oldNode), 1)
-  t.equal(await withTtl(Number.POSITIVE_INFINITY, oldNode), tenYearsMs)
-  await t.rejects(withTtl(Number.NaN, oldNode), { code: 'RINGHOLD_BAD_TTL' })
+  t.equal(await withTtl({} as Cache, 0.2, oldNode), 1)
+  t.equal(await withTtl({} as Cache, Number.POSITIVE_INFINITY, oldNode), tenYearsMs)
+  await t.rejects(withTtl({} as Cache, Number.NaN, oldNode), { code: 'RINGHOLD_BAD_TTL' })
 })
 
 test('compareAndSet replaces a session only in the expected generation', async (t) => {

@@ -1,0 +1,62 @@
+/**
+ * Counts the calls that have several steps, such as `update`, a scan or an adapter's method, so that `close` can wait
+ * for them between their commands.
+ *
+ * A closing client rejects new calls, but not those that are part of a call in flight. The SDK's own steps skip that
+ * check. A loader or an adapter uses the public methods instead, so its calls are recognized by V8's async stack trace,
+ * as in deadlocks.ts. The stack is read only while the client is closing.
+ */
+import { Waiters } from '../time/timers.ts'
+import { callSites } from './deadlocks.ts'
+
+/** The key of the cache's method with which an adapter runs several calls as one. */
+export const asOneCall: unique symbol = Symbol.for('ringhold.asOneCall')
+
+let clients = 0
+
+export class WholeCalls {
+  /** The number of calls in flight. */
+  calls = 0
+  readonly #idle = new Waiters()
+  readonly #name = `ringholdCall${++clients}`
+  /** Runs code whose calls on this client are part of a call in flight. */
+  readonly within: <T>(work: () => T | Promise<T>) => Promise<T> = Object.defineProperty(
+    async <T>(work: () => T | Promise<T>) => await work(),
+    'name',
+    { value: this.#name },
+  )
+
+  /** Returns whether the running code was called by `within`, or is awaited by it. */
+  isWithin(): boolean {
+    return this.calls > 0 && callSites().some((site) => site.getFunctionName() === this.#name)
+  }
+
+  /** Counts a call until `leave` is called. */
+  enter(): void {
+    this.calls++
+  }
+
+  leave(): void {
+    if (--this.calls === 0) this.#idle.notify()
+  }
+
+  /** Counts a call until `work` has finished. */
+  async run<T>(work: () => Promise<T>): Promise<T> {
+    this.enter()
+    try {
+      return await work()
+    } finally {
+      this.leave()
+    }
+  }
+
+  /** Ends the waits of `whenIdle`. A loader or a paused scan can outlive a client that is destroyed. */
+  stopWaiting(): void {
+    this.#idle.notify()
+  }
+
+  /** Resolves when the last call has ended, or after `ms` milliseconds at the latest. */
+  whenIdle(ms: number): Promise<void> {
+    return this.#idle.wait(ms)
+  }
+}

@@ -1,0 +1,130 @@
+/** Tests that `close` waits for calls of several steps, and rejects the calls that begin after it. */
+import { test } from 'tap'
+import { KeyvRinghold } from '#sdk/adapters/keyv.js'
+import { cacheHandler } from '#sdk/adapters/next.js'
+import { fastifyRateLimitStore } from '#sdk/adapters/rate-limit.js'
+import { Ringhold } from '#sdk/index.js'
+import { patienceMs, until } from '#support/until.js'
+import { sharedFleet } from './in-process-fleet.ts'
+
+const closed = { code: 'RINGHOLD_CLOSED', executed: 'no' }
+const later = <T>(value: T) => new Promise<T>((resolve) => setImmediate(resolve, value))
+const keysOf = (prefix: string, length: number) => Array.from({ length }, (_, at) => `${prefix}${at}`)
+
+async function optionsOf() {
+  const nodes = (await sharedFleet(1)).map(({ clientUrl }) => clientUrl)
+  return { nodes, timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
+}
+
+async function lengthOf(items: AsyncIterable<unknown>): Promise<number> {
+  let length = 0
+  for await (const _ of items) length += await later(1)
+  return length
+}
+
+function gate() {
+  let open = () => {}
+  const opened = new Promise<void>((resolve) => {
+    open = resolve
+  })
+  return { open, opened }
+}
+
+/** Each kind of call, with the key that it writes last and the result that it must have. */
+const calls: Record<string, [begin: (client: Ringhold) => Promise<unknown>, written?: string, result?: unknown]> = {
+  update: [(client) => Promise.all([1, 2].map(() => client.update<number>('a', (n = 0) => later(n + 1)))), 'a', [1, 2]],
+  getOrSet: [(client) => client.getOrSet('b', () => later(7)), 'b', 7],
+  getOrSetMany: [(client) => client.getOrSetMany(['c', 'd'], (keys) => later(keys)), 'd', ['c', 'd']],
+  wrap: [(client) => client.wrap((id: string) => later(id), { key: (id) => id })('e'), 'e', 'e'],
+  setMany: [(client) => client.setMany(keysOf('many:', 1_100).map((key) => [key, 1])), 'many:1099'],
+  entries: [(client) => lengthOf(client.entries({ prefix: 'many:' })), undefined, 1_100],
+  invalidateTag: [(client) => client.invalidateTag(keysOf('t'.repeat(200), 50))],
+  clear: [(client) => client.clear({ prefix: 'many:' })],
+  'a Keyv batch': [
+    (client) => new KeyvRinghold(client).setMany(keysOf('keyv:', 300).map((key) => ({ key, value: 1 }))),
+    'keyv:299',
+  ],
+  'a Next.js page': [(client) => new (cacheHandler(client))().set('page', { kind: 'FETCH' }), 'page'],
+  'a Next.js invalidation': [(client) => new (cacheHandler(client))().revalidateTag('news'), 'tag:news'],
+  'a rate limit that is extended': [
+    (client) =>
+      new Promise((resolve) => {
+        ;new (fastifyRateLimitStore(client))({ continueExceeding: true }).incr('ip', resolve, 60_000, 0)
+      }),
+    'rate-limit:ip',
+    null,
+  ],
+}
+
+test('close waits for a call of several steps, even if the client has yet to connect', async (t) => {
+  const options = await optionsOf()
+  await using observer = await Ringhold.connect(options)
+  for (const [name, [begin, written, result]] of Object.entries(calls)) {
+    const client = new Ringhold(options)
+    const [actual] = await Promise.all([begin(client), client.close({ timeoutMs: patienceMs })])
+    if (result !== undefined) t.strictSame(actual, result, name)
+    if (written !== undefined) t.ok(await observer.has(written), `${name} has stored its value`)
+  }
+})
+
+test('while a client closes, its loaders can make calls, and other code cannot', async (t) => {
+  const options = await optionsOf()
+  await using other = await Ringhold.connect(options)
+  const client = await Ringhold.connect(options)
+  const { open, opened } = gate()
+  const loading = client.getOrSet('page', async () => {
+    await opened
+    const parts = await Promise.all([client.getOrSet('part', () => later(1)), client.update('views', () => 2)])
+    await client.publish('rendered', 'page')
+    return parts
+  })
+  const updating = client.update('sum', () => opened.then(() => client.increment('n')).then(({ value }) => value))
+  const closing = client.close({ timeoutMs: patienceMs })
+  const refused = [
+    client.get('a'),
+    client.set('page', 0),
+    client.getMany(['a']),
+    client.update('a', () => 1),
+    client.getOrSet('a', () => 1),
+    client.getOrSetMany(['a'], () => [1]),
+    client.getEntry('a', { node: 'n1' }),
+    client.keys().next(),
+    client.count(),
+    client.clear(),
+    client.invalidateTag('a'),
+    client.publish('a', 1),
+    new KeyvRinghold(client).setMany([{ key: 'a', value: 1 }]),
+    other.getOrSet('elsewhere', () => client.get('a')),
+  ]
+  await Promise.all(refused.map((call) => t.rejects(call, closed)))
+  open()
+  t.strictSame(await Promise.all([loading, updating, closing]), [[1, 2], 1, undefined])
+  t.strictSame(await other.getMany(['page', 'sum']), [[1, 2], 1])
+})
+
+test('close waits for the reload of a stale value', async (t) => {
+  const options = await optionsOf()
+  await using observer = await Ringhold.connect(options)
+  const client = await Ringhold.connect(options)
+  await client.getOrSet('price', () => 'old', { ttlMs: 1, staleMs: 60_000 })
+  await until(async () => !(await client.has('price')), 'the value is stale')
+  const { open, opened } = gate()
+  t.equal(await client.getOrSet('price', () => opened.then(() => 'new'), { ttlMs: 60_000, staleMs: 60_000 }), 'old')
+  const closing = client.close({ timeoutMs: patienceMs })
+  open()
+  await closing
+  t.equal(await observer.get('price'), 'new')
+})
+
+test('close waits for a paused scan only until its timeout, or until the client is destroyed', async (t) => {
+  const options = await optionsOf()
+  for (const isDestroyed of [false, true]) {
+    const client = await Ringhold.connect(options)
+    await client.set('a', 1)
+    await client.keys().next()
+    const closing = client.close({ timeoutMs: isDestroyed ? 86_400_000 : 20 })
+    if (isDestroyed) await client.destroy()
+    await closing
+    t.equal(client.status, 'closed')
+  }
+})
