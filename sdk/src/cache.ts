@@ -165,7 +165,7 @@ export class Cache<Value = unknown> {
   /**
    * Performs an atomic read-modify-write, and returns the new value. `compute` receives the current value, or undefined
    * on a miss. It is called again if another client writes to the key meanwhile, so it must not have side effects. If
-   * it returns undefined, nothing is written.
+   * it returns undefined, nothing is written. If it leaves a hash, set or sorted set empty, the key is deleted.
    */
   async update<T = Value>(
     key: string,

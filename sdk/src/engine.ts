@@ -7,12 +7,12 @@ import { Backlog } from './call/backlog.ts'
 import { Admission, Call, type CallDependencies, type Counters } from './call/call.ts'
 import { Hedging } from './call/hedging.ts'
 import { KeyOrder } from './call/key-order.ts'
-import { KeyedMutex } from './call/keyed-mutex.ts'
 import { LateDeletes } from './call/late-deletes.ts'
 import { PlainCalls } from './call/plain-calls.ts'
 import { Recovery } from './call/recovery.ts'
 import type { ResultDecoder } from './call/result-decoder.ts'
 import { RetryBudget } from './call/retry-budget.ts'
+import { UpdateQueues } from './call/update-queues.ts'
 import { WholeCalls } from './call/whole-calls.ts'
 import type { CallSettings } from './call-options.ts'
 import { decodeShared } from './codecs/codec.ts'
@@ -102,7 +102,7 @@ export class Engine implements CallDependencies {
   readonly busyWait: BusyWait
   readonly loads = new Loads()
   readonly near: NearCaches
-  readonly updateMutex = new KeyedMutex()
+  readonly updates = new UpdateQueues()
   readonly pubsub: PubSub
   readonly #refresher: TopologyRefresher
   /** A random client ID, which lets a node recognize that several connections belong to the same client. */

@@ -2,19 +2,33 @@
  * Implements `update`, an atomic read-modify-write built on compare-and-set.
  *
  *       read ─► compute ─► write if unchanged ─► done
- *        ▲                         │
- *        └─────── back off ◄───────┘ conflict: another client wrote to the key
+ *        ▲                         │ conflict: another client wrote to the key, or has the turn
+ *        └── wait for a turn ◄── back off
  *
- * Within one client, updates of the same key run one at a time, so they never conflict with each other.
+ * Clients that conflict take turns at the key's coordinator, which costs one more round trip. A client that had to wait
+ * for its turn asks for one before its next update of the key, because an attempt without it would fail.
  */
 
 import { Task } from './call/deadlocks.ts'
+import { keyIdOf } from './call/key-order.ts'
+import type { ResultDecoder } from './call/result-decoder.ts'
+import type { UpdateQueue } from './call/update-queues.ts'
 import { type CallSettings, callSettingsOf } from './call-options.ts'
-import { type CacheContext, getCommand, getWithTagsCommand, type SetOptions, setCommand } from './commands.ts'
+import { type CacheContext, deleteCommand, getWithTagsCommand, type SetOptions, setCommand } from './commands.ts'
+import { offersTurns, Turn } from './loading/turn.ts'
 import { badOption } from './protocol/bad-option.ts'
-import { collectionTypeOf, RingholdError, storedCollectionOf, withUnknownOutcome } from './protocol/index.ts'
-import { setDecoder } from './results.ts'
-import { withTimeout } from './time/aborts.ts'
+import {
+  collectionTypeOf,
+  type DeleteCommand,
+  type GetCommand,
+  isEmptyCollection,
+  RingholdError,
+  storedCollectionOf,
+  turnVersion,
+  withUnknownOutcome,
+} from './protocol/index.ts'
+import { deleteDecoder, setDecoder } from './results.ts'
+import { untilAborted, withTimeout } from './time/aborts.ts'
 import { now, setImmediate, setTimeout } from './time/timers.ts'
 
 const reservedNames = ['ifAbsent', 'ifPresent', 'ifVersion', 'ack'] as const
@@ -32,6 +46,8 @@ export interface UpdateOptions extends Omit<SetOptions, (typeof reservedNames)[n
  * jitter.
  */
 const backoffMsMax = 100
+/** A timeout counts as an outage if no other write of the key has held up the update for this share of its time. */
+const outageShare = 0.9
 
 /**
  * Atomically replaces a key's value with the result of `compute`, and returns that result. If it is undefined, nothing
@@ -51,23 +67,28 @@ export async function update<T>(
     if ((options as SetOptions)[name] === undefined) continue
     throw badOption(`\`update\` does not accept \`${name}\`; it always uses compare-and-set and \`ack: 'all'\``)
   }
-  const { cache, key: id } = getCommand(target, key)
+  const read = getWithTagsCommand(target, key)
+  const id = keyIdOf(read)
+  const queue = engine.updates.of(id)
   const round: Round<T> = {
     key,
+    id,
+    read,
     options,
     compute,
-    task: engine.updateMutex.taskOf(`${cache}/${id}`),
+    queue,
+    turn: undefined,
     isComputing: false,
     isRefused: false,
-    number: 0,
+    conflicts: 0,
   }
-  const timeoutDetail = () =>
-    `the update timed out after ${call.timeoutMs} ms and ${round.number} conflicts with other writes to the key`
+  const timeoutDetail = () => {
+    const wait = isHeldUp(queue, call) ? ', while other updates of the key went first' : ''
+    return `the update timed out after ${call.timeoutMs} ms and ${round.conflicts} conflicts with other writes to the key${wait}`
+  }
   const limit = { timeoutMs: call.timeoutMs, signal: call.signal, timeoutDetail, executed: 'unknown' } as const
   const work = (signal: AbortSignal) =>
-    engine.updateMutex.take(`${cache}/${id}`, round.task, () =>
-      repeat(context, round, { ...call, signal, failOpen: false }),
-    )
+    engine.updates.run(id, queue, () => runInQueue(context, round, { ...call, signal, failOpen: false }))
   const startedMs = now()
   try {
     const result = withTimeout(engine, work, limit)
@@ -75,16 +96,25 @@ export async function update<T>(
     return await result
   } catch (error) {
     if (round.isComputing) throw error
+    const isTimeout = error instanceof RingholdError && error.code === 'RINGHOLD_TIMEOUT'
     // If the update timed out without any write conflict, a rate limit may have used up its time. Report that instead
     // of the timeout.
-    const isUnexplained = error instanceof RingholdError && error.code === 'RINGHOLD_TIMEOUT' && round.number === 0
-    const rateLimit = isUnexplained ? engine.recovery.rateLimitSince(startedMs) : undefined
+    const rateLimit = isTimeout && round.conflicts === 0 ? engine.recovery.rateLimitSince(startedMs) : undefined
+    // `failOpen` hides an outage, but not contention: the fleet has a value then, and the caller's change would be lost.
+    if (isTimeout && isHeldUp(queue, call)) throw rateLimit ? withUnknownOutcome(rateLimit) : error
     engine.failOpen(rateLimit ? withUnknownOutcome(rateLimit) : error, undefined, {
       ack: 'all',
       failOpen: call.failOpen,
     })
     return compute(undefined)
+  } finally {
+    round.turn?.release(call.timeoutMs)
   }
+}
+
+/** Returns whether an update that has timed out spent its time on other writes of the key, rather than on an outage. */
+function isHeldUp({ isComputing, heldUpAtMs }: UpdateQueue, { timeoutMs }: CallSettings): boolean {
+  return isComputing || now() - heldUpAtMs < outageShare * timeoutMs
 }
 
 /** Throws RINGHOLD_DEADLOCK, and cancels the update, if an earlier update of the key is waiting for this one. */
@@ -92,35 +122,64 @@ async function checkForDeadlock<T>(round: Round<T>, result: Promise<unknown>): P
   result.catch(() => {})
   await new Promise((resolve) => setImmediate(resolve))
   try {
-    Task.current()?.waitFor(round.task, result, round.key)
+    Task.current()?.waitFor(round.queue.task, result, round.key)
   } catch (error) {
     round.isRefused = true
     throw error
   }
 }
 
+/** The state of one update. */
 interface Round<T> {
+  /** The key as the application gave it. */
   readonly key: string
+  readonly id: string
+  readonly read: GetCommand
   readonly options: UpdateOptions
   readonly compute: (value: T | undefined) => T | undefined | Promise<T | undefined>
+  readonly queue: UpdateQueue
+  /** The turn that the update has asked for, until its write has passed the turn on. */
+  turn: Turn | undefined
   /**
    * Whether `compute` has been called and has not returned. An error at that point comes from the application, so
    * `failOpen` must not suppress it.
    */
   isComputing: boolean
-  /** Represents all queued updates of this key in the wait-for graph that detects deadlocks. */
-  readonly task: Task
   /** Whether the call was rejected while the update was queued, so that it must not run. */
   isRefused: boolean
-  number: number
+  conflicts: number
+}
+
+/** Runs an update whose predecessors have finished. The next one starts at its timeout, even if `compute` hangs. */
+async function runInQueue<T>(context: CacheContext, round: Round<T>, call: CallSettings): Promise<T | undefined> {
+  if (round.isRefused) return undefined
+  const { queue } = round
+  try {
+    const value = await untilAborted(repeat(context, round, call), call.signal)
+    queue.heldUpAtMs = now()
+    return value
+  } finally {
+    if (queue.isComputing) queue.heldUpAtMs = now()
+    queue.isComputing = false
+  }
 }
 
 async function repeat<T>(context: CacheContext, round: Round<T>, call: CallSettings): Promise<T | undefined> {
-  if (round.isRefused) return undefined
-  for (; ; round.number++) {
+  const { engine } = context
+  const { id, read, queue } = round
+  for (;;) {
+    call.signal?.throwIfAborted()
+    if ((round.conflicts > 0 || engine.updates.isContended(id)) && offersTurns(engine, read.key)) {
+      round.turn ??= new Turn(engine, read)
+      const onHeld = () => {
+        queue.heldUpAtMs = now()
+      }
+      if (round.turn.isSupported) engine.updates.noteTurn(id, await round.turn.take(call, onHeld))
+    }
     const value = await tryOnce(context, round, call)
     if (value !== conflict) return value
-    await sleep(Math.random() * Math.min(backoffMsMax, 2 ** round.number))
+    queue.heldUpAtMs = now()
+    await sleep(Math.random() * Math.min(backoffMsMax, 2 ** round.conflicts++))
   }
 }
 
@@ -131,26 +190,45 @@ async function tryOnce<T>(
   round: Round<T>,
   call: CallSettings,
 ): Promise<T | undefined | typeof conflict> {
+  const { key, read, compute, options, queue } = round
+  const { entry, version } = await engine.step(read, call, decoders.present)
   call.signal?.throwIfAborted()
-  const { key, compute, options } = round
-  const { entry, version } = await engine.step(getWithTagsCommand(target, key), call, decoders.present)
-  round.isComputing = true
-  const value = await round.task.run(
-    () => engine.wholeCalls.within(() => compute(entry?.value as T | undefined)),
-    call.signal,
-  )
-  round.isComputing = false
+  round.isComputing = queue.isComputing = true
+  const work = () => engine.wholeCalls.within(() => compute(entry?.value as T | undefined))
+  const value = await queue.task.run(work, call.signal)
+  call.signal?.throwIfAborted()
+  round.isComputing = queue.isComputing = false
   if (value === undefined) return undefined
-  const ttlMs = options.ttlMs ?? (entry === undefined ? target.ttlMs : entry.ttlMs)
-  const condition = version === undefined ? { ifAbsent: true } : { ifVersion: version }
-  const { tags = entry?.tags } = options
+  const givesWay = round.turn === undefined && offersTurns(engine, read.key)
+  const condition =
+    version === undefined ? { ifAbsent: true } : { ifVersion: givesWay ? [version, turnVersion] : version }
   // A Redis hash, set or sorted set keeps its type, because Redis clients could not read its elements from JSON.
   const { contentType = collectionTypeOf(entry?.contentType)?.contentType } = options
   const collection = collectionTypeOf(contentType)
-  const stored = collection === undefined ? value : storedCollectionOf(collection, value)
-  const command = setCommand({ ...target, ttlMs }, key, stored, { ...options, tags, contentType, ...condition })
-  engine.loads.supersede(command)
-  return (await engine.step(command, call, setDecoder)).stored ? value : conflict
+  let isWritten: boolean
+  if (collection !== undefined && isEmptyCollection(collection, value)) {
+    if (version === undefined) return value
+    const command = deleteCommand(target, key, { ...options, ...condition })
+    engine.loads.supersede(command)
+    isWritten = await engine.step(command, call, removalDecoder)
+  } else {
+    const ttlMs = options.ttlMs ?? (entry === undefined ? target.ttlMs : entry.ttlMs)
+    const { tags = entry?.tags } = options
+    const stored = collection === undefined ? value : storedCollectionOf(collection, value)
+    const command = setCommand({ ...target, ttlMs }, key, stored, { ...options, tags, contentType, ...condition })
+    engine.loads.supersede(command)
+    isWritten = (await engine.step(command, call, setDecoder)).stored
+  }
+  if (!isWritten) return conflict
+  round.turn = undefined
+  return value
+}
+
+/** Returns whether a conditional delete took effect. The delete of a stale value reports 'absent', with a version. */
+const removalDecoder: ResultDecoder<DeleteCommand, boolean> = {
+  read: (outcome, command) =>
+    deleteDecoder.read(outcome, command) || (outcome.type === 'absent' && outcome.version !== undefined),
+  whenUnreachable: false,
 }
 
 function sleep(ms: number): Promise<void> {

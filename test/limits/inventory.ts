@@ -252,6 +252,10 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'net/listener#paramCharsMax',
     ],
   },
+  'node/leases/turns': {
+    'a turn and a place end on time, however often the client asks': ['leases/turns#turnMsMax'],
+    'beyond the limit of places, a client goes on without a turn': ['leases/turns#placesMax'],
+  },
   'node/leases/leases': {
     'a client that fills the lease table loses its own leases, not those of other clients or caches': [
       'leases/leases#leasesMax',

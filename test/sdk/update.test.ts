@@ -1,5 +1,6 @@
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
+import { allCapabilities } from '#sdk/protocol/index.js'
 import { fakeFleet, testEachTransport } from './fake-fleet.ts'
 import { silent } from './fake-node.ts'
 
@@ -56,12 +57,15 @@ test('update treats a stale value as a miss and replaces it', async (t) => {
   t.equal(await cache.get('a'), 1)
 })
 
-test('an update times out, and so do the updates queued behind it', async (t) => {
+test('an update whose function hangs times out, and the next update of the key then runs', async (t) => {
   const fleet = await fakeFleet(t, 1)
-  await using cache = await Ringhold.connect({ nodes: fleet.urls })
-  const hang = () => new Promise<number>(() => {})
-  const calls = [hang, plusOne, plusOne].map((compute) => cache.update('a', compute, { timeoutMs: 50 }))
-  for (const call of calls) await t.rejects(call, { code: 'RINGHOLD_TIMEOUT' })
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, failOpen: true })
+  await cache.set('a', 1)
+  const hung = cache.update('a', () => new Promise<number>(() => {}), { timeoutMs: 300 })
+  const impatient = cache.update('a', plusOne, { timeoutMs: 200 })
+  const patient = cache.update('a', plusOne, { timeoutMs: 30_000 })
+  await Promise.all([hung, impatient].map((call) => t.rejects(call, { code: 'RINGHOLD_TIMEOUT' })))
+  t.equal(await patient, 2)
   const signal = AbortSignal.abort(new Error('enough'))
   await t.rejects(cache.update('b', plusOne, { signal }), { message: 'enough' })
   t.equal(await cache.get('b'), undefined)
@@ -77,6 +81,35 @@ test('with failOpen, update computes from undefined if the fleet does not respon
   fleet.node('node-1').onCommand = silent
   t.strictSame(await Promise.all([1, 2].map(() => cache.update('a', plusOne))), [1, 1])
   t.equal(cache.stats().failedOpen, 2)
+})
+
+test('with failOpen, updates that conflict until their timeout reject, and so do those queued behind them', async (t) => {
+  const fleet = await fakeFleet(t, 1)
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, failOpen: true, timeoutMs: 400 })
+  await cache.set('a', 1)
+  fleet.node('node-1').onCommand = (exchange) => {
+    if (exchange.command.type === 'set') exchange.answer({ type: 'condition-failed', version: 1 })
+    return exchange.command.type === 'set'
+  }
+  await Promise.all([1, 2].map(() => t.rejects(cache.update('a', plusOne), { code: 'RINGHOLD_TIMEOUT' })))
+  t.equal(cache.stats().failedOpen, 0)
+})
+
+test('an update only backs off if the coordinator behind a forwarding node has no turns', async (t) => {
+  const fleet = await fakeFleet(t, 1)
+  const node = fleet.node('node-1')
+  node.knows = allCapabilities
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 30_000 })
+  await cache.set('a', 1)
+  const types: string[] = []
+  node.onCommand = (exchange) => {
+    const conflicts = types.push(exchange.command.type) < 6 && exchange.command.type === 'set'
+    if (conflicts) exchange.answer({ type: 'condition-failed', version: 1 })
+    return conflicts
+  }
+  t.equal(await cache.update('a', plusOne), 2)
+  t.equal(await cache.update('a', plusOne), 3)
+  t.strictSame(types, ['get', 'set', 'lease', 'get', 'set', 'get', 'set', 'get', 'set'])
 })
 
 testEachTransport(

@@ -48,6 +48,10 @@ export async function sendLeases(
   open.clear()
 }
 
+export function newLeaseId(): number {
+  return 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
+}
+
 /** One client's permission to load a key and store its value. It builds the commands and interprets the replies. */
 export class Lease {
   /** The condition under which the loaded value may be stored, or undefined if it must not be stored. */
@@ -66,10 +70,9 @@ export class Lease {
 
   /** `seen` describes what the client last read: that the key was absent, or the version of its stale value. */
   constructor(engine: Engine, { cache, key }: GetCommand, seen: Condition) {
-    const lease = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
     const announced = engine.fleet.coordinatorOf(key)?.connection.capabilities ?? 0
     this.#engine = engine
-    this.#base = { type: 'lease', cache, key, lease, waitMs: 0 }
+    this.#base = { type: 'lease', cache, key, lease: newLeaseId(), waitMs: 0 }
     this.#seen = seen
     this.#hasRecords = announced === 0 || (announced & capabilities.loads) !== 0
   }

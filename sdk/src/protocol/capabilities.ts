@@ -68,6 +68,8 @@ export const capabilities = {
   combinedDigests: 131_072,
   /** A node refuses a request that names the ID of another fleet. */
   fleetIds: 4_194_304,
+  /** Clients whose updates of a key conflict can take turns; see `turnVersion`. */
+  turns: 524_288,
 } as const
 
 /** Bit mask of all capabilities that this version supports. */

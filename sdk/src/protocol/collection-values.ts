@@ -17,3 +17,11 @@ export function collectionJsonOf(type: CollectionType, value: Uint8Array): strin
 export function storedCollectionOf(type: CollectionType, value: unknown): Uint8Array {
   return type.name === 'hash' ? storedHashOf(value) : storedMembersOf(type, value)
 }
+
+/** Returns whether a value suits the type but has no elements. Such a collection cannot be stored. */
+export function isEmptyCollection({ name }: CollectionType, value: unknown): boolean {
+  const className = { hash: 'Object', set: 'Set', zset: 'Map' }[name]
+  if (Object.prototype.toString.call(value) !== `[object ${className}]`) return false
+  if (name !== 'hash') return (value as Set<unknown>).size === 0
+  return Object.values(value as object).every((field) => field === undefined)
+}

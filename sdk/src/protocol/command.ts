@@ -22,6 +22,18 @@ export type Condition =
   | { readonly type: 'lease'; readonly versions: readonly [lease: number] }
 
 /**
+ * A version that no entry has. As the last one in a version condition, it makes a lease command refer to the key's turn,
+ * and a write fail while a client has that turn. A node without the `turns` capability reads it as any other version,
+ * so such commands are safe to forward or retry to any node: the write ignores turns, and the lease command fails.
+ */
+export const turnVersion: Version = Number.MAX_SAFE_INTEGER
+
+/** Returns whether a condition ends with `turnVersion`. */
+export function listsTurn(condition: Condition | undefined): boolean {
+  return condition?.type === 'version' && condition.versions.at(-1) === turnVersion
+}
+
+/**
  * The acknowledgement level of a write.
  *
  *  - `'all'`: acknowledged when every available owner has stored it.

@@ -40,7 +40,7 @@ export {
   hashItemHeadBytes,
   hashType,
 } from './collection-format.ts'
-export { collectionJsonOf, storedCollectionOf } from './collection-values.ts'
+export { collectionJsonOf, isEmptyCollection, storedCollectionOf } from './collection-values.ts'
 export {
   type Accepted,
   type Ack,
@@ -57,6 +57,7 @@ export {
   type Hit,
   type IncrementCommand,
   type LeaseCommand,
+  listsTurn,
   type Miss,
   type MissReason,
   missReasons,
@@ -65,6 +66,7 @@ export {
   type SetCommand,
   type TakeCommand,
   type TouchCommand,
+  turnVersion,
   type Version,
   type Watching,
   type Written,

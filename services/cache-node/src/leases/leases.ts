@@ -14,11 +14,14 @@
  * A record lasts as long as its lease, or for `loadMs` if the client asked for longer. Neither moves with a token, so a
  * change of coordinator costs one extra load. Keys are identified by a 32-bit hash; on a collision, one key waits for
  * the other or is loaded again.
+ *
+ * The turns of `update` (turns.ts) are requested with the same command, and end on the same events.
  */
 
 import { hash32, hash32Bytes } from '@ringhold/sdk/ring'
 import { loadKeyBytesMax } from '../memory/sizes.ts'
 import { tagHashes } from '../store/tag-log.ts'
+import { type TurnResult, Turns } from './turns.ts'
 
 /** The key that a lease is for, with its cache and ring token. */
 export interface LeasedKey {
@@ -141,6 +144,7 @@ export class Leases {
    */
   #largest: ClientLoads | undefined
   readonly #invalidated: InvalidatedTags
+  readonly #turns = new Turns()
   readonly #limits: LeasesLimits
   #leases = 0
   #keyBytes = 0
@@ -153,9 +157,28 @@ export class Leases {
     this.#invalidated = new InvalidatedTags(this.#limits.invalidatedTagsMax)
   }
 
-  /** The number of leases that clients have. */
+  /** The number of leases that clients have, and of turns that they have or wait for. */
   get size(): number {
-    return this.#leases
+    return this.#leases + this.#turns.size
+  }
+
+  /** Requests a turn to update a key. It returns its result as `request` does. */
+  requestTurn(
+    location: LeasedKey,
+    { lease: id, waitMs, now }: Omit<LeaseRequest, 'ttlMs'>,
+    onResult: (result: TurnResult) => void,
+  ): TurnResult | undefined {
+    const request = { id, token: location.token, waitMs: Math.min(waitMs, waitMsMax), now }
+    return this.#turns.request(hashOf(location), request, onResult)
+  }
+
+  releaseTurn(location: LeasedKey, lease: number, now: number): void {
+    this.#turns.release(hashOf(location), lease, now)
+  }
+
+  /** Returns whether clients are taking turns to update a key. */
+  isTurnTaken(location: LeasedKey): boolean {
+    return this.#turns.size > 0 && this.#turns.isTaken(hashOf(location))
   }
 
   /**
@@ -221,8 +244,10 @@ export class Leases {
 
   /**
    * Cancels the loads in progress for a key that was written or deleted, so that they cannot store an outdated value.
+   * Passes the key's turn on.
    */
   changed(location: LeasedKey): void {
+    if (this.#turns.size > 0) this.#turns.changed(hashOf(location))
     if (this.#keys.size === 0) return
     const loads = this.#keys.get(hashOf(location))
     if (loads !== undefined) for (const record of [...loads.records.values()]) this.#drop(record, 'changed')
@@ -254,11 +279,13 @@ export class Leases {
 
   /** Cancels the leases and loads in progress for keys that this node no longer coordinates. */
   retainTokens(isOurs: (token: number) => boolean): void {
+    this.#turns.retainTokens(isOurs)
     for (const record of this.#records) if (!isOurs(record.location.token)) this.#drop(record, 'taken')
   }
 
   /** Expires leases and load records, and times out waiters. */
   tick(now: number): void {
+    this.#turns.tick(now)
     if (now < this.#dueAt) return
     this.#dueAt = Number.POSITIVE_INFINITY
     for (const record of this.#records) {

@@ -9,6 +9,7 @@ import {
   checkTtlMs,
   isUtf8,
   type Limits,
+  listsTurn,
   type Outcome,
   RingholdError,
   tagsIn,
@@ -123,6 +124,12 @@ export class LocalExecution {
     const { now, self: by } = this.#context
     const { lease, ttlMs, waitMs, loadMs, client } = command
     const { writes, leases } = this.#options
+    const onResult = (result: LeaseResult) => done.succeed({ outcome: leaseOutcomes[result], by })
+    if (listsTurn(command.condition)) {
+      if (ttlMs === undefined) leases.releaseTurn(command, lease, now)
+      const result = ttlMs === undefined ? 'given' : leases.requestTurn(command, { lease, waitMs, now }, onResult)
+      return result === undefined ? undefined : { outcome: leaseOutcomes[result], by }
+    }
     const failed = writes.checkCondition(command)
     if (failed !== undefined) return { outcome: failed, by }
     if (ttlMs === undefined) {
@@ -130,7 +137,6 @@ export class LocalExecution {
       else leases.register(command, { lease, loadMs, now, client })
       return { outcome: leaseOutcomes.given, by }
     }
-    const onResult = (result: LeaseResult) => done.succeed({ outcome: leaseOutcomes[result], by })
     const result = leases.request(command, { lease, ttlMs, waitMs, loadMs, now, client }, onResult)
     return result === undefined ? undefined : { outcome: leaseOutcomes[result], by }
   }

@@ -12,6 +12,7 @@
 import {
   assert,
   cachesMax,
+  listsTurn,
   type Outcome,
   RingholdError,
   type Version,
@@ -245,7 +246,9 @@ export class Writes {
     const { now } = this.#context
     const hasLease =
       condition?.type === 'lease' && this.#options.leases.isValid(command, condition.versions[0], now, tags)
-    if (condition === undefined || hasLease || conditionHolds(condition, present)) return undefined
+    // An update that has not asked for a turn must not spoil that of another client.
+    const isOutOfTurn = listsTurn(condition) && this.#options.leases.isTurnTaken(command)
+    if (condition === undefined || hasLease || (conditionHolds(condition, present) && !isOutOfTurn)) return undefined
     return { type: 'condition-failed', version: present }
   }
 

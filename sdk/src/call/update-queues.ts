@@ -1,0 +1,61 @@
+/**
+ * What a client's `update` calls of one key share. They run one at a time, so that they never conflict with each other,
+ * and each benefits from what the earlier ones have learned about other clients.
+ */
+import { now } from '../time/timers.ts'
+import { Task } from './deadlocks.ts'
+
+/** How long after a wait for its turn the client expects other clients to be updating the key still. */
+const contendedForMs = 1_000
+
+/** The unfinished updates of one key. */
+export class UpdateQueue {
+  /** Represents these updates in the wait-for graph that detects deadlocks. */
+  readonly task = new Task()
+  /** When these updates were last held up by another write of the key, from this client or another. */
+  heldUpAtMs = Number.NEGATIVE_INFINITY
+  /** Whether the running update is in the application's function. */
+  isComputing = false
+  /** Settles when the last update in the queue has finished. */
+  last: Promise<unknown> = Promise.resolve()
+}
+
+export class UpdateQueues {
+  readonly #queues = new Map<string, UpdateQueue>()
+  /** When the client last had to wait for its turn on each key, oldest first. */
+  readonly #contended = new Map<string, number>()
+
+  /** Returns the queue of a key, or a new one if the key has no unfinished update. */
+  of(id: string): UpdateQueue {
+    return this.#queues.get(id) ?? new UpdateQueue()
+  }
+
+  /** Runs `work` after the earlier updates in the key's queue have finished. */
+  async run<T>(id: string, queue: UpdateQueue, work: () => Promise<T>): Promise<T> {
+    const result = queue.last.then(work)
+    const finished = result.catch(() => {})
+    queue.last = finished
+    this.#queues.set(id, queue)
+    try {
+      return await result
+    } finally {
+      if (queue.last === finished) this.#queues.delete(id)
+    }
+  }
+
+  /** Returns whether the key's next update would probably conflict, so that it should ask for a turn first. */
+  isContended(id: string): boolean {
+    const atMs = this.#contended.get(id)
+    return atMs !== undefined && now() - atMs < contendedForMs
+  }
+
+  /** Records whether the client had to wait for its turn on a key, and forgets the keys that have calmed down. */
+  noteTurn(id: string, hasWaited: boolean): void {
+    this.#contended.delete(id)
+    for (const oldest of this.#contended.keys()) {
+      if (this.isContended(oldest)) break
+      this.#contended.delete(oldest)
+    }
+    if (hasWaited) this.#contended.set(id, now())
+  }
+}

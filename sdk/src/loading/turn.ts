@@ -1,0 +1,55 @@
+/** The client's side of a turn: the short lease with which the conflicting updates of a key go one after another. */
+import type { ResultDecoder } from '../call/result-decoder.ts'
+import type { CallSettings } from '../call-options.ts'
+import type { Engine } from '../engine.ts'
+import { capabilities, type GetCommand, type LeaseCommand, type OutcomeOf, turnVersion } from '../protocol/index.ts'
+import { now, setTimeout } from '../time/timers.ts'
+import { newLeaseId, sendLeases, waitMs } from './lease.ts'
+
+/** The longest delay before asking again, if the node does not let a request wait, as over POST. */
+const pollMsMax = 20
+
+const replyDecoder: ResultDecoder<LeaseCommand, OutcomeOf<LeaseCommand>['type']> = {
+  read: ({ type }) => type,
+  whenUnreachable: 'held',
+}
+
+/** Returns whether the node that gets a key's commands has announced turns. */
+export function offersTurns({ fleet }: Engine, key: string): boolean {
+  return ((fleet.coordinatorOf(key)?.connection.capabilities ?? 0) & capabilities.turns) !== 0
+}
+
+/** One update's place in the queue at the key's coordinator. */
+export class Turn {
+  /** Whether the coordinator grants turns. That is assumed until it refuses, as one behind a forwarding node may. */
+  isSupported = true
+  readonly #engine: Engine
+  readonly #release: LeaseCommand
+
+  constructor(engine: Engine, { cache, key }: GetCommand) {
+    const condition = { type: 'version', versions: [turnVersion] } as const
+    this.#engine = engine
+    this.#release = { type: 'lease', cache, key, lease: newLeaseId(), condition, waitMs: 0 }
+  }
+
+  /** Waits for the turn, and returns whether another client had it first. `onHeld` is called while that is so. */
+  async take(call: CallSettings, onHeld: () => void): Promise<boolean> {
+    // The node decides how long a turn lasts. Its replies show before the timeout that the fleet is reachable.
+    const request = { ...this.#release, ttlMs: 1, waitMs: Math.ceil(Math.min(waitMs, call.timeoutMs / 4)) }
+    for (let polls = 0; ; polls++) {
+      const sentMs = now()
+      const reply = await this.#engine.step(request, call, replyDecoder)
+      if (reply === 'condition-failed') this.isSupported = false
+      if (reply !== 'accepted' && reply !== 'held') return false
+      onHeld()
+      if (reply === 'accepted') return true
+      if (now() - sentMs < request.waitMs / 2)
+        await new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(pollMsMax, 2 + polls)))
+    }
+  }
+
+  /** Gives up the turn or the place, for an update that ends without a write. */
+  release(timeoutMs: number): void {
+    if (this.isSupported) void sendLeases(this.#engine, [this.#release], timeoutMs)
+  }
+}
