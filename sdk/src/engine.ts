@@ -92,7 +92,8 @@ export class Engine implements CallDependencies {
     hedgedReads: 0,
     hedgeWins: 0,
   }
-  readonly lateDeletes = new LateDeletes({
+  readonly lateDeletes: LateDeletes = new LateDeletes({
+    isBlocked: (failed) => this.recovery.blocks(failed),
     send: (command) => this.#deleteLate(command),
     onChange: (change) => this.events.emit('lateDelete', change),
   })
@@ -334,9 +335,9 @@ export class Engine implements CallDependencies {
   #deleteLate(command: DeleteCommand): Promise<unknown> {
     const settings = { timeoutMs: this.settings.timeoutMs, signal: undefined, failOpen: true }
     const call = new Call(this, command, () => undefined)
-    // Bypass the queue that orders the calls on this key, because they are waiting for this retry of a failed delete.
+    // Bypass the key's queue and the in-flight limit, because the calls that fill them may be waiting for this delete.
     call.skipsQueue = true
-    return new Promise((resolve) => call.begin(settings, resolve, resolve))
+    return new Promise((resolve) => call.begin(settings, resolve, resolve, true))
   }
 
   async #drain(timeoutMs: number): Promise<void> {
@@ -387,6 +388,8 @@ export class Engine implements CallDependencies {
   }
 
   #onRing({ ring: { checksum, members } }: Routes, before: Routes | undefined): void {
+    // A former coordinator may still be forwarding a call that the next one on its key would overtake.
+    this.recovery.queueBehindCallsInFlight()
     if (this.#isClosingOrClosed()) return
     if (this.#status === 'connecting') {
       this.#setStatus('ready')

@@ -31,7 +31,10 @@ function gate() {
 }
 
 /** Each kind of call, with the key that it writes last and the result that it must have. */
-const calls: Record<string, [begin: (client: Ringhold) => Promise<unknown>, written?: string, result?: unknown]> = {
+const calls: Record<
+  string,
+  [begin: (client: Ringhold) => Promise<unknown>, written?: string | undefined, result?: unknown]
+> = {
   update: [(client) => Promise.all([1, 2].map(() => client.update<number>('a', (n = 0) => later(n + 1)))), 'a', [1, 2]],
   getOrSet: [(client) => client.getOrSet('b', () => later(7)), 'b', 7],
   getOrSetMany: [(client) => client.getOrSetMany(['c', 'd'], (keys) => later(keys)), 'd', ['c', 'd']],

@@ -20,20 +20,24 @@ async function repeat(times: number, call: () => Promise<unknown>): Promise<void
   for (let time = 0; time < times; time++) await call()
 }
 
-test('twenty clients that update one key need at most four round trips for each update', async (t) => {
-  const clients = await clientsOf(t, 20)
-  const [first] = clients as [Ringhold]
-  const times = sampledRuns(50)
-  await Promise.all(clients.map((client) => repeat(times, () => client.update('count', plusOne))))
-  const perUpdate = requestsOf(clients) / (20 * times)
-  t.ok(perUpdate <= 4, `${perUpdate} round trips`)
-  t.equal(await first.get('count'), 20 * times)
+for (const routing of ['direct', 'forwarded'] as const) {
+  test(`twenty clients that update one key need at most four round trips for each update (${routing})`, async (t) => {
+    const nodes = await sharedFleet(3)
+    const gateway = nodes.find(({ ring, config }) => ring.coordinator(ring.token('count')) !== config.name)
+    const clients = await clientsOf(t, 20, { routing, nodes: gateway?.clientUrl as string })
+    const [first] = clients as [Ringhold]
+    const times = routing === 'direct' ? sampledRuns(50) : 8
+    await Promise.all(clients.map((client) => repeat(times, () => client.update('count', plusOne))))
+    const perUpdate = requestsOf(clients) / (20 * times)
+    t.ok(perUpdate <= 4, `${perUpdate} round trips`)
+    t.equal(await first.get('count'), 20 * times)
 
-  await first.update('count', plusOne)
-  const before = requestsOf(clients)
-  await first.update('count', plusOne)
-  t.equal(requestsOf(clients) - before, 2, 'without contention, an update is a read and a write again')
-})
+    await first.update('count', plusOne)
+    const before = requestsOf(clients)
+    await first.update('count', plusOne)
+    t.equal(requestsOf(clients) - before, 2, 'without contention, an update is a read and a write again')
+  })
+}
 
 for (const transport of ['stream', 'post'] as const) {
   test(`a client that never conflicts does not starve a slower one (${transport})`, async (t) => {

@@ -91,6 +91,7 @@ export const schedule: Schedule = {
     'monitoring',
     'node/memory/planted-bugs',
     'redis',
+    'sdk/call/planted-bugs',
   ],
   virtualTime: [
     'long/simulator',

@@ -23,7 +23,7 @@ import { type Attempt, type AttemptFailure, type Carrier, cancel } from '../tran
 import type { BusyWait } from '../tuning/busy-wait.ts'
 import type { Backlog } from './backlog.ts'
 import type { Hedge, Hedging } from './hedging.ts'
-import { type ExecutedWrite, isOverwrite, type KeyOrder, type OrderedCall } from './key-order.ts'
+import { isOverwrite, type KeyOrder, mustWait, type OrderedCall } from './key-order.ts'
 import type { KeyQueue } from './key-queue.ts'
 import type { LateDeletes } from './late-deletes.ts'
 import { type RetryBudget, tokensMax } from './retry-budget.ts'
@@ -113,14 +113,14 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   list = -1
   previous: this | undefined = undefined
   next: this | undefined = undefined
-  overtaker: ExecutedWrite | undefined = undefined
+  overwrittenBy: Outcome | undefined = undefined
   /** The sequence number by which nodes deduplicate a retried write. It is 0 for a read. */
   sequence = 0
   /** Retry state: the attempts so far, the error of the last one, and whether any of them may have been executed. */
   attempts: RetryHistory = noAttempts
   lastError: RingholdError | undefined = undefined
   mayHaveRun = false
-  /** The queue that keeps this call in order with other calls on its key during retries, if it has joined one. */
+  /** The queue that keeps this call in order with other calls on its key, if it has joined one. */
   queue: KeyQueue<Call> | undefined = undefined
   /**
    * Whether this call is the background retry of a failed delete. Such a call bypasses the queue that orders the calls
@@ -131,6 +131,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   value: R | undefined = undefined
   #state: 'new' | 'running' | 'ended' = 'new'
   #startedMs = 0
+  #isRepeated = false
   readonly #dependencies: CallDependencies
   readonly #read: (outcome: OutcomeOf<C>, command: C) => R
   #resolve: (value: R, call: this) => void = noop
@@ -202,7 +203,9 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     if (this.#isWrite) hedging.writes.began(this.token)
     else if (endpoint?.connection.isPinged && hedging.tryFirst(this as unknown as Call, endpoint)) return
     const isUnblocked =
-      lateDeletes.size === 0 && (recovery.queuedKeys === 0 || !recovery.mustQueue(this as unknown as Call))
+      lateDeletes.size === 0 &&
+      (recovery.queuedKeys === 0 || !recovery.mustQueue(this as unknown as Call)) &&
+      !mustWait(this)
     if (endpoint?.breaker.failures === 0 && isUnblocked) {
       this.send(endpoint)
       if (admission.calls === 1) busyWait.begin(this.sentMs)
@@ -226,9 +229,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
 
   withdraw(): boolean {
     if (this.queue === undefined || !this.queue.holdsBack(this as unknown as Call)) return false
-    this.id = 0
-    this.carrier = undefined
-    void this.#dependencies.recovery.requeue(this as unknown as Call)
+    this.#requeue()
     return true
   }
 
@@ -248,7 +249,26 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     if (fleet.availability.isInDoubt) fleet.availability.served()
     if (budget.tokens < tokensMax) budget.succeeded()
     if (admission.calls === 1) busyWait.ended(now() - this.sentMs)
-    this.complete(outcome)
+    if (this.mayHaveRun && !this.#isRepeated && this.#wasUndone(outcome)) {
+      this.#isRepeated = true
+      this.#takeSequence()
+      this.#requeue()
+    } else this.complete(outcome)
+  }
+
+  /**
+   * Returns whether this is a set or delete whose lost first attempt was executed before the retry of an earlier one.
+   * The node has then only repeated its first reply, so the write needs a new sequence number to take effect again.
+   */
+  #wasUndone(outcome: Outcome): boolean {
+    const version = versionOf(outcome) ?? Number.POSITIVE_INFINITY
+    return isOverwrite(this.command) && this.overwrittenBy === undefined && version < (this.queue?.version ?? 0)
+  }
+
+  #requeue(): void {
+    this.id = 0
+    this.carrier = undefined
+    void this.#dependencies.recovery.requeue(this as unknown as Call)
   }
 
   /** Ends the call with an outcome, which it decodes for the caller. */
@@ -314,9 +334,9 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     // If the caller will not see that its delete failed, retry the delete in the background. Do not add a delete that
     // is itself a background retry (`skipsQueue`): it is still queued, or was dropped to make space for a newer one.
     const isSwallowed = !this.skipsQueue && (settings.failOpen || ackOf(command) === 'none')
-    const isObsolete = this.overtaker !== undefined && isOverwrite(this.overtaker.command)
+    const isObsolete = this.overwrittenBy !== undefined
     if (isSwallowed && command.type === 'delete' && isOverwrite(command) && !isObsolete && isRetryable(error))
-      lateDeletes.add(command)
+      lateDeletes.add({ command, number: this.number })
     this.#reject(error, this)
   }
 
@@ -327,14 +347,19 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
       return false
     }
     this.#state = 'ended'
-    const { admission, deadlines, near, hedging, order, recovery } = this.#dependencies
+    const { admission, deadlines, near, hedging, order, recovery, lateDeletes } = this.#dependencies
     deadlines.remove(this)
     order.remove(this as unknown as Call, outcome)
     if (this.hedge?.isPending) this.hedge.abandon()
     if (this.#isWrite) hedging.writes.ended(this.token, this.#isOnAllOwners(outcome), now)
     // Invalidate the near cache again, because a read that overlapped with this write may have cached the old value.
     if (this.sequence !== 0) near.wrote(this.command)
-    if (this.queue !== undefined) recovery.leave(this as unknown as Call, answeredBy)
+    if (lateDeletes.size > 0 && outcome !== undefined && isOverwrite(this.command) && !this.skipsQueue)
+      lateDeletes.overwritten(this.command, this.number)
+    if (this.queue !== undefined) {
+      if (this.#isWrite && outcome !== undefined) this.queue.version = versionOf(outcome) ?? 0
+      recovery.leave(this as unknown as Call, answeredBy)
+    }
     admission.leave(this.bytes)
     if (this.#onAbort !== undefined) offAbort(this.settings.signal as AbortSignal, this.#onAbort)
     return true
@@ -357,6 +382,10 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     }
     onAbort(signal, this.#onAbort)
   }
+}
+
+function versionOf(outcome: Outcome): number | undefined {
+  return 'version' in outcome ? outcome.version : undefined
 }
 
 function isRetryable(error: unknown): boolean {

@@ -85,7 +85,7 @@ export class Hedging {
   #mayHedge({ command, token }: Call, nowMs: number): boolean {
     const { counters, lateDeletes } = this.#options
     if (command.type !== 'get' || !this.#budget.allows(counters.requests)) return false
-    return lateDeletes.before(command) === undefined && !this.writes.blocks(token, nowMs)
+    return !lateDeletes.precedes(command) && !this.writes.blocks(token, nowMs)
   }
 
   /** Returns the first replica of a call's key that responds and supports hedged reads. */

@@ -1,20 +1,18 @@
 /**
- * Knows which calls on a key are in flight, and decides what becomes of a write that a later write has overtaken.
+ * Knows which calls on a key are in flight, and which of its writes may be in flight together.
  *
- * A client pipelines its commands on one key, so B may already have been sent when a node tells the client to retry A.
- * Three things keep B from taking effect first:
+ * If a client pipelines the writes A and B, a node can execute B although A has failed and must be retried. The client
+ * therefore pipelines only writes for which that is harmless. Any other write waits in the key's queue (key-queue.ts).
  *
- *       the node          refuses B too, until the client has seen the refusal of A   (the `resume` frame)
- *       the key's queue   holds B back if it has not been sent, and retries both in order   (key-queue.ts)
- *       this file         notices if B was executed anyway, and then keeps A from undoing it
- *
- * The last case arises with older nodes, and if A fails only after the node has started to execute B.
+ *       plain sets and deletes        A is not retried, and counts as overwritten by B
+ *       increments, equal touches     A is retried, because the two commute
  */
 import {
   ackOf,
   type Command,
   conditionOf,
   type Deleted,
+  type IncrementCommand,
   type Outcome,
   type TouchCommand,
   type Written,
@@ -25,12 +23,6 @@ import {
  * searching it slower.
  */
 const listCount = 4_096
-
-/** A write that a node has executed, with its outcome. */
-export interface ExecutedWrite {
-  readonly command: Command
-  readonly outcome: Outcome
-}
 
 /** The fields of a call that `KeyOrder` reads and maintains. */
 export interface OrderedCall {
@@ -43,8 +35,8 @@ export interface OrderedCall {
   list: number
   previous: this | undefined
   next: this | undefined
-  /** A later write to the same key that was executed while this write was still in flight. */
-  overtaker: ExecutedWrite | undefined
+  /** The outcome of a later set or delete of the same key, which was executed while this one was still in flight. */
+  overwrittenBy: Outcome | undefined
 }
 
 /**
@@ -75,7 +67,7 @@ export class KeyOrder<C extends OrderedCall> {
     const { list, previous, next } = call
     if (list < 0) return
     if (previous !== undefined) {
-      if (outcome !== undefined && hasChangedKey(call.command, outcome)) markOvertaken(call, outcome)
+      if (outcome !== undefined && isOverwrite(call.command)) markOverwritten(call, outcome)
       previous.next = next
     }
     if (next === undefined) this.#lasts[list] = previous
@@ -90,12 +82,12 @@ export class KeyOrder<C extends OrderedCall> {
     for (const last of this.#lasts) for (let call = last; call !== undefined; call = call.previous) yield call
   }
 
-  /** Returns the other calls in flight that have the same key as this one. */
-  othersOf(call: C): C[] {
-    const others: C[] = []
-    for (let other = this.#lasts[call.list]; other !== undefined; other = other.previous)
-      if (other !== call && hasSameKey(other.command, call.command)) others.push(other)
-    return others
+  /** Returns the calls in flight on the key of a command. `token` is the key's ring token, or -1 if it is unknown. */
+  callsOn(command: Command, token: number): C[] {
+    const calls: C[] = []
+    for (let call = this.#lasts[token % listCount]; call !== undefined; call = call.previous)
+      if (hasSameKey(call.command, command)) calls.push(call)
+    return calls
   }
 }
 
@@ -109,25 +101,34 @@ export function isWrite({ type }: { readonly type: string }): boolean {
   return type !== 'get' && type !== 'lease'
 }
 
+/** Returns whether a command leaves the same entry whatever the key held before: an unconditional set or delete. */
+export function isOverwrite(command: Command): boolean {
+  return (command.type === 'set' || command.type === 'delete') && command.condition === undefined
+}
+
 /**
- * Decides what to do with a write that needs a retry, although a later write has already been executed.
- *
- * - An outcome: the later write has replaced the whole entry, so the first counts as executed just before it.
- * - `'retry'`: a retry cannot undo the later write.
- * - `'fail'`: the write must fail, because a retry would apply the two in the wrong order.
+ * Returns whether two writes of a key may be in flight together. The relation is symmetric and transitive, so a write
+ * needs to be compared with only one of those in flight.
  */
-export function resolveOvertaken(command: Command, later: ExecutedWrite): Outcome | 'retry' | 'fail' {
-  const condition = conditionOf(command)?.type
-  // A retry is harmless if the two writes commute, or if this one is conditional on a version or a lease. The later
-  // write has changed the version and ended the lease, so such a condition now fails.
-  if (condition === 'version' || condition === 'lease' || commutes(command, later.command)) return 'retry'
-  if (!isOverwrite(command) || !isOverwrite(later.command)) return 'fail'
-  if (ackOf(command) === 'none') return { type: 'accepted' }
-  const { outcome } = later
-  const isAckSufficient = ackOf(later.command) === 'all' || ackOf(later.command) === ackOf(command)
-  if (!isAckSufficient) return 'fail'
-  const { version = 1, copies = 1 } = outcome as Written | Deleted
-  const existed = outcome.type === 'replaced' || outcome.type === 'deleted'
+export function canPipeline(first: Command, second: Command): boolean {
+  if (conditionOf(first) !== undefined || conditionOf(second) !== undefined) return false
+  // The reply to the second write may have to stand for both, so it must promise as much.
+  if (isOverwrite(first)) return isOverwrite(second) && ackOf(first) === ackOf(second)
+  if (first.type === 'increment') return second.type === 'increment' && commute(first, second)
+  return isTouch(first) && isTouch(second) && first.ttlMs === second.ttlMs
+}
+
+/** Returns whether a new call is a write that must wait for the writes in flight on its key, which has no queue yet. */
+export function mustWait(call: OrderedCall): boolean {
+  const earlier = call.previous !== undefined && isWrite(call.command) ? writeBefore(call) : undefined
+  return earlier !== undefined && !canPipeline(earlier.command, call.command)
+}
+
+/** Returns the outcome of a set or delete that counts as executed just before the write with the outcome `later`. */
+export function overwrittenOutcome(command: Command, later: Outcome): Outcome {
+  if (later.type === 'accepted') return later
+  const { version = 1, copies = 1 } = later as Written | Deleted
+  const existed = later.type === 'replaced' || later.type === 'deleted'
   // Report a version just below the later write's. If the caller passes it as `ifVersion`, that condition then
   // correctly fails.
   const written = { version: version - 1, copies }
@@ -135,41 +136,28 @@ export function resolveOvertaken(command: Command, later: ExecutedWrite): Outcom
   return { type: existed ? 'deleted' : 'absent', ...written }
 }
 
-/** Returns whether a command leaves the same entry whatever the key held before: an unconditional set or delete. */
-export function isOverwrite(command: Command): boolean {
-  return (command.type === 'set' || command.type === 'delete') && command.condition === undefined
-}
-
-/** Returns whether two writes are of a kind whose order does not matter: increments, or touches with the same TTL. */
-function commutes(first: Command, second: Command): boolean {
-  if (first.type === 'increment') return second.type === 'increment'
-  return isTouch(first) && isTouch(second) && first.ttlMs === second.ttlMs
+/** Returns whether two increments leave the same number in either order. With bounds, only equal amounts do. */
+function commute(first: IncrementCommand, second: IncrementCommand): boolean {
+  if (first.initial !== second.initial || first.min !== second.min || first.max !== second.max) return false
+  return (first.min === undefined && first.max === undefined) || first.by === second.by
 }
 
 function isTouch(command: Command): command is TouchCommand {
   return command.type === 'touch' || command.type === 'get-and-touch'
 }
 
-/** Marks the earlier in-flight writes to the same key as overtaken by `call`, so that their retries cannot undo it. */
-function markOvertaken(call: OrderedCall, outcome: Outcome): void {
-  const { command } = call
-  const overtaker = { command, outcome }
-  for (let other = call.previous; other !== undefined; other = other.previous) {
-    if (!isWrite(other.command) || !hasSameKey(other.command, command)) continue
-    const known = other.overtaker?.command
-    // If `other` is already marked as overtaken, so are all earlier ones. Stopping here avoids walking the whole list
-    // for a hot key.
-    if (known !== undefined && (commutes(known, command) || !commutes(other.command, known))) return
-    other.overtaker = overtaker
-  }
+/** Returns the latest of the earlier writes in flight on a call's key. */
+function writeBefore({ command, previous }: OrderedCall): OrderedCall | undefined {
+  let other = previous
+  while (other !== undefined && !(isWrite(other.command) && hasSameKey(other.command, command))) other = other.previous
+  return other
 }
 
-/**
- * Returns whether a command has changed its key. A value stored by `getOrSet` does not count, so that an earlier write
- * of the application is still retried and replaces it.
- */
-function hasChangedKey(command: Command, { type }: Outcome): boolean {
-  return isWrite(command) && type !== 'condition-failed' && type !== 'miss' && conditionOf(command)?.type !== 'lease'
+/** Marks the earlier writes in flight on a key as overwritten by `call`, so that their retries cannot undo it. */
+function markOverwritten(call: OrderedCall, outcome: Outcome): void {
+  // If a write is marked already, so are all earlier ones. Stopping there avoids walking the whole list of a hot key.
+  for (let other = writeBefore(call); other !== undefined && !other.overwrittenBy; other = writeBefore(other))
+    other.overwrittenBy = outcome
 }
 
 function hasSameKey(a: Command, b: Command): boolean {

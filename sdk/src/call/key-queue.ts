@@ -1,33 +1,32 @@
 /**
- * The per-key queue, which preserves the order of a client's calls on one key while one of them is being retried. Later
- * calls wait in the order in which they were started. One write (the leader) finds a node that responds, and all the
- * others then follow it together. If they went one at a time, the queue of a hot key would never drain.
+ * The per-key queue, which preserves the order of a client's calls on one key. A key has one while a write waits for
+ * writes of another kind (key-order.ts), or while a call is being retried. Later calls wait in the order in which they
+ * were started, and leave in runs that can be pipelined. If they went one at a time, the queue of a hot key would never
+ * drain. After a failure, one write (the leader) first finds a node that responds.
  *
  *       in flight │ waiting
- *       A         │ B  C  D       A ends without a response, so B becomes the leader.
- *       B         │ C  D          B succeeds, so C and D are sent to the same node, in order, on one connection.
- *       C  D      │ E             E waits only if it would be routed to a different node. Otherwise the queue ends.
+ *       A         │ B  C  D  x    A ends without a response, so B becomes the leader.
+ *       B         │ C  D  x       B succeeds, so C and D are sent to the same node, in order, on one connection.
+ *       C  D      │ x             x is of another kind, so it waits for both. When it is sent, the queue ends.
  *
  * A write waits for all earlier reads and writes, and a read only for earlier writes. No call waits for a lease request,
  * which may itself be waiting for a write. The client's limit on calls in flight also bounds its queues.
  */
 
-import type { RingholdError } from '../protocol/index.ts'
-import { isWrite } from './key-order.ts'
+import type { Command, RingholdError, Version } from '../protocol/index.ts'
+import { canPipeline, isWrite } from './key-order.ts'
 
 /** The fields of a call that are needed to keep calls on the same key in order. */
 export interface QueuedCall {
   /** The position of this call in the order in which the client started its calls. */
   readonly number: number
-  readonly command: { readonly type: string }
+  readonly command: Command
 }
 
 /** A route to a node that has just responded, which the queued calls can reuse. */
 export interface KnownRoute<C> {
   /** Whether a newly started call would be routed to the same node. */
   readonly isDefault: boolean
-  /** Whether several writes may be in flight at once. If not, each waits for the response to the one before it. */
-  readonly canPipeline: boolean
   send(call: C): void
 }
 
@@ -40,8 +39,8 @@ export type WaitResult = 'alone' | 'sent' | 'ended'
 export class KeyQueue<C extends QueuedCall> {
   /** The error of the latest failed attempt on this key, which explains why the queued calls are waiting. */
   lastError: RingholdError | undefined = undefined
-  /** The time at which a node last refused a call on this key because of its rate limit or its load. */
-  throttledAtMs = Number.NEGATIVE_INFINITY
+  /** The version of the write in this queue that succeeded last, or 0. */
+  version: Version = 0
   readonly #readsInFlight = new Set<C>()
   readonly #writesInFlight = new Set<C>()
   /** The writes whose attempt has failed, and which have neither been queued for a retry nor ended yet. */
@@ -54,6 +53,8 @@ export class KeyQueue<C extends QueuedCall> {
    * The call that most recently left the queue to be sent. If a node answers it, the waiting calls go to that node too.
    */
   #leader: C | undefined
+  /** Whether an attempt has failed since the key's usual node last answered the leader. */
+  #needsLeader = false
   #isDrained = false
 
   /** `onDrained` is called once, when no call has to wait any more and the queue can be discarded. */
@@ -69,6 +70,7 @@ export class KeyQueue<C extends QueuedCall> {
 
   /** Records that the attempt of a call in flight has failed, so that no later call on the key overtakes it. */
   failed(call: C): void {
+    this.#needsLeader = true
     if (isWrite(call.command)) this.#failedWrites.add(call)
     else if (call.command.type === 'get') this.#failedReads.add(call)
   }
@@ -80,6 +82,11 @@ export class KeyQueue<C extends QueuedCall> {
     for (const { number } of this.#failedWrites) if (number < call.number) return true
     const first = isWrite(call.command) ? this.#waiting[0] : this.#waiting.find((other) => isWrite(other.call.command))
     return first !== undefined && first.call.number < call.number
+  }
+
+  /** Returns whether a call that has entered this queue is waiting for earlier calls. */
+  isWaiting(call: C): boolean {
+    return !this.#isDrained && !this.#writesInFlight.has(call) && !this.#readsInFlight.has(call)
   }
 
   /** Moves a call that was added with `enter()` to the waiting list, and resolves when the call may proceed. */
@@ -100,7 +107,8 @@ export class KeyQueue<C extends QueuedCall> {
       if (at >= 0) this.#waiting.splice(at, 1)[0]?.resolve('ended')
     }
     this.#failedReads.delete(call)
-    this.#advance(call === this.#leader ? route : undefined)
+    if (call === this.#leader && route?.isDefault) this.#needsLeader = false
+    this.#advance(call === this.#leader || (route?.isDefault && !this.#needsLeader) ? route : undefined)
     // Discard the queue once the coordinator responds and only first attempts of reads remain. Waiting for those reads
     // too could take forever, because a hot key always has some in flight.
     if (route?.isDefault && this.#waiting.length + this.#writesInFlight.size + this.#failedReads.size === 0)
@@ -114,7 +122,7 @@ export class KeyQueue<C extends QueuedCall> {
 
   #advance(route: KnownRoute<C> | undefined): void {
     if (this.#writesInFlight.size > 0) return
-    if (route?.canPipeline && this.#readsInFlight.size === 0) this.#sendAll(route)
+    if (route !== undefined && this.#readsInFlight.size === 0) this.#sendRun(route)
     else this.#releaseNext(route)
     if (this.#writesInFlight.size + this.#readsInFlight.size === 0) this.#drain()
   }
@@ -141,10 +149,16 @@ export class KeyQueue<C extends QueuedCall> {
     }
   }
 
-  #sendAll(route: KnownRoute<C>): void {
+  /** Sends the waiting calls up to the first write that cannot be pipelined with an earlier one of them. */
+  #sendRun(route: KnownRoute<C>): void {
+    const first = this.#waiting.find(({ call }) => isWrite(call.command))?.call
+    const end = this.#waiting.findIndex(
+      ({ call }) => call !== first && isWrite(call.command) && !canPipeline((first as C).command, call.command),
+    )
+    const isQueueKept = end >= 0 || !route.isDefault
     this.#leader = undefined
-    for (const { call, resolve } of this.#waiting.splice(0)) {
-      if (!route.isDefault) this.enter(call)
+    for (const { call, resolve } of this.#waiting.splice(0, end < 0 ? this.#waiting.length : end)) {
+      if (isQueueKept) this.enter(call)
       route.send(call)
       resolve('sent')
     }

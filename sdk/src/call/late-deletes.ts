@@ -1,7 +1,8 @@
 /**
  * Retries failed deletes in the background when `failOpen` or `ack: 'none'` has hidden the failure from the caller. A
- * failed delete leaves a stale entry in the cache. The client resends the delete as soon as a node is available. Other
- * commands for the same key wait for the delete, so this client never reads the stale value.
+ * failed delete leaves a stale entry in the cache. The client resends the delete as soon as a node is available. Later
+ * commands for the same key wait for the delete, so this client never reads the stale value. The delete keeps its place
+ * among the client's writes: it follows the earlier ones, and never undoes a later one.
  */
 
 import { type DeleteCommand, RingholdError } from '../protocol/index.ts'
@@ -28,16 +29,27 @@ export interface LateDelete {
   readonly state: 'waiting' | 'done' | 'lost'
 }
 
+/** A failed delete, with the position of its call in the order in which the client started its calls. */
+export interface FailedDelete {
+  readonly command: DeleteCommand
+  readonly number: number
+}
+
 export interface LateDeletesOptions {
+  /** Returns whether a delete must wait, because an earlier write of its key is unfinished or a later one was sent. */
+  readonly isBlocked: (failed: FailedDelete) => boolean
   /** Sends one delete. Resolves with the error if it failed, and with undefined otherwise. */
   readonly send: (command: DeleteCommand) => Promise<unknown>
   readonly onChange: (change: LateDelete) => void
 }
 
+type KeyOfCache = Pick<DeleteCommand, 'cache' | 'key'>
+
 export class LateDeletes {
   readonly #options: LateDeletesOptions
-  readonly #commands = new Map<string, DeleteCommand>()
-  readonly #sending = new Map<DeleteCommand, Promise<boolean>>()
+  /** The latest failed delete of each key, and the retry that is in flight for the key, by the key's ID. */
+  readonly #failed = new Map<string, FailedDelete>()
+  readonly #sending = new Map<string, Promise<boolean>>()
   #isRetrying = false
   /** Number of failed deletes that are waiting to be retried. */
   size = 0
@@ -46,49 +58,57 @@ export class LateDeletes {
     this.#options = options
   }
 
-  /**
-   * Returns an earlier delete of the command's key that has failed and must be retried first, or undefined if there is
-   * none.
-   */
-  before(command: { readonly cache: string; readonly key: string }): DeleteCommand | undefined {
-    if (this.#commands.size === 0) return undefined
-    const late = this.#commands.get(keyIdOf(command))
-    return late === command ? undefined : late
+  /** Returns whether a failed delete of the key must be retried before the call with this number. Default: a new call. */
+  precedes(key: KeyOfCache, number = Number.POSITIVE_INFINITY): boolean {
+    return this.size > 0 && (this.#failed.get(keyIdOf(key))?.number ?? number) < number
   }
 
-  add(command: DeleteCommand): void {
-    const id = keyIdOf(command)
-    if (this.#commands.has(id)) return
-    const [oldest] = this.#commands.values()
+  add(failed: FailedDelete): void {
+    const id = keyIdOf(failed.command)
+    const known = this.#failed.get(id)
+    if (known !== undefined) {
+      if (known.number < failed.number) this.#failed.set(id, failed)
+      return
+    }
+    const [oldest] = this.#failed.values()
     if (this.size >= lateDeletesMax && oldest !== undefined) this.#end(oldest, 'lost')
-    this.#commands.set(id, command)
-    this.size = this.#commands.size
-    this.#report(command, 'waiting')
+    this.size = this.#failed.set(id, failed).size
+    this.#report(failed.command, 'waiting')
     if (!this.#isRetrying) void this.#retry()
   }
 
-  /**
-   * Retries a failed delete. Resolves with true if it succeeded or failed permanently, and with false if it must be
-   * retried again.
-   */
-  send(command: DeleteCommand): Promise<boolean> {
-    let sending = this.#sending.get(command)
-    if (sending === undefined) {
-      sending = this.#send(command).finally(() => this.#sending.delete(command))
-      this.#sending.set(command, sending)
-    }
-    return sending
+  /** Drops the failed delete of a key that the call with this number has since replaced or deleted. */
+  overwritten(key: KeyOfCache, number: number): void {
+    if (this.precedes(key, number)) this.#end(this.#failed.get(keyIdOf(key)) as FailedDelete, 'done')
+  }
+
+  /** Retries the failed delete that precedes a call. Resolves with whether the call may now be sent. */
+  async sendBefore(key: KeyOfCache, number: number): Promise<boolean> {
+    while (this.precedes(key, number)) if (!(await this.#sendOnce(keyIdOf(key)))) return false
+    return true
   }
 
   /** Drops all pending deletes and reports them as lost. */
   giveUp(): void {
-    for (const command of [...this.#commands.values()]) this.#end(command, 'lost')
+    for (const failed of [...this.#failed.values()]) this.#end(failed, 'lost')
   }
 
-  async #send(command: DeleteCommand): Promise<boolean> {
-    const error = await this.#options.send(command)
+  /** Retries a key's delete, or joins the retry in flight. Resolves with false if it must be retried again. */
+  #sendOnce(id: string): Promise<boolean> {
+    let sending = this.#sending.get(id)
+    if (sending === undefined) {
+      sending = this.#send(this.#failed.get(id)).finally(() => this.#sending.delete(id))
+      this.#sending.set(id, sending)
+    }
+    return sending
+  }
+
+  async #send(failed: FailedDelete | undefined): Promise<boolean> {
+    if (failed === undefined) return true
+    if (this.#options.isBlocked(failed)) return false
+    const error = await this.#options.send(failed.command)
     if (error instanceof RingholdError && error.retryable) return false
-    this.#end(command, error === undefined ? 'done' : 'lost')
+    this.#end(failed, error === undefined ? 'done' : 'lost')
     return true
   }
 
@@ -97,19 +117,21 @@ export class LateDeletes {
     this.#isRetrying = true
     while (this.size > 0) {
       await new Promise((resolve) => setTimeout(resolve, retryMs).unref())
-      const [first, ...others] = this.#commands.values()
-      if (first === undefined || !(await this.send(first))) continue
-      for (let at = 0; at < others.length; at += retryConcurrency)
-        await Promise.all(others.slice(at, at + retryConcurrency).map((command) => this.send(command)))
+      const ids = [...this.#failed.keys()]
+      const first = ids.find((id) => !this.#options.isBlocked(this.#failed.get(id) as FailedDelete))
+      if (first === undefined || !(await this.#sendOnce(first))) continue
+      for (let at = 0; at < ids.length; at += retryConcurrency)
+        await Promise.all(ids.slice(at, at + retryConcurrency).map((id) => this.#sendOnce(id)))
     }
     this.#isRetrying = false
   }
 
-  #end(command: DeleteCommand, state: 'done' | 'lost'): void {
-    if (this.#commands.get(keyIdOf(command)) !== command) return
-    this.#commands.delete(keyIdOf(command))
-    this.size = this.#commands.size
-    this.#report(command, state)
+  #end(failed: FailedDelete, state: 'done' | 'lost'): void {
+    const id = keyIdOf(failed.command)
+    if (this.#failed.get(id) !== failed) return
+    this.#failed.delete(id)
+    this.size = this.#failed.size
+    this.#report(failed.command, state)
   }
 
   #report({ cache, key }: DeleteCommand, state: LateDelete['state']): void {

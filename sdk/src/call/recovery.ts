@@ -26,7 +26,6 @@ import type { RoutingChoice } from '../fleet/routing-choice.ts'
 import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
 import {
   type Command,
-  capabilities,
   capabilityOf,
   conditionOf,
   isOtherFleet,
@@ -39,9 +38,9 @@ import { retryChannel } from '../tracing/channels.ts'
 import type { AttemptFailure } from '../transport/attempt.ts'
 import { readLagAdvice } from '../transport/read-lag.ts'
 import type { Call, Counters } from './call.ts'
-import { type KeyOrder, keyIdOf, resolveOvertaken } from './key-order.ts'
+import { isWrite, type KeyOrder, keyIdOf, mustWait, overwrittenOutcome } from './key-order.ts'
 import { KeyQueue, type KnownRoute } from './key-queue.ts'
-import type { LateDeletes } from './late-deletes.ts'
+import type { FailedDelete, LateDeletes } from './late-deletes.ts'
 import type { RetryBudget } from './retry-budget.ts'
 
 export interface RecoveryOptions {
@@ -59,17 +58,12 @@ export interface RecoveryOptions {
  * while its writes wait for a paused replica.
  */
 const bypassAfterMs = 600
-/**
- * How long a key's writes are sent one at a time after an older node has refused one because of its rate limit or load.
- * Such a node can refuse one pipelined write and execute the next, which would reorder them.
- */
-const throttledForMs = 2_000
 
 export class Recovery {
   readonly #options: RecoveryOptions
   readonly #allows = (name: string) => this.#options.fleet.node(name)?.breaker.allows(now()) ?? false
 
-  /** The per-key queues, for keys with a call that is being retried or whose coordinator has recently failed. */
+  /** The per-key queues, for keys with a call that waits or is being retried, or whose coordinator has failed. */
   readonly #queues = new Map<string, KeyQueue<Call>>()
   /** Number of keys that currently have a per-key queue. */
   queuedKeys = 0
@@ -110,7 +104,6 @@ export class Recovery {
     if (queue !== undefined) {
       queue.failed(call)
       queue.lastError = call.lastError
-      if (isRateLimit(failure.error) || failure.error.code === 'RINGHOLD_OVERLOADED') queue.throttledAtMs = now()
     }
     // Before retrying a write that may have run, complete the handshakes with all nodes. They show whether every node
     // deduplicates writes, which makes the retry safe.
@@ -130,7 +123,7 @@ export class Recovery {
     if (waited === 'ended') return
     if (failure.error.code === 'RINGHOLD_WRONG_OWNER') counters.redirects++
     else if (decision.isFree || waited === 'sent') this.#countRetry(call)
-    if (waited === 'sent' || this.#endIfOvertaken(call)) return
+    if (waited === 'sent' || this.#endIfOverwritten(call)) return
     // If the node responded with an error, fetch the topology from that node first, because its view of the ring caused
     // the error. Do not prefer a node that did not respond.
     await this.#perform(
@@ -143,13 +136,15 @@ export class Recovery {
 
   /**
    * Routes a new call that cannot be sent straight to the key's coordinator, for example because that node has recently
-   * failed or an earlier write to the key is being retried.
+   * failed or the call must wait for an earlier write to the key.
    */
   async route(call: Call): Promise<void> {
-    // While the key's coordinator is failing, one call may go to the coordinator and the next to a replica, so calls on
-    // the key must queue to stay in order.
-    const isInDoubt = (this.#options.fleet.coordinatorOf(call.command.key)?.breaker.failures ?? 0) > 0
-    const isQueued = this.mustQueue(call) || (isInDoubt && !call.skipsQueue)
+    const { fleet, lateDeletes } = this.#options
+    // While the key's coordinator is unknown or failing, one call may go to the coordinator and the next to a replica, so
+    // calls on the key must queue to stay in order.
+    const isInDoubt = fleet.coordinatorOf(call.command.key)?.breaker.failures !== 0
+    const isBlocked = this.mustQueue(call) || mustWait(call) || lateDeletes.precedes(call.command)
+    const isQueued = !call.skipsQueue && (isInDoubt || isBlocked)
     await (isQueued ? this.requeue(call) : this.#sendWhenPossible(call))
   }
 
@@ -170,18 +165,22 @@ export class Recovery {
     call.queue?.leave(call, answeredBy && this.#routeOf(call, answeredBy))
   }
 
-  /** Ends a write whose retry could undo a later write to its key. Returns whether it did so. */
-  #endIfOvertaken(call: Call): boolean {
-    const { command, overtaker, lastError } = call
-    if (overtaker === undefined || lastError === undefined) return false
-    const resolution = resolveOvertaken(command, overtaker)
-    if (resolution === 'retry') return false
+  /** Returns whether a failed delete would overtake an earlier write of its key, or undo a later one that was sent. */
+  blocks({ command, number }: FailedDelete): boolean {
+    const { fleet, order } = this.#options
+    return order
+      .callsOn(command, fleet.tokenOf(command.key))
+      .some((call) => isWrite(call.command) && (call.number < number || call.endpoint !== undefined))
+  }
+
+  /** Completes a set or delete whose retry would undo a later one. Returns whether it did so. */
+  #endIfOverwritten(call: Call): boolean {
+    const { command, overwrittenBy } = call
+    if (overwrittenBy === undefined) return false
     // End the call in a later microtask. The key's queue may be in the middle of sending its calls, and must finish
     // that before this call is removed from it.
     soon(() => {
-      if (call.isCancelled) return
-      if (resolution === 'fail') call.end(call.mayHaveRun ? withUnknownOutcome(lastError) : lastError)
-      else call.complete(resolution)
+      if (!call.isCancelled) call.complete(overwrittenOutcome(command, overwrittenBy))
     })
     return true
   }
@@ -234,7 +233,7 @@ export class Recovery {
 
   /** Sends a call to the node that the router chooses, waiting until one is available. */
   async #sendWhenPossible(call: Call): Promise<void> {
-    const { fleet, lateDeletes, order } = this.#options
+    const { fleet, lateDeletes } = this.#options
     let hasHadLastChance = false
     while (!call.isCancelled) {
       const { routes } = fleet
@@ -242,12 +241,11 @@ export class Recovery {
         if (await this.#isConnected(call)) continue
         return
       }
-      // Add the call to the lists of calls in flight if it is not there yet. The lists are indexed by ring token, which
-      // is unknown for a call that began before the client had a topology.
-      if (call.list < 0 && !call.skipsQueue) order.add(call, fleet.tokenOf(call.command.key))
-      const late = lateDeletes.before(call.command)
-      const isUnblocked = late === undefined || (await lateDeletes.send(late))
-      if (call.isCancelled || this.#endIfOvertaken(call)) return
+      this.#track(call)
+      const { command, number, skipsQueue } = call
+      const isUnblocked =
+        skipsQueue || !lateDeletes.precedes(command, number) || (await lateDeletes.sendBefore(command, number))
+      if (call.isCancelled || this.#endIfOverwritten(call)) return
       const next = this.#nextNode(fleet.routes as Routes, call)
       if (next !== undefined && isUnblocked) {
         const { endpoint } = next
@@ -299,7 +297,8 @@ export class Recovery {
     counters.timeouts++
     if (isSent) budget.timedOut()
     const node = endpoint?.name ?? endpoint?.url ?? cause?.facts.node ?? 'any node'
-    const before = cause ? `; previous error: ${cause.facts.detail ?? cause.code}` : ''
+    const waited = call.queue?.isWaiting(call) ? '; the call was still waiting for earlier calls on its key' : ''
+    const before = cause ? `; previous error: ${cause.facts.detail ?? cause.code}` : waited
     const detail = `no response from ${node} within ${settings.timeoutMs} ms${before}`
     return new RingholdError('RINGHOLD_TIMEOUT', {
       detail,
@@ -375,13 +374,23 @@ export class Recovery {
     return false
   }
 
+  /**
+   * Adds a call to the lists of calls in flight if it is not there yet. The lists are indexed by ring token, which is
+   * unknown for a call that began before the client had a topology.
+   */
+  #track(call: Call): void {
+    const { fleet, order } = this.#options
+    if (call.list < 0 && !call.skipsQueue) order.add(call, fleet.tokenOf(call.command.key))
+  }
+
   #enter(call: Call): KeyQueue<Call> {
     const id = keyIdOf(call.command)
     const known = this.#queues.get(id)
     const queue = known ?? this.#newQueue(id)
+    if (known === undefined) queue.version = call.queue?.version ?? 0
     // Add the call to its key's queue. If the queue is new, also add the other calls in flight on that key, because
     // they may need a retry too.
-    for (const each of known === undefined ? [call, ...this.#options.order.othersOf(call)] : [call]) {
+    for (const each of known === undefined ? [call, ...this.#options.order.callsOn(call.command, call.list)] : [call]) {
       queue.enter(each)
       each.queue = queue
     }
@@ -398,17 +407,15 @@ export class Recovery {
   }
 
   /** Returns the route on which a call got its response, or undefined if queued calls cannot safely reuse it. */
-  #routeOf({ command, routes, isDirect, queue }: Call, endpoint: Endpoint): KnownRoute<Call> | undefined {
+  #routeOf({ command, routes, isDirect }: Call, endpoint: Endpoint): KnownRoute<Call> | undefined {
     const { fleet, lateDeletes } = this.#options
     const isOutdated = routes?.ring !== fleet.routes?.ring || !fleet.isInUse(endpoint)
-    if (isOutdated || lateDeletes.before(command) !== undefined) return undefined
+    if (isOutdated || lateDeletes.precedes(command)) return undefined
     return {
       isDefault: endpoint === fleet.coordinatorOf(command.key),
-      canPipeline:
-        (endpoint.connection.capabilities & capabilities.orderedRefusals) !== 0 ||
-        now() - (queue?.throttledAtMs ?? 0) >= throttledForMs,
       send: (call) => {
-        if (this.#endIfOvertaken(call)) return
+        this.#track(call)
+        if (this.#endIfOverwritten(call)) return
         call.sentMs = now()
         call.send(endpoint, isDirect || !this.#routed(call).isRepeatable)
       },

@@ -37,7 +37,7 @@ export interface NodeStats {
 
 /** The options of a connection that depend on its endpoint. */
 export type EndpointOptions = Partial<
-  Pick<ConnectionOptions, 'admit' | 'isRefused' | 'onStreamRetired' | 'streams' | 'near'>
+  Pick<ConnectionOptions, 'admit' | 'isRefused' | 'onStreamsChanged' | 'streams' | 'near'>
 >
 
 export interface FleetOptions {
@@ -255,8 +255,8 @@ export class Fleet {
     const hooks = {
       admit: (hello: Hello) => this.#admit(endpoint, hello),
       isRefused: endpoint.isForeign,
-      // The next stream may lead to another node than the one that is still working on this stream's commands.
-      onStreamRetired: () => endpoint.forwards && this.#options.onNewPath(),
+      // A key's next command may take another stream than those in flight, and that may lead to another node.
+      onStreamsChanged: () => this.#options.onNewPath(),
     }
     // A gateway has one stream, because several could lead to different nodes. It gets no invalidation messages,
     // because only a key's coordinator sends them.

@@ -100,8 +100,8 @@ export interface ConnectionOptions extends Omit<TransportOptions, 'onHello' | 'o
   readonly admit?: (hello: Hello) => void
   /** Whether `admit` is likely to refuse the node, so that even a read must wait for the handshake. Default: false. */
   readonly isRefused?: boolean
-  /** Called when a stream takes no more commands, although it may still wait for replies. */
-  readonly onStreamRetired?: () => void
+  /** Called when keys move to other streams: one takes no more commands, or a further one has opened. */
+  readonly onStreamsChanged?: () => void
   readonly transport: TransportName
   readonly streams: number
   readonly connectionsMax: number

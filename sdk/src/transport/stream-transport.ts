@@ -30,8 +30,8 @@ export interface StreamTransportOptions extends TransportOptions {
    * `isPassing` says whether a later upgrade may succeed.
    */
   readonly onDeclined: (waiting: readonly Attempt[], error: Error, isPassing: boolean) => void
-  /** Called when a stream takes no more commands, although it may still wait for replies. */
-  readonly onStreamRetired?: () => void
+  /** Called when keys move to other streams: one takes no more commands, or a further one has opened. */
+  readonly onStreamsChanged?: () => void
 }
 
 export class StreamTransport implements Transport {
@@ -145,7 +145,7 @@ export class StreamTransport implements Transport {
       void stream.destroy()
       return
     }
-    this.#streams.push(stream)
+    if (this.#streams.push(stream) > 1) this.#options.onStreamsChanged?.()
     stream.begin()
     if (!this.#streams.includes(stream)) {
       this.#failed(stream.failure ?? leaving)
@@ -160,7 +160,7 @@ export class StreamTransport implements Transport {
     const at = this.#streams.indexOf(stream)
     if (at >= 0) this.#streams.splice(at, 1)
     this.#leaving.add(stream)
-    this.#options.onStreamRetired?.()
+    this.#options.onStreamsChanged?.()
     void stream.close().then(() => this.#leaving.delete(stream))
   }
 

@@ -1,11 +1,15 @@
 /** Tests the order of commands with a node that executes a command although it has refused an earlier one. */
+import { deepStrictEqual } from 'node:assert'
 import fc from 'fast-check'
-import type { Test } from 'tap'
-import { Ringhold, RingholdError } from '#sdk/index.js'
+import { type Test, test } from 'tap'
+import { type Cache, Ringhold, RingholdError, type RingholdOptions } from '#sdk/index.js'
 import { allCapabilities, capabilities } from '#sdk/protocol/index.js'
 import type { TransportName } from '#sdk/transport/connection.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
+import { sampledRuns } from '../../sample.ts'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
+import type { Exchange } from '../fake-session.ts'
+import { type Fault, unreliableNode } from './unreliable-node.ts'
 
 const code = 'RINGHOLD_QUOTA_EXCEEDED'
 
@@ -26,16 +30,186 @@ async function olderNode(t: Test, transport: TransportName) {
   return { cache, plan }
 }
 
-testEachTransport('the last of many sets and deletes wins, and all of them succeed', async (t, transport) => {
-  const { cache, plan } = await olderNode(t, transport)
-  const values = fc.array(fc.option(fc.nat(), { nil: undefined }), { minLength: 2, maxLength: 12 })
-  const property = fc.asyncProperty(values, fc.array(fc.boolean(), { maxLength: 6 }), async (values, refusals) => {
-    plan.splice(0, plan.length, ...refusals)
-    const writes = values.map((value) => (value === undefined ? cache.delete('k') : cache.set('k', value)))
-    const [read] = await Promise.all([cache.get('k'), ...writes])
-    return t.strictSame([read, await cache.get('k')], [values.at(-1), values.at(-1)])
+/** What a kind of call does to the number under its key, and its result. Undefined means that the result can vary. */
+type Effect = [value: number | undefined, result?: unknown]
+interface Kind {
+  start(cache: Cache<number>, key: string, value: number, ack: 'all' | 'none'): Promise<unknown>
+  effect(old: number | undefined, value: number): Effect
+}
+
+const ignore = () => undefined
+const kinds = {
+  set: {
+    start: (cache, key, value, ack) => cache.set(key, value, { ack }).then(ignore),
+    effect: (_, value) => [value],
+  },
+  setMany: {
+    start: (cache, key, value) =>
+      cache
+        .setMany([
+          [key, value],
+          ['other', 0],
+        ])
+        .then(ignore),
+    effect: (_, value) => [value],
+  },
+  delete: { start: (cache, key, _, ack) => cache.delete(key, { ack }).then(ignore), effect: () => [undefined] },
+  add: {
+    start: (cache, key, value) => cache.set(key, value, { ifAbsent: true }).then(({ stored }) => stored),
+    effect: (old, value) => [old ?? value, old === undefined],
+  },
+  replace: {
+    start: (cache, key, value, ack) => cache.set(key, value, { ifPresent: true, ack }).then(ignore),
+    effect: (old, value) => [old === undefined ? old : value],
+  },
+  take: { start: (cache, key) => cache.take(key), effect: (old) => [undefined, old] },
+  getAndTouch: { start: (cache, key) => cache.getAndTouch(key, { ttlMs: 60_000 }), effect: (old) => [old, old] },
+  increment: {
+    start: (cache, key) => cache.increment(key).then(({ value }) => value),
+    effect: (old = 0) => [old + 1, old + 1],
+  },
+  decrement: {
+    start: (cache, key) =>
+      cache.decrement(key, 1, { min: 0 }).then(
+        ({ value }) => value,
+        ({ code }) => code,
+      ),
+    effect: (old) => (old ? [old - 1, old - 1] : [old, 'RINGHOLD_OUT_OF_RANGE']),
+  },
+} satisfies Record<string, Kind>
+
+const scenarios = fc.record({
+  runs: fc.array(
+    fc.record({
+      kind: fc.constantFrom(...(Object.keys(kinds) as (keyof typeof kinds)[])),
+      length: fc.integer({ min: 1, max: 3 }),
+      pauses: fc.boolean(),
+    }),
+    { minLength: 4, maxLength: 10 },
+  ),
+  faults: fc.array(fc.constantFrom<Fault>('none', 'none', 'refuse'), { minLength: 6, maxLength: 14 }),
+  cutAt: fc.option(fc.nat(8), { nil: undefined, freq: 2 }),
+  ack: fc.constantFrom('all', 'all', 'none'),
+  isConnected: fc.boolean(),
+  routing: fc.constantFrom('direct', 'forwarded'),
+})
+
+testEachTransport('writes that are not awaited act in order, whichever of them fail late', async (t, transport) => {
+  const node = await unreliableNode(t)
+  let keys = 0
+  const property = fc.asyncProperty(scenarios, async ({ runs, faults, cutAt, ack, isConnected, routing }) => {
+    await using client = new Ringhold({ nodes: node.url, transport, routing, timeoutMs: patienceMs, hedgeAfterMs: 0 })
+    if (isConnected) await client.connect()
+    const cache = client.cache<number>('default')
+    const key = `key-${++keys}`
+    // A reply to `ack: 'none'` has no version, so the client cannot tell that a lost attempt came too early.
+    node.plan(faults, ack === 'all' ? cutAt : undefined)
+    let value: number | undefined
+    const actual: Promise<unknown[]>[] = []
+    const expected: unknown[][] = []
+    for (const [at, { kind, length, pauses }] of runs.entries()) {
+      const { start, effect }: Kind = kinds[kind]
+      // Increments of one kind may swap their results, so adjacent ones are compared as a whole.
+      const isSameRun = kind === runs[at - 1]?.kind && (kind === 'increment' || kind === 'decrement')
+      const calls = isSameRun ? [actual.pop()] : []
+      const results = isSameRun ? (expected.pop() as unknown[]) : []
+      for (let step = 0; step < length; step++) {
+        const [next, result] = effect(value, 100 * at + 10 * step)
+        calls.push(start(cache, key, 100 * at + 10 * step, ack).then((result) => [result]))
+        value = next
+        results.push(result)
+      }
+      const inOrder = (list: unknown[]) => (kind === 'increment' || kind === 'decrement' ? list.sort() : list)
+      actual.push(Promise.all(calls).then((lists) => inOrder(lists.flat())))
+      expected.push(inOrder(results))
+      if (pauses) await new Promise((resolve) => setImmediate(resolve))
+    }
+    deepStrictEqual([await Promise.all(actual), await cache.get(key)], [expected, value])
   })
-  await fc.assert(property, { seed: 1, numRuns: 10, endOnFailure: true })
+  await fc.assert(property, { seed: 1, numRuns: Number(process.env.ORDER_RUNS ?? sampledRuns(40)), endOnFailure: true })
+  t.ok(node.reordered > 0, 'the node executed commands after it had refused an earlier one')
+})
+
+testEachTransport(
+  'a set is repeated if its lost attempt ran before the retry of an earlier set',
+  async (t, transport) => {
+    const node = await unreliableNode(t)
+    await using cache = await Ringhold.connect({ nodes: node.url, transport, timeoutMs: patienceMs })
+    await cache.set('k', 0)
+    node.plan(['refuse'], 0)
+    await Promise.all([1, 2, 3].map((value) => cache.set('k', value)))
+    t.equal(await cache.get('k'), 3)
+  },
+)
+
+/** Connects to a node that keeps each command in `held`, until `execute` is called for it. */
+async function holdingNode(t: Test, options: Partial<RingholdOptions> = {}) {
+  const fleet = await fakeFleet(t, 1)
+  const node = fleet.owner('k')
+  node.knows = allCapabilities
+  const cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: patienceMs, hedgeAfterMs: 0, ...options })
+  t.teardown(() => cache.destroy())
+  await cache.set('k', 'initial')
+  const held: Exchange[] = []
+  node.onCommand = (exchange) => held.push(exchange) > 0
+  const execute = (...exchanges: (Exchange | undefined)[]) => {
+    node.onCommand = undefined
+    for (const exchange of exchanges) node.take(exchange as Exchange)
+  }
+  return { cache, held, execute }
+}
+
+test('writes of one kind are pipelined, also behind a write of another kind', async (t) => {
+  const { cache, held } = await holdingNode(t)
+  const many = (start: () => Promise<unknown>) => Array.from({ length: 50 }, start)
+  const calls = [...many(() => cache.set('k', 1)), ...many(() => cache.increment('k')), ...many(() => cache.touch('k'))]
+  for (const type of ['set', 'increment', 'touch']) {
+    await until(() => held.length >= 50, `all commands of the type ${type}`)
+    t.strictSame([...new Set(held.map(({ command }) => command.type))], [type])
+    for (const exchange of held.splice(0)) exchange.answer({ type: 'accepted' })
+  }
+  await Promise.all(calls)
+})
+
+test('after a ring change, a set waits for the one that is in flight to the former coordinator', async (t) => {
+  const fleet = await fakeFleet(t, 2)
+  const former = fleet.owner('k')
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: patienceMs, hedgeAfterMs: 0 })
+  const held: Exchange[] = []
+  former.onCommand = (exchange) => held.push(exchange) > 0
+  const first = cache.set('k', 1)
+  await until(() => held.length > 0, 'the first set')
+  former.status = 'leaving'
+  former.pushRing()
+  await until(() => cache.ownerOf('k') !== former.name, 'the new ring')
+  const second = cache.set('k', 2)
+  await cache.get('other')
+  former.onCommand = undefined
+  former.take(held[0] as Exchange)
+  await Promise.all([first, second])
+  t.equal(await cache.get('k'), 2)
+})
+
+test('a delete that failed open is retried after an earlier write, and not before it', async (t) => {
+  const { cache, held, execute } = await holdingNode(t, { inFlightMax: 1 })
+  const set = cache.set('k', 'new')
+  await cache.delete('k', { failOpen: true })
+  await until(() => held.length > 0, 'the set')
+  execute()
+  held[0]?.answer(new RingholdError(code))
+  await set
+  t.equal(await cache.get('k'), undefined)
+})
+
+test('a delete that failed open does not undo a later set that was sent already', async (t) => {
+  const { cache, held, execute } = await holdingNode(t)
+  const deleted = cache.delete('k', { failOpen: true, timeoutMs: 50 })
+  const set = cache.set('k', 'new')
+  await deleted
+  await until(() => held.some(({ command }) => command.type === 'set'), 'the set')
+  execute(held.find(({ command }) => command.type === 'set'))
+  await set
+  t.strictSame([await cache.get('k'), cache.stats().lateDeletes], ['new', 0])
 })
 
 testEachTransport('a read that has overtaken a refused write is repeated after it', async (t, transport) => {
@@ -50,11 +224,4 @@ testEachTransport('the version of an overwritten set does not match the entry', 
   plan.push(true)
   const [first, second] = await Promise.all([cache.set('k', 1), cache.set('k', 2)])
   t.ok(first.stored && second.stored && first.version < second.version)
-})
-
-testEachTransport('an overtaken write fails if its retry would change the result', async (t, transport) => {
-  const { cache, plan } = await olderNode(t, transport)
-  plan.push(true)
-  await Promise.all([t.rejects(cache.set('k', 1, { ifAbsent: true }), { code, executed: 'no' }), cache.delete('k')])
-  t.equal(await cache.get('k'), undefined)
 })

@@ -1,26 +1,25 @@
 import { test } from 'tap'
 import { KeyQueue, type QueuedCall, type WaitResult } from '#sdk/call/key-queue.js'
+import type { Command } from '#sdk/protocol/index.js'
 
 /** Creates a per-key queue with numbered calls of the given types, and records what happens to each call. */
 function queueOf(...types: string[]) {
-  const calls = types.map((type, number): QueuedCall => ({ number, command: { type } }))
+  const calls = types.map((type, number): QueuedCall => ({ number, command: { type } as Command }))
   const seen = { alone: [] as number[], sent: [] as number[], ended: [] as number[], over: 0 }
   const queue = new KeyQueue<QueuedCall>(() => seen.over++)
   const call = (number: number) => calls[number] as QueuedCall
   return {
     seen,
     enter: (number: number) => queue.enter(call(number)),
+    fail: (number: number) => queue.failed(call(number)),
     async wait(...numbers: number[]) {
       for (const number of numbers) {
         queue.enter(call(number))
         void queue.wait(call(number)).then((turn: WaitResult) => turn === 'sent' || seen[turn].push(number))
       }
     },
-    async leave(number: number, by?: 'coordinator' | 'replica', canPipeline = true) {
-      queue.leave(
-        call(number),
-        by && { isDefault: by === 'coordinator', canPipeline, send: (sent) => seen.sent.push(sent.number) },
-      )
+    async leave(number: number, by?: 'coordinator' | 'replica') {
+      queue.leave(call(number), by && { isDefault: by === 'coordinator', send: (sent) => seen.sent.push(sent.number) })
     },
   }
 }
@@ -71,7 +70,8 @@ test('a lease request does not block the queue', async (t) => {
 })
 
 test('a read that is being retried blocks later writes, but not later reads', async (t) => {
-  const { seen, wait, leave } = queueOf('get', 'get', 'set')
+  const { seen, fail, wait, leave } = queueOf('get', 'get', 'set')
+  fail(0)
   await wait(0, 1, 2)
   await leave(1, 'coordinator')
   t.strictSame(seen.alone, [0, 1])
@@ -79,11 +79,16 @@ test('a read that is being retried blocks later writes, but not later reads', as
   t.strictSame(seen.alone, [0, 1, 2])
 })
 
-test('on a route that cannot pipeline, each write waits for the response to the one before it', async (t) => {
-  const { seen, wait, leave } = queueOf('set', 'increment', 'delete')
-  await wait(0, 1, 2)
-  await leave(0, 'coordinator', false)
-  t.strictSame(seen.sent, [1])
-  await leave(1, 'coordinator', false)
-  t.strictSame(seen.sent, [1, 2])
+test('waiting calls are sent in runs that can be pipelined, and the queue ends with the last run', async (t) => {
+  const { seen, enter, wait, leave } = queueOf('increment', 'set', 'get', 'delete', 'take', 'take', 'get')
+  enter(0)
+  await wait(1, 2, 3, 4, 5, 6)
+  await leave(0, 'coordinator')
+  await leave(1, 'coordinator')
+  await leave(3, 'coordinator')
+  t.strictSame(seen.sent, [1, 2, 3], 'the next run also waits for the read')
+  await leave(2, 'coordinator')
+  t.strictSame(seen, { alone: [], sent: [1, 2, 3, 4], ended: [], over: 0 })
+  await leave(4, 'coordinator')
+  t.strictSame(seen, { alone: [], sent: [1, 2, 3, 4, 5, 6], ended: [], over: 1 })
 })

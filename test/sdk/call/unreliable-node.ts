@@ -1,0 +1,86 @@
+/**
+ * A fake node for numbers that fails late: it refuses a command, and still executes the ones behind it. Like a real
+ * node, it answers a retried write with the outcome of its first execution.
+ */
+import type { Test } from 'tap'
+import { ackOf, allCapabilities, type Command, conditionOf, type Outcome, RingholdError } from '#sdk/protocol/index.js'
+import { fakeFleet } from '../fake-fleet.ts'
+
+export type Fault = 'none' | 'refuse'
+
+export async function unreliableNode(t: Test) {
+  const fake = (await fakeFleet(t, 1)).node('node-1')
+  const numbers = new Map<string, number>()
+  const outcomes = new Map<number, Outcome | RingholdError>()
+  let version = 0
+  let faults: Fault[] = []
+  let untilCut = -1
+  let isCut = false
+  /** The sequence numbers of the refused writes that have yet to be executed. */
+  const refused = new Set<number>()
+
+  function execute(command: Command): Outcome | RingholdError {
+    const { key } = command
+    const old = numbers.get(key)
+    const condition = conditionOf(command)?.type
+    if (condition === (old === undefined ? 'present' : 'absent')) return { type: 'condition-failed' }
+    const written = { version: ++version, copies: 1 }
+    if (command.type === 'set') {
+      numbers.set(key, Number(Buffer.from(command.value).toString()))
+      return { type: old === undefined ? 'created' : 'replaced', ...written }
+    }
+    if (command.type === 'increment') {
+      const value = BigInt(old ?? 0) + command.by
+      if (command.min !== undefined && value < command.min) return new RingholdError('RINGHOLD_OUT_OF_RANGE')
+      numbers.set(key, Number(value))
+      return { type: 'counted', value, created: old === undefined, ...written }
+    }
+    if (command.type === 'delete') return { type: numbers.delete(key) ? 'deleted' : 'absent', ...written }
+    if (command.type === 'take') numbers.delete(key)
+    if (old === undefined) return { type: 'miss' }
+    return { type: 'hit', value: Buffer.from(String(old)), contentType: 'application/json', version }
+  }
+
+  function answerOf(command: Command, sequence: number): Outcome | RingholdError {
+    const known = outcomes.get(sequence)
+    if (known !== undefined) return known
+    if (faults.shift() === 'refuse') {
+      refused.add(sequence)
+      return new RingholdError('RINGHOLD_OVERLOADED')
+    }
+    refused.delete(sequence)
+    if ([...refused].some((other) => other < sequence)) node.reordered++
+    const executed = execute(command)
+    const outcome = ackOf(command) === 'none' ? ({ type: 'accepted' } as const) : executed
+    // A command that has failed is not recorded, so its retry runs again.
+    if (sequence !== 0 && !(outcome instanceof RingholdError)) outcomes.set(sequence, outcome)
+    return outcome
+  }
+
+  fake.knows = allCapabilities
+  fake.onCommand = (exchange) => {
+    if (untilCut-- === 0) {
+      isCut = true
+      queueMicrotask(() => {
+        isCut = false
+        exchange.breakOff()
+      })
+    }
+    const answer = answerOf(exchange.command, exchange.sequence)
+    if (!isCut) exchange.answer(answer)
+    return true
+  }
+
+  const node = {
+    url: fake.url,
+    /** How many commands were executed while an earlier one was waiting for its retry. */
+    reordered: 0,
+    /** Sets the faults of the next commands. The command at `cutAt`, and those that came with it, lose their replies. */
+    plan(planned: readonly Fault[], cutAt = -1): void {
+      faults = [...planned]
+      untilCut = cutAt
+      refused.clear()
+    },
+  }
+  return node
+}
