@@ -81,7 +81,7 @@ import {
   type ValueDecoders,
 } from './results.ts'
 import { isTraced, traced } from './tracing/channels.ts'
-import { type UpdateOptions, update } from './update.ts'
+import { type UpdateOptions, update } from './updating/update.ts'
 
 /** How many values `entries` fetches at a time. */
 const entriesPerBatch = 100

@@ -12,7 +12,6 @@ import { PlainCalls } from './call/plain-calls.ts'
 import { Recovery } from './call/recovery.ts'
 import type { ResultDecoder } from './call/result-decoder.ts'
 import { RetryBudget } from './call/retry-budget.ts'
-import { UpdateQueues } from './call/update-queues.ts'
 import { WholeCalls } from './call/whole-calls.ts'
 import type { CallSettings } from './call-options.ts'
 import { decodeShared } from './codecs/codec.ts'
@@ -45,6 +44,7 @@ import { type Connection, openConnection } from './transport/connection.ts'
 import { Credentials, fleetHeadersOf } from './transport/credentials.ts'
 import { BusyWait } from './tuning/busy-wait.ts'
 import { keepTicksFast } from './tuning/ticks.ts'
+import { UpdateQueues } from './updating/update-queues.ts'
 
 /** The current state of a client, and its counters since it was created. */
 export interface ClientStats extends Readonly<Counters> {

@@ -2,8 +2,9 @@
  * What a client's `update` calls of one key share. They run one at a time, so that they never conflict with each other,
  * and each benefits from what the earlier ones have learned about other clients.
  */
+
+import { Task } from '../call/deadlocks.ts'
 import { now } from '../time/timers.ts'
-import { Task } from './deadlocks.ts'
 
 /** How long after a wait for its turn the client expects other clients to be updating the key still. */
 const contendedForMs = 1_000

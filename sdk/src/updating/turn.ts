@@ -2,9 +2,9 @@
 import type { ResultDecoder } from '../call/result-decoder.ts'
 import type { CallSettings } from '../call-options.ts'
 import type { Engine } from '../engine.ts'
+import { newLeaseId, sendLeases, waitMs } from '../loading/lease.ts'
 import { capabilities, type GetCommand, type LeaseCommand, type OutcomeOf, turnVersion } from '../protocol/index.ts'
 import { now, setTimeout } from '../time/timers.ts'
-import { newLeaseId, sendLeases, waitMs } from './lease.ts'
 
 /** The longest delay before asking again, if the node does not let a request wait, as over POST. */
 const pollMsMax = 20

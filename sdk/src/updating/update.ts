@@ -9,14 +9,12 @@
  * for its turn asks for one before its next update of the key, because an attempt without it would fail.
  */
 
-import { Task } from './call/deadlocks.ts'
-import { keyIdOf } from './call/key-order.ts'
-import type { ResultDecoder } from './call/result-decoder.ts'
-import type { UpdateQueue } from './call/update-queues.ts'
-import { type CallSettings, callSettingsOf } from './call-options.ts'
-import { type CacheContext, deleteCommand, getWithTagsCommand, type SetOptions, setCommand } from './commands.ts'
-import { offersTurns, Turn } from './loading/turn.ts'
-import { badOption } from './protocol/bad-option.ts'
+import { Task } from '../call/deadlocks.ts'
+import { keyIdOf } from '../call/key-order.ts'
+import type { ResultDecoder } from '../call/result-decoder.ts'
+import { type CallSettings, callSettingsOf } from '../call-options.ts'
+import { type CacheContext, deleteCommand, getWithTagsCommand, type SetOptions, setCommand } from '../commands.ts'
+import { badOption } from '../protocol/bad-option.ts'
 import {
   collectionTypeOf,
   type DeleteCommand,
@@ -26,10 +24,12 @@ import {
   storedCollectionOf,
   turnVersion,
   withUnknownOutcome,
-} from './protocol/index.ts'
-import { deleteDecoder, setDecoder } from './results.ts'
-import { untilAborted, withTimeout } from './time/aborts.ts'
-import { now, setImmediate, setTimeout } from './time/timers.ts'
+} from '../protocol/index.ts'
+import { deleteDecoder, setDecoder } from '../results.ts'
+import { untilAborted, withTimeout } from '../time/aborts.ts'
+import { now, setImmediate, setTimeout } from '../time/timers.ts'
+import { offersTurns, Turn } from './turn.ts'
+import type { UpdateQueue } from './update-queues.ts'
 
 const reservedNames = ['ifAbsent', 'ifPresent', 'ifVersion', 'ack'] as const
 
