@@ -267,6 +267,8 @@ testEachTransport(
       transport,
       nodes: fleet.urls,
       checkIntervalMs: 60_000,
+      // The choice of routing would fetch the topology after the first failure, and that resets the breaker.
+      routing: 'direct',
       hedgeAfterMs: 0,
     })
     const node = fleet.owner('a')
