@@ -2,7 +2,9 @@
 import { deepStrictEqual } from 'node:assert'
 import fc from 'fast-check'
 import { type Test, test } from 'tap'
-import { type Cache, Ringhold, RingholdError, type RingholdOptions } from '#sdk/index.js'
+// The entry point is a bundle, in which planted-bugs.proof.ts could not patch a module.
+import { Ringhold } from '#sdk/client.js'
+import { type Cache, RingholdError, type RingholdOptions } from '#sdk/index.js'
 import { allCapabilities, capabilities } from '#sdk/protocol/index.js'
 import type { TransportName } from '#sdk/transport/connection.js'
 import { patienceMs, until } from '#support/until.js'
