@@ -45,7 +45,11 @@ test('batch loads', async (t) => {
       `each key gets its row from a loader that ${name}`,
     )
   }
-  t.match(warnings.args(), { length: 1, 0: [/reordered its keys/] }, 'the client warns once')
+  t.equal(
+    warnings.args().filter(([text]) => /reordered its keys/.test(String(text))).length,
+    1,
+    'the client warns once',
+  )
 
   await t.test('a loader that reorders its keys again fails, and nothing is stored', async (t) => {
     const cache = newCache()

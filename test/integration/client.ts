@@ -8,6 +8,9 @@ import { startBalancer } from './relays.ts'
 const transport = process.env.ONE_ADDRESS as RingholdOptions['transport']
 const balancer = transport === undefined ? undefined : await startBalancer()
 
+/** The options of a test that needs a connection to a particular node. */
+export const directOnly = { skip: balancer !== undefined && 'needs direct routing' }
+
 function throughBalancer(options: RingholdOptions): RingholdOptions {
   if (balancer === undefined) return options
   const addressMap = ({ name }: { readonly name: string }) => `${balancer.url}/unreachable/${name}`

@@ -1,6 +1,6 @@
 /** Tests listing, counting and clearing the keys of a cache, through the SDK and HTTP, against an in-process fleet. */
 import { test } from 'tap'
-import { Ringhold } from './client.ts'
+import { directOnly, Ringhold } from './client.ts'
 import { addNode, settle, startFleet } from './in-process-fleet.ts'
 
 const users = Array.from({ length: 300 }, (_, at) => `user:${at}`)
@@ -64,7 +64,7 @@ test('keys are listed, counted and cleared for the whole fleet, from any node', 
     }
   })
 
-  await t.test('getEntry with a node name returns the local copy on that node', async (t) => {
+  await t.test('getEntry with a node name returns the local copy on that node', directOnly, async (t) => {
     const held = await Promise.all(['n1', 'n2', 'n3'].map((node) => space.getEntry('user:2', { node })))
     t.strictSame(held.map((entry) => entry?.role).sort(), ['coordinator', 'replica', undefined])
     for (const entry of held) if (entry) t.match(entry, { ...(await space.getEntry('user:2')) })

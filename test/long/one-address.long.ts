@@ -10,9 +10,6 @@ const files = readdirSync(source)
   .filter((name) => name.endsWith('.test.ts') && readFileSync(join(source, name), 'utf8').includes("'./client.ts'"))
   .map((name) => `integration/${name.slice(0, -'.ts'.length)}`)
 
-/** The tests that depend on a connection to each key's own node. */
-const directOnly: string[] = ['none']
-
 for (const transport of ['stream', 'post']) {
   test(`the integration tests pass through one address (${transport})`, async (t) => {
     const { pass, fail, output } = await runGroup(
@@ -20,7 +17,7 @@ for (const transport of ['stream', 'post']) {
       {
         compiled,
         log: join(compiled, `../../.tap/logs/one-address-${transport}.log`),
-        env: { ...process.env, ALL_CASES: '', ONE_ADDRESS: transport, TAP_GREP: directOnly.join('|'), TAP_INVERT: '1' },
+        env: { ...process.env, ALL_CASES: '', ONE_ADDRESS: transport },
         flags: [],
         limits: { stallMs: 110_000, graceMs: 5_000 },
         signal: new AbortController().signal,

@@ -330,7 +330,8 @@ export class Recovery {
     }
     endpoint.lastError = failure.error
     this.#noteSilence(endpoint, sentMs)
-    if (failure.type === 'refused') this.#options.routing.doubt()
+    // One lost connection to an address that has worked says nothing about the addresses.
+    if (failure.type === 'refused' || !endpoint.hasAnswered || breaker.failures > 1) this.#options.routing.doubt()
   }
 
   #noteSilence(endpoint: Endpoint, sentMs: number): void {
