@@ -36,6 +36,11 @@ import { type CommandError, HttpRequestError } from './wire/errors.ts'
 
 /** The most reads with which `readToEnd` looks for a disconnect. A client that keeps sending counts as connected. */
 const readsToEndMax = 16
+/**
+ * For this long after a subscription, publishers run after the other connections. The kernel reports a socket that was
+ * just read before the others, so a `PUBLISH` could overtake a `SUBSCRIBE` that arrived first.
+ */
+const subscribersFirstMs = 1_000
 
 /** The objects and settings that all connections of the Redis port share. */
 export interface Shared {
@@ -52,6 +57,8 @@ export interface Shared {
   readonly unreadiness: () => Unreadiness
   /** The connections whose socket has closed, and that still execute requests. Each has a promise of its end. */
   readonly finishing: Map<Connection, Promise<void>>
+  /** When a connection last subscribed. */
+  subscribedAt: number
 }
 
 export class Connection extends ClientReader<SocketTransport> implements Caller, Watched {
@@ -100,6 +107,7 @@ export class Connection extends ClientReader<SocketTransport> implements Caller,
       account: accounts.input,
       holder: this.holder('input', false),
       parsedBytes: () => this.#requests.memoryBytes,
+      goesLast: () => record.lastCommand === 'publish' && now() - shared.subscribedAt < subscribersFirstMs,
     })
     // Other clients may read their replies only after this one's turn has ended, so it must not wait for them.
     const mayWait = () => !input.balance.hasTurn
@@ -112,6 +120,9 @@ export class Connection extends ClientReader<SocketTransport> implements Caller,
       access,
       record,
       close: () => this.destroy(),
+      onSubscribe: () => {
+        shared.subscribedAt = now()
+      },
     })
     const client = new Client({ record, backend, access, facts, unreadiness, workingMemory: input, subscriptions })
     const presence = new Presence(arrivals, this, now)

@@ -21,6 +21,8 @@ export interface InputOptions {
   readonly holder: Holder
   /** Returns the memory of the requests that have been parsed and are not answered yet. */
   readonly parsedBytes: () => number
+  /** Returns whether new input should wait until the other connections of this event-loop iteration have been read. */
+  readonly goesLast: () => boolean
 }
 
 /** What the connection is doing, as far as it matters for reading. */
@@ -57,7 +59,7 @@ export class Input {
 
   /**
    * Copies a chunk from the socket. Returns true if the read was short, and a full read continues it at once. Waiting
-   * for that read lets a short pipeline arrive whole before any reply is sent.
+   * for that read lets a short pipeline arrive whole before any reply is sent. Also returns true if it `goesLast`.
    */
   add(chunk: Uint8Array): boolean {
     const { parser, isNextReadShort: wasShort } = this
@@ -67,7 +69,7 @@ export class Input {
     this.#isDrained = chunk.length < (wasShort ? shortReadBytes : readBytes)
     const isReserved = this.balance.reservedBytes >= readBytes
     this.isNextReadShort = !isReserved && (this.#isDrained || !this.balance.hasRoom(readBytes, 'request'))
-    return wasShort && !this.#isDrained && !this.isNextReadShort
+    return (wasShort && !this.#isDrained && !this.isNextReadShort) || this.#options.goesLast()
   }
 
   /** Counts the connection's memory, and resumes or pauses the socket. */

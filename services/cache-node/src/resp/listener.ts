@@ -99,6 +99,7 @@ export class RespListener {
       refusals: new Refusals(options.logger, options.oversizedWrites),
       unreadiness: options.unreadiness,
       finishing: new Map(),
+      subscribedAt: Number.NEGATIVE_INFINITY,
       facts: () => ({
         ...backend.pubsub.broker.stats,
         closedSubscribers: backend.pubsub.outboxes.closedSubscribers,

@@ -25,6 +25,7 @@ export interface SubscriptionsOptions {
   readonly record: ClientRecord
   /** Closes the connection. */
   readonly close: () => void
+  readonly onSubscribe: () => void
 }
 
 export class Subscriptions implements Subscriber {
@@ -55,7 +56,8 @@ export class Subscriptions implements Subscriber {
   /** Returns the step that subscribes, and that writes the confirmations before any of their messages. */
   subscribe(command: string, kind: Kind, names: readonly string[]): SubscriptionChange {
     return this.#stepOf((confirmed) => {
-      const { pubsub, socket, output, record } = this.#options
+      const { pubsub, socket, output, record, onSubscribe } = this.#options
+      onSubscribe()
       const added = new Set<string>()
       const countBefore = this.#confirmedCountOf(kind)
       const confirmations = names.map((name) => {

@@ -248,6 +248,19 @@ test('subscriptions collect messages as soon as they are read, and deliver them 
   )
 })
 
+test('while clients subscribe, a message waits for the subscriptions that are read together with it', async (t) => {
+  const [client, publisher] = [new RedisClient(t, node.respPort), new RedisClient(t, node.respPort)]
+  await client.one('SUBSCRIBE first')
+  await publisher.one('PUBLISH other 1')
+  await client.one('SUBSCRIBE second')
+  t.strictSame(await Promise.all([publisher.one('PUBLISH room 1'), client.one('SUBSCRIBE room')]), [
+    1,
+    ['subscribe', 'room', 3],
+  ])
+  client.socket.destroy()
+  await until(() => node.pubsub.broker.stats.subscriptions === 0, 'the subscriptions have ended')
+})
+
 test("an access token's listings take turns at a limited rate, and those that wait share one list", async (t) => {
   const names = [''.padEnd(listedBytesPerSecondMax / 20)]
   const requests: number[] = []
