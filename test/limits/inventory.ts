@@ -494,6 +494,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/session/session': {
     'the number of commands in flight is limited': ['session/session#waitingMax'],
+    'fewer commands are forwarded at once while their values are large': ['session/responder#expectedBytesMax'],
     'a session pauses under backpressure, and resumes when the client has read its output': [
       'memory/accounts#outputBytes',
     ],

@@ -4,6 +4,7 @@ import { LoopCounter, sliceMs } from '#node/net/time-slice.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
 import type { CommandResult } from '#node/replication/executor.js'
 import type { SessionHandler } from '#node/session/handler.js'
+import { expectedBytesMax, firstExpectedBytes } from '#node/session/responder.js'
 import { checksBetweenFlushes, Session, type SessionOptions, waitingMax } from '#node/session/session.js'
 import {
   defaultLimits,
@@ -12,6 +13,7 @@ import {
   RingholdError,
   writeAsk,
   writeCommand,
+  writeResume,
   writeRing,
   writeSignal,
 } from '#sdk/protocol/index.js'
@@ -43,10 +45,9 @@ function newSession(execute: Execute, options: Partial<SessionOptions> = {}) {
   const faults: unknown[] = []
   const transport = {
     isFullNow: false,
-    send: (bytes: Uint8Array, done?: () => void) => {
+    send: (bytes: Uint8Array) => {
       log.push('send')
       listener.receive(bytes.slice())
-      done?.()
       return true
     },
     isFull: (_bytes: number) => transport.isFullNow,
@@ -382,4 +383,43 @@ test('only a get opens a watch, although other commands use the same bit for oth
     t.equal(log.includes('send'), isWatching, command.type)
     session.disconnected()
   }
+})
+
+test('a forwarded write that fails late blocks its key until the client has seen the error', async (t) => {
+  for (const code of ['RINGHOLD_OVERLOADED', 'RINGHOLD_OWNER_TIMEOUT'] as const) {
+    let executed = 0
+    const { session, listener } = newSession(() => (executed++ === 0 ? failing(new RingholdError(code)) : miss))
+    const resume = (errorsSeen: number) => {
+      const writer = new FrameWriter()
+      writeResume(writer, errorsSeen)
+      return writer.take()
+    }
+    session.receive(Buffer.concat([helloBytes(), resume(0), bytesOf([commands.set('k', 'a')], { isDirect: false })]))
+    await nextIteration()
+    const later = [commands.set('k', 'b'), commands.get('k'), commands.get('other')]
+    session.receive(bytesOf(later, { firstId: 2, isDirect: false }))
+    session.receive(Buffer.concat([resume(3), bytesOf([commands.get('k')], { firstId: 5, isDirect: false })]))
+    // A command that has not run must not inherit the unknown outcome.
+    const refusal = code === 'RINGHOLD_OVERLOADED' ? code : 'RINGHOLD_RING_UNSETTLED'
+    t.strictSame(
+      listener.answers.map(({ said }) => said),
+      [code, refusal, refusal, 'miss', 'miss'],
+    )
+  }
+})
+
+test('fewer commands are forwarded at once while their values are large', async (t) => {
+  const waiting: ((executed: CommandResult) => void)[] = []
+  const { session } = newSession(() => later(waiting))
+  const reads = Array.from({ length: 4 * waitingMax }, () => commands.get('k'))
+  const answerAll = async (bytes: number) => {
+    const outcome = { type: 'hit', value: new Uint8Array(bytes), contentType: 'text/plain', version: 1 } as const
+    for (const succeed of waiting.splice(0)) succeed({ outcome, by: 'n2' })
+    while (waiting.length === 0) await nextIteration()
+    return waiting.length
+  }
+  session.receive(Buffer.concat([helloBytes(), bytesOf(reads, { isDirect: false })]))
+  t.equal(waiting.length, expectedBytesMax / firstExpectedBytes, 'a new session expects large values')
+  t.equal(await answerAll(firstExpectedBytes / 2), (2 * expectedBytesMax) / firstExpectedBytes)
+  t.equal(await answerAll(100), waitingMax)
 })

@@ -5,13 +5,16 @@
  *      client   set A ── set B ───────────── resume 2 ── set A ── set B
  *      node        error 1 ── error 2 (because of A)        ok       ok
  *
- * A refused write blocks reads and writes, and a refused read blocks only writes. Lease requests are not ordered.
+ * A refused write blocks reads and writes, and a refused read blocks only writes. Lease requests are not ordered. A
+ * forwarded command blocks its key in the same way when it fails later, even if its outcome is unknown.
  */
-import type { CommandView, RingholdError } from '@ringhold/sdk/protocol'
-import { hash32Bytes } from '@ringhold/sdk/ring'
+import { type CommandView, RingholdError } from '@ringhold/sdk/protocol'
+import { hash32Range } from '@ringhold/sdk/ring'
 
 /** Keys are hashed into this many buckets to bound memory. A refused command blocks all keys of its bucket. */
 const bucketCount = 1_024
+/** Stands for the bucket of a command whose failure blocks no key. */
+export const noBucket = -1
 
 interface Refusal {
   readonly error: RingholdError
@@ -33,17 +36,16 @@ export class RefusedKeys {
   }
 
   /**
-   * Records that an error frame was sent, and blocks the key if the client will retry. Pass `command` only if it was
-   * refused before it began to execute.
+   * Records that an error frame was sent for a command of this type, and blocks the bucket of its key if the client will
+   * retry.
    */
-  sent(error: RingholdError, command: CommandView | undefined): void {
+  sent(error: RingholdError, type: CommandView['type'], bucket: number): void {
     const number = ++this.#errorsSent
-    if (command === undefined || command.type === 'lease' || !error.retryable || error.executed !== 'no') return
-    const refusals = command.isWrite ? this.#writes : this.#reads
-    const bucket = bucketOf(command)
+    if (bucket === noBucket || type === 'lease' || !error.retryable) return
+    const refusals = type === 'get' ? this.#reads : this.#writes
     // Delete the old entry first, so that the Map's insertion order stays sorted by error number.
     refusals.delete(bucket)
-    refusals.set(bucket, { error, number })
+    refusals.set(bucket, { error: error.executed === 'no' ? error : behindUnknownOutcome(), number })
   }
 
   /** Unblocks the keys whose errors the client has received. `errorsSeen` counts its error frames, modulo 2^32. */
@@ -57,6 +59,12 @@ export class RefusedKeys {
   }
 }
 
-function bucketOf({ key }: CommandView): number {
-  return hash32Bytes(key, 0) % bucketCount
+export function bucketOf(command: CommandView): number {
+  return hash32Range(command, 0) % bucketCount
+}
+
+/** Returns the refusal of a command that follows a write with an unknown outcome. */
+function behindUnknownOutcome(): RingholdError {
+  const detail = 'an earlier command on this key has failed, and its retry must run first'
+  return new RingholdError('RINGHOLD_RING_UNSETTLED', { detail, executed: 'no' })
 }

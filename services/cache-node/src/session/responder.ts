@@ -26,10 +26,11 @@ import { isOversizedWrite } from '../observability/oversized-writes.ts'
 import { type CommandResult, DeferredResult, type ResultReceiver } from '../replication/commands/command-result.ts'
 import { tooLarge } from '../replication/commands/derive.ts'
 import type { NodeCommand } from '../replication/node-command.ts'
+import type { Origin } from '../replication/ownership/decide.ts'
 import type { Watch } from '../watches/watches.ts'
 import type { SessionHandler } from './handler.ts'
 import { HitFrame } from './hit-frame.ts'
-import { RefusedKeys } from './refused-keys.ts'
+import { bucketOf, noBucket, RefusedKeys } from './refused-keys.ts'
 
 export interface ResponderOptions {
   readonly handler: SessionHandler
@@ -58,11 +59,23 @@ export interface ResponderOptions {
  */
 let lastAnonymousId = 0
 
+/**
+ * A session stops reading commands while its forwarded ones are expected to return this many bytes. Their values cannot
+ * wait for a buffer like those in the store, so a burst would otherwise exceed the limit on unread replies.
+ */
+export const expectedBytesMax = 16 * 1_048_576
+/** The size that a new session expects of each forwarded value, and the factor by which a smaller reply lowers it. */
+export const firstExpectedBytes = 1_048_576
+const expectedBytesDecay = 7 / 8
+
 export class Responder implements ResultReceiver {
   /** The number of commands that have not been answered yet. */
   waiting = 0
   /** The number of unanswered commands that count towards backpressure: all but lease requests, which only wait. */
   inFlight = 0
+  /** The number of unanswered commands without the `direct` flag that return a value, and its expected size. */
+  #expectedValues = 0
+  #expectedBytes = firstExpectedBytes
   #handler: SessionHandler
   readonly #record: ClientRecord | undefined
   readonly #reader: FrameReader
@@ -96,6 +109,11 @@ export class Responder implements ResultReceiver {
     this.#hasRoom = hasRoom
     this.#mayWait = mayWait
     this.#hit = new HitFrame(writer)
+  }
+
+  /** Whether the session must wait for values from other nodes before it executes more commands. */
+  get expectsTooMuch(): boolean {
+    return this.#expectedValues * this.#expectedBytes >= expectedBytesMax
   }
 
   /** Records the client's ID and name, its capabilities and the largest value that it accepts, from its hello frame. */
@@ -187,7 +205,7 @@ export class Responder implements ResultReceiver {
     const origin = isHedge ? 'hedge' : isDirect ? 'direct' : 'plain'
     const refusal = isHedge ? undefined : this.#refusedKeys?.errorFor(command)
     if (refusal !== undefined) {
-      this.#refuse(id, refusal, command)
+      this.#refuse(id, refusal, command.type, bucketOf(command))
       return
     }
     this.#hit.command = command
@@ -196,36 +214,45 @@ export class Responder implements ResultReceiver {
       const executed = this.#handler.execute(command, origin, this.#hit, receivedAt, this.#record)
       if (executed === undefined) {
         if (this.#hit.isDeferred) this.blocked = command.kept()
-      } else if (executed instanceof DeferredResult) this.#wait(id, executed, command.type)
+      } else if (executed instanceof DeferredResult) this.#wait(command, executed, origin)
       else this.#reply(id, executed.outcome)
     } catch (error) {
       this.#countIfOversized(command.type, error)
-      this.#refuse(id, error, isHedge ? undefined : command)
+      this.#refuse(id, error, command.type, isHedge ? noBucket : bucketOf(command))
     }
   }
 
-  #wait(id: number, deferred: DeferredResult, type: NodeCommand['type']): void {
+  #wait(command: NodeCommand, deferred: DeferredResult, origin: Origin): void {
+    const { id, type } = command
     this.waiting++
     if (type !== 'lease') this.inFlight++
     deferred.id = id
     deferred.type = type
+    deferred.bucket = origin === 'plain' ? bucketOf(command) : noBucket
+    if (expectsValue(deferred)) this.#expectedValues++
     deferred.deliverTo(this)
   }
 
-  succeed({ outcome }: CommandResult, { id, type }: DeferredResult): void {
-    this.#reply(id, outcome)
-    this.#completed(type)
+  succeed({ outcome }: CommandResult, deferred: DeferredResult): void {
+    if (expectsValue(deferred)) {
+      const bytes = outcome.type === 'hit' ? outcome.value.length : 0
+      this.#expectedBytes = Math.max(bytes, Math.floor(this.#expectedBytes * expectedBytesDecay))
+    }
+    this.#reply(deferred.id, outcome)
+    this.#completed(deferred)
   }
 
-  fail(error: RingholdError, { id, type }: DeferredResult): void {
+  fail(error: RingholdError, deferred: DeferredResult): void {
+    const { id, type, bucket } = deferred
     this.#countIfOversized(type, error)
-    this.#refuse(id, error)
-    this.#completed(type)
+    this.#refuse(id, error, type, bucket)
+    this.#completed(deferred)
   }
 
-  #completed(type: NodeCommand['type']): void {
+  #completed(deferred: DeferredResult): void {
     this.waiting--
-    if (type !== 'lease') this.inFlight--
+    if (deferred.type !== 'lease') this.inFlight--
+    if (expectsValue(deferred)) this.#expectedValues--
     this.#onReply()
   }
 
@@ -237,16 +264,21 @@ export class Responder implements ResultReceiver {
     if (this.#isClosed) return
     const { valueBytesMax } = this.#hit
     if (outcome.type === 'hit' && outcome.value.length > valueBytesMax) {
-      this.#refuse(id, tooLarge(outcome.value.length, valueBytesMax))
+      this.#refuse(id, tooLarge(outcome.value.length, valueBytesMax), 'get', noBucket)
     } else writeOutcome(this.#writer, id, outcome)
   }
 
-  #refuse(id: number, thrown: unknown, unstarted?: NodeCommand): void {
+  #refuse(id: number, thrown: unknown, type: NodeCommand['type'], bucket: number): void {
     if (this.#isClosed) return
     const error = codedError(thrown, this.#handler)
-    this.#refusedKeys?.sent(error, unstarted)
+    this.#refusedKeys?.sent(error, type, bucket)
     writeError(this.#writer, id, error)
   }
+}
+
+/** Returns whether a command that waits may have been forwarded, and returns a value. */
+function expectsValue({ type, bucket }: DeferredResult): boolean {
+  return bucket !== noBucket && (type === 'get' || type === 'take' || type === 'get-and-touch')
 }
 
 /**

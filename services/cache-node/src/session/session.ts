@@ -214,14 +214,18 @@ export class Session extends ClientReader {
    * look at the transport, so it is valid only if `#mayContinue()` returned true and nothing has been sent since.
    */
   #hasCapacity(): boolean {
-    return this.#writer.length < scarceOutputBytes && this.#responder.inFlight < waitingMax && !this.isClosed
+    return this.#writer.length < scarceOutputBytes && this.#mayWaitForMore() && !this.isClosed
+  }
+
+  #mayWaitForMore(): boolean {
+    return this.#responder.inFlight < waitingMax && !this.#responder.expectsTooMuch
   }
 
   /** Returns whether the session may execute another command, or must apply backpressure. Flushes a full buffer. */
   #mayContinue(): boolean {
     const bytes = this.#outputBuffers.highWaterMark
     if (this.#writer.length >= bytes) this.#flush()
-    if (!this.isClosed && this.#responder.inFlight < waitingMax && !this.transport.isFull(bytes)) return true
+    if (!this.isClosed && this.#mayWaitForMore() && !this.transport.isFull(bytes)) return true
     this.#stopWaiting()
     return false
   }

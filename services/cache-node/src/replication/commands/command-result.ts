@@ -57,9 +57,10 @@ export interface ResultReceiver {
  * in flight, and a promise would allocate about ten objects for each.
  */
 export class DeferredResult extends CommandTimer implements CommandCallback {
-  /** The request id and the type of the command, for a receiver that has set them. */
+  /** The request id and the type of the command, and a hash of its key, for a receiver that has set them. */
   id = 0
   type: CommandView['type'] = 'get'
+  bucket = 0
   #done: ResultReceiver | undefined = undefined
   #onEnd: (() => void)[] | undefined = undefined
   #isCompleted = false

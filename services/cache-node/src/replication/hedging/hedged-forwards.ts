@@ -2,6 +2,8 @@
  * Hedges the reads that this node forwards for clients that do not know the ring: if the coordinator is slow, a replica
  * is asked too, and the first answer wins (Dean and Barroso, "The Tail at Scale", 2013). While the coordinator is
  * silent, the replica is asked first.
+ *
+ * The reads of SDK clients are not hedged, because a replica may lack a write that the same client has just made.
  */
 import { HedgeBudget } from '@ringhold/sdk/protocol'
 import { type CommandResult, isDeclined } from '../commands/command-result.ts'
@@ -83,7 +85,7 @@ export class HedgedForwards {
 
   /** Returns the replica to send a hedged read to, or undefined if the command cannot be hedged now. */
   #replicaFor({ command, origin, token, isHedged }: PendingCommand): string | undefined {
-    if (isHedged || command.type !== 'get' || origin !== 'plain') return undefined
+    if (isHedged || command.type !== 'get' || origin !== 'plain' || command.client !== 0) return undefined
     if (!this.#budget.allows(this.#options.counters.forwarded)) return undefined
     const { ring, self } = this.#context
     const replicas = ring.owners(token).slice(1)
