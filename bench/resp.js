@@ -40,6 +40,7 @@ const servers = {
   replicated: () => startRedis({ hasReplica: true }),
   node: () => startFleet('one node', 1),
   fleet: () => startFleet('three nodes, two copies', 3),
+  forwarded: () => withSdk(started.fleet),
 }
 
 const rows = {
@@ -53,7 +54,12 @@ const rows = {
   ioredis: {
     title: `ioredis with auto-pipelining on one connection, 80% reads, concurrency ${ioredisConcurrency}`,
     servers: ['standalone', 'node', 'fleet'],
-    load: ioredisLoad,
+    load: clientLoad,
+  },
+  'one-address': {
+    title: `ioredis, and the SDK with routing: 'forwarded', through one node, 80% reads, concurrency ${ioredisConcurrency}`,
+    servers: ['fleet', 'forwarded'],
+    load: clientLoad,
   },
 }
 
@@ -183,7 +189,7 @@ async function fillWindows(client) {
     await Promise.all(windows.slice(at, at + ioredisConcurrency).map((key) => client.zadd(key, ...members)))
 }
 
-async function ioredisLoad({ name, client }) {
+async function clientLoad({ name, client }) {
   const startedAt = performance.now()
   let count = 0
   const work = async () => {
@@ -232,7 +238,16 @@ async function startFleet(name, size) {
     if (size > 1) await until(isReplicated, 'all ring tokens have two copies', { everyMs: 200 })
   }
   const counter = await keyNotOwnedBy(fleet[0])
-  return { name, port, client: await filled(port), counter, pids: fleet.map(({ child }) => child.pid) }
+  const { client: url } = await fleet[0].ready()
+  return { name, port, url, client: await filled(port), counter, pids: fleet.map(({ child }) => child.pid) }
+}
+
+/** Connects the SDK to the node that the fleet's Redis client uses. It has a cache of its own, for its value format. */
+async function withSdk({ url, pids }) {
+  const client = (await Ringhold.connect({ nodes: [url], routing: 'forwarded' })).cache('sdk')
+  for (let at = 0; at < keyCount; at += ioredisConcurrency)
+    await Promise.all(keys.slice(at, at + ioredisConcurrency).map((key) => client.set(key, value)))
+  return { name: 'the same nodes, with the SDK', client, pids }
 }
 
 /** Returns an unused key of which the node is neither coordinator nor replica, or undefined if it owns every key. */

@@ -66,6 +66,8 @@ export const capabilities = {
   sets: 65_536,
   /** Peers can compare many ring tokens by one digest. */
   combinedDigests: 131_072,
+  /** After a peer has declined a write in a batch of forwarded commands, it declines the later writes of that key too. */
+  orderedBatches: 262_144,
   /** A node refuses a request that names the ID of another fleet. */
   fleetIds: 4_194_304,
   /** Clients whose updates of a key conflict can take turns; see `turnVersion`. */

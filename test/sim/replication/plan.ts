@@ -94,6 +94,8 @@ export interface Plan {
   readonly hasPlainCaller?: boolean
   /** Whether the last client acts as a Redis client (redis-calls.ts), and increments come in bursts. */
   readonly hasRedisClient?: boolean
+  /** Whether the first client acts as an SDK client behind a load balancer, which sends all commands to one node. */
+  readonly hasOneAddress?: boolean
   /** The delay after which clients and forwarding nodes hedge reads. If absent, hedging and quick failover are off. */
   readonly hedgeAfterMs?: number
   /** Limits so small that a run reaches them many times. If absent, the limits in sim-settings.ts apply. */
@@ -202,6 +204,7 @@ export function planOf(seed: number): Plan {
     ...(streamOf(seed, 'clears')() < 0.3 && { clears: true }),
     ...(seed % 4 === 3 && { hasTickets: true }),
     ...(streamOf(seed, 'redis')() < 0.5 && { hasRedisClient: true }),
+    ...(seed % 10 === 5 && { hasOneAddress: true }),
     ...hedgingOf(streamOf(seed, 'hedging')),
     ...(isTiny && { limits: tinyLimitsOf(streamOf(seed, 'limits')) }),
     chaosMs: Math.round(isSeedGone ? partitionedUntilMs : chaosMs),

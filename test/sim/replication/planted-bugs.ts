@@ -372,7 +372,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a write of a batch loses its idempotency key and its reserved version when it is retried',
     seed: lostReplies,
     file: '/replication/commands/forward-batches.js',
-    find: 'routing.sentInBatch(pending, batch.sequences[id], batch.reserved[id]);',
+    find: 'routing.sentInBatch(pending, this.#clientOf(batch), batch.sequences[id], batch.reserved[id]);',
     replace: ';',
   },
   {

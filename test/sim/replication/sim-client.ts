@@ -8,12 +8,14 @@ import type { Ring } from '@ringhold/sdk/ring'
 import { Breaker } from '#sdk/fleet/health.js'
 import {
   backoffOf,
+  candidatesMax,
   decide,
   executedOf,
   type Failure,
   noAttempts,
   type RoutedCall,
   type Routes,
+  type Step,
   stepOf,
 } from '#sdk/fleet/router.js'
 import { cacheName, contentType, fleetName } from './keys.ts'
@@ -102,8 +104,22 @@ export class SimClient implements End {
     else if (this === clients.at(-1) && (plan.hasPlainCaller || isHedged)) this.#sendPlain(call)
     else {
       this.#step(call)
-      if (isHedged) this.#world.schedule.after(hedgeAfterMs, () => this.#hedge(call))
+      if (isHedged && !this.#hasOneAddress) this.#world.schedule.after(hedgeAfterMs, () => this.#hedge(call))
     }
+  }
+
+  get #hasOneAddress(): boolean {
+    return this.#world.plan.hasOneAddress === true && this === this.#world.clients[0]
+  }
+
+  /** Returns the node that a load balancer has connected the client to. It chooses again after a failure. */
+  #connectedStep({ attempts }: Call): Step {
+    const { running } = this.#world
+    if (running.length === 0 || attempts.failedNodes.length >= candidatesMax) return { type: 'backoff' }
+    const { name = '', isRunning = false } = this.#connected ?? {}
+    if (!isRunning || attempts.failedNodes.includes(name) || attempts.retriedNode === name)
+      this.#connected = oneOf(this.#random, running)
+    return { type: 'send', node: (this.#connected as SimNode).name, isDirect: false }
   }
 
   /** Asks a replica. Unlike the SDK, this client also does so while it has a write of the key in flight. */
@@ -204,7 +220,8 @@ export class SimClient implements End {
     if (call.isOver) return
     const routes = this.#routes
     if (routes === undefined) return this.#pause(call, 50)
-    const step = stepOf(routes, call, (node) => this.#breaker(node).allows(this.#world.now))
+    const allows = (node: string) => this.#breaker(node).allows(this.#world.now)
+    const step = this.#hasOneAddress ? this.#connectedStep(call) : stepOf(routes, call, allows)
     if (step.type !== 'send') {
       this.refresh()
       const { attempts, backoffMs } = backoffOf(call.attempts, this.#random())

@@ -301,7 +301,10 @@ export class SimNode implements Server {
 
   // Inputs from clients and peers.
 
-  /** Handles a client's command. A write carries an idempotency key and a deadline. */
+  /**
+   * Handles a client's command. A write carries an idempotency key and a deadline. The messages for an SDK client that
+   * does not route its commands leave at the end of an event-loop iteration, so batches can form.
+   */
   command(
     { command, client, sequence, until, caller }: SentCommand,
     origin: Origin,
@@ -309,14 +312,16 @@ export class SimNode implements Server {
   ): void {
     this.#input(() => {
       const view = NodeCommand.of(command)
+      const isBatched = origin === 'plain' && client !== 0 && this.#world.plan.hasOneAddress
+      if (view.isWrite || isBatched) view.client = client
       if (view.isWrite) {
-        view.client = client
         view.sequence = sequence
         view.caller = caller
         view.dueAt = this.localNow + until - this.#world.now
       }
       this.#execute(view, origin, reply)
-      this.#perform(this.engine.takeEffects())
+      if (isBatched) this.#later(iterationMs, () => this.#perform(this.engine.takeEffects()))
+      else this.#perform(this.engine.takeEffects())
     })
   }
 

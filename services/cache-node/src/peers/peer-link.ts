@@ -131,6 +131,11 @@ export class PeerLink<Request, Reply> {
     return this.#connection !== undefined || this.#pending.size > 0
   }
 
+  /** The capabilities that the peer announced in the last handshake, or before it those that every peer has. */
+  get capabilities(): number {
+    return this.#capabilities
+  }
+
   get url(): string {
     return this.#options.url
   }

@@ -1,5 +1,5 @@
 /** Creates and connects the parts of the replication engine. */
-import type { Limits } from '@ringhold/sdk/protocol'
+import { allCapabilities, type Limits } from '@ringhold/sdk/protocol'
 import type { LargeCollections } from '../observability/large-collections.ts'
 import type { SlowLog } from '../observability/slow-log.ts'
 import { Scan } from '../scans/scan.ts'
@@ -44,6 +44,8 @@ export interface ReplicationEngineOptions {
   /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly readiness: (now: number) => Readiness
+  /** Returns the capabilities that a peer is known to have. Default: all. */
+  readonly capabilitiesOf?: (member: string) => number
   /** Allocates buffers for large writes that are waiting for replicas. Default: garbage-collected memory. */
   readonly memory?: RecordMemory
   /** Runs encoded Redis commands on one key's entry (see commands/operation.ts). */
@@ -90,8 +92,9 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const failovers = new Failover(context)
   const scan = new Scan({ ...shared, isReady })
   const common = { ...shared, data, claims, invalidator, waiting, execution, failovers, permits, replicaReads, scan }
-  const routing = new Routing({ ...common, sync, hedges })
-  const batches = new ForwardBatches({ ...shared, replicas, waiting, hedges, routing })
+  const routing: Routing = new Routing({ ...common, sync, hedges, batch: (pending) => batches.addOrdered(pending) })
+  const { capabilitiesOf = () => allCapabilities } = options
+  const batches = new ForwardBatches({ ...shared, replicas, waiting, hedges, routing, capabilitiesOf })
   const batchExecution = new BatchExecution({ context, tryExecute })
   const replicaWrites = new ReplicaWrites({ ...shared, claims, fill: data.fill, limits })
   const requests = new RequestDispatcher({ ...common, batchExecution, replicaWrites, execute })

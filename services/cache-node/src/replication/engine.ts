@@ -23,7 +23,7 @@ import type { LocalScanRequest, ScanPage, ScanRequest } from '../scans/scan.ts'
 import type { Watches } from '../watches/watches.ts'
 import { type CommandCallback, type CommandResult, declined, type HIT_IN_SINK } from './commands/command-result.ts'
 import { CommandCheck } from './commands/local-execution.ts'
-import { newPendingCommand } from './commands/waiting.ts'
+import { isOrdered, newPendingCommand } from './commands/waiting.ts'
 import type { ReplicationContext, ReplicationEffect } from './context.ts'
 import { dataParts, type PartsFactory } from './data-parts.ts'
 import { type EngineParts, engineParts, type ReplicationEngineOptions } from './engine-parts.ts'
@@ -58,8 +58,12 @@ export class ReplicationEngine {
   readonly #options: ReplicationEngineOptions
   /** The time of the last tick. A long gap since then means that the process has stalled. */
   #tickedAt = Number.POSITIVE_INFINITY
-  /** The number of records that were buffered for replicas before the current command, message or tick. */
+  /**
+   * The number of records that were buffered for replicas, and of commands that were batched for forwarding, before the
+   * current command, message or tick.
+   */
   #bufferedBefore = 0
+  #batchedBefore = 0
 
   /** `parts` creates the rebalancing and anti-entropy components. Only tests override it. */
   constructor(options: ReplicationEngineOptions, parts: PartsFactory = dataParts) {
@@ -165,7 +169,7 @@ export class ReplicationEngine {
     if (origin === 'hedge' && !ownership.holds(token)) return this.#readAsReplica(command, done)
     if (origin === 'plain' && batches.add(command, done)) return undefined
     // Send the commands that are batched for forwarding first, so that this later command cannot get ahead of them.
-    batches.flush()
+    if (!isOrdered(command, origin)) batches.flush()
     const kept = command.isBorrowed ? command.kept() : command
     const { dueAt } = command
     return routing.start(
@@ -425,7 +429,7 @@ export class ReplicationEngine {
   }
 
   #begin({ now, wallMs }: Moment): void {
-    const { replicas, queues, permits, replicaReads } = this.#parts
+    const { replicas, batches, queues, permits, replicaReads } = this.#parts
     const context = this.#context
     const { stallMs, tickIntervalMs } = context.settings
     const gapMs = now - context.now
@@ -434,6 +438,7 @@ export class ReplicationEngine {
     context.slowLog.now = now
     context.tickDueAt = now
     this.#bufferedBefore = replicas.buffered
+    this.#batchedBefore = batches.added
     if (gapMs > 2 * tickIntervalMs) queues.stalled()
     if (now - this.#tickedAt <= stallMs) return
     this.#tickedAt = now
@@ -457,7 +462,9 @@ export class ReplicationEngine {
    */
   #end(): ReplicationEffect[] {
     this.#roles.resumeCommands()
-    return this.#parts.replicas.buffered > this.#bufferedBefore ? this.takeEffects() : this.#parts.rpc.takeEffects()
+    const { replicas, batches, rpc } = this.#parts
+    const hasAdded = replicas.buffered > this.#bufferedBefore || batches.added > this.#batchedBefore
+    return hasAdded ? this.takeEffects() : rpc.takeEffects()
   }
 }
 

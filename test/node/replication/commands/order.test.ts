@@ -9,6 +9,7 @@ import { defaultReplicationSettings as settings } from '#node/replication/settin
 import { type ByteCommand, packTags, RingholdError } from '#sdk/protocol/index.js'
 import { holds } from '../../../property.ts'
 import { sampledRuns } from '../../../sample.ts'
+import { commandsIn } from '../operations.ts'
 import { type Answer, SmallNet, type SmallNode } from '../small-net.ts'
 
 const kinds = ['get', 'set', 'tagged', 'if absent', 'ack one', 'delete', 'take'] as const
@@ -100,7 +101,7 @@ test('a command queued behind a write that must be retried does not execute befo
   const receive = coordinator.receive.bind(coordinator)
   const error = new RingholdError('RINGHOLD_NOT_READY')
   coordinator.receive = (requestId, envelope, request, moment) =>
-    request.type === 'command' && NodeCommand.of(request.command).tags !== undefined
+    commandsIn(request).some(({ tags }) => tags !== undefined)
       ? [{ type: 'reply', requestId, envelope, reply: { type: 'refused', error } }]
       : receive(requestId, envelope, request, moment)
   const first = send('tagged', 'first')

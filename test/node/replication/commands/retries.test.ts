@@ -104,7 +104,7 @@ test('a forwarded write whose reply was lost is not reported as unexecuted by a 
   const { net, key, send, a, b } = fleet(['a', 'b', 'c'])
   let attempts = 0
   net.fate = ({ request, isReply }) => {
-    if (request.type !== 'command' || !isReply) return 1
+    if (request.type !== 'commands' || !isReply) return 1
     if (++attempts > 1) return 1
     a.isDown = true
     return 'lost'

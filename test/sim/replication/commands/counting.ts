@@ -40,7 +40,7 @@ export class Counting {
     const next = () => {
       if (!this.#isOn) return
       const name = oneOf(this.#random, names)
-      const burst = plan.hasRedisClient ? integerBetween(this.#random, [1, burstMax]) : 1
+      const burst = plan.hasRedisClient || plan.hasOneAddress ? integerBetween(this.#random, [1, burstMax]) : 1
       this.#one(name, burst)
       for (let at = 1; at < burst; at++) schedule.after(this.#random() * plan.latencyMs[1], () => this.#one(name, 1))
       schedule.after(2 * this.#random() * burst * operationsPerIncrement * plan.gapMs, next)

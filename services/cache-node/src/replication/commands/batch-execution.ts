@@ -2,6 +2,8 @@
  * Executes a batch of commands that another node has forwarded to this coordinator (forward-batches.ts). A command that
  * cannot start at once is declined, so that it does not delay the others, and the sender then
  * forwards it separately. The reply is sent when the writes of the batch have been replicated.
+ *
+ * After a write that will be sent again, the later writes of its key are declined too, so that they cannot overtake it.
  */
 
 import {
@@ -22,6 +24,7 @@ import { NodeCommand } from '../node-command.ts'
 import { ForwardedReader } from '../wire/forwarded.ts'
 import type { PeerReply, PeerRequest } from '../wire/messages.ts'
 import { type CommandResult, DeferredResult, declined, HIT_IN_SINK, type ResultReceiver } from './command-result.ts'
+import { slotOf } from './key-queues.ts'
 import { lateAfterMs } from './late-writes.ts'
 import type { LocalExecution } from './local-execution.ts'
 
@@ -61,20 +64,27 @@ export class BatchExecution {
     const writer = this.#writer
     const agoMs = clock.agoMs(sentAt, wallMs)
     const answers = new Answers(reply)
+    let blockedSlots: Set<number> | undefined
     writer.clear()
     this.#reader.feed(frames)
     while (this.#reader.nextCommand(command)) {
       const { id, isWrite } = command
       command.client = client
       command.guard = isWrite && agoMs >= lateAfterMs ? { version: sentAt, lateAt: now } : undefined
-      const mayStart = (!isWrite || agoMs < command.leftMs) && writer.length < answerBytesMax
+      const isBlocked = isWrite && (agoMs >= command.leftMs || blockedSlots?.has(slotOf(command)))
+      let isSentAgain: boolean
       try {
-        const result = mayStart ? this.#execute(command, answers, sender) : declined
+        const result = isBlocked || writer.length >= answerBytesMax ? declined : this.#execute(command, answers, sender)
         if (result !== undefined) writeOutcome(writer, id, result)
+        isSentAgain = result === declined
       } catch (error) {
         if (!(error instanceof RingholdError)) throw error
         writeError(writer, id, error)
+        isSentAgain = error.retryable
       }
+      if (!isWrite || !isSentAgain) continue
+      blockedSlots ??= new Set()
+      blockedSlots.add(slotOf(command))
     }
     answers.started(writer)
   }

@@ -7,8 +7,12 @@
  *
  * A batch has one reply, so its commands must not wait for different things. Reads therefore travel apart from writes,
  * and the writes of a batch wait for the same replicas.
+ *
+ * An SDK client's commands have batches of their own, which carry that client's ID, sequence numbers and deadlines.
+ * They come from routing.ts, once they are first in the client's queue for their key. The writes that are queued
+ * behind such a write travel along with it, because a hot key's queue would otherwise never drain.
  */
-import { FrameReader, FrameWriter, RingholdError, readAnswer, type Version } from '@ringhold/sdk/protocol'
+import { capabilities, FrameReader, FrameWriter, RingholdError, readAnswer, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
 import type { NodeCommand } from '../node-command.ts'
@@ -23,7 +27,14 @@ import { type CommandCallback, isDeclined } from './command-result.ts'
 import type { Counters } from './local-execution.ts'
 import type { Replica, ReplicaLogs } from './replica-logs.ts'
 import { type Routing, replyMarginMs } from './routing.ts'
-import { attemptTimeoutMs, bytesOf, newPendingCommand, type PendingCommand, type WaitingCommands } from './waiting.ts'
+import {
+  attemptTimeoutMs,
+  bytesOf,
+  isOrdered,
+  newPendingCommand,
+  type PendingCommand,
+  type WaitingCommands,
+} from './waiting.ts'
 
 /** A batch is sent as soon as it has this many commands or bytes. */
 const commandsMax = 512
@@ -36,6 +47,8 @@ const noNumbers: number[] = []
 class Batch {
   readonly owner: string
   readonly isWrite: boolean
+  /** The ID of the SDK client that sent the commands, or 0 if they are from HTTP and Redis clients. */
+  readonly client: number
   /** How long after the batch is sent the coordinator may still start its writes, in milliseconds. */
   readonly leftMs: number
   readonly commands: NodeCommand[]
@@ -47,23 +60,32 @@ class Batch {
   sequences = noNumbers
   reserved: Version[] = noNumbers
   /**
-   * The routing state of each command. It stays empty unless the reply is late and the reads are sent to replicas too.
+   * The routing state of each command. For HTTP and Redis clients, it stays empty unless the reply is late and the reads
+   * are sent to replicas too.
    */
   readonly pending: PendingCommand[] = []
+  /** The commands from this id on are queued behind an earlier write of the batch. */
+  queuedFrom = commandsMax
   bytes = 0
   sentAt = 0
 
   constructor(owner: string, first: NodeCommand, done: CommandCallback, leftMs: number) {
     this.owner = owner
     this.isWrite = first.isWrite
+    this.client = first.client
     this.leftMs = leftMs
     this.commands = [first]
     this.callbacks = [done]
+  }
+
+  get isFull(): boolean {
+    return this.commands.length >= commandsMax || this.bytes >= bytesMax
   }
 }
 
 /** Holds the unsent batch for one coordinator's reads, or for the writes with one replica set. */
 interface Lane {
+  readonly owner: string
   batch: Batch | undefined
 }
 
@@ -78,9 +100,12 @@ export interface ForwardBatchesOptions {
   readonly hedges: HedgedForwards
   readonly counters: Counters
   readonly readiness: (now: number) => Readiness
+  readonly capabilitiesOf: (member: string) => number
 }
 
 export class ForwardBatches {
+  /** The number of commands that have been added since the last flush. */
+  added = 0
   readonly #options: ForwardBatchesOptions
   readonly #context: ReplicationContext
   /** The lanes of reads by their coordinator, and those of writes by their replica set. */
@@ -98,43 +123,91 @@ export class ForwardBatches {
 
   /** Whether any batch is waiting for `flush()`. */
   get hasUnsent(): boolean {
-    return this.#openCount > 0
+    return this.added > 0
   }
 
   /**
-   * Adds a command to the batch for its coordinator. Returns false, and does nothing, if the command must be routed on
-   * its own.
+   * Adds the command of an HTTP or Redis client to the batch for its coordinator. Returns false, and does nothing, if
+   * the command must be routed on its own.
    */
   add(command: NodeCommand, done: CommandCallback): boolean {
-    const { ownership, replicas, waiting, counters, rpc } = this.#options
+    const { client, sequence, dueAt, valueBytesMax = 0 } = command
+    if (client !== 0 || sequence !== 0 || dueAt !== Number.POSITIVE_INFINITY || valueBytesMax > batchedBytesMax)
+      return false
+    const lane = this.#laneFor(command)
+    if (lane === undefined || !this.#options.waiting.admitBatched(command)) return false
+    this.#addTo(lane, command.isBorrowed ? command.kept() : command, done, undefined)
+    return true
+  }
+
+  /** Like `add`, for the command of an SDK client. Throws if too many commands are waiting. */
+  addOrdered(pending: PendingCommand): boolean {
+    const { command, origin, done } = pending
+    if (origin !== 'plain' || pending.wasBatched || command.client < 0 || !isOrdered(command, origin)) return false
+    const lane = command.isWrite && command.sequence === 0 ? undefined : this.#laneFor(command)
+    if (lane === undefined) return false
+    this.#options.waiting.admit(pending)
+    pending.wasBatched = true
+    this.#addTo(lane, command, done, pending)
+    return true
+  }
+
+  /** Returns the lane in which a command can be batched, if there is one. */
+  #laneFor(command: NodeCommand): Lane | undefined {
+    const { ownership, replicas } = this.#options
     const { token, isWrite } = command
-    const bytes = bytesOf(command)
-    if (bytes > batchedBytesMax || !this.#isSimple(command) || ownership.state(token) !== 'none') return false
+    if (!this.#isSimple(command) || ownership.state(token) !== 'none') return undefined
     const owners = replicas.of(token)
     const [first] = owners
-    if (first === undefined || first.name !== this.#context.ring.coordinator(token)) return false
+    if (first === undefined || first.name !== this.#context.ring.coordinator(token)) return undefined
     const target = isWrite ? owners : first
-    const lane = this.#lanes.get(target) ?? this.#newLane(target)
-    if ((lane.batch === undefined && !this.#mayBatchFor(first.name)) || !waiting.admitBatched(command)) return false
-    counters.forwarded++
-    const kept = command.isBorrowed ? command.kept() : command
-    done.waitsFor?.('node', kept, first.name)
+    const lane = this.#lanes.get(target) ?? this.#newLane(target, first.name)
+    return lane.batch !== undefined || this.#mayBatchFor(first.name) ? lane : undefined
+  }
+
+  #addTo(lane: Lane, command: NodeCommand, done: CommandCallback, pending: PendingCommand | undefined): void {
+    this.added++
+    if (lane.batch !== undefined && lane.batch.client !== command.client) this.#flush(lane)
     if (lane.batch === undefined) {
-      lane.batch = new Batch(first.name, kept, done, attemptTimeoutMs(command, this.#context, rpc.roundTrips))
+      const leftMs = attemptTimeoutMs(command, this.#context, this.#options.rpc.roundTrips)
+      lane.batch = new Batch(lane.owner, command, done, leftMs)
       this.#open[this.#openCount++] = lane
     } else {
-      lane.batch.commands.push(kept)
+      lane.batch.commands.push(command)
       lane.batch.callbacks.push(done)
     }
-    lane.batch.bytes += bytes
-    if (lane.batch.commands.length >= commandsMax || lane.batch.bytes >= bytesMax) this.#flush(lane)
-    return true
+    if (pending !== undefined) lane.batch.pending.push(pending)
+    this.#count(lane.batch, command, done)
+    if (lane.batch.isFull) this.#flush(lane)
+  }
+
+  #count(batch: Batch, command: NodeCommand, done: CommandCallback): void {
+    this.#options.counters.forwarded++
+    done.waitsFor?.('node', command, batch.owner)
+    batch.bytes += bytesOf(command)
+  }
+
+  /** Adds the writes that are queued behind those of a batch, as far as the coordinator can start them at once. */
+  #addQueued(batch: Batch): void {
+    batch.queuedFrom = batch.commands.length
+    for (let id = 0; id < batch.queuedFrom; id++) {
+      const { command: first, queue } = batch.pending[id] as PendingCommand
+      for (const pending of queue?.behind ?? []) {
+        const { command, done, dueAt } = pending
+        const mayStart = dueAt > this.#context.now && command.sequence !== 0 && this.#isSimple(command)
+        if (batch.isFull || !mayStart || !arePipelined(first, command)) break
+        batch.commands.push(command)
+        batch.callbacks.push(done)
+        batch.pending.push(pending)
+        this.#count(batch, command, done)
+      }
+    }
   }
 
   /** Sends all batches. */
   flush(): void {
     for (let at = 0; at < this.#openCount; at++) this.#flush(this.#open[at] as Lane)
-    this.#openCount = 0
+    this.#openCount = this.added = 0
   }
 
   #flush(lane: Lane): void {
@@ -143,21 +216,21 @@ export class ForwardBatches {
     if (batch !== undefined) this.#send(batch)
   }
 
-  #newLane(target: Replica | readonly Replica[]): Lane {
-    const lane = { batch: undefined }
+  #newLane(target: Replica | readonly Replica[], owner: string): Lane {
+    const lane = { owner, batch: undefined }
     this.#lanes.set(target, lane)
     return lane
   }
 
   /**
-   * Returns whether a command can be forwarded in a batch. It cannot if it must stay in order with its client's other
-   * commands, has a deadline, is a retry or is already delayed. Leases and writes with large replies are excluded too.
+   * Returns whether a command can be forwarded in a batch. It cannot if it is large, may have been executed or is already
+   * delayed. Leases and writes that return a value are excluded too.
    */
-  #isSimple({ type, client, sequence, reserved, dueAt, guard, valueBytesMax = 0 }: NodeCommand): boolean {
-    if (type === 'lease' || type === 'take' || type === 'get-and-touch' || valueBytesMax > batchedBytesMax) return false
-    const isFirstAttempt = client === 0 && sequence === 0 && reserved === 0
-    const isLate = guard !== undefined && guard.lateAt <= this.#context.now
-    return isFirstAttempt && dueAt === Number.POSITIVE_INFINITY && !isLate
+  #isSimple(command: NodeCommand): boolean {
+    const { type, reserved, guard } = command
+    if (type === 'lease' || type === 'take' || type === 'get-and-touch' || bytesOf(command) > batchedBytesMax)
+      return false
+    return reserved === 0 && (guard === undefined || guard.lateAt > this.#context.now)
   }
 
   /** Returns whether a batch may be opened, which requires that the coordinator is healthy and this node is ready. */
@@ -168,37 +241,44 @@ export class ForwardBatches {
   }
 
   #send(batch: Batch): void {
-    const { rpc } = this.#options
+    const { rpc, capabilitiesOf } = this.#options
     const { now, wallMs, clock } = this.#context
-    const { owner, isWrite, leftMs, commands } = batch
+    const { owner, isWrite, client, leftMs, commands, pending } = batch
+    if (isWrite && client !== 0 && (capabilitiesOf(owner) & capabilities.orderedBatches) !== 0) this.#addQueued(batch)
     if (isWrite) {
       batch.sequences = new Array(commands.length)
       batch.reserved = new Array(commands.length)
     }
     for (let id = 0; id < commands.length; id++) {
-      const sequence = isWrite ? this.#context.nextForwardedSequence() : 0
+      const command = commands[id] as NodeCommand
+      const sequence = isWrite ? command.sequence || this.#context.nextForwardedSequence() : 0
       if (isWrite) {
         batch.sequences[id] = sequence
         batch.reserved[id] = clock.next(wallMs)
       }
-      writeForwarded(this.#writer, commands[id] as NodeCommand, {
+      writeForwarded(this.#writer, command, {
         id,
         isDirect: false,
         sequence,
-        leftMs,
+        leftMs: client === 0 ? leftMs : Math.max(0, Math.min(leftMs, (pending[id] as PendingCommand).dueAt - now)),
         hasValueLimit: true,
       })
     }
     batch.sentAt = now
     rpc.send({
       to: owner,
-      request: { type: 'commands', client: isWrite ? this.#context.forwardingClient : 0, frames: this.#writer.take() },
+      request: { type: 'commands', client: this.#clientOf(batch), frames: this.#writer.take() },
       onResult: (result) => this.#completed(batch, result),
       timeoutMs: isWrite ? leftMs + replyMarginMs(this.#context, rpc.roundTrips) : leftMs,
-      onSlow: isWrite ? undefined : () => this.#hedge(batch),
+      onSlow: isWrite || client !== 0 ? undefined : () => this.#hedge(batch),
       sentAt: now,
       dueAt: now,
     })
+  }
+
+  /** Returns the client ID under which the coordinator deduplicates the commands of a batch, and orders its reads. */
+  #clientOf({ client, isWrite }: Batch): number {
+    return client === 0 && isWrite ? this.#context.forwardingClient : client
   }
 
   #hedge(batch: Batch): void {
@@ -249,12 +329,15 @@ export class ForwardBatches {
   #route(batch: Batch, id: number, result: RpcResult | 'declined'): void {
     const { routing } = this.#options
     const pending = batch.pending[id] ?? this.#pendingOf(batch, id)
+    const isQueued = id >= batch.queuedFrom
     if (result === 'declined') {
-      routing.resume(pending)
+      if (!isQueued) routing.resume(pending)
       return
     }
-    if (batch.isWrite) routing.sentInBatch(pending, batch.sequences[id] as number, batch.reserved[id] as Version)
-    routing.forwardCompleted(pending, batch, result)
+    if (batch.isWrite)
+      routing.sentInBatch(pending, this.#clientOf(batch), batch.sequences[id] as number, batch.reserved[id] as Version)
+    if (isQueued) routing.completedEarly(pending, batch, result)
+    else routing.forwardCompleted(pending, batch, result)
   }
 
   #pendingOf({ commands, callbacks, sentAt }: Batch, id: number): PendingCommand {
@@ -272,4 +355,11 @@ export class ForwardBatches {
     waiting.admitUnbatched(pending)
     return pending
   }
+}
+
+/** Returns whether a coordinator can start the second of two commands on one key while the first is being replicated. */
+function arePipelined(first: NodeCommand, second: NodeCommand): boolean {
+  if (first.condition !== undefined || second.condition !== undefined) return false
+  if (first.type === 'increment') return second.type === 'increment'
+  return (first.type === 'set' || first.type === 'delete') && (second.type === 'set' || second.type === 'delete')
 }

@@ -61,6 +61,8 @@ export interface RoutingOptions {
   readonly permits: Pick<Permits, 'isFenced'>
   readonly replicaReads: Pick<ReplicaReads, 'hasPermit'>
   readonly hedges: HedgedForwards
+  /** Forwards a command to its coordinator in a batch (forward-batches.ts). Returns false if it must travel alone. */
+  readonly batch: (pending: PendingCommand) => boolean
   readonly counters: Counters
   readonly readiness: (now: number) => Readiness
 }
@@ -147,6 +149,12 @@ export class Routing {
   /** Routes a waiting command again, and delivers any result or error to its callback. */
   resume(pending: PendingCommand): void {
     const { waiting } = this.#options
+    const { earlyResult } = pending
+    if (earlyResult !== undefined) {
+      pending.earlyResult = undefined
+      this.forwardCompleted(pending, earlyResult, earlyResult.result)
+      return
+    }
     if (isAnsweredByHedge(pending)) return
     try {
       if (pending.dueAt <= this.#context.now || pending.command.caller?.destroyed) throw waiting.timeoutError(pending)
@@ -255,7 +263,7 @@ export class Routing {
       if (this.#peers.isAway(owner) || this.#peers.isUnreachable(owner)) continue
       if (rank === 0 && this.#mayFailOverQuickly(pending.token, owners)) continue
       pending.rank = rank
-      this.#sendTo(pending, owner)
+      if (rank > 0 || !this.#options.batch(pending)) this.#sendTo(pending, owner)
       return undefined
     }
     pending.rank = 0
@@ -309,8 +317,8 @@ export class Routing {
   }
 
   /**
-   * Returns the timeout of a forwarded command. `leftMs` is the time within which the owner may start it. For a plain
-   * HTTP client's write, the timeout is longer than that, so that the reply can say whether the write was executed.
+   * Returns the timeout of a forwarded command. `leftMs` is the time within which the owner may start it. For the write of
+   * a client that does not know the ring, the timeout is longer than that, so that the reply can say whether the write was executed.
    */
   #replyTimeoutMs({ command, origin, dueAt }: PendingCommand, leftMs: number): number {
     if (origin !== 'plain' || !command.isWrite) return leftMs
@@ -332,11 +340,21 @@ export class Routing {
     command.sequence = this.#context.nextForwardedSequence()
   }
 
-  /** Records the sequence number and the reserved version with which a write was forwarded in a batch. */
-  sentInBatch(pending: PendingCommand, sequence: number, reserved: Version): void {
-    pending.command.client = this.#context.forwardingClient
+  /** Records the idempotency key and the reserved version with which a write was forwarded in a batch. */
+  sentInBatch(pending: PendingCommand, client: number, sequence: number, reserved: Version): void {
+    pending.command.client = client
     pending.command.sequence = sequence
     pending.reserved = reserved
+  }
+
+  /** Like `forwardCompleted`, for a write that is still queued behind an earlier one of the same batch. */
+  completedEarly(
+    pending: PendingCommand,
+    { owner, sentAt }: { owner: string; sentAt: number },
+    result: RpcResult,
+  ): void {
+    if (result.type === 'reply') pending.earlyResult = { owner, sentAt, result }
+    else if (result.type === 'failed') markInDoubt(pending)
   }
 
   /** Handles the reply to a command that was forwarded to `owner` at the time `sentAt`, or the failure of the request. */

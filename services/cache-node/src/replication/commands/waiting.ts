@@ -12,7 +12,7 @@ import type { Origin } from '../ownership/decide.ts'
 import { isSameKey } from '../record.ts'
 import type { PeerRpc, RoundTrips } from '../rpc.ts'
 import type { TokenSet } from '../token-set.ts'
-import type { KeyReference } from '../wire/messages.ts'
+import type { KeyReference, RpcResult } from '../wire/messages.ts'
 import type { CommandCallback } from './command-result.ts'
 
 const retryAfterMs = 1_000
@@ -248,6 +248,8 @@ export function newPendingCommand(
     backoffMs: settings.claimRetryMs,
     isFetched: false,
     isHedged: false,
+    wasBatched: false,
+    earlyResult: undefined,
     mayBeExecuted: origin === 'plain' && command.reserved !== 0,
     wasOutcomeUnknown: false,
     reserved: 0,
@@ -311,6 +313,10 @@ export interface PendingCommand {
   isFetched: boolean
   /** Whether the read was also sent to a replica. A hedged read with `isAdmitted` false has been answered. */
   isHedged: boolean
+  /** Whether the command has been forwarded in a batch. Its further attempts are forwarded on their own. */
+  wasBatched: boolean
+  /** The reply to a write that was sent along with an earlier one. It is handled when the write is first in its queue. */
+  earlyResult: { readonly owner: string; readonly sentAt: number; readonly result: RpcResult } | undefined
   /** Whether the command was forwarded to a node that may have executed it without reporting the result. */
   mayBeExecuted: boolean
   /** Whether a coordinator has replied that it cannot tell whether the write was executed. */
@@ -392,6 +398,6 @@ export class ClientOrder {
  * commands are exempt, because the sending node or the connection orders them. A request for a lease (the exclusive
  * right to load a missing key) is also exempt, because it may be waiting for a later write from the same client.
  */
-function isOrdered({ client, type, retryMs }: NodeCommand, origin: Origin): boolean {
+export function isOrdered({ client, type, retryMs }: NodeCommand, origin: Origin): boolean {
   return client !== 0 && retryMs === 0 && type !== 'lease' && (origin === 'direct' || origin === 'plain')
 }
