@@ -116,10 +116,10 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   overwrittenBy: Outcome | undefined = undefined
   /** The sequence number by which nodes deduplicate a retried write. It is 0 for a read. */
   sequence = 0
-  /** Retry state: the attempts so far, the error of the last one, and whether any of them may have been executed. */
+  /** Retry state: the attempts so far, the last one's error, and when the first that may have run was sent. */
   attempts: RetryHistory = noAttempts
   lastError: RingholdError | undefined = undefined
-  mayHaveRun = false
+  inDoubtSinceMs: number | undefined = undefined
   /** The queue that keeps this call in order with other calls on its key, if it has joined one. */
   queue: KeyQueue<Call> | undefined = undefined
   /**
@@ -148,6 +148,10 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
 
   get leftMs(): number {
     return Math.max(0, this.settings.timeoutMs - (this.sentMs - this.#startedMs))
+  }
+
+  get mayHaveRun(): boolean {
+    return this.inDoubtSinceMs !== undefined
   }
 
   get #isWrite(): boolean {

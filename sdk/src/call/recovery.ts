@@ -98,7 +98,7 @@ export class Recovery {
     // If a rate limit delayed the retry until the node reported a timeout, keep the rate limit error, which is the real
     // cause.
     if (failure.error.code !== 'RINGHOLD_TIMEOUT' || !isRateLimit(call.lastError)) call.lastError = failure.error
-    if (executedOf(failure) === 'unknown') call.mayHaveRun = true
+    if (executedOf(failure) === 'unknown') call.inDoubtSinceMs ??= call.sentMs
     // From here on, this client's other calls on the same key queue behind this one.
     const queue = call.skipsQueue ? undefined : this.#enter(call)
     if (queue !== undefined) {

@@ -72,6 +72,11 @@ export const capabilities = {
   fleetIds: 4_194_304,
   /** Clients whose updates of a key conflict can take turns; see `turnVersion`. */
   turns: 524_288,
+  /**
+   * A `retry` frame says how long ago an earlier attempt of a write may have been executed, and peers report since when
+   * they have recorded the writes of a ring token.
+   */
+  retryAges: 8_388_608,
 } as const
 
 /** Bit mask of all capabilities that this version supports. */

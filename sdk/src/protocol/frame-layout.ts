@@ -33,6 +33,7 @@
  *       trace     ─►  W3C traceparent of the command in the next frame
  *       silent    ─►  the name of another node that does not respond to this client
  *       resume    ─►  no body; the id is the number of error frames that the client has received
+ *       retry     ─►  no body; the id is how many milliseconds ago the next write was first sent and may have run
  *
  * Fields in brackets are present only if their flag is set. Two more flags give the acknowledgement level of a write.
  * The sender of a command chooses its id and the response repeats it, so responses can arrive in any order. A u53 is an
@@ -86,6 +87,7 @@ export const frameTypes = {
   trace: 39,
   silent: 40,
   resume: 41,
+  retry: 42,
 } as const
 
 /** The bits of a frame's flags byte. Some bits have different meanings in different frame types. */

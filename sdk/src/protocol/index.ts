@@ -153,6 +153,7 @@ export {
   writeHello,
   writeNews,
   writeResume,
+  writeRetry,
   writeRing,
   writeSignal,
   writeSilent,

@@ -96,6 +96,15 @@ export function writeResume(writer: FrameWriter, errorsSeen: number): void {
   writer.end()
 }
 
+/**
+ * Appends a frame which says that the write in the next command frame is a retry, and that an attempt which was sent
+ * `agoMs` ago may have been executed. The receiver must have the `retryAges` capability.
+ */
+export function writeRetry(writer: FrameWriter, agoMs: number): void {
+  writer.begin(frameTypes.retry, Math.min(Math.ceil(agoMs), 0xffff_ffff), 0)
+  writer.end()
+}
+
 /** Appends a frame with the W3C traceparent of the command in the next frame. */
 export function writeTrace(writer: FrameWriter, traceparent: string): void {
   writer.begin(frameTypes.trace, 0, 0, 1 + traceparent.length)

@@ -18,9 +18,10 @@ import {
   type Sending,
   tlsAdviceOf,
   writeCommand,
+  writeRetry,
   writeTrace,
 } from '../protocol/index.ts'
-import { soon } from '../time/timers.ts'
+import { now, soon } from '../time/timers.ts'
 import { traceparentOf } from '../tracing/channels.ts'
 import type { Credentials } from './credentials.ts'
 import type { InvalidationListener } from './invalidation-stream.ts'
@@ -42,8 +43,11 @@ export interface Attempt {
   readonly sequence: number
   readonly sentMs: number
   readonly leftMs: number
-  /** Set by a transport that sends the attempt again after it may have been executed. */
-  mayHaveRun?: boolean
+  /**
+   * When the first attempt that may have been executed was submitted, if there was one. A transport sets it if it sends
+   * such an attempt again by itself.
+   */
+  inDoubtSinceMs?: number | undefined
   /** Whether the attempt was cancelled. A transport then skips it, or discards its response. */
   isCancelled: boolean
   /** The POST request that carries this attempt, if any. It is notified when the attempt is cancelled. */
@@ -136,9 +140,13 @@ export function sendingOf(attempt: Attempt, supported: number, invalidations?: o
 }
 
 /**
- * Appends an attempt's command frame, preceded by a trace frame if the command is traced and the node supports that.
+ * Appends an attempt's command frame. If the node supports them, a trace frame precedes a traced command, and a retry
+ * frame precedes a write that may have been executed already.
  */
-export function writeAttempt(writer: FrameWriter, { command }: Attempt, supported: number, sending: Sending): void {
+export function writeAttempt(writer: FrameWriter, attempt: Attempt, supported: number, sending: Sending): void {
+  const { command, sequence, inDoubtSinceMs } = attempt
+  if (inDoubtSinceMs !== undefined && sequence !== 0 && (supported & capabilities.retryAges) !== 0)
+    writeRetry(writer, now() - inDoubtSinceMs)
   const traceparent = traceparentOf(command)
   if (traceparent !== undefined && (supported & capabilities.traces) !== 0) writeTrace(writer, traceparent)
   writeCommand(writer, command, sending)

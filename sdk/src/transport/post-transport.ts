@@ -164,7 +164,7 @@ export class PostTransport implements Transport {
     for (const attempt of attempts) {
       attempt.id = 0
       attempt.carrier = undefined
-      if (mayHaveRun) attempt.mayHaveRun = true
+      if (mayHaveRun) attempt.inDoubtSinceMs ??= attempt.sentMs
     }
     this.#queue = [...attempts, ...this.#queue]
     return true

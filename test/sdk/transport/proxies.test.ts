@@ -174,7 +174,7 @@ test('writes whose batch was reset have an unknown outcome, and are repeated onl
     for (const write of writes) connection.submit(write)
     await until(() => results.length === 8, 'the results')
     t.strictSame(results, Array(8).fill(knows === 0 ? 'lost' : 'outcome'))
-    if (knows !== 0) t.ok(writes.every(({ mayHaveRun }) => mayHaveRun))
+    if (knows !== 0) t.ok(writes.every(({ inDoubtSinceMs }) => inDoubtSinceMs !== undefined))
   }
 })
 

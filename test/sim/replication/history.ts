@@ -109,6 +109,17 @@ export class History {
   }
 
   /**
+   * Returns true if a node process must still know the write of this version: one that has held it, or the successor of
+   * holders that have all left gracefully.
+   */
+  isWriteRemembered(version: number): boolean {
+    const holders = [...(this.issued.get(version)?.heldBy ?? [])]
+    const hasSuccessor = ({ membership, ring }: SimNode) => membership.self.status === 'left' && ring.members.length > 0
+    if (holders.some(({ isParticipating }) => isParticipating)) return true
+    return holders.every(hasSuccessor) && this.isRemembered(version)
+  }
+
+  /**
    * Returns true if this version may legitimately be missing: it was evicted, all nodes that held it were lost, or it
    * has expired. A later version that has expired also counts, because it may have replaced this one.
    */

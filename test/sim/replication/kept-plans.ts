@@ -17,6 +17,8 @@ export const overflowingTags = 'only the budget for tag invalidations overflows 
 export const lostIncrements =
   'a flapping link loses the records of two increments but delivers the next, and the coordinator in a two-node fleet crashes'
 export const lostReplies = 'connection resets lose the replies to batches and operations'
+export const fleetRestart =
+  'all nodes restart while a client retries a write, so no node is left that can deduplicate it'
 export const slowOperations = 'operations on one key overlap, because replicas are far away'
 export const slowCleanup = 'a former owner misses a delete, and its cleanup takes longer than the delete is remembered'
 export const retryDuringHandover = 'a leaving node answers a retry while its ring token is claimed'
@@ -164,6 +166,45 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     hasRedisClient: true,
     chaosMs: 3000,
     faults: [{ type: 'reset', at: 500, ms: 2000, share: 0.1 }],
+  },
+  [fleetRestart]: {
+    seed: 8001456,
+    nodes: 2,
+    seedsKnown: 2,
+    copies: 2,
+    keys: 20,
+    clients: 3,
+    gapMs: 6,
+    latencyMs: [5, 60],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0,
+    tombstoneGraceMs: 24000,
+    chaosMs: 3432,
+    faults: [
+      { type: 'crash', at: 1500, node: 1, ms: 100 },
+      { type: 'crash', at: 1500, node: 2, ms: 100 },
+    ],
+  },
+  'both nodes leave while a client retries a write, and one returns empty': {
+    seed: 8400926,
+    nodes: 2,
+    seedsKnown: 2,
+    copies: 2,
+    keys: 20,
+    clients: 3,
+    gapMs: 6,
+    latencyMs: [5, 60],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0,
+    tombstoneGraceMs: 24000,
+    hedgeAfterMs: 1,
+    chaosMs: 15989,
+    faults: [
+      { type: 'leave', at: 14858, node: 2, ms: 3183 },
+      { type: 'leave', at: 14989, node: 1, ms: 294 },
+    ],
   },
   [slowOperations]: {
     seed: 1,

@@ -63,28 +63,6 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
         ],
       },
     },
-  'all nodes restart while a client retries a write, so no node is left that can deduplicate it': {
-    breach: /was written at \d+ and \d+ by one command/,
-    plan: {
-      seed: 8001456,
-      nodes: 2,
-      seedsKnown: 2,
-      copies: 2,
-      keys: 20,
-      clients: 3,
-      gapMs: 6,
-      latencyMs: [5, 60],
-      ordered: true,
-      duplicates: 0,
-      expiring: 0,
-      tombstoneGraceMs: 24000,
-      chaosMs: 3432,
-      faults: [
-        { type: 'crash', at: 1500, node: 1, ms: 100 },
-        { type: 'crash', at: 1500, node: 2, ms: 100 },
-      ],
-    },
-  },
   'a former owner keeps its version floor, which is above an entry from the other side of a partition': {
     breach: /did not converge after the faults: node-\d has 1 strayTokens/,
     plan: {

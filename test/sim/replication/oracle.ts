@@ -11,7 +11,8 @@
  *     or a crash.
  *   - A write does not start after its deadline, unless nodes with skewed clocks forwarded it over faulty links.
  *   - A write that its client sent only once does not overwrite a write acknowledged after its first execution.
- *   - While no link has failed, a write executes once, however often it is retried.
+ *   - While no link has failed, a write executes once, however often it is retried. A plain set or delete may run again
+ *     if no node remembers it, and any write may if one of its owners never received it.
  *   - While no link has failed, each key is linearizable: an operation sees at least the version that any previously
  *     completed operation saw or wrote. Versions order the writes, so this is checked as the run proceeds.
  *   - While no link has failed, a hedged read sees every write that was acknowledged with all copies before it began.
@@ -47,6 +48,9 @@ interface Written {
   readonly until: number
   version: number | undefined
   isForwarded: boolean
+  isConditional: boolean
+  /** The owners of the key at the latest execution, apart from the one that has executed the write. */
+  replicas: readonly string[]
   /** How many times the client's request for this write has arrived at a node. */
   arrivals: number
 }
@@ -93,6 +97,13 @@ function isAckAll(command: ByteCommand): boolean {
   return command.type !== 'get' && ackOf(command) === 'all'
 }
 
+/** Returns true if a write that was executed at `version` may legitimately be executed once more. */
+function mayRunAgain(history: History, { isConditional, replicas }: Written, version: number): boolean {
+  if (history.isWriteRemembered(version)) return false
+  const holders = [...(history.issued.get(version)?.heldBy ?? [])].map(({ name }) => name)
+  return !isConditional || replicas.some((name) => !holders.includes(name))
+}
+
 export class Oracle {
   readonly breaches: string[] = []
   readonly histories: readonly History[]
@@ -107,6 +118,8 @@ export class Oracle {
   healedAt = Number.NEGATIVE_INFINITY
   /** How many node processes have ended without leaving the fleet gracefully. */
   crashes = 0
+  /** The times at which the last running node process ended. */
+  readonly outages: number[] = []
   readonly #byName = new Map<string, History>()
   /** All writes issued by the workload, indexed by operation number. */
   readonly #writes: Written[] = []
@@ -147,13 +160,33 @@ export class Oracle {
   /** Registers a write and returns its operation number. */
   newOperation(key: SimKey, length: number, ttlMs: number | undefined, until: number): number {
     const write = { key: key.index, ttlMs, length, sentAt: this.#now(), until }
-    return this.#writes.push({ ...write, version: undefined, isForwarded: false, arrivals: 0 }) - 1
+    return (
+      this.#writes.push({
+        ...write,
+        version: undefined,
+        isForwarded: false,
+        isConditional: false,
+        replicas: [],
+        arrivals: 0,
+      }) - 1
+    )
   }
 
   /** Called when a node receives a command from a client. */
   arrived(command: ByteCommand): void {
     const write = this.#writtenBy(command)
-    if (write !== undefined) write.arrivals++
+    if (write === undefined) return
+    write.arrivals++
+    write.isConditional = conditionOf(command) !== undefined
+  }
+
+  /** Called when the retry of a command has succeeded, whose attempt at the time `since` may have been executed. */
+  retried(command: ByteCommand, since: number, outcome: Outcome): void {
+    const isPlain = (command.type === 'set' || command.type === 'delete') && command.condition === undefined
+    if (!this.isStrict || isPlain || !('copies' in outcome) || outcome.version === undefined) return
+    const executedAt = this.#stampedAt.get(outcome.version) ?? 0
+    if (this.outages.some((at) => since < at && at < executedAt))
+      this.breach(`a retried ${command.type} of ${Buffer.from(command.key)} ran although all nodes had ended meanwhile`)
   }
 
   /**
@@ -184,7 +217,7 @@ export class Oracle {
     this.#stampedAt.set(version, this.#now())
   }
 
-  #begun(history: History, operation: number, version: number): void {
+  #begun(node: SimNode, history: History, operation: number, version: number): void {
     const write = this.#writes[operation]
     if (write === undefined) return
     const lateMs = (this.#stampedAt.get(version) ?? 0) - write.until
@@ -193,7 +226,7 @@ export class Oracle {
       this.breach(`${history.key.name} at ${version} started ${Math.round(lateMs)} ms after its deadline`)
     }
     const { version: before } = write
-    if (this.isStrict && before !== undefined && before !== version && history.isRemembered(before)) {
+    if (this.isStrict && before !== undefined && before !== version && !mayRunAgain(history, write, before)) {
       this.breach(`${history.key.name} was written at ${before} and ${version} by one command`)
     }
     if (before !== undefined && write.arrivals === 1) {
@@ -205,6 +238,8 @@ export class Oracle {
       }
     }
     write.version = version
+    const owners = node.ring.owners(history.key.token)
+    write.replicas = node.hasIssued(version) ? owners.filter((name) => name !== node.name) : owners.slice(1)
   }
 
   /**
@@ -303,7 +338,7 @@ export class Oracle {
       known.heldBy.add(node)
       return known
     }
-    if (written !== undefined) this.#begun(history, written.operation, change.version)
+    if (written !== undefined) this.#begun(node, history, written.operation, change.version)
     const now = this.#now()
     const ttlMs = written && this.#writes[written.operation]?.ttlMs
     const issued = {

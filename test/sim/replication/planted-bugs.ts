@@ -1,6 +1,7 @@
 /** Deliberate bugs that the simulator must catch. Each one replaces a piece of one module's compiled source. */
 import { brokenStream, retriesAcrossClaims, slowLeave, slowSync } from './join-plans.ts'
 import {
+  fleetRestart,
   leaveAfterFailover,
   longPause,
   lostIncrements,
@@ -30,6 +31,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '/replication/commands/writes.js',
     find: 'write.done = done;',
     replace: 'this.#apply(write); return this.#resultOf({ ...outcomeOf(write), copies: 1 + write.pendingReplicas });',
+  },
+  {
+    name: 'a node executes a retry whose first attempt is older than its records',
+    seed: fleetRestart,
+    file: '/replication/dedup/coverage.js',
+    find: 'return this.#options.context.now - at < this.#coveredMs(token);',
+    replace: 'return true;',
   },
   {
     name: 'a node serves a token before its peers have answered the claim',

@@ -49,6 +49,8 @@ interface Call extends Omit<RoutedCall, 'attempts'> {
   readonly until: number
   readonly end: (ending: Ending, isHedged?: boolean) => void
   mayHaveRun: boolean
+  /** When the first attempt that may have been executed was sent. */
+  firstSentAt: number
   isOver: boolean
 }
 
@@ -92,6 +94,7 @@ export class SimClient implements End {
       until,
       end,
       mayHaveRun: false,
+      firstSentAt: 0,
       isOver: false,
     }
     this.#world.schedule.at(until, () => this.#fail(call))
@@ -236,6 +239,8 @@ export class SimClient implements End {
     const begunMs = world.now
     const to = world.named(node)
     const { mayHaveRun } = call
+    if (!mayHaveRun) call.firstSentAt = begunMs
+    const inDoubtSince = mayHaveRun ? call.firstSentAt : undefined
     this.#breaker(node).sent(begunMs)
     let isOpen = true
     if (world.plan.hedgeAfterMs !== undefined) {
@@ -259,7 +264,7 @@ export class SimClient implements End {
       to,
       serve: (reply) => {
         world.oracle.arrived(call.command)
-        to?.command({ ...call, client: this.#number }, isDirect ? 'direct' : 'plain', reply)
+        to?.command({ ...call, client: this.#number, inDoubtSince }, isDirect ? 'direct' : 'plain', reply)
       },
       settled: (sent) => {
         if (!isOpen) return
@@ -274,6 +279,7 @@ export class SimClient implements End {
         this.#breaker(node).succeeded()
         const { reply } = sent
         if (reply.ring !== ring.checksum) world.schedule.after(500 + 500 * this.#random(), () => this.refresh(node))
+        if (reply.type === 'outcome' && mayHaveRun) world.oracle.retried(call.command, call.firstSentAt, reply.outcome)
         if (reply.type === 'outcome') return this.#succeed(call, reply)
         const failure = { type: 'reply', node, error: reply.error, ring: reply.ring } as const
         if (executedOf(failure) === 'no') call.mayHaveRun = mayHaveRun
@@ -293,7 +299,7 @@ export class SimClient implements End {
     const ringNow = this.#routes?.ring.checksum ?? ''
     const situation = { call: { ...call, attempts }, ringSent: ring.checksum, ringNow, random: this.#random() }
     const decision = decide(failure, situation)
-    if (decision.type === 'give-up') return this.#fail(call)
+    if (decision.type === 'give-up' || failure.error.facts.outcomeForgotten) return this.#fail(call)
     call.attempts = decision.attempts
     if (decision.type === 'refresh') {
       this.#waiting.push(() => this.#step(call))

@@ -56,6 +56,8 @@ export interface SentCommand {
   readonly client: number
   readonly sequence: number
   readonly until: number
+  /** When the first attempt that may have been executed was sent, if there was one. */
+  readonly inDoubtSince?: number | undefined
   /** The connection state of a plain HTTP client. Absent for SDK clients. */
   readonly caller?: { readonly destroyed: boolean }
 }
@@ -306,7 +308,7 @@ export class SimNode implements Server {
    * does not route its commands leave at the end of an event-loop iteration, so batches can form.
    */
   command(
-    { command, client, sequence, until, caller }: SentCommand,
+    { command, client, sequence, until, inDoubtSince, caller }: SentCommand,
     origin: Origin,
     reply: (answer: Answer) => void,
   ): void {
@@ -318,6 +320,7 @@ export class SimNode implements Server {
         view.sequence = sequence
         view.caller = caller
         view.dueAt = this.localNow + until - this.#world.now
+        if (inDoubtSince !== undefined) view.inDoubtSince = this.localNow + inDoubtSince - this.#world.now
       }
       this.#execute(view, origin, reply)
       if (isBatched) this.#later(iterationMs, () => this.#perform(this.engine.takeEffects()))

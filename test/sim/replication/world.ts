@@ -224,6 +224,7 @@ export class World {
     this.tickets.ended(node)
     this.deleting.ended(node)
     this.coordination.gone(node)
+    if (this.running.length === 0) this.oracle.outages.push(this.now)
     // If the last node has ended after the fault phase, restart it so that the fleet is not empty.
     if (!this.isChaos && this.running.length === 0) this.schedule.after(100, () => this.start(node.name))
     if (node.condition !== 'down') return

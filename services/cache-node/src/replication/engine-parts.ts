@@ -18,6 +18,7 @@ import { Routing } from './commands/routing.ts'
 import { WaitingCommands } from './commands/waiting.ts'
 import { Writes } from './commands/writes.ts'
 import type { PartsFactory } from './data-parts.ts'
+import { Coverage } from './dedup/coverage.ts'
 import { HedgedForwards } from './hedging/hedged-forwards.ts'
 import { Permits } from './hedging/permits.ts'
 import { ReplicaReads } from './hedging/replica-reads.ts'
@@ -73,7 +74,9 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const base = sharedParts({ self, seed: fleet.seed, store, clock, settings, random, slowLog: options.slowLog })
   const { context } = base
   const ownership = new Ownership(base)
-  const shared = { ...base, ownership, progress: new ReplicaProgress({ context, ownership }), counters, readiness }
+  const coverage = new Coverage({ ...base, ownership })
+  const progress = new ReplicaProgress({ context, ownership })
+  const shared = { ...base, ownership, coverage, progress, counters, readiness }
   const data = parts(shared, memory)
   const { sync, repair, evictions, followers } = data
   const waiting = new WaitingCommands(shared)

@@ -21,6 +21,8 @@ export class NodeCommand extends CommandView {
    * was chosen before the first attempt, so the retry cannot overwrite newer data.
    */
   reserved: Version
+  /** For a retried write: when the first attempt that may have been executed was sent, on the node's monotonic clock. */
+  inDoubtSince: number | undefined = undefined
   /**
    * The connection that is waiting for this command's result. It is set only for connections that can close before the
    * response. The node does not start the command if the connection has been destroyed.
@@ -54,6 +56,7 @@ export class NodeCommand extends CommandView {
     kept.isMove = this.isMove
     kept.dueAt = this.dueAt
     kept.reserved = this.reserved
+    kept.inDoubtSince = this.inDoubtSince
     kept.caller = this.caller
     kept.retryMs = this.retryMs
     kept.operation = this.operation?.slice()
@@ -68,6 +71,6 @@ export class NodeCommand extends CommandView {
     this.dueAt = Number.POSITIVE_INFINITY
     this.reserved = this.retryMs = 0
     this.isBorrowed = this.isMove = false
-    this.caller = this.operation = this.guard = undefined
+    this.caller = this.operation = this.guard = this.inDoubtSince = undefined
   }
 }

@@ -79,7 +79,7 @@ export class RequestDispatcher {
   }
 
   #serveCommand(
-    { command, failover, hedge, guard }: PeerRequest & { type: 'command' },
+    { command, failover, hedge, guard, inDoubtMs }: PeerRequest & { type: 'command' },
     sentAt: Version,
     sender: Sender,
     reply: (reply: PeerReply) => void,
@@ -102,6 +102,7 @@ export class RequestDispatcher {
       const view = NodeCommand.of(command)
       const sentAtMs = now - context.clock.agoMs(sentAt, wallMs)
       if (view.sequence !== 0) view.dueAt = sentAtMs + view.leftMs
+      view.inDoubtSince = inDoubtMs === undefined ? undefined : sentAtMs - inDoubtMs
       if (guard !== undefined) view.guard = { version: guard.version, lateAt: sentAtMs + guard.leftMs }
       const executed = this.#parts.execute(view, hedge ? 'hedge' : failover ? 'failover' : 'forwarded', done)
       if (executed === undefined) done.startTimer(slowLog, view, sender)

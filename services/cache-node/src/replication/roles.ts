@@ -50,6 +50,7 @@ export class Roles {
     // Update the peers' states first, because the components below need to know which peers have crashed or returned.
     const hasMemberReturned = peers.viewChanged(viewBefore)
     completeness.viewChanged(before, hasMemberReturned)
+    if (hasRingChanged) this.#parts.coverage.ringChanged(before)
     invalidator.viewChanged()
     urgency.viewChanged()
     if (before.members.some(({ name }) => view.get(name)?.status === 'leaving')) background.leaveBegan()

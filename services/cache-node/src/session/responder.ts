@@ -94,6 +94,8 @@ export class Responder implements ResultReceiver {
    * order. Undefined until the client opts in with its first `resume` frame.
    */
   #refusedKeys: RefusedKeys | undefined
+  /** The time that a `retry` frame has given for the next command. */
+  #inDoubtSince: number | undefined
   /** A `get` command that is waiting for a buffer for its large value. */
   blocked: NodeCommand | undefined
   #isClosed = false
@@ -130,6 +132,11 @@ export class Responder implements ResultReceiver {
     this.#refusedKeys.resume(errorsSeen)
   }
 
+  /** Handles a `retry` frame, which says that the next command may have been executed since the given time. */
+  onRetry(inDoubtSince: number): void {
+    this.#inDoubtSince = inDoubtSince
+  }
+
   /**
    * Decodes the reader's current frame into `view` and executes the command. `receivedAt` is the frame's approximate
    * arrival time. Throws if the frame is malformed.
@@ -142,6 +149,8 @@ export class Responder implements ResultReceiver {
     command.client = this.#client
     command.valueBytesMax = this.#hit.valueBytesMax
     if (command.sequence !== 0) command.dueAt = this.#clock.dueAt(command, receivedAt)
+    command.inDoubtSince = this.#inDoubtSince
+    this.#inDoubtSince = undefined
     const isHedge = command.type === 'get' && (this.#reader.flags & frameFlags.hedge) !== 0
     this.#execute(command, receivedAt, isHedge)
   }

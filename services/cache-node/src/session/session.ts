@@ -254,6 +254,7 @@ export class Session extends ClientReader {
     } else if (type === frameTypes.trace) this.#responder.trace(readTrace(reader))
     else if (type === frameTypes.silent) this.#options.handler.reportSilent(readSilent(reader))
     else if (type === frameTypes.resume) this.#responder.onResume(reader.id)
+    else if (type === frameTypes.retry) this.#responder.onRetry(this.#checkedAt - reader.id)
     else throw reader.bad('nodes do not accept this frame type from clients')
   }
 

@@ -154,6 +154,7 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
     digests: list(anyDigest),
     invalidations: fc.array(anyInvalidation, { minLength: 1, maxLength: 6 }),
   }),
+  fc.record({ type: type('released'), held: anyTokens, digests: list(anyDigest), coveredMs: list(u32) }),
   fc.record({ type: type('other-ring'), ring }),
   fc.record({ type: type('compared'), differing: list(anyDigest), known: list(anyDigest) }),
   fc.record({ type: type('keyVersions'), keyVersions: list(anyKeyVersion), cursor: maybe(whole) }),

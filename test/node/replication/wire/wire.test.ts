@@ -105,6 +105,20 @@ test('a forwarded write carries its reserved version', (t) => {
   t.end()
 })
 
+test('the age of a retry is forwarded, and covered times go only to a peer that reads them', async (t) => {
+  const command = Object.assign(NodeCommand.of({ type: 'take', cache: 'c', key: Buffer.from('k') }), { client: 7 })
+  const writer = newWriter()
+  writer.request(1, { envelope, request: { type: 'command', command, inDoubtMs: 250 } })
+  writer.peerCapabilities = allCapabilities & ~capabilities.retryAges
+  writer.reply(2, { envelope, reply: { type: 'released', held: new TokenSet(), digests: [], coveredMs: [5] } })
+  const reader = newReader()
+  reader.feed(writer.take())
+  reader.next()
+  t.match(reader.request(), { request: { inDoubtMs: 250 } })
+  reader.next()
+  t.strictSame(Object.keys(reader.reply().reply), ['type', 'held', 'digests'])
+})
+
 test('an operation keeps its program, and the other commands of its batch get none', async (t) => {
   const essenceOf = (command: ByteCommand) => {
     const { type, cache, key, operation } = NodeCommand.of(command)

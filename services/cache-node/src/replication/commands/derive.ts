@@ -40,6 +40,11 @@ export function isDerived({ type, operation }: NodeCommand): boolean {
   return type === 'set' ? operation !== undefined : type !== 'get' && type !== 'delete' && type !== 'lease'
 }
 
+/** Returns whether a command is a write that does not depend on the key's current entry. */
+export function isBlindWrite(command: NodeCommand): boolean {
+  return command.isWrite && command.condition === undefined && !isDerived(command)
+}
+
 /**
  * Returns whether retries of a write are deduplicated, which requires an idempotency key. An unconditional
  * get-and-touch is never deduplicated, because repeating it is harmless.

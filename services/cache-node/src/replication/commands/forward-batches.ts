@@ -227,10 +227,10 @@ export class ForwardBatches {
    * delayed. Leases and writes that return a value are excluded too.
    */
   #isSimple(command: NodeCommand): boolean {
-    const { type, reserved, guard } = command
+    const { type, reserved, inDoubtSince, guard } = command
     if (type === 'lease' || type === 'take' || type === 'get-and-touch' || bytesOf(command) > batchedBytesMax)
       return false
-    return reserved === 0 && (guard === undefined || guard.lateAt > this.#context.now)
+    return reserved === 0 && inDoubtSince === undefined && (guard === undefined || guard.lateAt > this.#context.now)
   }
 
   /** Returns whether a batch may be opened, which requires that the coordinator is healthy and this node is ready. */

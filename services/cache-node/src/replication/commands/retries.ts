@@ -9,11 +9,13 @@
  */
 import { type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
+import type { Coverage } from '../dedup/coverage.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
 import type { NodeCommand } from '../node-command.ts'
 import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback } from './command-result.ts'
+import { isBlindWrite } from './derive.ts'
 import { idempotencyKeyIn } from './hinted-handoff.ts'
 import { conflictOf, Write } from './in-flight-write.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
@@ -21,6 +23,7 @@ import type { ReplicaLogs } from './replica-logs.ts'
 export interface RetriesOptions extends AcknowledgeOptions {
   readonly replicas: ReplicaLogs
   readonly dedup: DedupTable
+  readonly coverage: Coverage
 }
 
 export class Retries {
@@ -34,11 +37,18 @@ export class Retries {
 
   /**
    * Checks a write that has no entry in the deduplication table. Throws if the write is so old that its entry may have
-   * been evicted. Lease requests are exempt, because the table never records them.
+   * been evicted, or if an earlier attempt may have run on nodes that have ended without passing its entry on. Lease
+   * requests are exempt, because the table never records them.
    */
   checkIsNew(command: NodeCommand): void {
-    if (command.type === 'lease' || !this.#options.dedup.mayBeForgotten(command)) return
-    throw this.#unknown('the write is older than the deduplication window, and may have been executed already')
+    const { type, token, condition, inDoubtSince } = command
+    if (type === 'lease') return
+    if (this.#options.dedup.mayBeForgotten(command))
+      throw this.#unknown('the write is older than the deduplication window, and may have been executed already')
+    if (inDoubtSince === undefined || this.#options.coverage.covers(token, inDoubtSince)) return
+    // A plain set or delete must still succeed after a restart, and a lease ends with the node that granted it.
+    if (isBlindWrite(command) || condition?.type === 'lease') return
+    throw this.#unknown("the write is older than this node's records of its key, and may have been executed already")
   }
 
   /**

@@ -22,7 +22,6 @@ import type { ReplicationContext } from '../context.ts'
 import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
 import type { Permits } from '../hedging/permits.ts'
 import type { ReplicaReads } from '../hedging/replica-reads.ts'
-import type { NodeCommand } from '../node-command.ts'
 import type { Claims } from '../ownership/claims.ts'
 import { type Decision, decide, type Readiness } from '../ownership/decide.ts'
 import type { Failover } from '../ownership/failover.ts'
@@ -32,7 +31,7 @@ import type { TokenSync } from '../rebalance/sync.ts'
 import type { PeerRpc, RoundTrips } from '../rpc.ts'
 import type { RpcResult } from '../wire/messages.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
-import { isDerived } from './derive.ts'
+import { isBlindWrite } from './derive.ts'
 import type { Counters, LocalExecution } from './local-execution.ts'
 import { attemptTimeoutMs, type PendingCommand, type WaitingCommands } from './waiting.ts'
 
@@ -65,6 +64,12 @@ export interface RoutingOptions {
   readonly batch: (pending: PendingCommand) => boolean
   readonly counters: Counters
   readonly readiness: (now: number) => Readiness
+}
+
+/** The receiver of a forwarded command, and when the command was sent. */
+interface Forward {
+  readonly owner: string
+  readonly sentAt: number
 }
 
 export class Routing {
@@ -310,7 +315,16 @@ export class Routing {
     const failover = rank > 0 && origin !== 'failover'
     if (command.isWrite) this.#prepareWrite(pending, leftMs)
     const guard = command.guard && { version: command.guard.version, leftMs: Math.max(0, command.guard.lateAt - now) }
-    const request = { type: 'command', command, ...(failover && { failover }), ...(guard && { guard }) } as const
+    const doubt = command.inDoubtSince !== undefined && {
+      inDoubtMs: Math.max(1, Math.ceil(now - command.inDoubtSince)),
+    }
+    const request = {
+      type: 'command',
+      command,
+      ...(failover && { failover }),
+      ...(guard && { guard }),
+      ...doubt,
+    } as const
     const onResult = (outcome: RpcResult) => this.forwardCompleted(pending, { owner, sentAt: now }, outcome)
     const onSlow = command.isWrite ? undefined : () => this.#options.hedges.slow(pending, owner)
     this.#options.rpc.send({ to: owner, request, onResult, timeoutMs, onSlow, sentAt: 0, dueAt: 0 })
@@ -348,32 +362,24 @@ export class Routing {
   }
 
   /** Like `forwardCompleted`, for a write that is still queued behind an earlier one of the same batch. */
-  completedEarly(
-    pending: PendingCommand,
-    { owner, sentAt }: { owner: string; sentAt: number },
-    result: RpcResult,
-  ): void {
+  completedEarly(pending: PendingCommand, { owner, sentAt }: Forward, result: RpcResult): void {
     if (result.type === 'reply') pending.earlyResult = { owner, sentAt, result }
-    else if (result.type === 'failed') markInDoubt(pending)
+    else if (result.type === 'failed') markInDoubt(pending, sentAt)
   }
 
   /** Handles the reply to a command that was forwarded to `owner` at the time `sentAt`, or the failure of the request. */
-  forwardCompleted(
-    pending: PendingCommand,
-    { owner, sentAt }: { owner: string; sentAt: number },
-    outcome: RpcResult,
-  ): void {
+  forwardCompleted(pending: PendingCommand, { owner, sentAt }: Forward, outcome: RpcResult): void {
     if (isAnsweredByHedge(pending)) return
     if (outcome.type !== 'reply') this.#unanswered(pending, { owner, sentAt }, outcome.type)
     else if (outcome.reply.type === 'outcome') this.#succeed(pending, { outcome: outcome.reply.outcome, by: owner })
     else {
       const { reply } = outcome
       const error = reply.type === 'refused' ? reply.error : new RingholdError('RINGHOLD_INTERNAL', { node: owner })
-      this.#refused(pending, owner, error)
+      this.#refused(pending, { owner, sentAt }, error)
     }
   }
 
-  #refused(pending: PendingCommand, owner: string, error: RingholdError): void {
+  #refused(pending: PendingCommand, { owner, sentAt }: Forward, error: RingholdError): void {
     const mayBeExecuted = error.executed === 'unknown'
     if (error.code === 'RINGHOLD_WRONG_OWNER') this.#context.effects.push({ type: 'suspect-ring', member: owner })
     // Retry a command that reached the owner after its deadline, if this node set that deadline on the client's behalf.
@@ -382,24 +388,20 @@ export class Routing {
     if (!(wasTooLate || transientCodes.has(error.code)) || (mayBeExecuted && isUnsafeToRepeat(pending)))
       this.#fail(pending, error, owner)
     else {
-      if (mayBeExecuted) markInDoubt(pending)
+      if (mayBeExecuted) markInDoubt(pending, sentAt)
       if (!wasTooLate) pending.done.waitsFor?.('ring-change', pending.command)
       pending.waitReason = `${owner} replied with ${error.code}`
       this.#retry(pending)
     }
   }
 
-  #unanswered(
-    pending: PendingCommand,
-    { owner, sentAt }: { owner: string; sentAt: number },
-    type: 'refused' | 'failed',
-  ): void {
+  #unanswered(pending: PendingCommand, { owner, sentAt }: Forward, type: 'refused' | 'failed'): void {
     const { now } = this.#context
     // If a message from the owner arrived after the request was sent, the owner has restarted. Only the owner's
     // previous process failed to reply.
     const isBack = this.#peers.hasContactSince(owner, sentAt)
     const isLost = type === 'failed' && (isUnsafeToRepeat(pending) || pending.dueAt <= now)
-    if (type === 'failed') markInDoubt(pending)
+    if (type === 'failed') markInDoubt(pending, sentAt)
     pending.waitReason = `${owner} did not reply`
     if (isLost) {
       const detail = `${owner} did not reply to the forwarded command in time`
@@ -445,8 +447,9 @@ function isAnsweredByHedge({ isHedged, isAdmitted }: PendingCommand): boolean {
  * Marks a forwarded command as possibly executed. Its retries then reuse the version that was reserved for the first
  * attempt, so that a second execution cannot overwrite later writes.
  */
-function markInDoubt(pending: PendingCommand): void {
+function markInDoubt(pending: PendingCommand, sentAt: number): void {
   pending.mayBeExecuted = true
+  if (pending.command.isWrite) pending.command.inDoubtSince ??= sentAt
   pending.command.reserved ||= pending.reserved
 }
 
@@ -474,9 +477,4 @@ function isUnsafeToRepeat({ command }: PendingCommand): boolean {
 /** Returns whether a conditional write found the key in another state than it expected, and changed nothing. */
 export function isConflict({ type }: Outcome): boolean {
   return type === 'condition-failed' || type === 'miss' || type === 'absent'
-}
-
-/** Returns whether a command is a write that does not depend on the key's current entry. */
-function isBlindWrite(command: NodeCommand): boolean {
-  return command.isWrite && command.condition === undefined && !isDerived(command)
 }

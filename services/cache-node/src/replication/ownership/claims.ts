@@ -34,6 +34,7 @@ import { tokenCount } from '@ringhold/sdk/ring'
 import type { BackgroundWork } from '../background-work.ts'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
+import type { Coverage } from '../dedup/coverage.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
 import type { FloorExchange } from '../floor-exchange.ts'
 import type { Invalidator } from '../invalidation/invalidations.ts'
@@ -101,6 +102,7 @@ export interface ClaimsOptions {
   readonly completeness: Completeness
   readonly floorExchange: FloorExchange
   readonly dedup: DedupTable
+  readonly coverage: Coverage
   readonly ownership: Ownership
   readonly sync: Pick<TokenSync, 'claimed' | 'addFallbackSource' | 'released'>
   readonly invalidator: Pick<Invalidator, 'fromClaim' | 'forClaim'>
@@ -272,6 +274,7 @@ export class Claims {
         held,
         digests: this.#context.isJoining ? [] : this.#digests(claim.tokens),
         dedupEntries,
+        coveredMs: this.#options.coverage.handOver(claim.tokens),
         ...this.#options.invalidator.forClaim(),
       })
     })
@@ -398,6 +401,7 @@ export class Claims {
       const reply = result.type === 'reply' ? result.reply : undefined
       if (reply?.type === 'released') {
         this.#options.dedup.importEntries(reply.dedupEntries ?? [])
+        this.#options.coverage.takeOver(tokens, reply.coveredMs)
         // Apply the peer's cache and tag invalidations before serving any of the claimed tokens.
         this.#options.invalidator.fromClaim(name, reply, () => onReleased(reply))
       } else if (this.#open.has(claim) && request === progress.requests) this.#scheduleRetry(progress, name, result)

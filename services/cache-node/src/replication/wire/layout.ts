@@ -5,7 +5,8 @@
  * Every frame holds an envelope (name chars u8 · incarnation u53 · clock u53 · name) and then one of these bodies:
  *
  *      command           [client u53] · [guard version u53 · guard time u32] · forwarded (flags: failover, hedge). Its
- *                        send time holds the envelope's clock minus the write's reserved version, or 0 for none
+ *                        send time holds the envelope's clock minus the write's reserved version, or 0 for none. Its
+ *                        id is the age of an attempt that may have run, or 0; nodes of version 0.4.0 ignore it
  *      answer            the complete frame of the command's outcome or error
  *      commands          client u53 · forwarded …
  *      answers           the complete frame of an outcome or error …
@@ -18,7 +19,7 @@
  *      verify            entries u32 · low u32 · high u32 · token set
  *      compared          differing u16 · digest … · digest …       the differing digests, then the known ones
  *      released          [position u53] · [count u16 · invalidation …] · token set · [count u32 · dedup entry …] ·
- *                        digest …
+ *                        [count u16 · covered time u32 …] · digest …
  *      applied           result u8 …
  *      other-ring        checksum chars u8 · checksum
  *      noted             empty
@@ -118,6 +119,8 @@ export const frameFlags = {
    * bit with `ring`, which commands do not have.
    */
   guard: 64,
+  /** On the reply to a claim: it has each token's covered time. It shares its bit with `ring`, which replies lack. */
+  coverage: 64,
   /** On a reply: the sender is busy with commands. It shares its bit with `clearing`, which replies do not have. */
   busy: 128,
 } as const

@@ -104,7 +104,8 @@ export type PeerRequest =
   /**
    * Forwards a command to its token's coordinator. With `failover`, the sender could not reach the coordinator and asks
    * a replica to forward the command or to take over the token. With `hedge`, it asks a replica to answer a read from
-   * its own copy. With `guard`, a write delayed beyond `leftMs` fails if its key has changed since `version`.
+   * its own copy. With `guard`, a write delayed beyond `leftMs` fails if its key has changed since `version`. With
+   * `inDoubtMs`, an attempt of the write that was sent that long ago may have been executed.
    */
   | {
       readonly type: 'command'
@@ -112,6 +113,7 @@ export type PeerRequest =
       readonly failover?: boolean
       readonly hedge?: boolean
       readonly guard?: { readonly version: Version; readonly leftMs: number }
+      readonly inDoubtMs?: number
     }
   /**
    * Forwards a batch of encoded commands (see forwarded.ts) to their coordinator. `client` is the client id in the
@@ -239,6 +241,8 @@ export type PeerReply =
       readonly digests: readonly TokenDigest[]
       /** Deduplication entries for recent writes to these tokens, which clients may still retry. */
       readonly dedupEntries?: readonly DedupEntry[]
+      /** For each claimed token in ascending order, for how long the replying node has recorded all of its writes. */
+      readonly coveredMs?: readonly number[]
       readonly invalidations?: readonly ReplicatedInvalidation[]
       /**
        * The end position of the replying node's log of tag invalidations that some member missed. The requester must

@@ -202,7 +202,9 @@ export class PeerReader extends FrameReader {
     if (command instanceof NodeCommand) command.isBorrowed = isBorrowed
     if (command instanceof NodeCommand && command.sentMs > 0) command.reserved = clock - command.sentMs
     const failover = this.#has(frameFlags.failover) && { failover: true }
-    return { type: 'command', command, ...failover, ...(this.#has(frameFlags.hedge) && { hedge: true }), ...guard }
+    const hedge = this.#has(frameFlags.hedge) && { hedge: true }
+    const doubt = command instanceof NodeCommand && command.id > 0 && { inDoubtMs: command.id }
+    return { type: 'command', command, ...failover, ...hedge, ...guard, ...doubt }
   }
 
   #released(): PeerReply {
@@ -214,7 +216,18 @@ export class PeerReader extends FrameReader {
     }
     const held = fields.tokenSet()
     const dedup = this.#has(frameFlags.idempotencyKey) && { dedupEntries: fields.dedupEntries() }
-    return { type: 'released', held, digests: fields.digests(floors), ...dedup, ...invalidations, ...missed }
+    const coverage = this.#has(frameFlags.coverage) && {
+      coveredMs: Array.from({ length: this.u16() }, () => this.u32()),
+    }
+    return {
+      type: 'released',
+      held,
+      digests: fields.digests(floors),
+      ...dedup,
+      ...coverage,
+      ...invalidations,
+      ...missed,
+    }
   }
 
   #answer(): PeerReply {

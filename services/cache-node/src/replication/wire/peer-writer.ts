@@ -1,5 +1,5 @@
 /** Encodes peer requests and replies into one buffer, so that they can be sent with a single socket write. */
-import { FrameWriter, type WriterMemory, writeError, writeOutcome } from '@ringhold/sdk/protocol'
+import { capabilities, FrameWriter, type WriterMemory, writeError, writeOutcome } from '@ringhold/sdk/protocol'
 import { halved } from '../dedup/dedup-table.ts'
 import { NodeCommand } from '../node-command.ts'
 import type { TokenSet } from '../token-set.ts'
@@ -149,7 +149,7 @@ export class PeerWriter extends FrameWriter {
     }
   }
 
-  #command({ command, failover, hedge, guard }: Extract<PeerRequest, { type: 'command' }>): boolean {
+  #command({ command, failover, hedge, guard, inDoubtMs = 0 }: Extract<PeerRequest, { type: 'command' }>): boolean {
     const view = command instanceof NodeCommand ? command : withoutIdempotencyKey
     const { client, sequence, leftMs, reserved } = view
     const sentMs = reserved === 0 ? 0 : Math.min(this.#envelope.clock - reserved, 0xffff_ffff)
@@ -162,7 +162,8 @@ export class PeerWriter extends FrameWriter {
       this.u53(guard.version)
       this.u32(guard.leftMs)
     }
-    writeForwarded(this, command, { id: 0, isDirect: false, sequence, sentMs, leftMs, hasValueLimit: true })
+    const id = Math.min(inDoubtMs, 0xffff_ffff)
+    writeForwarded(this, command, { id, isDirect: false, sequence, sentMs, leftMs, hasValueLimit: true })
     return this.#endAround(start)
   }
 
@@ -229,6 +230,8 @@ export class PeerWriter extends FrameWriter {
    */
   #released(reply: Extract<PeerReply, { type: 'released' }>): boolean {
     const { held, digests, dedupEntries: entries = [], invalidations = [], invalidationLogEnd } = reply
+    const coveredMs = (this.peerCapabilities & capabilities.retryAges) === 0 ? undefined : reply.coveredMs
+    const coverageBytes = coveredMs === undefined ? 0 : countBytes + 4 * coveredMs.length
     const entriesBytes = entries.reduce(
       (sum, entry) => sum + dedupEntryBytes + savedReplyBytes(entry),
       entries.length > 0 ? 4 : 0,
@@ -238,7 +241,10 @@ export class PeerWriter extends FrameWriter {
     const flags =
       (entries.length > 0 ? frameFlags.idempotencyKey : 0) | (invalidations.length > 0 ? frameFlags.invalidations : 0)
     const missed = invalidationLogEnd === undefined ? 0 : frameFlags.missedInvalidations
-    if (!this.#begin('released', bytes, { flags: flags | missed, floors: floorsIn(digests) })) {
+    const coverage = coveredMs === undefined ? 0 : frameFlags.coverage
+    if (
+      !this.#begin('released', bytes + coverageBytes, { flags: flags | missed | coverage, floors: floorsIn(digests) })
+    ) {
       const newer = halved(entries)
       return entries.length > 0 && this.#released({ ...reply, dedupEntries: newer })
     }
@@ -249,6 +255,10 @@ export class PeerWriter extends FrameWriter {
     }
     this.raw(held.bits)
     if (entries.length > 0) writeDedupEntries(this, entries)
+    if (coveredMs !== undefined) {
+      this.u16(coveredMs.length)
+      for (const ms of coveredMs) this.u32(ms)
+    }
     writeDigests(this, digests)
     return this.#end()
   }

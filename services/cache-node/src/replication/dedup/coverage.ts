@@ -1,0 +1,78 @@
+/**
+ * Records for each ring token since when the deduplication table has covered its writes. A retry that has no entry in
+ * the table is new only if its first attempt was sent after that time.
+ *
+ * A node's coverage begins when it becomes an owner of the token. A claim extends it to that of the peers, because
+ * their replies bring their entries. So coverage is lost only if all owners end before any has passed it on.
+ */
+import { type Ring, tokenCount } from '@ringhold/sdk/ring'
+import type { ReplicationContext } from '../context.ts'
+import type { Ownership } from '../ownership/ownership.ts'
+import type { PeerStates } from '../peer-states.ts'
+import { tokensOf } from '../ring-tokens.ts'
+import type { TokenSet } from '../token-set.ts'
+import { watermarkKeptMs } from './sequence-watermarks.ts'
+
+const uncovered = Number.POSITIVE_INFINITY
+
+export interface CoverageOptions {
+  readonly context: ReplicationContext
+  readonly peers: PeerStates
+  readonly ownership: Ownership
+}
+
+export class Coverage {
+  readonly #options: CoverageOptions
+  readonly #since = new Float64Array(tokenCount).fill(uncovered)
+
+  constructor(options: CoverageOptions) {
+    this.#options = options
+  }
+
+  /** Returns whether the table has an entry or a watermark for every write of a ring token since the time `at`. */
+  covers(token: number, at: number): boolean {
+    return this.#options.context.now - at < this.#coveredMs(token)
+  }
+
+  /**
+   * Begins to cover the ring tokens that this node owns now, and stops covering the others. It keeps those for which the
+   * next coordinator depends on this node, because it still coordinates them or their coordinator has just crashed.
+   */
+  ringChanged(before: Ring): void {
+    const { context, peers, ownership } = this.#options
+    const kept = ownership.holding.copy()
+    for (const { name } of before.members) if (peers.hasCrashed(name)) kept.addAll(tokensOf(before, name).coordinated)
+    const { owned } = ownership
+    const since = this.#since
+    for (let token = 0; token < tokenCount; token++) {
+      if (owned.has(token)) since[token] = Math.min(since[token] as number, context.now)
+      else if (!kept.has(token)) since[token] = uncovered
+    }
+  }
+
+  /** Returns for how many milliseconds each claimed ring token has been covered. A former owner's coverage ends here. */
+  handOver(tokens: TokenSet): number[] {
+    return Array.from(tokens, (token) => {
+      const coveredMs = Math.floor(this.#coveredMs(token))
+      if (!this.#options.ownership.isOwner(token)) this.#since[token] = uncovered
+      return coveredMs
+    })
+  }
+
+  /**
+   * Adds the coverage that a peer has handed over. A peer of version 0.4.0 reports none and is trusted to have all of
+   * it, so that an upgrade causes no unknown outcomes.
+   */
+  takeOver(tokens: TokenSet, coveredMs: readonly number[] | undefined): void {
+    const { context, ownership } = this.#options
+    let at = 0
+    for (const token of tokens) {
+      const ms = coveredMs?.[at++] ?? watermarkKeptMs
+      if (ownership.isOwner(token)) this.#since[token] = Math.min(this.#since[token] as number, context.now - ms)
+    }
+  }
+
+  #coveredMs(token: number): number {
+    return Math.max(0, Math.min(watermarkKeptMs, this.#options.context.now - (this.#since[token] as number)))
+  }
+}
