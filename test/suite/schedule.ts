@@ -29,6 +29,7 @@ export const schedule: Schedule = {
     'integration/keys',
     'integration/large-values',
     'integration/loads',
+    'integration/retried-writes',
     'integration/sdk-pubsub-adapters',
     'integration/sdk-pubsub-moves',
     'integration/one-address',
