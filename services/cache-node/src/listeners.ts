@@ -430,6 +430,7 @@ function sessionHandler(node: ClientPortParts, logger: FastifyBaseLogger): Sessi
     accounts: node.accounts,
     execute: (command, origin, sink, receivedAt, sender) =>
       executor.begin(command, origin, sink, clock.at(receivedAt), sender),
+    suspendedMs: (receivedAt) => clock.at(receivedAt) - receivedAt,
     recordOf: (socket) => node.clients.of(socket, 'sdk'),
     ahead: executor,
     watches: node.watches,

@@ -24,6 +24,11 @@ export interface SessionHandler {
     receivedAt: number,
     sender?: ClientRecord,
   ) => CommandResult | DeferredResult | undefined
+  /**
+   * Returns how far the node's clock is ahead of the session's, which does not count the time for which the machine was
+   * suspended. Default: 0.
+   */
+  readonly suspendedMs?: (receivedAt: number) => number
   /** Returns the entry of a session's connection in the client list. Default: the session is not listed. */
   readonly recordOf?: (socket: ClientSocket) => ClientRecord
   /** Loads the store's index entries for the next few keys into the CPU cache, before their commands are executed. */

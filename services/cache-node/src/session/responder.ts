@@ -148,8 +148,11 @@ export class Responder implements ResultReceiver {
     command.isBorrowed = true
     command.client = this.#client
     command.valueBytesMax = this.#hit.valueBytesMax
-    if (command.sequence !== 0) command.dueAt = this.#clock.dueAt(command, receivedAt)
-    command.inDoubtSince = this.#inDoubtSince
+    if (command.sequence !== 0) {
+      const suspendedMs = this.#handler.suspendedMs?.(receivedAt) ?? 0
+      command.dueAt = this.#clock.dueAt(command, receivedAt) + suspendedMs
+      if (this.#inDoubtSince !== undefined) command.inDoubtSince = this.#inDoubtSince + suspendedMs
+    }
     this.#inDoubtSince = undefined
     const isHedge = command.type === 'get' && (this.#reader.flags & frameFlags.hedge) !== 0
     this.#execute(command, receivedAt, isHedge)
