@@ -387,6 +387,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'store/engine#listedMax',
     ],
   },
+  'node/replication/rebalance/strays': {
+    'a stray expires before the owners forget a delete, even if the cleanup makes no progress': [
+      'replication/rebalance/stray-expiry#strayAgeShare',
+    ],
+  },
   'node/replication/joining/fill': {
     'a follower that falls too far behind copies the ring tokens of further writes again': [
       'replication/settings#retainedBytesMax',
