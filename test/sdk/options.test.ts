@@ -32,6 +32,7 @@ test('every option has its documented default', async (t) => {
     seeds: nodes,
     cache: 'default',
     addressMap: {},
+    routing: 'auto',
     timeoutMs: 2000,
     hedgeAfterMs: 50,
     connectTimeoutMs: 1000,

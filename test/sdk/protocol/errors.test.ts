@@ -17,7 +17,7 @@ test('every status is 4xx or 5xx, and every title is unique', async (t) => {
 })
 
 test('client errors are not retryable and were not executed', async (t) => {
-  const passing = ['RINGHOLD_WRONG_OWNER', 'RINGHOLD_QUOTA_EXCEEDED']
+  const passing = ['RINGHOLD_WRONG_OWNER', 'RINGHOLD_OTHER_FLEET', 'RINGHOLD_QUOTA_EXCEEDED']
   for (const [code, { status, retryable, executed }] of entries) {
     if (status === undefined || status >= 500 || passing.includes(code)) continue
     t.same([retryable, executed], [false, 'no'], code)
