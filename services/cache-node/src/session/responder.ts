@@ -96,6 +96,9 @@ export class Responder implements ResultReceiver {
   #refusedKeys: RefusedKeys | undefined
   /** The time that a `retry` frame has given for the next command. */
   #inDoubtSince: number | undefined
+  /** The handler's `suspendedMs`, which is read once for all commands with the same arrival time. */
+  #suspendedMs = 0
+  #suspendedReadAt = Number.NaN
   /** A `get` command that is waiting for a buffer for its large value. */
   blocked: NodeCommand | undefined
   #isClosed = false
@@ -149,9 +152,12 @@ export class Responder implements ResultReceiver {
     command.client = this.#client
     command.valueBytesMax = this.#hit.valueBytesMax
     if (command.sequence !== 0) {
-      const suspendedMs = this.#handler.suspendedMs?.(receivedAt) ?? 0
-      command.dueAt = this.#clock.dueAt(command, receivedAt) + suspendedMs
-      if (this.#inDoubtSince !== undefined) command.inDoubtSince = this.#inDoubtSince + suspendedMs
+      if (receivedAt !== this.#suspendedReadAt) {
+        this.#suspendedReadAt = receivedAt
+        this.#suspendedMs = this.#handler.suspendedMs?.(receivedAt) ?? 0
+      }
+      command.dueAt = this.#clock.dueAt(command, receivedAt) + this.#suspendedMs
+      if (this.#inDoubtSince !== undefined) command.inDoubtSince = this.#inDoubtSince + this.#suspendedMs
     }
     this.#inDoubtSince = undefined
     const isHedge = command.type === 'get' && (this.#reader.flags & frameFlags.hedge) !== 0
