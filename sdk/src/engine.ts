@@ -94,6 +94,7 @@ export class Engine implements CallDependencies {
   }
   readonly lateDeletes: LateDeletes = new LateDeletes({
     isBlocked: (failed) => this.recovery.blocks(failed),
+    hasCallBetween: (first, second) => this.recovery.hasCallBetween(first, second),
     send: (command) => this.#deleteLate(command),
     onChange: (change) => this.events.emit('lateDelete', change),
   })

@@ -68,6 +68,7 @@ export interface CallDependencies {
     recover(call: Call, failure: AttemptFailure): Promise<void>
     requeue(call: Call): Promise<void>
     leave(call: Call, answeredBy: Endpoint | undefined): void
+    deletedLate(command: Command, version: number): void
     timedOut(call: Call, isSent: boolean): RingholdError
   }
   readonly isDestroyed: boolean
@@ -360,6 +361,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     if (this.sequence !== 0) near.wrote(this.command)
     if (lateDeletes.size > 0 && outcome !== undefined && isOverwrite(this.command) && !this.skipsQueue)
       lateDeletes.overwritten(this.command, this.number)
+    if (this.skipsQueue && outcome !== undefined) recovery.deletedLate(this.command, versionOf(outcome) ?? 0)
     if (this.queue !== undefined) {
       if (this.#isWrite && outcome !== undefined) this.queue.version = versionOf(outcome) ?? 0
       recovery.leave(this as unknown as Call, answeredBy)

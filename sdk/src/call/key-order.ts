@@ -139,6 +139,8 @@ export function overwrittenOutcome(command: Command, later: Outcome): Outcome {
 /** Returns whether two increments leave the same number in either order. With bounds, only equal amounts do. */
 function commute(first: IncrementCommand, second: IncrementCommand): boolean {
   if (first.initial !== second.initial || first.min !== second.min || first.max !== second.max) return false
+  // The increment that creates the counter decides whether it expires.
+  if ((first.ttlMs === undefined) !== (second.ttlMs === undefined)) return false
   return (first.min === undefined && first.max === undefined) || first.by === second.by
 }
 

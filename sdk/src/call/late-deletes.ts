@@ -38,6 +38,8 @@ export interface FailedDelete {
 export interface LateDeletesOptions {
   /** Returns whether a delete must wait, because an earlier write of its key is unfinished or a later one was sent. */
   readonly isBlocked: (failed: FailedDelete) => boolean
+  /** Returns whether a call on the key that was started between two deletes is unfinished. */
+  readonly hasCallBetween: (first: FailedDelete, second: FailedDelete) => boolean
   /** Sends one delete. Resolves with the error if it failed, and with undefined otherwise. */
   readonly send: (command: DeleteCommand) => Promise<unknown>
   readonly onChange: (change: LateDelete) => void
@@ -47,8 +49,11 @@ type KeyOfCache = Pick<DeleteCommand, 'cache' | 'key'>
 
 export class LateDeletes {
   readonly #options: LateDeletesOptions
-  /** The latest failed delete of each key, and the retry that is in flight for the key, by the key's ID. */
-  readonly #failed = new Map<string, FailedDelete>()
+  /**
+   * The failed deletes of each key in their order, and the retry that is in flight for the key, by the key's ID. A key
+   * has several only while calls are waiting between them, so the limit on calls in flight bounds their number.
+   */
+  readonly #failed = new Map<string, FailedDelete[]>()
   readonly #sending = new Map<string, Promise<boolean>>()
   #isRetrying = false
   /** Number of failed deletes that are waiting to be retried. */
@@ -60,26 +65,32 @@ export class LateDeletes {
 
   /** Returns whether a failed delete of the key must be retried before the call with this number. Default: a new call. */
   precedes(key: KeyOfCache, number = Number.POSITIVE_INFINITY): boolean {
-    return this.size > 0 && (this.#failed.get(keyIdOf(key))?.number ?? number) < number
+    return this.size > 0 && (this.#firstOf(keyIdOf(key))?.number ?? number) < number
   }
 
   add(failed: FailedDelete): void {
     const id = keyIdOf(failed.command)
     const known = this.#failed.get(id)
     if (known !== undefined) {
-      if (known.number < failed.number) this.#failed.set(id, failed)
+      const all = [...known, failed].sort((one, other) => one.number - other.number)
+      const isNeeded = (one: FailedDelete, next: FailedDelete | undefined) =>
+        !next || this.#options.hasCallBetween(one, next)
+      this.#failed.set(
+        id,
+        all.filter((one, at) => isNeeded(one, all[at + 1])),
+      )
       return
     }
     const [oldest] = this.#failed.values()
-    if (this.size >= lateDeletesMax && oldest !== undefined) this.#end(oldest, 'lost')
-    this.size = this.#failed.set(id, failed).size
+    if (this.size >= lateDeletesMax) for (const each of oldest ?? []) this.#end(each, 'lost')
+    this.size = this.#failed.set(id, [failed]).size
     this.#report(failed.command, 'waiting')
     if (!this.#isRetrying) void this.#retry()
   }
 
   /** Drops the failed delete of a key that the call with this number has since replaced or deleted. */
   overwritten(key: KeyOfCache, number: number): void {
-    if (this.precedes(key, number)) this.#end(this.#failed.get(keyIdOf(key)) as FailedDelete, 'done')
+    while (this.precedes(key, number)) this.#end(this.#firstOf(keyIdOf(key)) as FailedDelete, 'done')
   }
 
   /** Retries the failed delete that precedes a call. Resolves with whether the call may now be sent. */
@@ -90,14 +101,14 @@ export class LateDeletes {
 
   /** Drops all pending deletes and reports them as lost. */
   giveUp(): void {
-    for (const failed of [...this.#failed.values()]) this.#end(failed, 'lost')
+    for (const failed of [...this.#failed.values()].flat()) this.#end(failed, 'lost')
   }
 
   /** Retries a key's delete, or joins the retry in flight. Resolves with false if it must be retried again. */
   #sendOnce(id: string): Promise<boolean> {
     let sending = this.#sending.get(id)
     if (sending === undefined) {
-      sending = this.#send(this.#failed.get(id)).finally(() => this.#sending.delete(id))
+      sending = this.#send(this.#firstOf(id)).finally(() => this.#sending.delete(id))
       this.#sending.set(id, sending)
     }
     return sending
@@ -118,7 +129,7 @@ export class LateDeletes {
     while (this.size > 0) {
       await new Promise((resolve) => setTimeout(resolve, retryMs).unref())
       const ids = [...this.#failed.keys()]
-      const first = ids.find((id) => !this.#options.isBlocked(this.#failed.get(id) as FailedDelete))
+      const first = ids.find((id) => !this.#options.isBlocked(this.#firstOf(id) as FailedDelete))
       if (first === undefined || !(await this.#sendOnce(first))) continue
       for (let at = 0; at < ids.length; at += retryConcurrency)
         await Promise.all(ids.slice(at, at + retryConcurrency).map((id) => this.#sendOnce(id)))
@@ -126,9 +137,18 @@ export class LateDeletes {
     this.#isRetrying = false
   }
 
+  #firstOf(id: string): FailedDelete | undefined {
+    return this.#failed.get(id)?.[0]
+  }
+
   #end(failed: FailedDelete, state: 'done' | 'lost'): void {
     const id = keyIdOf(failed.command)
-    if (this.#failed.get(id) !== failed) return
+    const [first, ...later] = this.#failed.get(id) ?? []
+    if (first !== failed) return
+    if (later.length > 0) {
+      this.#failed.set(id, later)
+      return
+    }
     this.#failed.delete(id)
     this.size = this.#failed.size
     this.#report(failed.command, state)

@@ -173,6 +173,20 @@ export class Recovery {
       .some((call) => isWrite(call.command) && (call.number < number || call.endpoint !== undefined))
   }
 
+  /** Returns whether a call on the key of two failed deletes was started between them, and is unfinished. */
+  hasCallBetween({ command, number }: FailedDelete, second: FailedDelete): boolean {
+    const { fleet, order } = this.#options
+    return order
+      .callsOn(command, fleet.tokenOf(command.key))
+      .some((call) => call.number > number && call.number < second.number)
+  }
+
+  /** Records the version of a failed delete's retry, which may have undone a later write whose reply was lost. */
+  deletedLate(command: Command, version: number): void {
+    const queue = this.#queues.get(keyIdOf(command))
+    if (queue !== undefined) queue.version = Math.max(queue.version, version)
+  }
+
   /** Completes a set or delete whose retry would undo a later one. Returns whether it did so. */
   #endIfOverwritten(call: Call): boolean {
     const { command, overwrittenBy } = call
