@@ -414,15 +414,10 @@ export class Cache<Value = unknown> {
     return { engine: this.#engine, cache: this.name, settings: this.#settings }
   }
 
-  /** Yields the pages of a scan. `close` waits until the scan is complete, or its consumer has left the loop. */
+  /** Yields the pages of a scan. `close` waits until the scan is complete, or its consumer has left or abandoned it. */
   async *#pages(options: KeysOptions): AsyncGenerator<string[]> {
     this.#engine.admit()
-    this.#engine.wholeCalls.enter()
-    try {
-      yield* pagesOf(this.#listingContext, options)
-    } finally {
-      this.#engine.wholeCalls.leave()
-    }
+    yield* this.#engine.wholeCalls.iterate(pagesOf(this.#listingContext, options))
   }
 
   /** Runs a write, and prevents a `getOrSet` load that is in flight for the key from overwriting it. */

@@ -131,3 +131,11 @@ test('close waits for a paused scan only until its timeout, or until the client 
     t.equal(client.status, 'closed')
   }
 })
+
+test('close does not wait for a scan that its consumer has abandoned', async (t) => {
+  const client = await Ringhold.connect(await optionsOf())
+  await client.set('a', 1)
+  await client.keys().next()
+  await client.close({ timeoutMs: 86_400_000 })
+  t.equal(client.status, 'closed')
+})

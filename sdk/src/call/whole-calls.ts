@@ -6,11 +6,14 @@
  * check. A loader or an adapter uses the public methods instead, so its calls are recognized by V8's async stack trace,
  * as in deadlocks.ts. The stack is read only while the client is closing.
  */
-import { Waiters } from '../time/timers.ts'
+import { clearTimeout, setTimeout, Waiters } from '../time/timers.ts'
 import { callSites } from './deadlocks.ts'
 
 /** The key of the cache's method with which an adapter runs several calls as one. */
 export const asOneCall: unique symbol = Symbol.for('ringhold.asOneCall')
+
+/** An iteration stops counting as a call in flight while its consumer has not asked for more for this long. */
+export const abandonedAfterMs = 1_000
 
 let clients = 0
 
@@ -47,6 +50,28 @@ export class WholeCalls {
       return await work()
     } finally {
       this.leave()
+    }
+  }
+
+  /** Counts an iteration as one call. A consumer may abandon an iterator without ending it, so a long pause does not count. */
+  async *iterate<T>(items: AsyncIterable<T>): AsyncGenerator<T> {
+    let isCounted = true
+    let timer: NodeJS.Timeout | undefined
+    this.enter()
+    try {
+      for await (const item of items) {
+        timer = setTimeout(() => {
+          isCounted = false
+          this.leave()
+        }, abandonedAfterMs).unref()
+        yield item
+        clearTimeout(timer)
+        if (!isCounted) this.enter()
+        isCounted = true
+      }
+    } finally {
+      clearTimeout(timer)
+      if (isCounted) this.leave()
     }
   }
 
