@@ -140,10 +140,10 @@ export class PeerRequestHandler {
     return { type: 'compared', differing, known }
   }
 
-  /** Returns whether the ring makes this node a token's coordinator, and the node has yet to claim or sync the token. */
+  /** Returns whether a token may still need a former owner's entries. Only its coordinator can know that it does not. */
   #awaitsEntries(token: number): boolean {
     const { ownership, completeness } = this.#options
-    return ownership.isMine(token) && (!ownership.holds(token) || completeness.isSyncing(token))
+    return !ownership.isMine(token) || !ownership.holds(token) || completeness.isSyncing(token)
   }
 
   #verify({ digest, tokens }: Extract<DataRequest, { type: 'verify' }>, from: string): PeerReply {
