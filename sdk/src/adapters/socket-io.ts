@@ -180,7 +180,8 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
       if (message.type === 'part') {
         this.onMessage({ type: MessageType.HEARTBEAT, uid, nsp })
         const whole = assembly.add(message)
-        return whole === 'incomplete' ? onLoss() : whole && this.#receive(whole, onLoss)
+        // Parts within parts would defeat the limit on a message's size.
+        return whole === 'incomplete' || whole?.type === 'part' ? onLoss() : whole && this.#receive(whole, onLoss)
       }
     }
     return this.onMessage(message as ClusterMessage)

@@ -32,7 +32,8 @@ export class Pattern {
     if (channel === '') return this.#text === ''
     if (!channel.startsWith(glob.prefix)) return false
     if (this.#literal !== '') {
-      this.steps += channel.length >>> 2
+      // Any publisher chooses this length, so the search must not be able to use up the subscriber's share.
+      this.steps += channel.length >>> 6
       if (!channel.includes(this.#literal)) return false
     }
     glob.steps = 0

@@ -106,7 +106,8 @@ export class ChannelStream extends ClientReader implements Subscriber {
 
   gap(): void {
     this.#hasReportedGap = true
-    this.#write(gapFrame)
+    // A gap must not overtake the messages that wait for a confirmation.
+    if (!this.isClosed) this.#outbox.push({ text: gapFrame, references: 0 })
   }
 
   notifyRingChange(ring: string): void {
