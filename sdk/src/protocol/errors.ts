@@ -115,7 +115,7 @@ export const errorTable = {
   ),
   RINGHOLD_OTHER_FLEET: entry(
     421,
-    'The node belongs to another fleet',
+    'The request is meant for another fleet',
     'The address has changed hands, or the whole fleet was restarted. Fetch /v1/topology from a configured address.',
     true,
   ),

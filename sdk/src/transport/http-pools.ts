@@ -171,7 +171,7 @@ export class BuiltinPool implements HttpPool {
       request.on('error', (error: NodeJS.ErrnoException) => {
         // A node or a proxy may close an idle connection just as the request is sent.
         if (mayBeStale && request.reusedSocket && (error.code === 'ECONNRESET' || error.code === 'EPIPE')) trySend()
-        else fail(error)
+        else fail(withTlsCode(error))
       })
       request.on('close', () => {
         this.#requests.delete(request)
@@ -201,6 +201,13 @@ export class BuiltinPool implements HttpPool {
     for (const request of this.#requests) request.destroy(closed)
     this.#agent?.destroy()
   }
+}
+
+/** Gives a TLS failure its own code. Node.js reports one as EPROTO if a request was already waiting to be written. */
+function withTlsCode(error: NodeJS.ErrnoException): Error {
+  const reason = error.code === 'EPROTO' ? /SSL routines:[^:]*:([^:]+)/.exec(error.message)?.[1] : undefined
+  if (reason !== undefined) error.code = `ERR_SSL_${reason.toUpperCase().replaceAll(/\W+/g, '_')}`
+  return error
 }
 
 const closed = new Error('the connection is closed')

@@ -70,7 +70,7 @@ const textOf = (reply: unknown): string =>
 /** Masks all numbers. It also sorts the lines, because metrics are ordered by the sizes of the caches. */
 const withoutTotals = (reply: unknown): string[] =>
   textOf(reply)
-    .replace(/(?<![a-z]-?)-?\d[\d.e+-]*|run_id:\w+|"etag":"\\"[^"]+/g, '#')
+    .replace(/(?<![a-z]-?)-?\d[\d.e+-]*|run_id:\w+|fleetIds[\\":[]+\w+|"etag":"\\"[^"]+/g, '#')
     .split('\\n')
     .sort()
 /** Masks versions and timestamps, TTLs of about an hour, addresses and durations. */
