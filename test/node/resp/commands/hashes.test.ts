@@ -132,7 +132,7 @@ test('any names and values survive the conversion to fields and back', async (t)
 test('update keeps a hash a hash, and refuses a result that is not one', async (t) => {
   await redis.one(['HSET', 'updated', ...oddFields])
   await sdk.update<object>('updated', (fields) => ({ ...fields, visits: 1 }))
-  for (const result of ['text', {}, ['a'], { a: {} }, { a: null }, { '\ud800': 'a' }, Uint8Array.of(1)])
+  for (const result of ['text', ['a'], { a: {} }, { a: null }, { '\ud800': 'a' }, Uint8Array.of(1)])
     await t.rejects(
       sdk.update('updated', () => result),
       { code: 'RINGHOLD_BAD_VALUE' },

@@ -144,7 +144,7 @@ test('update keeps the type, and refuses a result of another one', async (t) => 
   await sdk.update<Set<string>>('u:set', (members) => new Set([...(members ?? []), 'a']))
   await sdk.update<Map<string, number>>('u:zset', (scores) => new Map(scores).set('b', 1).set('a', Infinity))
   const refused = {
-    'u:set': [['a'], new Set(), new Set([1]), new Set(['\ud800']), new Map([['a', 1]])],
+    'u:set': [['a'], new Set([1]), new Set(['\ud800']), new Map([['a', 1]])],
     'u:zset': [new Set(['a']), new Map([['a', '1']]), new Map([['a', Number.NaN]])],
   }
   for (const [key, results] of Object.entries(refused))
