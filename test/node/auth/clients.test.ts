@@ -171,7 +171,8 @@ test('removing an access token ends its streams, subscriptions and long polls, a
   const stream = new Promise((ended) => {
     const upgrade = { ...headers, connection: 'Upgrade', upgrade: 'ringhold/1' }
     const asked = request(`${node.clientUrl}/v1/stream`, { headers: upgrade }).end()
-    asked.once('upgrade', (_reply, socket: Socket) => socket.resume().once('close', ended))
+    // The node resets the connection, which discards any backlog.
+    asked.once('upgrade', (_reply, socket: Socket) => socket.resume().on('error', ended).once('close', ended))
   })
   const slow = request(`${node.clientUrl}/v1/commands`, {
     method: 'POST',
