@@ -161,7 +161,8 @@ export class Shell {
     const context = new Context(this.#terminal, this.#env, command.optsWithGlobals())
     useTls(() => context.tls)
     try {
-      await context.findStrayPaths()
+      // `up` has no seeds, and its `--nodes` is a number.
+      if (command.name() !== 'up') await context.findStrayPaths()
       const report = await perform(context).catch((error: unknown) => {
         throw withCauseNamed(error, context)
       })

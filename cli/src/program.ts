@@ -158,8 +158,8 @@ function usageCodeOf(error: CommanderError, terminal: Terminal): ExitCode {
     .replace(/^error: /, '')
     .replace(/\s*\n\s*/g, ' ')
     .replace(/\.$/, '')
-    // Commander repeats an unknown command or option, which may be a URL.
-    .replace(/\w+:\/\/[^']*/g, withoutCredentials)
+    // Commander quotes an unknown command or option, which may be a URL.
+    .replace(/(?<='[^'\s]*)\w+:\/\/[^']*/g, withoutCredentials)
   terminal.stderr.write(
     `ringhold: RINGHOLD_BAD_OPTION: ${detail}. Run "ringhold --help" to list the commands and options.\n`,
   )
