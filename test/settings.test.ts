@@ -114,7 +114,7 @@ test('a rejected setting gets a message with its value and an example, and never
     [() => readSecretFile(Buffer.from(`# a comment\n#${secret}\n`)), /no secret found.*put a comma before it/],
     [() => new TokenList(`${token} write`), /line 1: "rh_…" must be followed by .*shop sha256:/],
     [client({ nodes: 'cache-1' }), /http:\/\/127.0.0.1:7001.*"cache-1"/],
-    [client({ nodes: `me:${secret} x@a:1` }), /`nodes\[0\]` .*"a:1"/],
+    [client({ nodes: `me:${secret} x@a:1` }), /`nodes\[0\]` .*"\*\*\*@a:1"/],
     [client({ token: `"${token}"` }), /`token` .*has quotes/],
     [client({ tls: { ca: 'tls/ca.pem' } }), /`tls.ca` .*not the path "tls\/ca.pem"; use readFileSync\("tls\/ca.pem"\)/],
     [client({ tls: { ca: ['/run/secrets/ca'] } }), /not the path "\/run\/secrets\/ca"/],
