@@ -401,7 +401,9 @@ export class KeysInFlight {
     return inFlight.writes > 0 || isWrite(attempt)
   }
 
+  /** Tracks an attempt, unless it is a lease request that may wait. That one could hold up the very release it waits for. */
   add(attempt: Attempt, request: object): void {
+    if (mayWait(attempt)) return
     const hash = hashOf(attempt)
     const inFlight = this.#byHash.get(hash) ?? { request, commands: 0, writes: 0 }
     if (inFlight.commands === 0) this.#byHash.set(hash, inFlight)
@@ -412,6 +414,7 @@ export class KeysInFlight {
 
   /** Stops tracking an attempt that was answered or cancelled. */
   delete(attempt: Attempt): void {
+    if (mayWait(attempt)) return
     const hash = hashOf(attempt)
     const inFlight = this.#byHash.get(hash)
     if (inFlight === undefined) {
@@ -425,8 +428,8 @@ export class KeysInFlight {
   }
 }
 
-function isWrite({ command }: Attempt): boolean {
-  return command.type !== 'get'
+function isWrite(attempt: Attempt): boolean {
+  return attempt.command.type !== 'get' && !mayWait(attempt)
 }
 
 function hashOf({ command: { key } }: Attempt): number {
