@@ -15,6 +15,9 @@ def limit(case, name, highest, replacement):
 
 @schemathesis.hook
 def before_call(context, case, kwargs):
+    # A random fleet ID would end every request with 421.
+    if case.headers:
+        case.headers.pop("ringhold-fleet-id", None)
     # The fleet keeps two copies of each entry.
     limit(case, "min-copies", 99, 2)
     # A long lease would make the next read of that key wait for ten seconds.

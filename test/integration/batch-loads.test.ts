@@ -98,7 +98,10 @@ test('batch loads', async (t) => {
     let loads = 0
     const load = async () => {
       // Two loads are shared in this client, and the third holds the lease.
-      if (++loads > 3) await until(() => loads === 6, 'the remaining callers load at the same time')
+      const number = ++loads
+      if (number > 3) await until(() => loads === 6, 'the remaining callers load at the same time')
+      // Separate POST requests have no order, so give the other callers' lease requests time to reach the node.
+      if (number === 3) for (let trip = 0; trip < 5; trip++) await cache.has('another key')
       return fail()
     }
     await Promise.all(Array.from({ length: 6 }, () => t.rejects(cache.getOrSetMany(['k'], load), /first caller/)))
