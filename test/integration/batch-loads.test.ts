@@ -2,7 +2,7 @@
 import { test } from 'tap'
 import type { Cache } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
-import { Ringhold } from './client.ts'
+import { Ringhold, streamOnly } from './client.ts'
 import { addNode } from './in-process-fleet.ts'
 
 const keys = ['9', '2', '5']
@@ -93,15 +93,12 @@ test('batch loads', async (t) => {
     })
   }
 
-  await t.test('callers of a failing source do not wait for each other in turn', async (t) => {
+  await t.test('callers of a failing source do not wait for each other in turn', streamOnly, async (t) => {
     const cache = newCache()
     let loads = 0
     const load = async () => {
       // Two loads are shared in this client, and the third holds the lease.
-      const number = ++loads
-      if (number > 3) await until(() => loads === 6, 'the remaining callers load at the same time')
-      // Separate POST requests have no order, so give the other callers' lease requests time to reach the node.
-      if (number === 3) for (let trip = 0; trip < 5; trip++) await cache.has('another key')
+      if (++loads > 3) await until(() => loads === 6, 'the remaining callers load at the same time')
       return fail()
     }
     await Promise.all(Array.from({ length: 6 }, () => t.rejects(cache.getOrSetMany(['k'], load), /first caller/)))

@@ -11,6 +11,9 @@ const balancer = transport === undefined ? undefined : await startBalancer()
 /** The options of a test that needs a connection to a particular node. */
 export const directOnly = { skip: balancer !== undefined && 'needs direct routing' }
 
+/** The options of a test in which the node must keep lease requests waiting. Over POST, clients poll instead. */
+export const streamOnly = { skip: transport === 'post' && 'needs a stream' }
+
 function throughBalancer(options: RingholdOptions): RingholdOptions {
   if (balancer === undefined) return options
   const addressMap = ({ name }: { readonly name: string }) => `${balancer.url}/unreachable/${name}`

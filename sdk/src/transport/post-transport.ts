@@ -8,8 +8,7 @@
  * whose commands have all been cancelled is aborted, which frees its socket for the next one.
  *
  * No command fails because of the others in its request. If a proxy refuses a body as too large, its commands return
- * to the queue and leave in smaller requests. A lease request that may wait shares its request only with others that
- * may, because nodes and proxies buffer a response until it is complete.
+ * to the queue and leave in smaller requests.
  */
 
 import {
@@ -196,18 +195,16 @@ export class PostTransport implements Transport {
     const deferred: Attempt[] = []
     const deferredKeys = new KeysInFlight()
     const bytesMax = this.#bodyLimit.bytesAt(now())
-    let isForWaits: boolean | undefined
     for (const attempt of this.#queue) {
       if (pending.size === batchCommandsMax || (pending.size > 0 && writer.length + bytesOf(attempt) > bytesMax)) break
       taken++
       if (attempt.isCancelled || attempt.withdraw?.()) continue
-      if (isForWaits === !mayWait(attempt) || keys.mustWait(attempt, post) || deferredKeys.mustWait(attempt, post)) {
+      if (keys.mustWait(attempt, post) || deferredKeys.mustWait(attempt, post)) {
         deferred.push(attempt)
         deferredKeys.add(attempt, deferred)
         continue
       }
       if (failIfUnsupported(attempt, this.capabilities ?? allCapabilities, this.#options.url)) continue
-      isForWaits = mayWait(attempt)
       pending.add(attempt)
       keys.add(attempt, post)
       attempt.carrier = post
@@ -229,11 +226,6 @@ function poolOf(options: PostTransportOptions): HttpPool {
 /** Returns a lower bound for the size of an attempt's frame. */
 function bytesOf({ command }: Attempt): number {
   return command.key.length + (command.type === 'set' ? command.value.length : 0)
-}
-
-/** Returns whether the node may hold a command back until another client has loaded its key. */
-function mayWait({ command }: Attempt): boolean {
-  return command.type === 'lease' && command.waitMs > 0
 }
 
 /** A request body that was, or may have been, too large for a proxy. */
@@ -401,9 +393,7 @@ export class KeysInFlight {
     return inFlight.writes > 0 || isWrite(attempt)
   }
 
-  /** Tracks an attempt, unless it is a lease request that may wait. That one could hold up the very release it waits for. */
   add(attempt: Attempt, request: object): void {
-    if (mayWait(attempt)) return
     const hash = hashOf(attempt)
     const inFlight = this.#byHash.get(hash) ?? { request, commands: 0, writes: 0 }
     if (inFlight.commands === 0) this.#byHash.set(hash, inFlight)
@@ -414,7 +404,6 @@ export class KeysInFlight {
 
   /** Stops tracking an attempt that was answered or cancelled. */
   delete(attempt: Attempt): void {
-    if (mayWait(attempt)) return
     const hash = hashOf(attempt)
     const inFlight = this.#byHash.get(hash)
     if (inFlight === undefined) {
@@ -428,8 +417,8 @@ export class KeysInFlight {
   }
 }
 
-function isWrite(attempt: Attempt): boolean {
-  return attempt.command.type !== 'get' && !mayWait(attempt)
+function isWrite({ command }: Attempt): boolean {
+  return command.type !== 'get'
 }
 
 function hashOf({ command: { key } }: Attempt): number {

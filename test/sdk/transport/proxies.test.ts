@@ -190,25 +190,6 @@ test('the estimate of a body limit is halved by a refusal, and recovers', async 
   )
 })
 
-test('a lease request that waits does not share its POST request with other commands', async (t) => {
-  const node = (await fakeFleet(t, 1)).node('node-1')
-  node.knows = allCapabilities
-  const proxy = await new FakeProxy([node]).listen(t)
-  const connection = connectionTo(t, proxy, { transport: 'post' })
-  await connection.handshake()
-  let posts = 0
-  proxy.refusalOf = (request) => void (sizeOf(request) > 0 && posts++)
-  const held: Exchange[] = []
-  node.onCommand = (exchange) => held.push(exchange) > 0
-  const lease = { type: 'lease', cache: 'default', lease: 1, ttlMs: 100, waitMs: 500 } as const
-  for (const key of ['a', 'b']) {
-    connection.submit(writeOf(key, { command: { ...lease, key, condition: { type: 'absent' } } }))
-    connection.submit(attemptOf(`${key}-other`))
-  }
-  await until(() => held.length === 4, 'the commands')
-  t.equal(posts, 2)
-})
-
 test('POST requests through a load balancer use only the capabilities that all of its nodes have', async (t) => {
   const fleet = await fakeFleet(t, 2)
   fleet.node('node-1').knows = allCapabilities
