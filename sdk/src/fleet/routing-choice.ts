@@ -25,7 +25,7 @@ const firstSurveyMs = 100
 
 /**
  * What is known about a member's address. 'unusable': it has never led to that member, or leads to other members too.
- * 'down': it has worked before.
+ * 'down': it has worked before, or is a seed.
  */
 export type Reach = 'works' | 'unusable' | 'down'
 
@@ -78,7 +78,7 @@ export class RoutingChoice {
     if (now() - this.#surveyedMs < surveyIntervalMs) return
     const sample = this.#sample(fleet.identity)
     const doubted = sample.filter((one) => !one.hasAnswered || one.forwards || isFailing(one) || fleet.gateway)
-    const atWorst = sample.map((one) => reachOf(one, doubted.includes(one)))
+    const atWorst = sample.map((one) => this.#reachOf(one, doubted.includes(one)))
     if (fleet.gateway === undefined && sample.length > 0 && !needsForwarding(atWorst)) return
     const isFirst = this.#surveyedMs === Number.NEGATIVE_INFINITY
     this.#isSurveying = true
@@ -165,7 +165,16 @@ export class RoutingChoice {
     if (fleet.urls.size === 0) return true
     const current = sample.filter((one) => one.name !== undefined && fleet.node(one.name) === one)
     if (current.length < Math.min(2, sample.length)) return undefined
-    return needsForwarding(current.map((one) => reachOf(one, unanswered.has(one) && one.url !== refresher.sourceUrl)))
+    return needsForwarding(
+      current.map((one) => this.#reachOf(one, unanswered.has(one) && one.url !== refresher.sourceUrl)),
+    )
+  }
+
+  /** An address that the user has configured is as trustworthy as one that has worked. Its node may just be overloaded. */
+  #reachOf({ url, forwards, hasAnswered }: Endpoint, isSilent: boolean): Reach {
+    if (forwards) return 'unusable'
+    if (!isSilent) return 'works'
+    return hasAnswered || this.#options.seeds.includes(url) ? 'down' : 'unusable'
   }
 
   #warn({ url }: Endpoint, sample: readonly Endpoint[], unanswered: ReadonlySet<Endpoint>): void {
@@ -183,10 +192,4 @@ export class RoutingChoice {
 
 function isFailing({ breaker, connection }: Endpoint): boolean {
   return breaker.failures > 0 || connection.isPinged
-}
-
-function reachOf({ forwards, hasAnswered }: Endpoint, isSilent: boolean): Reach {
-  if (forwards) return 'unusable'
-  if (!isSilent) return 'works'
-  return hasAnswered ? 'down' : 'unusable'
 }
