@@ -81,7 +81,7 @@ export const schedule: Schedule = {
     // This needs more than 10,000 open files in each of two processes.
     'long/event-streams',
   ],
-  exclusive: ['chaos/under-load', 'end-to-end/changes'],
+  exclusive: ['chaos/under-load', 'end-to-end/changes', 'redis/script-failover'],
   tolerant: [
     'contract',
     'long/benchmarks',
