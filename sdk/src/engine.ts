@@ -42,6 +42,7 @@ import { clearTimeout, now, setTimeout } from './time/timers.ts'
 import { isTraced, ringChannel, traced } from './tracing/channels.ts'
 import { type Connection, openConnection } from './transport/connection.ts'
 import { Credentials, fleetHeadersOf } from './transport/credentials.ts'
+import { loadUndici } from './transport/http-pools.ts'
 import { BusyWait } from './tuning/busy-wait.ts'
 import { keepTicksFast } from './tuning/ticks.ts'
 import { UpdateQueues } from './updating/update-queues.ts'
@@ -192,6 +193,8 @@ export class Engine implements CallDependencies {
   async whenConnected(): Promise<void> {
     this.beginStep()
     if (this.fleet.routes) return
+    // Every call will need undici, whose loading would otherwise compete with the first handshakes and their timeout.
+    if (this.settings.transport === 'post') await loadUndici()
     await this.#refresher.refresh()
     if (this.fleet.routes) return
     if (this.#isClosingOrClosed()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })

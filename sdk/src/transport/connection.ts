@@ -365,7 +365,7 @@ class NodeConnection implements Connection {
       this.#streams.connect()
       await this.#helloWaiters.wait(timeoutMs)
       if (this.#hasHello) return undefined
-      if (this.#usesStreams) return this.#handshakeFailure()
+      if (this.#usesStreams) return this.#handshakeFailure(timeoutErrorOf(timeoutMs))
     }
     this.#postHandshake ??= this.#handshakeByPost(timeoutMs).finally(() => {
       this.#postHandshake = undefined
@@ -377,7 +377,7 @@ class NodeConnection implements Connection {
   async #handshakeByPost(timeoutMs: number): Promise<AttemptFailure | undefined> {
     const request = { method: 'POST', path: '/v1/commands', headers: { 'content-type': framesContentType } } as const
     const exchanged = await this.#exchange(this.#controlPool, request, AbortSignal.timeout(timeoutMs))
-    if (exchanged.type === 'aborted') return this.#handshakeFailure()
+    if (exchanged.type === 'aborted') return this.#handshakeFailure(timeoutErrorOf(timeoutMs))
     if (exchanged.type === 'lost') return this.#handshakeFailure(exchanged.error)
     if (exchanged.type !== 'answered') return exchanged
     try {
@@ -389,7 +389,7 @@ class NodeConnection implements Connection {
     }
   }
 
-  #handshakeFailure(cause = new Error('the node did not complete the handshake')): AttemptFailure {
+  #handshakeFailure(cause: Error): AttemptFailure {
     return connectionFailure(this.url, { isSent: false, cause })
   }
 
@@ -415,6 +415,10 @@ class NodeConnection implements Connection {
     const waitMs = this.#isRefusalPassing ? Math.min(passingRefusalMs, this.#declinedMs) : this.#declinedMs
     this.#retryMs = now() + waitMs * (1 + Math.random() / 2)
   }
+}
+
+function timeoutErrorOf(timeoutMs: number): Error {
+  return new Error(`no response to the handshake within ${timeoutMs} ms`)
 }
 
 function helloOf(reply: NodeReply): Hello {

@@ -52,7 +52,7 @@ export interface PoolOptions {
 let undici: Promise<typeof Pool | RingholdError> | undefined
 
 /** Returns undici's pool class, or the reason why it cannot be loaded. */
-function loadUndici(): Promise<typeof Pool | RingholdError> {
+export function loadUndici(): Promise<typeof Pool | RingholdError> {
   // Import the file rather than the package, because Bun replaces `undici` with a built-in module that lacks the API
   // used here. The magic comment stops webpack from emitting a separate chunk.
   undici ??= import(/* webpackMode: "eager" */ 'undici/index.js').then(
