@@ -160,9 +160,9 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
   /** Serializes a message, and returns a function that publishes it. */
   #prepare(channel: string, message: ClusterMessage | ClusterResponse, onError: (error: unknown) => void): () => void {
     try {
-      const texts = split(message)
+      const strings = split(message)
       return () => {
-        for (const text of texts) this.#shared.client.publish(channel, text, this.#publishOptions).catch(onError)
+        for (const text of strings) this.#shared.client.publish(channel, text, this.#publishOptions).catch(onError)
       }
     } catch (error) {
       return () => onError(error)

@@ -18,8 +18,8 @@ const addressesTriedMax = 5
 /** How many connections a search opens to a seed, because a load balancer may have only one node of another fleet. */
 const seedProbes = 8
 
-/** A topology and the address that it came from. */
-export interface Sighting {
+/** A fleet that the client could use: its topology, and the address that it came from. */
+export interface Candidate {
   readonly url: string
   readonly topology: Topology
 }
@@ -49,29 +49,29 @@ export class FleetSearch {
    * Returns the fleet that the client should use after a fetch has found only other fleets, or undefined if there is
    * none. That is still its own if a seed shows it after all, or a member whose address is not in `tried`.
    */
-  async successor(tried: readonly string[], foreignUrls: readonly string[]): Promise<Sighting | undefined> {
+  async successor(tried: readonly string[], foreignUrls: readonly string[]): Promise<Candidate | undefined> {
     const { identity, urls } = this.#fleet
     const seeds = foreignUrls.filter((url) => this.#seeds.includes(url))
     if (identity === undefined || seeds.length === 0) return undefined
     const untried = [...urls.values()].filter((url) => !tried.includes(url))
-    const sightings = await this.#sightings([
+    const candidates = await this.#candidatesAt([
       ...untried,
       ...seeds.flatMap((url) => Array<string>(seedProbes).fill(url)),
     ])
-    const own = sightings.find(({ topology }) => isSameFleet(identity, topology))
-    return own ?? this.#likeliest(identity, sightings)
+    const own = candidates.find(({ topology }) => isSameFleet(identity, topology))
+    return own ?? this.#likeliest(identity, candidates)
   }
 
   /** Returns a fleet that the client has left and should return to, if one can be reached now. */
-  async former(nowMs = now()): Promise<Sighting | undefined> {
+  async former(nowMs = now()): Promise<Candidate | undefined> {
     this.#former = this.#former.filter(({ leftMs }) => nowMs - leftMs < formerFleetMs)
     for (const { identity, urls } of this.#former) {
       // The calls to the current members would reveal it if one of their addresses changed hands.
       const inUse = new Set(this.#fleet.urls.values())
       const unused = [...new Set([...this.#seeds, ...urls])].filter((url) => !inUse.has(url))
-      const sightings = await this.#sightings(shuffled(unused).slice(0, addressesTriedMax))
+      const candidates = await this.#candidatesAt(shuffled(unused).slice(0, addressesTriedMax))
       const current = this.#fleet.identity as FleetIdentity
-      const others = sightings.filter(({ topology }) => !isSameFleet(current, topology))
+      const others = candidates.filter(({ topology }) => !isSameFleet(current, topology))
       const same = others.find(({ topology }) => isSameFleet(identity, topology))
       if (same !== undefined) return same
       // The former fleet may have been restarted as a whole, more slowly than another fleet took one of its addresses.
@@ -82,8 +82,8 @@ export class FleetSearch {
     return undefined
   }
 
-  /** Makes the client adopt a sighting, and remembers the fleet that it leaves. Throws like `Fleet.adopt`. */
-  adopt({ topology }: Sighting): ReturnType<Fleet['adopt']> {
+  /** Makes the client adopt a candidate, and remembers the fleet that it leaves. Throws like `Fleet.adopt`. */
+  adopt({ topology }: Candidate): ReturnType<Fleet['adopt']> {
     const identity = this.#fleet.identity as FleetIdentity
     const urls = [...this.#fleet.urls.values()]
     const problems = this.#fleet.adopt(topology)
@@ -102,16 +102,16 @@ export class FleetSearch {
     )
   }
 
-  #likeliest(identity: FleetIdentity, sightings: readonly Sighting[]): Sighting | undefined {
-    return sightings
+  #likeliest(identity: FleetIdentity, candidates: readonly Candidate[]): Candidate | undefined {
+    return candidates
       .filter(({ url, topology }) => this.#seeds.includes(url) && topology.fleet === identity.topology.fleet)
       .sort((one, other) => resemblance(identity, other.topology) - resemblance(identity, one.topology))[0]
   }
 
   /** Returns the topologies of the nodes at these addresses that answer and have joined a fleet. */
-  async #sightings(urls: readonly string[]): Promise<Sighting[]> {
+  async #candidatesAt(urls: readonly string[]): Promise<Candidate[]> {
     const answers = await Promise.all(urls.map(async (url) => ({ url, topology: await this.#probe(url) })))
-    return answers.filter((answer): answer is Sighting =>
+    return answers.filter((answer): answer is Candidate =>
       Boolean(answer.topology?.members.some(({ status }) => isOnRing(status))),
     )
   }

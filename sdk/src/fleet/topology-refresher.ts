@@ -14,7 +14,7 @@ import { RingholdError, type Topology } from '../protocol/index.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import { clearTimeout, now, setTimeout, Waiters } from '../time/timers.ts'
 import type { Fleet } from './fleet.ts'
-import { FleetSearch, type Sighting, shuffled } from './fleet-search.ts'
+import { type Candidate, FleetSearch, shuffled } from './fleet-search.ts'
 import { isSameFleet } from './identity.ts'
 import type { Routes } from './router.ts'
 import { type FailedFetch, type FetchedTopology, fetchTopology, type TopologySource } from './topology-fetch.ts'
@@ -51,7 +51,7 @@ export class TopologyRefresher {
   readonly #options: TopologyRefresherOptions
   readonly #search: FleetSearch
   /** A fleet that the client had left and has seen again. The next fetch returns to it. */
-  #formerFleet: Sighting | undefined
+  #formerFleet: Candidate | undefined
   #nextSearchMs = 0
   /** Whether the last fetch found only other fleets, and could take none of them. */
   #isAmongOtherFleets = false
@@ -196,12 +196,12 @@ export class TopologyRefresher {
     return this.#adopt(await this.#search.successor(tried, result.foreignUrls)) ?? result
   }
 
-  /** Returns undefined if there is no sighting, or if its topology cannot be used for routing. */
-  #adopt(sighting: Sighting | undefined): FetchedTopology | undefined {
-    if (sighting === undefined || this.#isStopped) return undefined
-    const { url, topology } = sighting
+  /** Returns undefined if there is no candidate, or if its topology cannot be used for routing. */
+  #adopt(candidate: Candidate | undefined): FetchedTopology | undefined {
+    if (candidate === undefined || this.#isStopped) return undefined
+    const { url, topology } = candidate
     try {
-      const problems = this.#search.adopt(sighting)
+      const problems = this.#search.adopt(candidate)
       this.#options.fleet.endpoint(url).answeredAs(topology.node)
       return { source: { url, etag: undefined }, problems }
     } catch (error) {
