@@ -1,13 +1,13 @@
 /** Tests that the subscriptions of one access token take neither the time nor the memory of another. */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { channelBytesMax, RingholdError } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
 import { test } from 'tap'
 import type { Grants } from '#node/pubsub/grants.js'
 import type { Kind } from '#node/pubsub/message.js'
 import { Pattern } from '#node/pubsub/pattern.js'
-import { patternsMax, shareStepsMax } from '#node/pubsub/subscriptions.js'
+import { patternsMax, shareStepsMax, tickStepsMax } from '#node/pubsub/subscriptions.js'
 import { Glob } from '#node/scans/glob.js'
-import { Recorder, World } from './world.ts'
+import { publication, Recorder, World } from './world.ts'
 
 const grantsOf = (...words: string[]): Grants =>
   words.map((word) => ({ name: word.replace('*', ''), isPrefix: word.endsWith('*') }))
@@ -56,6 +56,66 @@ test("patterns that together need too many steps cause a gap for their own acces
   t.ok(workOf(world, 'b', channel) < shareStepsMax / 4)
   world.fleet.run(200)
   t.strictSame([greedy.gapsAt.length, many.gapsAt.length, many.payloads], [1, 0, [channel]])
+})
+
+/** These patterns need nearly `shareStepsMax` for the channel. */
+const affordable = [...costly.slice(0, 50), 'chat.*']
+const longChannel = `chat.${'x'.repeat(90)}`
+
+function flood(world: World, count: number, channel: string): void {
+  for (let left = count; left > 0; left--) world.node('b').broker.publish(publication(channel, ''), () => {})
+}
+
+test("a flood of messages for costly patterns does not hold up another access token's message", async (t) => {
+  const world = new World(1, ['a', 'b'])
+  const greedy = subscribeAll(world, grantsOf('chat.*'), 'pattern', affordable)
+  flood(world, 20, longChannel)
+  world.fleet.run(200)
+  t.strictSame([greedy.messages.length, greedy.gapsAt], [20, []], 'an access token that is alone has the whole node')
+
+  subscribeAll(world, grantsOf('shop'), 'channel', ['shop'])
+  const { broker } = world.node('a')
+  const before = broker.work
+  flood(world, 500, longChannel)
+  t.equal(world.publish('b', 'shop', ''), 1)
+  // A unit of work is 16 steps, and the flood can last into a second tick.
+  t.ok(broker.work - before < (3 * tickStepsMax) / 16, `the work before the message is ${broker.work - before}`)
+  world.fleet.run(200)
+  t.ok(greedy.gapsAt.length > 0)
+  t.equal(world.publish('b', longChannel, ''), 1, 'the next tick has a new budget')
+})
+
+test('neither a flush nor a new subscription renews the budget, and each skipped message is followed by a gap', async (t) => {
+  const world = new World(1, ['a'])
+  const { broker } = world.node('a')
+  const grants = grantsOf('chat.*')
+  subscribeAll(world, grantsOf('shop'), 'channel', ['shop'])
+  const first = subscribeAll(world, grants, 'pattern', affordable)
+  for (let left = 20; left > 0; left--) world.publish('a', longChannel, '')
+  broker.flush(() => {})
+  t.strictSame([first.gapsAt.length, world.publish('a', longChannel, '')], [1, 0])
+  broker.flush(() => {})
+  t.equal(first.gapsAt.length, 2)
+  broker.remove(first)
+  const second = subscribeAll(world, grants, 'pattern', affordable)
+  t.equal(world.publish('a', longChannel, ''), 0)
+  broker.regrant(Object.assign(second, { grants: grantsOf('*') }))
+  broker.tick()
+  t.equal(second.gapsAt.length, 1, 'the gap follows a subscriber to another access token')
+})
+
+test("neither a burst nor a long channel uses up the share of an access token's plain patterns", async (t) => {
+  const world = new World(1, ['a', 'b'])
+  const patternsOf = (count: number, nameOf: (at: number) => string) =>
+    subscribeAll(world, grantsOf('*'), 'pattern', numbered(count, nameOf))
+  const prefixes = patternsOf(1_000, (at) => `session:${at}:*`)
+  subscribeAll(world, grantsOf('shop'), 'channel', ['shop'])
+  flood(world, 1_200, 'session:7:closed')
+  world.fleet.run(200)
+  const suffixes = patternsOf(patternsMax, (at) => `*:user:${at}`)
+  t.equal(world.publish('b', `:user:${patternsMax - 1}`.padStart(channelBytesMax, 'x'), ''), 1)
+  world.fleet.run(200)
+  t.strictSame([prefixes.messages.length, prefixes.gapsAt, suffixes.gapsAt], [1_200, [], []])
 })
 
 test('access tokens that find the memory for subscriptions full each get half of the remaining reserve', async (t) => {

@@ -274,7 +274,7 @@ export class Broker {
 
   /** Must be called every `tickMs`, and followed by `takeRequests`. */
   tick(): void {
-    this.#subscriptions.reportWithheld()
+    this.#subscriptions.tick()
     for (const peer of this.#peers.values()) peer.tick()
   }
 

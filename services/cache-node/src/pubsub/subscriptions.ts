@@ -21,6 +21,13 @@ const subscriberAllowanceBytes = 4_096
 export const patternsMax = 4_096
 /** The most comparisons of one message's channel with all patterns of one access token, which take about 1 ms. */
 export const shareStepsMax = 131_072
+/**
+ * The most comparisons for one access token between two ticks, while others have subscriptions on the node. Their
+ * messages wait in the same queues of the peers.
+ */
+export const tickStepsMax = 8 * shareStepsMax
+/** The comparisons of a message that do not count against `tickStepsMax`, so that plain patterns can take any burst. */
+const freeSteps = 4_096
 /** The cost of encoding a message for a pattern that matches, in comparisons. */
 const matchSteps = 24
 
@@ -43,8 +50,8 @@ interface Share {
   readonly subscribers: Set<Subscriber>
   readonly patterns: Map<string, Topic>
   bytes: number
-  /** Whether its patterns have exceeded `shareStepsMax` since the last `reportWithheld`. They are skipped until then. */
-  isExhausted: boolean
+  /** Whether its patterns have been skipped for a message since the last `reportWithheld`. */
+  hasSkipped: boolean
 }
 
 interface SubscriberState {
@@ -72,6 +79,8 @@ export class Subscriptions {
   readonly #patterns = new Map<string, { count: number }>()
   readonly #shares = new Map<Grants, Share>()
   readonly #sharesWithPatterns = new Set<Share>()
+  /** The comparisons that count against `tickStepsMax`. They outlive a share, so that subscribing again gains nothing. */
+  readonly #spentSteps = new Map<Grants, number>()
   readonly #subscribers = new Map<Subscriber, SubscriberState>()
   /** The subscribers that have not been told yet that a message was withheld. */
   readonly #withheldFrom = new Set<Subscriber>()
@@ -161,6 +170,7 @@ export class Subscriptions {
   regrant(subscriber: Subscriber): void {
     const state = this.#subscribers.get(subscriber)
     if (state === undefined || state.share.grants === subscriber.grants) return
+    if (state.share.hasSkipped) this.#withheldFrom.add(subscriber)
     const all = kinds.map((kind) => [kind, [...this.namesOf(subscriber, kind)]] as const)
     const onEarly = (): void => {}
     for (const [kind, names] of all) for (const name of names) this.delete(subscriber, kind, name)
@@ -181,7 +191,7 @@ export class Subscriptions {
     if (isSharded || this.#patterns.size === 0) return count
     for (const share of this.#sharesWithPatterns) {
       this.work += 1 + (share.grants.length >>> 4)
-      if (!share.isExhausted && anyCovers(share.grants, channel)) count += this.#match(share, message, isLate, isOwn)
+      if (anyCovers(share.grants, channel)) count += this.#match(share, message, isLate, isOwn)
     }
     return count
   }
@@ -194,8 +204,8 @@ export class Subscriptions {
   /** Reports one gap for all messages that were withheld from a subscriber. A node that wakes up can send thousands. */
   reportWithheld(): void {
     for (const share of this.#sharesWithPatterns) {
-      if (!share.isExhausted) continue
-      share.isExhausted = false
+      if (!share.hasSkipped) continue
+      share.hasSkipped = false
       for (const each of share.subscribers) if (this.namesOf(each, 'pattern').size > 0) this.#withheldFrom.add(each)
     }
     for (const subscriber of this.#withheldFrom) {
@@ -204,13 +214,23 @@ export class Subscriptions {
     }
   }
 
+  /** Reports the withheld messages, and gives each share a new budget for its patterns. */
+  tick(): void {
+    this.reportWithheld()
+    if (this.#spentSteps.size > 0) this.#spentSteps.clear()
+  }
+
   /** Delivers a message to the patterns of a share. Without authentication, there is no other share to protect. */
   #match(share: Share, message: Message, isLate: boolean, isOwn: boolean): number {
+    const { grants } = share
+    const spentSteps = this.#spentSteps.get(grants) ?? 0
+    const isExhausted = spentSteps > tickStepsMax
     let [count, steps] = [0, 0]
     for (const [name, topic] of share.patterns) {
-      if (steps > shareStepsMax && share.grants !== unrestrictedGrants) {
-        share.isExhausted = true
-        break
+      if (isExhausted || (steps > shareStepsMax && grants !== unrestrictedGrants)) {
+        share.hasSkipped = true
+        this.#spentSteps.set(grants, Number.POSITIVE_INFINITY)
+        return count
       }
       const pattern = topic.pattern as Pattern
       const isMatch = pattern.matches(message.channel)
@@ -218,6 +238,7 @@ export class Subscriptions {
       this.work += 1 + (pattern.steps >>> 4)
       if (isMatch !== false) count += this.#deliverTo(topic, message, name, isLate || isMatch === undefined, isOwn)
     }
+    if (steps > freeSteps && this.#shares.size > 1) this.#spentSteps.set(grants, spentSteps + steps - freeSteps)
     return count
   }
 
@@ -251,7 +272,7 @@ export class Subscriptions {
 
   #shareOf({ grants }: Subscriber): Share {
     const known = this.#shares.get(grants)
-    return known ?? { grants, subscribers: new Set(), patterns: new Map(), bytes: 0, isExhausted: false }
+    return known ?? { grants, subscribers: new Set(), patterns: new Map(), bytes: 0, hasSkipped: false }
   }
 
   #topicsOf(share: Share, kind: Kind): Map<string, Topic> {
@@ -309,7 +330,7 @@ export class Subscriptions {
     if (count === 0) this.#patterns.delete(name)
     else this.#patterns.set(name, { count })
     if (share.patterns.size > 0) this.#sharesWithPatterns.add(share)
-    else if (this.#sharesWithPatterns.delete(share)) share.isExhausted = false
+    else if (this.#sharesWithPatterns.delete(share)) share.hasSkipped = false
   }
 
   #countSlots({ pattern, share }: Topic, kind: Kind, name: string, change: number): void {
