@@ -320,7 +320,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a connection beyond the limit of a port gets 503, while probes and open connections are served': [
       'net/connection-limit#connectionsMax',
     ],
-    'silent surplus connections get 503 after a timeout, and the oldest at once if there are too many': [
+    'silent surplus connections are closed after a timeout, and the oldest at once if there are too many': [
       'net/connection-limit#surplusMsMax',
       'net/open-files#surplusMax',
     ],
@@ -564,6 +564,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'sim/pubsub/shares': {
     "patterns that together need too many steps cause a gap for their own access token's subscribers": [
       'pubsub/subscriptions#shareStepsMax',
+    ],
+    "a flood of messages for costly patterns does not hold up another access token's message": [
+      'pubsub/subscriptions#tickStepsMax',
     ],
     'access tokens that find the memory for subscriptions full each get half of the remaining reserve': [
       'memory/sizes#subscriptionReserveBytes',

@@ -51,13 +51,13 @@ test('a connection beyond the limit of a port gets 503, while probes and open co
   t.match(await get('/', 'Connection: close\r\n'), /^HTTP\/1\.1 200 /, 'a closed connection frees its place')
 })
 
-test('silent surplus connections get 503 after a timeout, and the oldest at once if there are too many', async (t) => {
+test('silent surplus connections are closed after a timeout, and the oldest at once if there are too many', async (t) => {
   const { open } = await fullListener(t)
   const silent = []
   for (let count = 0; count <= surplusMax; count++) silent.push(await open())
   t.ok(silent[0]?.accepted.destroyed)
   t.notOk(silent.at(-1)?.accepted.destroyed)
-  for (const { socket } of silent) t.match(await text(socket), refusal)
+  for (const { socket } of silent) t.equal(await text(socket), '', 'no status makes a slow EventSource give up')
 })
 
 test('an EventSource beyond the limit gets an empty stream, so that it tries again', async (t) => {

@@ -4,7 +4,8 @@
  *
  * A surplus connection stays open for a moment, because only its first request shows whether it comes from a health
  * probe or a peer, which are still served. Any other client gets an error in its own protocol, after the TLS handshake
- * if there is one. Each port keeps only a few surplus connections, and closes the oldest when another arrives.
+ * if there is one. Each port keeps only a few surplus connections, and closes the oldest when another arrives. One whose
+ * request has not arrived gets no reply, because an EventSource gives up after an error status but not after a close.
  */
 import type { Server, Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
@@ -44,7 +45,6 @@ export class ConnectionLimit {
   readonly #admitted = new Set<Socket>()
   /** The open connections that exceed the connection limit, oldest first. */
   readonly #surplus = new Map<Socket, SurplusConnection>()
-  #unaskedReply: (error: RingholdError) => Buffer | undefined = () => undefined
   #loggedAt = Number.NEGATIVE_INFINITY
   #refusedSinceLog = 0
 
@@ -58,12 +58,8 @@ export class ConnectionLimit {
     return Math.min(this.#connectionsMax, this.#options.openFiles.clientsMax)
   }
 
-  /**
-   * Applies the limit to a server's new connections. `unaskedReply` returns the bytes to send to an over-limit
-   * connection that is closed before its request has arrived. By default, it is closed without a reply.
-   */
-  guard(server: Server, unaskedReply?: (error: RingholdError) => Buffer): void {
-    if (unaskedReply !== undefined) this.#unaskedReply = unaskedReply
+  /** Applies the limit to a server's new connections. */
+  guard(server: Server): void {
     server.on('listening', () => this.#options.openFiles.listening(server))
     server.prependListener('connection', (socket: Socket) => this.#add(socket))
   }
@@ -143,8 +139,7 @@ export class ConnectionLimit {
   #close(socket: Socket): void {
     const surplus = this.#surplus.get(socket)
     if (surplus === undefined) return
-    const reply = surplus.isHandled ? undefined : this.#unaskedReply(this.#refuse(surplus))
-    if (reply !== undefined && socket.writable) socket.write(reply)
+    if (!surplus.isHandled) this.#refuse(surplus)
     socket.destroy()
     this.#forget(socket)
   }

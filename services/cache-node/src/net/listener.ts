@@ -184,7 +184,7 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
     tls === undefined
       ? createServer(settings, listener)
       : newTlsServer({ ...tls, self, settings, handshakeMs: timeouts.headMs }, listener)
-  connectionLimit?.guard(server, tls === undefined ? (error) => rawProblem(error, self) : undefined)
+  connectionLimit?.guard(server)
   server.on('connection', () => acceptBurst.accepted())
   if (addressLimit !== undefined) limitAddresses(server, addressLimit)
   server.setTimeout(timeouts.silenceMs)
