@@ -86,21 +86,25 @@ test('an invalid request gets an error, and a malformed frame also closes the co
   }
 })
 
-test('a message that is published before a subscription is confirmed follows the confirmation', async (t) => {
+test('an early message follows the confirmation of its subscription, and a later gap follows the message', async (t) => {
   const node = await addNode(t, [], 'n1')
   await agree([node, await addNode(t, [node], 'n2')])
   const resume = pausePeers(node)
+  const { broker } = node.pubsub
+  const subscriptions = t.captureFn(broker.subscribe.bind(broker))
+  broker.subscribe = subscriptions
   const { replies } = await send(t, node, (writer) => {
     open(writer)
     writeTopic(writer, 'subscribe', 1, { isPattern: false, bytes: 'news' })
     writePublish(writer, 2, message)
   })
-  await until(() => node.pubsub.broker.stats.published === 1, 'the message is published')
+  await until(() => broker.stats.published === 1, 'the message is published')
+  subscriptions.calls[0]?.args[0].gap()
   resume()
-  await until(() => replies.length === 3, 'all frames have arrived')
+  await until(() => replies.length === 4, 'all frames have arrived')
   t.strictSame(
     replies.filter((reply) => reply !== '2 done'),
-    ['1 done', `0 ${channelFrameTypes.message}`],
+    ['1 done', `0 ${channelFrameTypes.message}`, `0 ${channelFrameTypes.gap}`],
   )
 })
 
