@@ -1,10 +1,11 @@
 /** Tests the Socket.IO adapter and the BentoCache bus against real nodes. test/packages adds the real libraries. */
 import { randomBytes } from 'node:crypto'
+import { deflateRawSync } from 'node:zlib'
 import { type Test, test } from 'tap'
 import type { CacheNode } from '#node/index.js'
 import { BentoBus } from '#sdk/adapters/bentocache.js'
 import type { SocketIoOptions } from '#sdk/adapters/socket-io.js'
-import { Assembly, type Part, split, splitBytesMax, unpack } from '#sdk/adapters/socket-io-messages.js'
+import { Assembly, type Part, pack, split, splitBytesMax, unpack } from '#sdk/adapters/socket-io-messages.js'
 import { Ringhold, RingholdError } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { SocketIoServer } from '../sdk/adapters/socket-io-server.ts'
@@ -65,6 +66,33 @@ test('a server behind a node that does not answer is not taken for dead', async 
   t.equal(await first.adapter.serverCount(), 2)
 })
 
+test('requests fail while the servers cannot be counted, and are complete afterwards', async (t) => {
+  const [n1, n2] = await sharedFleet(3)
+  await serverOf(t, clientOf(t, n2)).adapter.init()
+  const client = clientOf(t, n1).on('error', () => undefined)
+  failNext(client, Number.POSITIVE_INFINITY)
+  const server = serverOf(t, client)
+  await t.rejects(server.countSockets(1), { code: 'RINGHOLD_QUEUE_FULL' })
+  await t.rejects(server.ask(1), { code: 'RINGHOLD_QUEUE_FULL' })
+  t.ok(Number.isNaN(await server.adapter.serverCount()))
+  failNext(client, 0)
+  t.equal(await server.countSockets(patienceMs), 2)
+
+  const closing = serverOf(t, client, { prefix: 'closing' })
+  const count = closing.countSockets()
+  closing.adapter.close()
+  t.equal(await count, 1, 'a request from a disconnect handler does not fail')
+})
+
+test('a server without a subscription does not take another server for itself', async (t) => {
+  const [n1, n2] = await sharedFleet(3)
+  await serverOf(t, clientOf(t, n2)).adapter.init()
+  const client = clientOf(t, n1)
+  client.subscribe = () => Promise.reject(new RingholdError('RINGHOLD_CLOSED'))
+  t.capture(process, 'emitWarning')
+  await t.rejects(serverOf(t, client).countSockets(1), /has no subscription/)
+})
+
 test('large broadcasts and responses arrive whole and in order', async (t) => {
   const [n1, n2] = await sharedFleet(3)
   const [first, second] = [serverOf(t, clientOf(t, n1)), serverOf(t, clientOf(t, n2))]
@@ -86,6 +114,20 @@ test('a message that lacks a part is incomplete, and one above the limit is refu
     [undefined, 'incomplete'],
   )
   t.throws(() => split(messageOf('€'.repeat(splitBytesMax / 3))), { code: 'RINGHOLD_MESSAGE_TOO_LARGE' })
+})
+
+test('a part within a part is a gap, and is not inflated', async (t) => {
+  const [n1] = await sharedFleet(3)
+  const client = clientOf(t, n1)
+  const server = serverOf(t, client)
+  await server.adapter.init()
+  const sender = { uid: 'a', nsp: '/' }
+  const partOf = (text: string) =>
+    pack({ ...sender, type: 'part', id: 1, index: 0, count: 1, base64: deflateRawSync(text).toString('base64') })
+  const part = partOf(pack({ ...sender, type: 9, data: { packet: ['inner'] } }))
+  for (const text of [part, partOf(part)]) await client.publish(`${t.name}:/`, text)
+  await until(() => server.seen.length === 2, 'both messages have arrived')
+  t.strictSame(server.seen, ['inner', 'gap'])
 })
 
 test('a broadcast that fails is an error event here and a gap elsewhere, also after its namespace has closed', async (t) => {

@@ -3,6 +3,7 @@
  * death, so each request first takes a census: it compares the channel's receivers with the known servers. That count
  * also includes observers and patterns, so a difference is only the reason to look closer.
  */
+import { RingholdError } from '../protocol/index.ts'
 import { now, Waiters } from '../time/timers.ts'
 import { pause } from './channels.ts'
 import { Assembly } from './socket-io-messages.ts'
@@ -11,11 +12,16 @@ import { Assembly } from './socket-io-messages.ts'
 export const discoveryMsMax = 2_000
 /** How long a server may be without a subscription while it replaces a closed connection. */
 const reconnectMs = 200
-/** How long the other servers may need to leave a node that has failed. */
-const failoverMs = 5_000
+/** How long a server may need to leave a node that has failed. */
+export const failoverMs = 5_000
+
+/** No server has this ID, so only patterns receive its channel. */
+const noUid = 'none'
 
 /** The parts of the adapter that a census uses. */
 export interface CensusHost {
+  /** The ID of this server. */
+  readonly uid: string
   /** Publishes a heartbeat to all servers, which answer an initial one. Resolves to the number of receivers. */
   announce(isInitial: boolean): Promise<number>
   /** Publishes a heartbeat on the channel of one server, and resolves to the number of receivers. */
@@ -81,27 +87,23 @@ export class Servers {
     }
   }
 
-  /** Resolves when the known servers are up to date, or the fleet has failed to answer. It never rejects. */
+  /** Resolves when the known servers are up to date. Rejects if the fleet cannot tell. */
   takeCensus(): Promise<void> {
     this.expire()
     // A single server does not depend on the fleet, because any other one introduces itself.
     if (this.areKnown && this.#known.size === 0) return Promise.resolve()
-    this.#census ??= this.#count()
-      .catch(() => {
-        this.#observers ??= 0
-      })
-      .finally(() => {
-        this.#census = undefined
-      })
+    this.#census ??= this.#count().finally(() => {
+      this.#census = undefined
+    })
     return this.#census
   }
 
   async #count(): Promise<void> {
+    if (!this.areKnown) await this.#checkSubscribed()
     const receivers = await this.#host.announce(!this.areKnown)
     const surplus = (): number => receivers - 1 - this.#known.size
     if (surplus() === this.#observers) return
-    // No server has this ID, so only patterns receive its channel.
-    const patterns = await this.#host.probe('none')
+    const patterns = await this.#host.probe(noUid)
     const isCertain = await this.#removeDead(patterns)
     const isComplete = (): boolean => surplus() <= Math.max(patterns, this.#observers ?? 0)
     if (!isComplete() && this.areKnown) await this.#host.announce(true)
@@ -109,6 +111,16 @@ export class Servers {
     for (const endMs = now() + (this.areKnown ? reconnectMs : discoveryMsMax); !isComplete() && now() < endMs; )
       await this.#arrivals.wait(endMs - now())
     this.#observers = isCertain ? surplus() : Math.max(surplus(), patterns)
+  }
+
+  /** Throws if this server has no subscription, because it would then take another server for itself. */
+  async #checkSubscribed(): Promise<void> {
+    const [own, patterns] = await Promise.all([this.#host.probe(this.#host.uid), this.#host.probe(noUid)])
+    if (own > patterns) return
+    throw new RingholdError('RINGHOLD_NOT_READY', {
+      detail: 'the Socket.IO adapter has no subscription, so it cannot find the other servers',
+      advice: "Retry, and check that the access token may subscribe to the adapter's channels.",
+    })
   }
 
   /**

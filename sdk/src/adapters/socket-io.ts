@@ -21,7 +21,7 @@ import { adapterAccessOf } from '../pubsub/adapter-access.ts'
 import type { PublishOptions } from '../pubsub/arguments.ts'
 import { backgroundOptionsOf, GapMarkers, keepSubscribed } from './channels.ts'
 import { type Envelope, emitterUid, pack, split, unpack } from './socket-io-messages.ts'
-import { type CensusHost, Servers } from './socket-io-servers.ts'
+import { type CensusHost, failoverMs, Servers } from './socket-io-servers.ts'
 import { warningsOf } from './warnings.ts'
 
 export interface SocketIoOptions extends ClusterAdapterOptions {
@@ -119,22 +119,33 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
     this.#abort.abort()
   }
 
+  /**
+   * Resolves to NaN if the servers are unknown, so that a broadcast's acknowledgement times out instead of looking
+   * complete. Socket.IO would not handle a rejection.
+   */
   override async serverCount(): Promise<number> {
-    await this.#servers.takeCensus()
-    return super.serverCount()
+    const failure = await this.#takeCensus()
+    return failure === undefined || this.#servers.areKnown ? super.serverCount() : Number.NaN
   }
 
-  override fetchSockets(opts: BroadcastOptions): Promise<unknown[]> {
-    return opts.flags?.local ? Adapter.prototype.fetchSockets.call(this, opts) : super.fetchSockets(opts)
+  override async fetchSockets(opts: BroadcastOptions): Promise<unknown[]> {
+    if (opts.flags?.local) return Adapter.prototype.fetchSockets.call(this, opts)
+    // The base class calls `serverCount`, which shares this census.
+    const checked = this.#takeCensus().then((failure) => failure && Promise.reject(failure))
+    const [sockets] = await Promise.all([super.fetchSockets(opts), checked])
+    return sockets
   }
 
   override async serverSideEmit(packet: unknown[]): Promise<unknown> {
-    if (typeof packet.at(-1) !== 'function') return super.serverSideEmit(packet)
+    const ack = packet.at(-1)
+    if (typeof ack !== 'function') return super.serverSideEmit(packet)
     this.#holdUntilKnown()
-    if (this.#held !== undefined) return void this.#held.push(() => void super.serverSideEmit(packet))
-    // The request stops waiting for the servers that the census finds dead.
-    void this.#servers.takeCensus()
-    return super.serverSideEmit(packet)
+    // A request that is not held stops waiting for the servers that the census finds dead.
+    const census = this.#takeCensus()
+    const checkedAck = (error: Error | null, responses: unknown[]) =>
+      census.then((failure) => ack(failure ?? error, responses)).catch(this.#shared.warn)
+    const send = () => super.serverSideEmit([...packet.slice(0, -1), checkedAck])
+    return this.#held === undefined ? send() : void this.#held.push(send)
   }
 
   /** Resolves at once, because the base class delivers a broadcast to this server's own sockets only afterwards. */
@@ -187,11 +198,19 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
     return this.onMessage(message as ClusterMessage)
   }
 
+  /** Resolves to the error if the census fails. Closing is no failure, because `disconnect` handlers make requests. */
+  #takeCensus(): Promise<Error | undefined> {
+    return this.#servers.takeCensus().then(
+      () => undefined,
+      (error: Error) => (this.#abort.signal.aborted ? undefined : error),
+    )
+  }
+
   #holdUntilKnown(): void {
     this.#servers.expire()
     if (this.#servers.areKnown || this.#held !== undefined) return
     this.#held = []
-    void this.#servers.takeCensus().then(() => this.#release())
+    void this.#takeCensus().then(() => this.#release())
   }
 
   #release(): void {
@@ -203,16 +222,17 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
   #censusHost(): CensusHost {
     const { client } = this.#shared
     const nsp = this.nsp.name
-    const publish = (channel: string, type: MessageType.HEARTBEAT | MessageType.INITIAL_HEARTBEAT) => {
+    const options = { ...presenceOptions, timeoutMs: Math.max(failoverMs, adapterAccessOf(client)?.timeoutMs ?? 0) }
+    const publish = async (channel: string, type: MessageType.HEARTBEAT | MessageType.INITIAL_HEARTBEAT) => {
+      await this.#started
       // A heartbeat after the farewell would make the other servers count this one again.
       this.#abort.signal.throwIfAborted()
-      return client.publish(channel, pack({ type, uid: this.uid, nsp }), presenceOptions)
+      return client.publish(channel, pack({ type, uid: this.uid, nsp }), options)
     }
     return {
-      announce: async (isInitial) => {
-        await this.#started
-        return publish(this.#channel, isInitial ? MessageType.INITIAL_HEARTBEAT : MessageType.HEARTBEAT)
-      },
+      uid: this.uid,
+      announce: (isInitial) =>
+        publish(this.#channel, isInitial ? MessageType.INITIAL_HEARTBEAT : MessageType.HEARTBEAT),
       probe: (uid) => publish(this.#channelOf(uid), MessageType.HEARTBEAT),
       isFleetAnswering: async () => (await adapterAccessOf(client)?.isFleetAnswering()) ?? false,
       remove: (uid) => void this.#receive({ type: MessageType.ADAPTER_CLOSE, uid, nsp }, () => undefined),
