@@ -4,10 +4,10 @@
  * a limit stops each runaway script. The CPU time of a first run includes V8's compiler threads.
  */
 import '../services/cache-node/dist/runtime/tuning/small-heap.js'
-import { runScript } from '../services/cache-node/dist/resp/lua/runtime.js'
-import { scriptOf } from '../services/cache-node/dist/resp/lua/script.js'
-import { invocationOf } from '../test/dist/node/resp/lua/run.js'
-import { runaways } from '../test/dist/node/resp/lua/runaways.js'
+import { runScript } from '../services/cache-node/dist/operations/lua/runtime.js'
+import { scriptOf } from '../services/cache-node/dist/operations/lua/script.js'
+import { invocationOf } from '../test/dist/node/operations/lua/run.js'
+import { runaways } from '../test/dist/node/operations/lua/runaways.js'
 
 const limiter = scriptOf(
   Buffer.from(`local used = redis.call('INCR', KEYS[1])

@@ -73,7 +73,7 @@ async function bundle() {
   })
   const inputs = Object.keys(metafile.inputs)
   if (hasLua) {
-    const { metered } = await import('../services/cache-node/dist/resp/lua/metering.js')
+    const { metered } = await import('../services/cache-node/dist/operations/lua/metering.js')
     replace(join(folder, 'lua.wasm'), metered(readFileSync(join(root, luaModule))))
     inputs.push(luaModule)
   }

@@ -19,20 +19,20 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/hedging/replica-reads#hedgedValueBytesMax',
     ],
   },
-  'node/resp/commands/groups': {
+  'node/operations/groups/groups': {
     'a group has the limits of one value, and each key gets the default TTL': ['protocol/limits#hashFieldsMax'],
     'a command on very many keys of a group is stopped, or runs key by key': [
       'resp/execution/operating#mergedCommandsMax',
     ],
   },
-  'node/resp/commands/hashes': {
+  'node/operations/types/hashes': {
     'the fields of a hash and of a command are limited': ['protocol/limits#hashFieldsMax'],
-    'HSCAN refuses a long or slow pattern, and HMGET a huge reply': ['resp/lua/limits#scriptWorkMax'],
+    'HSCAN refuses a long or slow pattern, and HMGET a huge reply': ['operations/lua/limits#scriptWorkMax'],
   },
   'node/observability/large-collections': {
     'beyond the limit, the fullest collections are kept': ['observability/large-collections#largeCollectionsMax'],
   },
-  'node/resp/commands/sets': {
+  'node/operations/types/sets': {
     'the members of a set, of a command and of a reply are limited': ['protocol/limits#hashFieldsMax'],
   },
   'node/store/deletion-records': {
@@ -61,18 +61,20 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/wire/parser#unauthenticatedBytesMax',
     ],
   },
-  'node/resp/lua/limits': {
-    'a script above the size limit is refused, and its compilation counts as work': ['resp/lua/limits#scriptBytesMax'],
-    'a runaway script ends with an error that names the limit, and the next script works': [
-      'resp/lua/limits#scriptWorkMax',
-      'resp/lua/limits#scriptMemoryBytesMax',
-      'resp/lua/limits#scriptStackBytesMax',
-      'resp/lua/limits#scriptTableDepthMax',
+  'node/operations/lua/limits': {
+    'a script above the size limit is refused, and its compilation counts as work': [
+      'operations/lua/limits#scriptBytesMax',
     ],
-    'JSON that is nested too deeply raises an error': ['resp/lua/limits#scriptTableDepthMax'],
-    'long errors, statuses and log lines are truncated': ['resp/lua/limits#scriptMessageBytesMax'],
+    'a runaway script ends with an error that names the limit, and the next script works': [
+      'operations/lua/limits#scriptWorkMax',
+      'operations/lua/limits#scriptMemoryBytesMax',
+      'operations/lua/limits#scriptStackBytesMax',
+      'operations/lua/limits#scriptTableDepthMax',
+    ],
+    'JSON that is nested too deeply raises an error': ['operations/lua/limits#scriptTableDepthMax'],
+    'long errors, statuses and log lines are truncated': ['operations/lua/limits#scriptMessageBytesMax'],
     'a script is compiled once, and again after many others have displaced it': [
-      'resp/lua/limits#compiledScriptsBytesMax',
+      'operations/lua/limits#compiledScriptsBytesMax',
     ],
   },
   'node/resp/access': {
@@ -83,7 +85,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/commands/exec#orderedCommandsMax',
     ],
     'commands on one key beyond the limits of an operation run in parts, each exactly once': [
-      'resp/lua/limits#scriptWorkMax',
+      'operations/lua/limits#scriptWorkMax',
       'resp/commands/exec#orderedCommandsMax',
     ],
   },
@@ -98,21 +100,21 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/execution/presence#goneWritesMax',
     ],
   },
-  'node/resp/scripts/eval': {
-    'invalid and oversized calls are refused': ['resp/lua/limits#scriptWorkMax'],
-    'a script with several keys runs on the one that it accesses': ['resp/scripts/script-host#keySearchWorkMax'],
-    'other clients are served between slow scripts, however those arrive': ['resp/scripts/fairness#slowWorkMax'],
-    'scripts cannot flood the log': ['resp/scripts/script-log#scriptLogLinesMax'],
+  'node/operations/scripts/eval': {
+    'invalid and oversized calls are refused': ['operations/lua/limits#scriptWorkMax'],
+    'a script with several keys runs on the one that it accesses': ['operations/scripts/script-host#keySearchWorkMax'],
+    'other clients are served between slow scripts, however those arrive': ['operations/scripts/fairness#slowWorkMax'],
+    'scripts cannot flood the log': ['operations/scripts/script-log#scriptLogLinesMax'],
   },
-  'node/resp/scripts/script-cache': {
+  'node/operations/scripts/script-cache': {
     'the cache evicts the least recently used script, and EVAL never evicts a loaded one': [
-      'resp/scripts/cache/script-cache#cachedScriptBytesMax',
+      'operations/scripts/cache/script-cache#cachedScriptBytesMax',
     ],
     'when many access tokens fill the cache, the fullest shares evict and a small one keeps its scripts': [
-      'resp/scripts/cache/script-cache#fullSharesMax',
+      'operations/scripts/cache/script-cache#fullSharesMax',
     ],
   },
-  'node/resp/scripts/sharing': {
+  'node/operations/scripts/sharing': {
     'a silent node fails a flush, and delays other commands only briefly': ['replication/settings#requestTimeoutMs'],
   },
   'node/resp/execution/pipeline': {
@@ -660,8 +662,8 @@ export const userLimits: Readonly<Record<string, string>> = {
   'Commands of a `MULTI` that run strictly in order': 'resp/commands/exec#orderedCommandsMax',
   'Elements of a hash, set or sorted set': 'protocol/limits#hashFieldsMax',
   'Numbered databases': 'resp/commands/databases#databasesMax',
-  'Script size': 'resp/lua/limits#scriptBytesMax',
-  'Script memory': 'resp/lua/limits#scriptMemoryBytesMax',
+  'Script size': 'operations/lua/limits#scriptBytesMax',
+  'Script memory': 'operations/lua/limits#scriptMemoryBytesMax',
   'Length of a channel name or pattern': 'protocol/limits#channelBytesMax',
   'Message size': 'protocol/limits#messageBytesMax',
   'Subscriptions per connection': 'pubsub/subscriptions#subscriptionsMax',

@@ -51,7 +51,7 @@ export const schedule: Schedule = {
     'node/replication/rebalance/evictions',
     'node/replication/rebalance/strays',
     'node/replication/version-floors',
-    'node/resp/scripts/sharing',
+    'node/operations/scripts/sharing',
     'node/runtime/tuning/small-heap',
     'node/store/byte-store.model',
     'node/store/deletion-records',
@@ -121,6 +121,7 @@ export const schedule: Schedule = {
     // These would make the process of their top folder run much longer than the others.
     'cli/local-fleet',
     'node/http',
+    'node/operations',
     'node/process',
     'node/replication/commands',
     'node/resp',

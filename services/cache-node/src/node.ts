@@ -52,6 +52,10 @@ import { LargeCollections } from './observability/large-collections.ts'
 import { Observer } from './observability/observer.ts'
 import { OversizedWrites } from './observability/oversized-writes.ts'
 import { SlowLog } from './observability/slow-log.ts'
+import { operate } from './operations/operate.ts'
+import { ScriptSharing, sharingTickMs } from './operations/scripts/cache/sharing.ts'
+import { ScriptHost } from './operations/scripts/script-host.ts'
+import { ScriptLog } from './operations/scripts/script-log.ts'
 import { type GossipProtocol, gossipProtocol } from './peers/gossip-protocol.ts'
 import { type GossipCounters, Gossiper } from './peers/gossiper.ts'
 import { Keyring } from './peers/keyring.ts'
@@ -65,11 +69,8 @@ import type { Readiness } from './replication/ownership/decide.ts'
 import { dedupWritesFor, defaultReplicationSettings } from './replication/settings.ts'
 import type { ReplicationStatus } from './replication/status.ts'
 import { isHandedOver } from './replication/status.ts'
+import { commandOf } from './resp/commands/table.ts'
 import type { RespListener, RespStats } from './resp/listener.ts'
-import { operate } from './resp/operate.ts'
-import { ScriptSharing, sharingTickMs } from './resp/scripts/cache/sharing.ts'
-import { ScriptHost } from './resp/scripts/script-host.ts'
-import { ScriptLog } from './resp/scripts/script-log.ts'
 import { Maintenance } from './runtime/maintenance.ts'
 import { NodeClock } from './runtime/node-clock.ts'
 import { SharedTimer } from './runtime/shared-timer.ts'
@@ -199,6 +200,7 @@ export class CacheNode {
         logger,
       }),
       log: new ScriptLog(logger, () => this.clock.now()),
+      commandOf,
     })
     this.pubsub = new PubSub({
       self: { name: config.name, instance: this.#instance },

@@ -1,11 +1,11 @@
 /** Builds the operations that the Redis port would send, and decodes batches of forwarded commands. */
 import { FrameReader, type Outcome, type RingholdError, readAnswer } from '@ringhold/sdk/protocol'
+import { encodeProgram, type KeyArguments } from '#node/operations/wire/program.js'
+import { Request } from '#node/operations/wire/request.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { ForwardedReader } from '#node/replication/wire/forwarded.js'
 import { messageBytesMax } from '#node/replication/wire/layout.js'
 import type { PeerRequest } from '#node/replication/wire/messages.js'
-import { encodeProgram, type KeyArguments } from '#node/resp/wire/program.js'
-import { Request } from '#node/resp/wire/request.js'
 
 /** The name of a Redis command, and its arguments after the key. */
 export type RedisCommand = readonly [name: string, ...rest: (string | Uint8Array)[]]

@@ -3,16 +3,16 @@ import { join } from 'node:path'
 import { test } from 'tap'
 import type { Finding } from '#cli/fleet/diagnosis.js'
 import { lineOf } from '#node/auth/token-list.js'
+import { scriptBytesMax } from '#node/operations/lua/limits.js'
+import { operate } from '#node/operations/operate.js'
+import { probeNames, unsupportedNames } from '#node/operations/types/unsupported.js'
+import { CommandError } from '#node/operations/wire/errors.js'
+import { decodeResult, encodeProgram } from '#node/operations/wire/program.js'
+import { Request } from '#node/operations/wire/request.js'
 import { commands } from '#node/resp/commands/table.js'
-import { probeNames, unsupportedNames } from '#node/resp/commands/unsupported.js'
-import { scriptBytesMax } from '#node/resp/lua/limits.js'
-import { operate } from '#node/resp/operate.js'
-import { CommandError } from '#node/resp/wire/errors.js'
-import { decodeResult, encodeProgram } from '#node/resp/wire/program.js'
-import { Request } from '#node/resp/wire/request.js'
 import { called } from '../../cli/ringhold.ts'
 import { addNode, agree } from '../../integration/in-process-fleet.ts'
-import { run } from './lua/run.ts'
+import { run } from '../operations/lua/run.ts'
 import { listenerOn, RedisClient } from './redis-client.ts'
 
 test('no supported command is listed as unsupported', async (t) => {
@@ -149,8 +149,8 @@ test("a script that fails for lack of a part of Redis' Lua is refused under that
 test('a coordinator returns refusal codes, and a program has the flags that version 0.4.0 needs for that', async (t) => {
   const settings = { replyBytesMax: 999, valueBytesMax: 1, defaultTtlMs: undefined, protocol: 2, cache: 'c' } as const
   const append = { request: new Request(Buffer.from('APPENDkvv'), 0, [0, 6, 6, 7, 7, 9]), from: 2, to: 3 }
-  const ping = { request: new Request(Buffer.from('PINGk'), 0, [0, 4, 4, 5]), from: 2, to: 2 }
-  const program = encodeProgram(settings, [append, ping])
+  const withoutField = { request: new Request(Buffer.from('HGETk'), 0, [0, 4, 4, 5]), from: 2, to: 2 }
+  const program = encodeProgram(settings, [append, withoutField])
   const refusalsOf = (bytes: Uint8Array): unknown[] =>
     (decodeResult(operate(bytes, undefined, { now: 0, wallMs: 0 }).reply) as CommandError[]).map((each) => each.refusal)
   t.strictSame(refusalsOf(program), ['oversized-write', undefined])

@@ -19,8 +19,8 @@
  *     This also holds while nodes are paused, and a paused coordinator serves no read once its replica has taken over.
  */
 import { ackOf, type ByteCommand, conditionOf, type Outcome } from '@ringhold/sdk/protocol'
+import { decodeResult, Program } from '#node/operations/wire/program.js'
 import { operationOf } from '#node/replication/wire/forwarded.js'
-import { decodeResult, Program } from '#node/resp/wire/program.js'
 import type { Change } from '#node/store/store.js'
 import { History, type IssuedVersion } from './history.ts'
 import { readValue, type SimKey } from './keys.ts'

@@ -7,11 +7,11 @@
  *      take              GETDEL
  */
 import type { ByteCommand, Hit, Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { decodeResult, unexecutedIn } from '#node/operations/wire/program.js'
 import { lateAfterMs } from '#node/replication/commands/late-writes.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { retryWindowMs } from '#node/resp/execution/attempts.js'
 import { unexecutedOf } from '#node/resp/execution/unexecuted.js'
-import { decodeResult, unexecutedIn } from '#node/resp/wire/program.js'
 import { operationOf, type RedisCommand } from '../../node/replication/operations.ts'
 import { contentType } from './keys.ts'
 import type { Answer, SimNode } from './sim-node.ts'

@@ -4,7 +4,7 @@
  *
  *       gossip-protocol.ts        membership; one request at a time per connection, because responses have no request id
  *       replication-protocol.ts   entries; many concurrent requests, with responses in any order
- *       resp/scripts/             the script cache; concurrent requests, and only in a fleet that has scripts
+ *       operations/scripts/             the script cache; concurrent requests, and only in a fleet that has scripts
  *       pubsub/peer-protocol.ts   messages and subscriptions; only in a fleet that uses channels
  *
  * All send frames over an upgraded HTTP/1.1 connection, with the frame header defined in sdk/src/protocol. Request id

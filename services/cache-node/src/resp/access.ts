@@ -7,9 +7,9 @@ import { mayUseChannel, subscribeGrantsOf } from '../auth/channels.ts'
 import { type AccessRequest, allowed, type Principal, unrestricted } from '../auth/principal.ts'
 import { accessTokenNameOf, checkAdmin, visibleEntries } from '../auth/visibility.ts'
 import type { SlowEntry } from '../observability/slow-log.ts'
+import { CommandError } from '../operations/wire/errors.ts'
 import type { Grants } from '../pubsub/grants.ts'
 import { Pacer } from './pacer.ts'
-import { CommandError } from './wire/errors.ts'
 
 export interface AccessEvents {
   /** Called when the connection's principal is removed or its permissions change. */

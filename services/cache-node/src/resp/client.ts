@@ -3,22 +3,24 @@
  * it.
  */
 import { longKeyBytesMax } from '@ringhold/sdk/protocol'
+import { checkArity } from '../operations/table.ts'
+import { CommandError } from '../operations/wire/errors.ts'
+import type { Protocol } from '../operations/wire/reply.ts'
+import type { Request } from '../operations/wire/request.ts'
 import type { Access } from './access.ts'
-import { Call, type ClientState, type Command, type Transaction } from './commands/command.ts'
+import { Call, type ClientState, type RedisCommand, type Transaction } from './commands/command.ts'
 import { cachesOf, databases } from './commands/databases.ts'
 import { workOf } from './commands/each-key.ts'
-import { asOneCall } from './commands/group-commands.ts'
+import { asOneCall } from './commands/group-calls.ts'
 import { changesSubscriptions, checkChannels, checkMode } from './commands/pubsub.ts'
 import { distinctArguments, withoutRepeatedOptions } from './commands/repeated-options.ts'
 import { type Sliced, sliced } from './commands/sliced.ts'
-import { checkArity, commandOf } from './commands/table.ts'
+import { commandOf } from './commands/table.ts'
 import { abort, enqueue } from './commands/transactions.ts'
 import type { Backend } from './execution/backend.ts'
 import { errorReplyOf, type Work } from './execution/steps.ts'
 import { RequestBuffers } from './request-buffers.ts'
-import { CommandError, HttpRequestError } from './wire/errors.ts'
-import type { Protocol } from './wire/reply.ts'
-import type { Request } from './wire/request.ts'
+import { HttpRequestError } from './wire/errors.ts'
 
 export interface ClientOptions
   extends Pick<ClientState, 'record' | 'backend' | 'facts' | 'unreadiness' | 'workingMemory' | 'subscriptions'> {
@@ -68,7 +70,7 @@ export class Client implements ClientState {
    */
   dispatch(request: Request): Work | undefined {
     const { transaction } = this
-    let command: Command | undefined
+    let command: RedisCommand | undefined
     try {
       command = commandOf(request)
       this.record.lastCommand = command.name

@@ -19,6 +19,7 @@ import { abortSoon } from '../net/abort-socket.ts'
 import { ClientReader } from '../net/client-reader.ts'
 import { SocketTransport } from '../net/socket-transport.ts'
 import type { LoopCounter } from '../net/time-slice.ts'
+import type { CommandError } from '../operations/wire/errors.ts'
 import { Access } from './access.ts'
 import { Client } from './client.ts'
 import type { ServerInfo } from './commands/command.ts'
@@ -32,7 +33,7 @@ import type { Refusals } from './refusals.ts'
 import { Requests } from './requests.ts'
 import { Subscriptions } from './subscriptions.ts'
 import type { RespTimeouts } from './timeouts.ts'
-import { type CommandError, HttpRequestError } from './wire/errors.ts'
+import { HttpRequestError } from './wire/errors.ts'
 
 /** The most reads with which `readToEnd` looks for a disconnect. A client that keeps sending counts as connected. */
 const readsToEndMax = 16

@@ -6,7 +6,7 @@
  */
 import type { FastifyBaseLogger } from 'fastify'
 import type { OversizedWrites } from '../observability/oversized-writes.ts'
-import { type CommandError, oversizedWrite } from './wire/errors.ts'
+import { type CommandError, oversizedWrite } from '../operations/wire/errors.ts'
 
 /** The client that gets an error reply. */
 export interface RefusedClient {

@@ -1,11 +1,11 @@
 /** Takes one connection's requests from the parser, dispatches them, and adds their steps to the pipeline. */
 import type { LoopCounter, TimeSlice } from '../net/time-slice.ts'
+import { largeRequestBytes, type Request } from '../operations/wire/request.ts'
 import type { Client } from './client.ts'
 import type { Pipeline } from './execution/pipeline.ts'
 import { type Part, Sequence } from './execution/steps.ts'
 import { ProtocolError } from './wire/errors.ts'
 import type { RequestParser } from './wire/parser.ts'
-import { largeRequestBytes, type Request } from './wire/request.ts'
 
 /** How many commands, or keys of a multi-key command, a connection starts between checks of its time slice. */
 const partsBetweenChecks = 32

@@ -4,6 +4,7 @@
  */
 import type { Socket } from 'node:net'
 import type { ClientRecord } from '../observability/client-list.ts'
+import { noReply, Raw, type Reply } from '../operations/wire/reply.ts'
 import { anyCovers, type Grants } from '../pubsub/grants.ts'
 import type { Kind, Message, Subscriber } from '../pubsub/message.ts'
 import { type Outbox, SharedEncoding } from '../pubsub/outboxes.ts'
@@ -13,7 +14,6 @@ import type { Output } from './execution/output.ts'
 import { DeferredReply, type Part } from './execution/steps.ts'
 import { type Change, SubscriptionChange } from './execution/subscribing.ts'
 import { encodeConfirmation, messageFormatOf } from './wire/push.ts'
-import { noReply, Raw, type Reply } from './wire/reply.ts'
 
 const encodings = { 2: new SharedEncoding(messageFormatOf(2)), 3: new SharedEncoding(messageFormatOf(3)) }
 

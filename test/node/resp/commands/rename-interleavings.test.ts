@@ -1,14 +1,14 @@
 /** Runs concurrent renames against a model of the store, in every order of their single-key commands. */
 import type { Hit, Outcome } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
+import { operate } from '#node/operations/operate.js'
+import { CommandError } from '#node/operations/wire/errors.js'
+import { ok } from '#node/operations/wire/reply.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
 import type { NodeCommand } from '#node/replication/node-command.js'
 import { Rename } from '#node/resp/commands/rename.js'
 import { Key } from '#node/resp/execution/key.js'
 import type { Barrier } from '#node/resp/execution/steps.js'
-import { operate } from '#node/resp/operate.js'
-import { CommandError } from '#node/resp/wire/errors.js'
-import { ok } from '#node/resp/wire/reply.js'
 
 /** The keys have one letter, so that 'xy' stands for `RENAME x y`. A single letter stands for an `EXPIRE` of that key. */
 interface Race {

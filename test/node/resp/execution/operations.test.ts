@@ -1,7 +1,8 @@
 /** Tests how Redis commands become operations: their atomicity, order, errors and memory. */
 import tap, { test } from 'tap'
+import { operationBytes } from '#node/operations/wire/program.js'
 import { orderedCommandsMax } from '#node/resp/commands/exec.js'
-import { leastCommandBytes, operationBytes } from '#node/resp/execution/operating.js'
+import { leastCommandBytes } from '#node/resp/execution/operating.js'
 import { stepsMax } from '#node/resp/fair-share.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'

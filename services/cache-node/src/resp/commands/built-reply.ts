@@ -2,13 +2,14 @@
  * A long reply that starts with its size, so that all of it is held until its end is known. It takes the same memory
  * as the connection's requests until it has been written, and may therefore be as large as one request.
  */
+
+import { CommandError } from '../../operations/wire/errors.ts'
+import { noReply, Raw, type Reply } from '../../operations/wire/reply.ts'
+import { latin1Of } from '../../operations/wire/request.ts'
 import { countCopiedBytes } from '../../runtime/tuning/buffer-garbage.ts'
 import { free } from '../../runtime/tuning/free.ts'
 import { Barrier, type Part, Sequence } from '../execution/steps.ts'
-import { CommandError } from '../wire/errors.ts'
 import { requestBytesMax } from '../wire/parser.ts'
-import { noReply, Raw, type Reply } from '../wire/reply.ts'
-import { latin1Of } from '../wire/request.ts'
 import type { ClientState } from './command.ts'
 
 /** The reply should be added in chunks of about this size. It is written in the same chunks. */

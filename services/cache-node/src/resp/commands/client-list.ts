@@ -1,18 +1,18 @@
 /** `CLIENT LIST` and `CLIENT INFO`, which show this node's connections of all interfaces in the format of Redis. */
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import type { ClientRecord } from '../../observability/client-list.ts'
+import { CommandError, syntaxError } from '../../operations/wire/errors.ts'
+import { Raw, Verbatim } from '../../operations/wire/reply.ts'
 import type { Work } from '../execution/steps.ts'
-import { CommandError, syntaxError } from '../wire/errors.ts'
-import { Raw, Verbatim } from '../wire/reply.ts'
 import { BuiltReply, chunkBytes } from './built-reply.ts'
-import type { Call, ClientState, Command } from './command.ts'
+import type { Call, ClientState, RedisCommand } from './command.ts'
 import { databases } from './databases.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 
 /** The client types of Redis that a node never has. */
 const absentTypes = ['master', 'replica', 'slave']
 
-export const clientListCommands: readonly Command[] = [
+export const clientListCommands: readonly RedisCommand[] = [
   {
     name: 'info',
     arity: 2,

@@ -1,74 +1,45 @@
 /** The definition of a Redis command, and the client state and arguments that it runs with. */
 
 import type { AccessRequest } from '../../auth/principal.ts'
-import { groupsByHashTag } from '../../config/caches.ts'
+import { groupsByHashTag, valueBytesMaxOf } from '../../config/caches.ts'
 import type { Unreadiness } from '../../http/admin/health-routes.ts'
 import type { ClientRecord } from '../../observability/client-list.ts'
 import type { SlowEntry } from '../../observability/slow-log.ts'
+import type { Command } from '../../operations/command.ts'
+import { notAnInteger } from '../../operations/wire/errors.ts'
+import type { Protocol } from '../../operations/wire/reply.ts'
+import type { Request } from '../../operations/wire/request.ts'
 import type { Access } from '../access.ts'
 import type { Backend } from '../execution/backend.ts'
 import { Key } from '../execution/key.ts'
 import type { Step, Work } from '../execution/steps.ts'
 import type { Subscriptions } from '../subscriptions.ts'
-import { notAnInteger } from '../wire/errors.ts'
-import type { Protocol, Reply } from '../wire/reply.ts'
-import type { Request } from '../wire/request.ts'
-import { groupKeyOf } from './hash-tag.ts'
-import type { KeyState } from './key-state.ts'
+import { groupKeyOf } from './group-keys.ts'
 import type { QueuedCalls } from './queued-calls.ts'
 
-export interface Command {
-  /** The lowercase name. A subcommand's name has the form `client|id`. */
-  readonly name: string
-  /** The number of arguments including the name. A negative number is a minimum, as in Redis. */
-  readonly arity: number
-  /** A description for `COMMAND DOCS` and the `HELP` subcommands. */
-  readonly summary: string
-  /**
-   * The operation for which the client needs permission on the cache. If absent, any authenticated client may run the
-   * command.
-   */
-  readonly access?: AccessRequest['type']
+/**
+ * A command of the Redis port. It is either a command on data (operations/command.ts), or one that needs the client's
+ * connection. A subcommand's name has the form `client|id`.
+ */
+export interface RedisCommand extends Command {
   /** What the command does with channels, which decides on the permission that it needs. */
   readonly pubsub?: 'publish' | 'subscribe' | 'psubscribe' | 'unsubscribe' | 'inspect'
-  /** Which arguments are keys: the first one, all of them, or every other one. Default: none. */
-  readonly keys?: 'first' | 'all' | 'pairs'
   /** Whether a client may run the command before it has authenticated. */
   readonly isOpen?: boolean
   /** Whether the command runs at once inside `MULTI`, instead of being queued. */
   readonly isImmediate?: boolean
-  /** Whether the key is followed by any number of data arguments, as in `HSET`, and not by options, as in `SET`. */
-  readonly isVariadic?: boolean
-  readonly subcommands?: readonly Command[]
+  readonly subcommands?: readonly RedisCommand[]
   /**
    * Runs the command on the client's node, and returns its reply or the steps to execute. A command has either this or
-   * `apply`. Like the functions below, it throws a CommandError or a RingholdError to refuse the command.
+   * `apply`. Like `plain`, it throws a CommandError or a RingholdError to refuse the command.
    */
-  readonly run?: (call: Call) => Work
-  /**
-   * Runs a command for one of its keys at that key's coordinator, and returns the reply. The key is argument 1, and the
-   * arguments of other keys are left out. It must not throw after it has changed the key.
-   */
-  readonly apply?: (key: KeyState, call: Arguments) => Reply
+  readonly run?: ((call: Call) => Work) | undefined
   /**
    * The fast path for a command that is not batched with others. Returns a step that runs it as Ringhold's own get, set
    * or delete on the key in argument `keyAt`, or undefined if its options need `apply`.
    */
-  readonly plain?: (call: Call, key: Key, keyAt: number) => Step | undefined
-  /** Validates the arguments of all keys before any key is changed. */
-  readonly check?: (call: Call) => void
-  /** For `EVAL` and its variants: whether the script is given as a SHA-1, and whether it must only read. */
-  readonly script?: { readonly isSha: boolean; readonly isReadOnly: boolean }
-  /** Whether the per-key replies form an array, as for `MGET`. Otherwise they are added up, as for `DEL`. */
-  readonly isList?: boolean
-  /** Whether the command adds to a value, like `INCR` or `APPEND`, and so cannot overwrite a newer write if delayed. */
-  readonly isCumulative?: boolean
-  /** Whether the command does not count as an access for eviction, because tools run it on every key. */
-  readonly isPeek?: boolean
+  readonly plain?: ((call: Call, key: Key, keyAt: number) => Step | undefined) | undefined
 }
-
-/** A command and its arguments. */
-export type Arguments = Pick<Call, 'command' | 'request'>
 
 /** The statistics and settings that `INFO` and `CONFIG GET` report. */
 export interface ServerInfo {
@@ -155,12 +126,12 @@ export interface Transaction {
 
 /** One invocation of a command. */
 export class Call {
-  readonly command: Command
+  readonly command: RedisCommand
   readonly request: Request
   readonly client: ClientState
   readonly cache: string
 
-  constructor(command: Command, request: Request, client: ClientState, cache: string) {
+  constructor(command: RedisCommand, request: Request, client: ClientState, cache: string) {
     this.command = command
     this.request = request
     this.client = client
@@ -174,6 +145,10 @@ export class Call {
   get keyStep(): number {
     const { keys } = this.command
     return keys === undefined ? 0 : keys === 'first' ? this.request.count : keys === 'all' ? 1 : 2
+  }
+
+  get valueBytesMax(): number {
+    return valueBytesMaxOf(this.client.backend.caches, this.cache)
   }
 
   /** Returns the stored key for an argument. For a member of a group, that is the key of the group. */

@@ -1,12 +1,12 @@
 /** The commands that set up and check a connection. */
 
+import { CommandError, syntaxError, wrongArity } from '../../operations/wire/errors.ts'
+import { ok, type Protocol, type Reply, status } from '../../operations/wire/reply.ts'
+import { latin1Of, type Request } from '../../operations/wire/request.ts'
+import { redisVersion } from '../../operations/wire/version.ts'
 import { DeferredReply, type Work } from '../execution/steps.ts'
-import { CommandError, syntaxError, wrongArity } from '../wire/errors.ts'
-import { ok, type Protocol, type Reply, status } from '../wire/reply.ts'
-import { latin1Of, type Request } from '../wire/request.ts'
-import { redisVersion } from '../wire/version.ts'
 import { clientListCommands } from './client-list.ts'
-import type { Call, ClientState, Command } from './command.ts'
+import type { Call, ClientState, RedisCommand } from './command.ts'
 import { databases } from './databases.ts'
 import { withUnreadiness } from './health.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
@@ -20,7 +20,7 @@ const tokenBytes = 16_384
 
 const pong = status('PONG')
 
-export const connectionCommands: readonly Command[] = [
+export const connectionCommands: readonly RedisCommand[] = [
   {
     name: 'hello',
     arity: -1,

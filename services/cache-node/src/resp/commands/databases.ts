@@ -2,13 +2,14 @@
 import { checkCacheName } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { groupsByHashTag } from '../../config/caches.ts'
+import { cursorOf } from '../../operations/types/collections.ts'
+import { CommandError, notAnInteger, syntaxError } from '../../operations/wire/errors.ts'
+import { noReply, ok, Raw } from '../../operations/wire/reply.ts'
+import type { Request } from '../../operations/wire/request.ts'
 import { Glob } from '../../scans/glob.ts'
 import { withRetries } from '../execution/attempts.ts'
 import { Barrier, type Work } from '../execution/steps.ts'
-import { CommandError, notAnInteger, syntaxError } from '../wire/errors.ts'
-import { noReply, ok, Raw } from '../wire/reply.ts'
-import type { Request } from '../wire/request.ts'
-import type { Call, Command } from './command.ts'
+import type { Call, RedisCommand } from './command.ts'
 import { countKeys } from './group-listing.ts'
 import { keyTypes } from './key-types.ts'
 import { Listing } from './listing.ts'
@@ -25,7 +26,7 @@ const pageKeys = 1_000
 const defaultCount = 10
 const everything = Buffer.from('*')
 
-export const databaseCommands: readonly Command[] = [
+export const databaseCommands: readonly RedisCommand[] = [
   {
     name: 'select',
     arity: 2,
@@ -145,12 +146,4 @@ function* scan(call: Call): Sliced<Work> {
     const next = String(nextOf(cursor) % tokenCount)
     return new Raw(`*2\r\n$${next.length}\r\n${next}\r\n`)
   })
-}
-
-/** Parses the cursor of a scan, or throws Redis' error. */
-export function cursorOf(text: string): number {
-  const cursor = /^[+-]?\d+$/.test(text) ? BigInt(text) : undefined
-  if (cursor === undefined || cursor >= 2n ** 64n || cursor <= -(2n ** 64n))
-    throw new CommandError('ERR invalid cursor')
-  return Number(BigInt.asUintN(64, cursor))
 }

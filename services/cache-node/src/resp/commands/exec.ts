@@ -7,13 +7,14 @@
  * Neighbouring commands on one key become one operation, which is atomic and isolated. A `PUBLISH` among them is sent
  * after that operation.
  */
+
+import { CommandError } from '../../operations/wire/errors.ts'
+import { arrayOf, noReply } from '../../operations/wire/reply.ts'
 import type { Key } from '../execution/key.ts'
 import { listElements } from '../execution/list-elements.ts'
 import { Operating } from '../execution/operating.ts'
 import { Publishing } from '../execution/publishing.ts'
 import { DeferredReply, errorReplyOf, type Part, Sequence, Stage, Step, Total, type Work } from '../execution/steps.ts'
-import { CommandError } from '../wire/errors.ts'
-import { arrayOf, noReply } from '../wire/reply.ts'
 import type { Call } from './command.ts'
 import { keyCommandOf, workOf } from './each-key.ts'
 import { Folds } from './folds.ts'

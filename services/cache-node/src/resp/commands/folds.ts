@@ -7,17 +7,17 @@
 
 import { randomInt } from 'node:crypto'
 import { longKeyBytesMax } from '@ringhold/sdk/protocol'
+import { Expire, expireUnits } from '../../operations/types/expiry.ts'
+import { CommandError } from '../../operations/wire/errors.ts'
+import { type IntegerArray, integerArray } from '../../operations/wire/integer-array.ts'
+import { noReply, type Reply } from '../../operations/wire/reply.ts'
+import { firstKeyAt } from '../../operations/wire/script-call.ts'
 import { KeyHash } from '../../store/key-hash.ts'
 import type { Key } from '../execution/key.ts'
 import type { KeyCommand } from '../execution/operating.ts'
 import { type Part, Total } from '../execution/steps.ts'
-import { CommandError } from '../wire/errors.ts'
-import { type IntegerArray, integerArray } from '../wire/integer-array.ts'
-import { noReply, type Reply } from '../wire/reply.ts'
-import { firstKeyAt } from '../wire/script-call.ts'
 import type { Call } from './command.ts'
 import { keyCommandOf } from './each-key.ts'
-import { Expire, expireUnits } from './expiry.ts'
 import type { QueuedCalls } from './queued-calls.ts'
 
 /** The commands that read a TTL. An `EXPIRE` is not moved in front of them. */

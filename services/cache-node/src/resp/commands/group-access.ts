@@ -1,20 +1,26 @@
 /**
  * Reads and writes members of groups for the commands that the client's node composes, such as a `RENAME` across entries.
- * group-operations.ts is the coordinator's half.
+ * operations/groups/group-operations.ts is the coordinator's half.
  */
 import type { Hit, Outcome } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
+import { typeNumberOf } from '../../operations/groups/stored-group.ts'
+import { hitIn } from '../../operations/types/hit-frame.ts'
+import { CommandError } from '../../operations/wire/errors.ts'
+import {
+  decodeResult,
+  encodeProgram,
+  groupFlag,
+  type KeyArguments,
+  unexecutedIn,
+} from '../../operations/wire/program.ts'
+import type { Reply } from '../../operations/wire/reply.ts'
+import { Request } from '../../operations/wire/request.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
 import { outcomeOf, type Role } from '../execution/awaited.ts'
 import type { Key } from '../execution/key.ts'
 import type { Barrier } from '../execution/steps.ts'
-import { CommandError } from '../wire/errors.ts'
-import { decodeResult, encodeProgram, groupFlag, type KeyArguments, unexecutedIn } from '../wire/program.ts'
-import type { Reply } from '../wire/reply.ts'
-import { Request } from '../wire/request.ts'
-import { hitIn } from './hit-frame.ts'
-import { typeNumberOf } from './stored-group.ts'
 
 type Word = string | Uint8Array
 

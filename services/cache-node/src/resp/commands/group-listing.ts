@@ -2,14 +2,15 @@
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { hashItemEnd, hashItemHeadBytes, highestLimits } from '@ringhold/sdk/protocol'
 import { sliceMs } from '../../net/time-slice.ts'
+import { hashTagOf } from '../../operations/groups/hash-tag.ts'
+import type { Reply } from '../../operations/wire/reply.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
 import { withRetries } from '../execution/attempts.ts'
 import { type Key, redisKeyOf } from '../execution/key.ts'
 import type { Barrier } from '../execution/steps.ts'
-import type { Reply } from '../wire/reply.ts'
 import type { Call } from './command.ts'
 import { operateOnGroup } from './group-access.ts'
-import { hashTagOf, listedGroupOf } from './hash-tag.ts'
+import { listedGroupOf } from './group-keys.ts'
 import { type KeyType, keyTypes } from './key-types.ts'
 
 /** This many groups are opened at once. A group whose list of names is larger than `smallListBytes` is opened alone. */

@@ -1,9 +1,9 @@
 /** Tells Redis clients and load balancers whether the node can serve commands, for `PING` and `INFO`. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Unreadiness } from '../../http/admin/health-routes.ts'
+import type { Reply } from '../../operations/wire/reply.ts'
 import { defaultReplicationSettings } from '../../replication/settings.ts'
 import { Barrier, type Work } from '../execution/steps.ts'
-import type { Reply } from '../wire/reply.ts'
 import type { ClientState } from './command.ts'
 
 /**

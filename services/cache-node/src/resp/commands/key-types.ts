@@ -1,11 +1,11 @@
 /** Selects the keys of one type for `SCAN … TYPE`. It runs `TYPE` at each key's coordinator, so no value is fetched. */
 import type { Hit } from '@ringhold/sdk/protocol'
+import { decodeResult, encodeProgram } from '../../operations/wire/program.ts'
+import { type Raw, status } from '../../operations/wire/reply.ts'
+import { Request } from '../../operations/wire/request.ts'
 import { outcomeOf } from '../execution/awaited.ts'
 import { Key } from '../execution/key.ts'
 import type { Barrier } from '../execution/steps.ts'
-import { decodeResult, encodeProgram } from '../wire/program.ts'
-import { type Raw, status } from '../wire/reply.ts'
-import { Request } from '../wire/request.ts'
 
 export const keyTypes = ['string', 'hash', 'set', 'zset'] as const
 export type KeyType = (typeof keyTypes)[number]

@@ -1,26 +1,18 @@
 /** `MEMORY USAGE`, which reports the size of an entry without reading its value. */
 import { longKeyBytesMax, RingholdError } from '@ringhold/sdk/protocol'
-import { tagsHeadBytes } from '../../store/content-types.ts'
-import { headerBytes } from '../../store/memory/entry.ts'
+import { usageOperation } from '../../operations/types/entry-operations.ts'
+import { syntaxError } from '../../operations/wire/errors.ts'
 import { Operating } from '../execution/operating.ts'
-import { syntaxError } from '../wire/errors.ts'
-import type { Arguments, Call, Command } from './command.ts'
+import type { Call, RedisCommand } from './command.ts'
 import { memberCommandOf } from './group-access.ts'
-import type { KeyState } from './key-state.ts'
 import { withSubcommands } from './subcommands.ts'
 
 const keyAt = 2
 const summary = 'Returns the bytes that one copy of a key takes, with its header, tags and value.'
 
-export const memoryCommand: Command = withSubcommands({ name: 'memory', summary: 'Reports the use of memory.' }, [
+export const memoryCommand: RedisCommand = withSubcommands({ name: 'memory', summary: 'Reports the use of memory.' }, [
   { name: 'usage', arity: -3, access: 'get', summary, run: startUsage },
 ])
-
-/**
- * The form in which `MEMORY USAGE` runs at the key's coordinator. The commands of an operation have neither a
- * subcommand nor their key, so its argument is the length of the stored key.
- */
-export const usageOperation: Command = { name: 'memory', arity: 3, summary, isPeek: true, apply: usageOf }
 
 function startUsage(call: Call): Operating {
   const { request, client } = call
@@ -37,12 +29,4 @@ function startUsage(call: Call): Operating {
   const step = new Operating(key)
   step.add({ ...sent, effect: 'reads', protocol: client.protocol, total: undefined })
   return step
-}
-
-function usageOf({ entry }: KeyState, { request }: Arguments): number | null {
-  if (entry === undefined) return null
-  const header = entry.expiresAt === undefined ? headerBytes.plain : headerBytes.expiring
-  const tags = entry.tags === undefined ? 0 : tagsHeadBytes + entry.tags.length
-  // The store pads each entry to whole 32-bit words.
-  return 4 * Math.ceil((header + Number(request.integer(2) ?? 0) + tags + entry.valueBytes) / 4)
 }

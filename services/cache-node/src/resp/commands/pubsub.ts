@@ -1,18 +1,19 @@
 /** The commands of publish and subscribe. Channels span the fleet, and ignore the selected database. */
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { channelBytesMax } from '@ringhold/sdk/protocol'
+import { CommandError } from '../../operations/wire/errors.ts'
+import { publicationOf } from '../../operations/wire/publication.ts'
+import { arrayOf } from '../../operations/wire/reply.ts'
+import { latin1Of, type Request } from '../../operations/wire/request.ts'
 import type { Kind } from '../../pubsub/message.ts'
 import { subscriptionsMax } from '../../pubsub/subscriptions.ts'
 import { Glob } from '../../scans/glob.ts'
 import { withRetries } from '../execution/attempts.ts'
 import { Publishing } from '../execution/publishing.ts'
 import { Barrier, type Work } from '../execution/steps.ts'
-import { CommandError } from '../wire/errors.ts'
-import { bulkOf, publicationOf } from '../wire/push.ts'
-import { arrayOf } from '../wire/reply.ts'
-import { latin1Of, type Request } from '../wire/request.ts'
+import { bulkOf } from '../wire/push.ts'
 import { BuiltReply, chunkBytes } from './built-reply.ts'
-import type { Call, ClientState, Command } from './command.ts'
+import type { Call, ClientState, RedisCommand } from './command.ts'
 import { type Sliced, sliced } from './sliced.ts'
 import { withSubcommands } from './subcommands.ts'
 
@@ -25,7 +26,7 @@ const countsPerBatch = 256
 const subjects = { channel: 'channels', pattern: 'patterns', shard: 'shard channels' } as const
 const prefixes = { channel: '', pattern: 'p', shard: 's' } as const
 
-const subscriptionCommands = (['channel', 'pattern', 'shard'] as const).flatMap((kind): Command[] => [
+const subscriptionCommands = (['channel', 'pattern', 'shard'] as const).flatMap((kind): RedisCommand[] => [
   {
     name: `${prefixes[kind]}subscribe`,
     arity: -2,
@@ -42,7 +43,7 @@ const subscriptionCommands = (['channel', 'pattern', 'shard'] as const).flatMap(
   },
 ])
 
-const inspectingCommands = (['channel', 'shard'] as const).flatMap((kind): Command[] => [
+const inspectingCommands = (['channel', 'shard'] as const).flatMap((kind): RedisCommand[] => [
   {
     name: kind === 'shard' ? 'shardchannels' : 'channels',
     arity: -2,
@@ -59,7 +60,7 @@ const inspectingCommands = (['channel', 'shard'] as const).flatMap((kind): Comma
   },
 ])
 
-export const pubsubCommands: readonly Command[] = [
+export const pubsubCommands: readonly RedisCommand[] = [
   ...subscriptionCommands,
   { name: 'publish', arity: 3, pubsub: 'publish', summary: 'Sends a message to a channel.', run: publish },
   { name: 'spublish', arity: 3, pubsub: 'publish', summary: 'Sends a message to a shard channel.', run: publish },
@@ -75,12 +76,12 @@ export const pubsubCommands: readonly Command[] = [
   ]),
 ]
 
-export function changesSubscriptions({ pubsub }: Command): boolean {
+export function changesSubscriptions({ pubsub }: RedisCommand): boolean {
   return pubsub === 'subscribe' || pubsub === 'psubscribe' || pubsub === 'unsubscribe'
 }
 
 /** Throws if a command cannot run in a connection's mode: as a subscriber in RESP2, or inside `MULTI`. */
-export function checkMode(command: Command, client: ClientState): void {
+export function checkMode(command: RedisCommand, client: ClientState): void {
   const { name } = command
   const isChange = changesSubscriptions(command)
   if (isChange && client.transaction !== undefined)

@@ -5,11 +5,11 @@
  *      u32 index in `#commands` · u32 index in `#caches` · the request, unless it is in `#unpacked`
  */
 import { FrameWriter } from '@ringhold/sdk/protocol'
+import { type IntegerArray, pushed } from '../../operations/wire/integer-array.ts'
+import { readRequest, u32At, writeRequest } from '../../operations/wire/program.ts'
+import { largeRequestBytes, type Request } from '../../operations/wire/request.ts'
 import { allocateManual, free } from '../../runtime/tuning/free.ts'
-import { type IntegerArray, pushed } from '../wire/integer-array.ts'
-import { readRequest, u32At, writeRequest } from '../wire/program.ts'
-import { largeRequestBytes, type Request } from '../wire/request.ts'
-import { Call, type ClientState, type Command } from './command.ts'
+import { Call, type ClientState, type RedisCommand } from './command.ts'
 
 /** The sizes of the first and of the largest block. glibc returns the largest to the system (config/allocator.ts). */
 const firstBlockBytes = 256
@@ -24,7 +24,7 @@ const overheadBytes = 32
 export class QueuedCalls {
   readonly #client: ClientState
   /** The distinct commands, how often each is queued, and the cache after each `SELECT`. */
-  readonly #commands: Command[] = []
+  readonly #commands: RedisCommand[] = []
   readonly #counts: number[] = []
   readonly #caches: string[] = []
   readonly #blocks: Uint8Array[] = []
@@ -84,13 +84,13 @@ export class QueuedCalls {
   }
 
   /** Returns the number of queued commands that pass a test. */
-  countOf(matches: (command: Command) => boolean): number {
+  countOf(matches: (command: RedisCommand) => boolean): number {
     return this.#commands.reduce((sum, command, at) => (matches(command) ? sum + (this.#counts[at] as number) : sum), 0)
   }
 
-  commandAt(index: number): Command {
+  commandAt(index: number): RedisCommand {
     const position = this.#positions[index] as number
-    return this.#commands[u32At(this.#blockOf(position), position % lastBlockBytes)] as Command
+    return this.#commands[u32At(this.#blockOf(position), position % lastBlockBytes)] as RedisCommand
   }
 
   callAt(index: number): Call {

@@ -13,55 +13,40 @@
  */
 import { type Condition, freshOf, type Hit, type Miss, type Outcome, type Version } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
+import { hitIn } from '../../operations/types/hit-frame.ts'
+import { CommandError, noSuchKey } from '../../operations/wire/errors.ts'
+import { decodeResult, encodeProgram } from '../../operations/wire/program.ts'
+import { ok, type Reply } from '../../operations/wire/reply.ts'
+import { Request } from '../../operations/wire/request.ts'
 import { isConflict } from '../../replication/commands/routing.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
 import type { Backend } from '../execution/backend.ts'
 import type { Key } from '../execution/key.ts'
 import { Barrier, errorReplyOf } from '../execution/steps.ts'
-import { CommandError } from '../wire/errors.ts'
-import { decodeResult, encodeProgram } from '../wire/program.ts'
-import { ok, type Reply } from '../wire/reply.ts'
-import { Request } from '../wire/request.ts'
-import type { Command } from './command.ts'
+import type { Call } from './command.ts'
 import { outcomeOnKey } from './group-access.ts'
-import { hitIn, takeAsHitFrame } from './hit-frame.ts'
 
 /** The most attempts while other clients keep changing one of the keys. The last attempt overrides their changes. */
 export const renameAttemptsMax = 16
 
-const summary = 'Copies an entry to another key, and then deletes it.'
-export const noSuchKey = new CommandError('ERR no such key')
 const takeRequest = new Request(new TextEncoder().encode('rename'), 0, [0, 'rename'.length])
 const noBytes = new Uint8Array(0)
 const queues = new WeakMap<Backend, RenameQueue>()
 
-export const renameCommand: Command = {
-  name: 'rename',
-  arity: 3,
-  access: 'take',
-  keys: 'all',
-  summary,
-  run: (call) => {
-    const [source, destination] = [call.key(1), call.key(2)]
-    const { backend, workingMemory } = call.client
-    const queue = queues.get(backend) ?? new RenameQueue()
-    queues.set(backend, queue)
-    return new Barrier(async (step) => {
-      // The size of the source is unknown until it has been read. The memory is reserved before joining the queue,
-      // because the connections behind this one in the queue may hold what it needs.
-      await workingMemory.grow(valueBytesMaxOf(backend.caches, source.cache), 'request')
-      const rename = () => new Rename(step, source, destination).run((bytes) => workingMemory.shrink(bytes))
-      return queue.run([source, destination], rename).finally(() => workingMemory.shrink(0))
-    })
-  },
+export function startRename(call: Call): Barrier {
+  const [source, destination] = [call.key(1), call.key(2)]
+  const { backend, workingMemory } = call.client
+  const queue = queues.get(backend) ?? new RenameQueue()
+  queues.set(backend, queue)
+  return new Barrier(async (step) => {
+    // The size of the source is unknown until it has been read. The memory is reserved before joining the queue,
+    // because the connections behind this one in the queue may hold what it needs.
+    await workingMemory.grow(valueBytesMaxOf(backend.caches, source.cache), 'request')
+    const rename = () => new Rename(step, source, destination).run((bytes) => workingMemory.shrink(bytes))
+    return queue.run([source, destination], rename).finally(() => workingMemory.shrink(0))
+  })
 }
-
-/**
- * The part of `RENAME` that runs at the coordinator of the source. It deletes the entry and returns it as a hit frame,
- * because the reply to Ringhold's own `take` has no tags.
- */
-export const takeOperation: Command = { name: 'rename', arity: 2, summary, apply: takeAsHitFrame }
 
 /** A copy at the destination. */
 interface Copy {

@@ -2,9 +2,9 @@
  * Shortens a command on one key that repeats its options, such as `SET k v NX NX NX …`. Redis accepts any number of
  * them, but a command is parsed and sent to its coordinator in one piece, which must not take long.
  */
-import { Request } from '../wire/request.ts'
-import type { Arguments } from './command.ts'
-import { expiryUnits } from './expiry.ts'
+import type { Arguments } from '../../operations/command.ts'
+import { expiryUnits } from '../../operations/types/expiry.ts'
+import { Request } from '../../operations/wire/request.ts'
 import { argumentsPerYield, type Sliced } from './sliced.ts'
 
 /** A command on one key that has more arguments than this repeats an option, or is invalid. */

@@ -1,21 +1,23 @@
 /** `EVAL` and `SCRIPT` on the client's node, which finds the script and its key. The key's coordinator runs it. */
 import { longKeyBytesMax, RingholdError } from '@ringhold/sdk/protocol'
 import { groupsByHashTag } from '../../config/caches.ts'
+import { hashTagOf, hasTag } from '../../operations/groups/hash-tag.ts'
+import { costs } from '../../operations/lua/costs.ts'
+import { scriptWorkMax, tooMuchWork } from '../../operations/lua/limits.ts'
+import { compileScript } from '../../operations/lua/runtime.ts'
+import { type Script, scriptOf } from '../../operations/lua/script.ts'
+import { scriptsPerShare, unnamedOwner } from '../../operations/scripts/cache/script-cache.ts'
+import type { ScriptSharing } from '../../operations/scripts/cache/sharing.ts'
+import { evalCommands } from '../../operations/scripts/eval-commands.ts'
+import { CommandError } from '../../operations/wire/errors.ts'
+import { operationBytes } from '../../operations/wire/program.ts'
+import { noReply, ok } from '../../operations/wire/reply.ts'
+import type { Request } from '../../operations/wire/request.ts'
+import { firstKeyAt, keysEndOf, shaChars } from '../../operations/wire/script-call.ts'
 import type { Key } from '../execution/key.ts'
-import { type KeyCommand, Operating, operationBytes } from '../execution/operating.ts'
+import { type KeyCommand, Operating } from '../execution/operating.ts'
 import { Barrier, errorReplyOf, type Part, Sequence, type Work } from '../execution/steps.ts'
-import { costs } from '../lua/costs.ts'
-import { scriptWorkMax, tooMuchWork } from '../lua/limits.ts'
-import { compileScript } from '../lua/runtime.ts'
-import { type Script, scriptOf } from '../lua/script.ts'
-import { scriptsPerShare, unnamedOwner } from '../scripts/cache/script-cache.ts'
-import type { ScriptSharing } from '../scripts/cache/sharing.ts'
-import { CommandError } from '../wire/errors.ts'
-import { noReply, ok } from '../wire/reply.ts'
-import type { Request } from '../wire/request.ts'
-import { firstKeyAt, keysEndOf, shaChars } from '../wire/script-call.ts'
-import type { Call, Command } from './command.ts'
-import { hashTagOf, hasTag } from './hash-tag.ts'
+import type { Call, RedisCommand } from './command.ts'
 import type { QueuedCalls } from './queued-calls.ts'
 import { withSubcommands } from './subcommands.ts'
 
@@ -23,29 +25,8 @@ const noScript = new CommandError('NOSCRIPT No matching script. Please use EVAL.
 /** An invalid cache name, used to check that an access token has a permission for all caches. */
 const allCaches = '*'
 
-/** Calling a script needs only read permission. The commands inside the script are checked when they run. */
-const evaluating = { arity: -3, access: 'get', run: evaluate } as const
-
-export const scriptCommands: readonly Command[] = [
-  {
-    name: 'eval',
-    ...evaluating,
-    script: { isSha: false, isReadOnly: false },
-    summary: 'Runs a Lua script on one key.',
-  },
-  { name: 'evalsha', ...evaluating, script: { isSha: true, isReadOnly: false }, summary: 'Runs a cached script.' },
-  {
-    name: 'eval_ro',
-    ...evaluating,
-    script: { isSha: false, isReadOnly: true },
-    summary: 'Runs a Lua script that only reads.',
-  },
-  {
-    name: 'evalsha_ro',
-    ...evaluating,
-    script: { isSha: true, isReadOnly: true },
-    summary: 'Runs a cached script that only reads.',
-  },
+export const scriptCommands: readonly RedisCommand[] = [
+  ...evalCommands.map((command) => ({ ...command, run: evaluate })),
   withSubcommands({ name: 'script', summary: 'Manages the script cache of the fleet.' }, [
     { name: 'load', arity: 3, access: 'get', summary: 'Caches a script, and returns its SHA-1.', run: load },
     { name: 'exists', arity: -3, access: 'get', summary: 'Returns whether scripts are cached.', run: exists },

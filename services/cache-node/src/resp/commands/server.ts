@@ -3,17 +3,17 @@
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import type { Unreadiness } from '../../http/admin/health-routes.ts'
 import { slowEntriesMax } from '../../observability/slow-log.ts'
+import { readTime } from '../../operations/scripts/time.ts'
+import { type Reply, Verbatim } from '../../operations/wire/reply.ts'
+import { redisVersion } from '../../operations/wire/version.ts'
 import { Glob } from '../../scans/glob.ts'
 import type { Work } from '../execution/steps.ts'
-import { type Reply, Verbatim } from '../wire/reply.ts'
-import { redisVersion } from '../wire/version.ts'
-import type { Call, Command, ServerInfo } from './command.ts'
+import type { Call, RedisCommand, ServerInfo } from './command.ts'
 import { databases } from './databases.ts'
 import { withUnreadiness } from './health.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 import { slowLogCommand } from './slow-log.ts'
 import { withSubcommands } from './subcommands.ts'
-import { readTime } from './time.ts'
 
 /** The name of the Redis policy that is closest to the store's S3-FIFO: any key may be evicted, rarely read ones first. */
 const evictionPolicy = 'allkeys-lfu'
@@ -21,7 +21,7 @@ const patternsPerYield = 16
 
 type Fields = Readonly<Record<string, string | number>>
 
-export const serverCommands: readonly Command[] = [
+export const serverCommands: readonly RedisCommand[] = [
   { name: 'info', arity: -1, summary: 'Returns statistics of this node.', run: sliced(info) },
   {
     name: 'time',

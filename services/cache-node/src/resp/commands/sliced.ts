@@ -1,6 +1,7 @@
 /** Lets a command with very many arguments yield to the event loop, so that it does not block other clients. */
+
+import { noReply } from '../../operations/wire/reply.ts'
 import { errorReplyOf, type Part, Sequence, type Work } from '../execution/steps.ts'
-import { noReply } from '../wire/reply.ts'
 import type { Call } from './command.ts'
 
 /** A computation that yields wherever it may be interrupted. */

@@ -1,16 +1,16 @@
 /** `SLOWLOG`, which shows this node's slow commands of all interfaces in the format of Redis. */
 import type { SlowEntry } from '../../observability/slow-log.ts'
+import { CommandError } from '../../operations/wire/errors.ts'
+import { arrayOf, ok, type Reply } from '../../operations/wire/reply.ts'
 import { redisKeyOf } from '../execution/key.ts'
 import { type Part, Sequence, type Work } from '../execution/steps.ts'
-import { CommandError } from '../wire/errors.ts'
-import { arrayOf, ok, type Reply } from '../wire/reply.ts'
 import { fieldOf } from './client-list.ts'
-import type { Call, Command } from './command.ts'
+import type { Call, RedisCommand } from './command.ts'
 import { withSubcommands } from './subcommands.ts'
 
 const countDefault = 10n
 
-export const slowLogCommand: Command = withSubcommands({ name: 'slowlog', summary: 'Shows slow commands.' }, [
+export const slowLogCommand: RedisCommand = withSubcommands({ name: 'slowlog', summary: 'Shows slow commands.' }, [
   { name: 'get', arity: -2, summary: 'Returns the newest slow commands of this node.', run: get },
   {
     name: 'len',

@@ -1,30 +1,26 @@
-/** The table of all commands, and `COMMAND`, which describes it. */
-import { CommandError, HttpRequestError, wrongArity } from '../wire/errors.ts'
-import { type Reply, status } from '../wire/reply.ts'
-import type { Request } from '../wire/request.ts'
-import type { Command } from './command.ts'
+/** The table of all commands of the Redis port, and `COMMAND`, which describes it. */
+import type { Command } from '../../operations/command.ts'
+import { CommandIndex, dataCommands, unknownCommand } from '../../operations/table.ts'
+import { refusalOfCommand } from '../../operations/types/unsupported.ts'
+import { CommandError } from '../../operations/wire/errors.ts'
+import { type Reply, status } from '../../operations/wire/reply.ts'
+import type { Request } from '../../operations/wire/request.ts'
+import { HttpRequestError } from '../wire/errors.ts'
+import type { RedisCommand } from './command.ts'
 import { connectionCommands } from './connection.ts'
-import { counterCommands } from './counters.ts'
 import { databaseCommands } from './databases.ts'
-import { hashCommands } from './hashes.ts'
-import { keyCommands } from './keys.ts'
+import { fastPaths } from './fast-paths.ts'
 import { memoryCommand } from './memory.ts'
 import { pubsubCommands } from './pubsub.ts'
+import { startRename } from './rename.ts'
 import { scriptCommands } from './scripts.ts'
 import { serverCommands } from './server.ts'
-import { setAlgebraCommands } from './set-algebra.ts'
-import { setCommands } from './sets.ts'
-import { sortedSetCommands } from './sorted-sets.ts'
-import { stringCommands } from './strings.ts'
+import { combineSets } from './set-algebra.ts'
 import { withSubcommands } from './subcommands.ts'
 import { topologyError } from './topology-errors.ts'
 import { transactionCommands } from './transactions.ts'
-import { refusalOfCommand } from './unsupported.ts'
 
-/** The most characters of arguments that the "unknown command" error quotes. */
-const quotedChars = 128
-
-const commandCommand: Command = withSubcommands(
+const commandCommand: RedisCommand = withSubcommands(
   { name: 'command', summary: 'Describes the supported commands.', run: () => commands.map(infoOf) },
   [
     { name: 'count', arity: 2, summary: 'Counts the commands.', run: () => commands.length },
@@ -44,13 +40,21 @@ const commandCommand: Command = withSubcommands(
   ],
 )
 
+/** The `run` function of each command on data that relates several keys, which may have different coordinators. */
+const acrossEntries: Readonly<Record<string, RedisCommand['run']>> = {
+  rename: startRename,
+  sinter: combineSets,
+  sunion: combineSets,
+  sdiff: combineSets,
+}
+
 /** The commands by the name of their section in Redis' documentation. */
-const sections: Readonly<Record<string, readonly Command[]>> = {
-  string: [...stringCommands, ...counterCommands],
-  hash: hashCommands,
-  set: [...setCommands, ...setAlgebraCommands],
-  'sorted-set': sortedSetCommands,
-  generic: [...keyCommands, ...databaseCommands],
+const sections: Readonly<Record<string, readonly RedisCommand[]>> = {
+  string: served(dataCommands.string),
+  hash: served(dataCommands.hash),
+  set: served(dataCommands.set),
+  'sorted-set': served(dataCommands.sortedSet),
+  generic: [...served(dataCommands.key), ...databaseCommands],
   transactions: transactionCommands,
   scripting: scriptCommands,
   pubsub: pubsubCommands,
@@ -58,21 +62,18 @@ const sections: Readonly<Record<string, readonly Command[]>> = {
   server: [...serverCommands, memoryCommand, commandCommand],
 }
 
-export const commands: readonly Command[] = Object.values(sections).flat()
+export const commands: readonly RedisCommand[] = Object.values(sections).flat()
 
 const byName = new Map(commands.flatMap((each) => [each, ...(each.subcommands ?? [])]).map((each) => [each.name, each]))
-/** The commands by the hash of their name, so that a lookup does not have to decode the name into a string. */
-const byHash = new Map(commands.map((each) => [hashOf(Buffer.from(each.name), 0, each.name.length), each]))
-const longestName = Math.max(...commands.map(({ name }) => name.length))
+const index = new CommandIndex(commands)
 
 /**
  * Returns the command or subcommand that a request names, or throws Redis' error for an unknown one. Throws an
  * HttpRequestError for `POST` and `Host:`, which show that the client is sending HTTP.
  */
-export function commandOf(request: Request): Command {
-  const from = request.from(0)
-  const command = byHash.get(hashOf(request.bytes, from, Math.min(request.to(0), from + longestName)))
-  if (command === undefined || !request.is(0, command.name)) throw unknownCommand(request)
+export function commandOf(request: Request): RedisCommand {
+  const command = index.find(request)
+  if (command === undefined) throw errorForUnknown(request)
   if (command.subcommands === undefined || request.count === 1) return command
   const name = `${command.name}|${request.text(1).toLowerCase()}`
   const subcommand = byName.get(name)
@@ -83,38 +84,27 @@ export function commandOf(request: Request): Command {
   )
 }
 
-/** Throws Redis' error if a request has the wrong number of arguments for its command. */
-export function checkArity({ name, arity }: Command, { count }: Request): void {
-  if (arity > 0 ? count !== arity : count < -arity) throw wrongArity(name)
+/** Adds the parts of the Redis port to commands on data. */
+function served(listed: readonly Command[]): RedisCommand[] {
+  return listed.map((command) => ({ ...command, plain: fastPaths[command.name], run: acrossEntries[command.name] }))
 }
 
-/** Returns a hash that ignores the case of letters. */
-function hashOf(bytes: Uint8Array, from: number, to: number): number {
-  let hash = 0
-  for (let at = from; at < to; at++) hash = (Math.imul(hash, 31) + ((bytes[at] as number) | 0x20)) & 0x3fff_ffff
-  return hash
-}
-
-function unknownCommand(request: Request): Error {
+function errorForUnknown(request: Request): Error {
   if (request.is(0, 'post') || request.is(0, 'host:')) return new HttpRequestError()
   // Newer versions of `redis-cli --memkeys` and `--bigkeys` send `READONLY`, and continue only after this exact error.
   if (request.is(0, 'readonly')) return new CommandError('ERR This instance has cluster support disabled')
-  let quoted = ''
-  for (let index = 1; index < request.count && quoted.length < quotedChars; index++)
-    quoted += `'${request.text(index, quotedChars - quoted.length)}' `
-  const message = `ERR unknown command '${request.text(0)}', with args beginning with: ${quoted}`
-  if (request.is(0, 'cluster') || request.is(0, 'sentinel')) return topologyError(request, message)
-  return new CommandError(message, refusalOfCommand(request.text(0)))
+  const error = unknownCommand(request)
+  return request.is(0, 'cluster') || request.is(0, 'sentinel') ? topologyError(request, error.message) : error
 }
 
 /** Looks up the commands listed after `COMMAND INFO` or `COMMAND DOCS`. Returns all commands if none is listed. */
-function namedIn(request: Request): readonly (Command | undefined)[] {
+function namedIn(request: Request): readonly (RedisCommand | undefined)[] {
   if (request.count === 2) return commands
   if (request.count - 2 > byName.size) throw new CommandError(`ERR at most ${byName.size} commands can be named`)
   return Array.from({ length: request.count - 2 }, (_, at) => byName.get(request.text(at + 2).toLowerCase()))
 }
 
-function infoOf({ name, arity, access, keys, isOpen, pubsub, script, subcommands = [] }: Command): Reply {
+function infoOf({ name, arity, access, keys, isOpen, pubsub, script, subcommands = [] }: RedisCommand): Reply {
   const isRead = script?.isReadOnly ?? (access === 'get' || access === 'keys' || access === 'count')
   const flags =
     access === undefined ? (isOpen ? ['no_auth'] : pubsub ? ['pubsub'] : []) : [isRead ? 'readonly' : 'write']
@@ -124,7 +114,7 @@ function infoOf({ name, arity, access, keys, isOpen, pubsub, script, subcommands
   return [name, arity, new Set(flags.map(status)), ...positions, none, none, none, subcommands.map(infoOf)]
 }
 
-function docsOf(listed: readonly Command[]): Reply {
+function docsOf(listed: readonly RedisCommand[]): Reply {
   return new Map(
     listed.map(({ name, summary, subcommands }) => {
       const [parent] = name.split('|')

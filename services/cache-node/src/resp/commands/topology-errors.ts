@@ -1,6 +1,6 @@
 /** Tells the clients of Redis Cluster and Sentinel what to configure instead. */
-import { CommandError } from '../wire/errors.ts'
-import type { Request } from '../wire/request.ts'
+import { CommandError } from '../../operations/wire/errors.ts'
+import type { Request } from '../../operations/wire/request.ts'
 
 const advice = 'Configure the client for a standalone Redis, at any Ringhold node or a load balancer in front of them.'
 

@@ -1,8 +1,9 @@
 /** `MULTI` and `EXEC`: a batch of commands that run in order, and atomically for each key (see exec.ts). */
+
+import { CommandError, oversizedWrite } from '../../operations/wire/errors.ts'
+import { ok, type Reply, status } from '../../operations/wire/reply.ts'
 import { Sequence } from '../execution/steps.ts'
-import { CommandError, oversizedWrite } from '../wire/errors.ts'
-import { ok, type Reply, status } from '../wire/reply.ts'
-import type { Call, ClientState, Command, Transaction } from './command.ts'
+import type { Call, ClientState, RedisCommand, Transaction } from './command.ts'
 import { selectedCacheOf } from './databases.ts'
 import { execParts } from './exec.ts'
 import { QueuedCalls } from './queued-calls.ts'
@@ -13,7 +14,7 @@ export const transactionBytesMax = 33_554_432
 const queued = status('QUEUED')
 const immediate = { arity: 1, isImmediate: true } as const
 
-export const transactionCommands: readonly Command[] = [
+export const transactionCommands: readonly RedisCommand[] = [
   {
     name: 'multi',
     ...immediate,

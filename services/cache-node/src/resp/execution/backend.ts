@@ -2,6 +2,7 @@ import type { Version } from '@ringhold/sdk/protocol'
 import type { Caches } from '../../config/caches.ts'
 import type { ClientList } from '../../observability/client-list.ts'
 import type { Sender, SlowLog } from '../../observability/slow-log.ts'
+import type { ScriptHost } from '../../operations/scripts/script-host.ts'
 import type { Broker } from '../../pubsub/broker.ts'
 import type { Listings } from '../../pubsub/listings.ts'
 import type { Outboxes } from '../../pubsub/outboxes.ts'
@@ -10,20 +11,6 @@ import type { Operate } from '../../replication/commands/operation.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
 import type { Scans } from '../../scans/scans.ts'
-import type { Script } from '../lua/script.ts'
-import type { ScriptSharing } from '../scripts/cache/sharing.ts'
-import type { PostponedScripts } from '../scripts/fairness.ts'
-import type { Request } from '../wire/request.ts'
-
-/** What the script commands of all connections share. */
-export interface Scripts {
-  readonly sharing: ScriptSharing
-  readonly postponed: PostponedScripts
-  /** Throws if scripts are turned off. */
-  checkEnabled(): void
-  /** Returns the index of the key that a call with several keys accesses first. */
-  findKey(script: Script, request: Request): number
-}
 
 /** The interface through which Redis commands use their node. */
 export interface Backend {
@@ -42,7 +29,7 @@ export interface Backend {
   readonly tokenOf: (key: { readonly bytes: Uint8Array; readonly from: number; readonly to: number }) => number
   /** Runs an encoded batch of Redis commands on a given entry locally, as the key's coordinator would. */
   readonly operate: Operate
-  readonly scripts: Scripts
+  readonly scripts: Pick<ScriptHost, 'sharing' | 'postponed' | 'checkEnabled' | 'findKey'>
   readonly pubsub: { readonly broker: Broker; readonly outboxes: Outboxes; readonly listings: Listings }
   readonly slowLog: SlowLog
   readonly clients: ClientList

@@ -9,13 +9,13 @@ import {
   RingholdError,
   type Version,
 } from '@ringhold/sdk/protocol'
+import { CommandError, wrongType } from '../../operations/wire/errors.ts'
+import type { Unexecuted } from '../../operations/wire/program.ts'
+import { noReply, ok } from '../../operations/wire/reply.ts'
 import { type CommandCallback, type CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
 import { unlessOverwriting } from '../../replication/commands/late-writes.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
-import { CommandError, wrongType } from '../wire/errors.ts'
-import type { Unexecuted } from '../wire/program.ts'
-import { noReply, ok } from '../wire/reply.ts'
 import { retryWindowMs } from './attempts.ts'
 import type { Key } from './key.ts'
 import { Step } from './steps.ts'

@@ -10,8 +10,8 @@
  */
 import { createHash, hash } from 'node:crypto'
 import { defaultLimits, digestChars, isUtf8, shortenedStartOf } from '@ringhold/sdk/protocol'
+import { latin1Of } from '../../operations/wire/request.ts'
 import { NodeCommand } from '../../replication/node-command.ts'
-import { latin1Of } from '../wire/request.ts'
 
 const escapeBase = 0xf700
 const emptyKey = Buffer.from(String.fromCharCode(escapeBase))
@@ -33,7 +33,7 @@ export class Key {
   readonly to: number
   /** The key's ring token, which the creator of the key sets. */
   token = -1
-  /** If this is the key of a group: the Redis key in it that a command names (see commands/hash-tag.ts). */
+  /** If this is the key of a group: the Redis key in it that a command names (see commands/group-keys.ts). */
   member: Uint8Array | undefined = undefined
 
   /** Creates the stored key for the Redis key in the given range. */

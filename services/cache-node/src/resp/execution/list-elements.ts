@@ -2,8 +2,8 @@
  * Builds the reply of an `MGET` inside `MULTI` whose reads are batched with other commands on the same key. If the
  * first read fails, the whole command fails. A later failure counts as a miss, because the array has already begun.
  */
-import { CommandError } from '../wire/errors.ts'
-import { arrayOf, Replies, type Reply } from '../wire/reply.ts'
+import { CommandError } from '../../operations/wire/errors.ts'
+import { arrayOf, Replies, type Reply } from '../../operations/wire/reply.ts'
 import { Total } from './steps.ts'
 
 /** Receives the result of one `MGET` read, and converts it with `partOf` to the output for that array element. */

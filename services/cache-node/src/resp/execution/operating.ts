@@ -1,39 +1,35 @@
 /**
- * Sends a batch of commands on one key (an operation) to the key's coordinator, where operate.ts runs it.
+ * Sends a batch of commands on one key (an operation) to the key's coordinator, where operations/ runs it.
  *
  * The request states how many bytes of replies this node can accept. If the replies are larger, nothing takes effect,
  * and the batch is sent again once earlier replies are written and memory is free. The reply of an executed write
  * therefore never has to be dropped.
  */
-import { type Condition, type Hit, highestLimits, type Outcome } from '@ringhold/sdk/protocol'
+import type { Condition, Hit, Outcome } from '@ringhold/sdk/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
-import type { Publication } from '../../pubsub/message.ts'
-import type { Publisher } from '../access.ts'
-import type { CommandError } from '../wire/errors.ts'
+import type { CommandError } from '../../operations/wire/errors.ts'
 import {
   commandBytes,
   decodeResult,
   encodeProgram,
   groupFlag,
   type KeyArguments,
+  operationBytes,
   type ScriptMessage,
   scriptFlags,
   transactionFlag,
   type Unexecuted,
   unexecutedIn,
-} from '../wire/program.ts'
-import { noReply, type Protocol, Replies, type Reply } from '../wire/reply.ts'
-import type { Request } from '../wire/request.ts'
+} from '../../operations/wire/program.ts'
+import { noReply, type Protocol, Replies, type Reply } from '../../operations/wire/reply.ts'
+import type { Request } from '../../operations/wire/request.ts'
+import type { Publication } from '../../pubsub/message.ts'
+import type { Publisher } from '../access.ts'
 import type { Key } from './key.ts'
 import { GuardedStep, overtaken } from './key-steps.ts'
 import { OperationMessages } from './operation-messages.ts'
 import { errorReplyOf, Total } from './steps.ts'
 
-/**
- * An atomic batch of commands on a key carries as many bytes as the largest value, so that it fits into a peer message.
- * This applies to arguments and replies separately. A larger batch is split, but a single command is not.
- */
-export const operationBytes = highestLimits.valueBytesMax
 /** The least size with which the commands of a batch count on average, because each takes time however short it is. */
 export const leastCommandBytes = 512
 /** Consecutive pipelined commands on one key are sent as one batch, up to this number and size. */

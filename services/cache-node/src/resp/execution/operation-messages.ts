@@ -1,8 +1,9 @@
 /** Sends the messages of an operation's scripts and `PUBLISH` commands from the client's node, after the commit. */
+
+import { CommandError } from '../../operations/wire/errors.ts'
+import type { Reply } from '../../operations/wire/reply.ts'
 import type { Publication } from '../../pubsub/message.ts'
 import type { Publisher } from '../access.ts'
-import { CommandError } from '../wire/errors.ts'
-import type { Reply } from '../wire/reply.ts'
 import { Messages, type Outgoing } from './publishing.ts'
 import { errorReplyOf, type Step } from './steps.ts'
 

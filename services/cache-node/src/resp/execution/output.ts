@@ -3,12 +3,20 @@ import { collectionTypeOf, FrameWriter } from '@ringhold/sdk/protocol'
 import { allowanceBytes, type Balance } from '../../memory/account.ts'
 import type { OutputBuffers } from '../../memory/accounts.ts'
 import type { Transport } from '../../net/client-reader.ts'
+import { CommandError } from '../../operations/wire/errors.ts'
+import {
+  bytesOf,
+  encode,
+  framingBytes,
+  type Protocol,
+  Replies,
+  type Reply,
+  writeBulkFrame,
+} from '../../operations/wire/reply.ts'
+import { latin1Of } from '../../operations/wire/request.ts'
 import type { Outbox } from '../../pubsub/outboxes.ts'
 import { HitSink } from '../../replication/hit-sink.ts'
 import { nowhere } from '../../store/store.ts'
-import { CommandError } from '../wire/errors.ts'
-import { bytesOf, encode, framingBytes, type Protocol, Replies, type Reply, writeBulkFrame } from '../wire/reply.ts'
-import { latin1Of } from '../wire/request.ts'
 
 export interface OutputOptions {
   readonly transport: Transport

@@ -12,10 +12,10 @@
  */
 import type { Hit, Miss } from '@ringhold/sdk/protocol'
 import { allowanceBytes } from '../../memory/account.ts'
+import { bytesOf, noReply, type Reply } from '../../operations/wire/reply.ts'
 import { answerBytesMax } from '../../replication/commands/batch-execution.ts'
 import { free } from '../../runtime/tuning/free.ts'
 import type { FairShare } from '../fair-share.ts'
-import { bytesOf, noReply, type Reply } from '../wire/reply.ts'
 import { Operating } from './operating.ts'
 import { type Messages, Publishing } from './publishing.ts'
 import { Barrier, DeferredReply, ListHeader, type Part, type ReadingStep, Step, type StepHost } from './steps.ts'

@@ -1,9 +1,9 @@
 /** Publishes a connection's messages in the order of its commands, each after the writes that precede it. */
 import { setImmediate as nextIteration, setTimeout as pause } from 'node:timers/promises'
 import { RingholdError } from '@ringhold/sdk/protocol'
+import { CommandError } from '../../operations/wire/errors.ts'
 import { workPerSlice } from '../../pubsub/broker.ts'
 import type { Publication } from '../../pubsub/message.ts'
-import { CommandError } from '../wire/errors.ts'
 import { retryWindowMs } from './attempts.ts'
 import { errorReplyOf, Step } from './steps.ts'
 

@@ -5,8 +5,8 @@
 
 import { type Hit, type Miss, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ClientRecord } from '../../observability/client-list.ts'
-import { CommandError, commandErrorOf } from '../wire/errors.ts'
-import { arrayOf, noReply, type Reply } from '../wire/reply.ts'
+import { CommandError, commandErrorOf } from '../../operations/wire/errors.ts'
+import { arrayOf, noReply, type Reply } from '../../operations/wire/reply.ts'
 import type { Backend, Caller } from './backend.ts'
 import type { Output } from './output.ts'
 import type { Presence } from './presence.ts'

@@ -3,7 +3,7 @@
  * been answered. Consecutive ones do not wait for each other's confirmations, so that each subscription collects
  * messages from the moment that it is read. Other commands wait for all of them (see `Client.dispatch`).
  */
-import type { Reply } from '../wire/reply.ts'
+import type { Reply } from '../../operations/wire/reply.ts'
 import { withRetries } from './attempts.ts'
 import { errorReplyOf, Step } from './steps.ts'
 

@@ -3,8 +3,8 @@
  * they travel inside ordinary outcomes, as nodes of version 0.4.0 expect, and this file translates them.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
+import { type Unexecuted, unexecutedIn } from '../../operations/wire/program.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
-import { type Unexecuted, unexecutedIn } from '../wire/program.ts'
 
 /** A write was delayed, and its key has changed to `version` meanwhile (see presence.ts). */
 interface Late {

@@ -1,28 +1,5 @@
-/**
- * Error replies. Their first word is the error class, by which Redis clients choose an exception type.
- *
- * A temporary failure has the plain class `ERR`. Clients take the classes `TRYAGAIN`, `LOADING`, `READONLY`,
- * `CLUSTERDOWN`, `MASTERDOWN` and `NOREPLICAS` to mean that a whole pipeline has failed, and may send all of it again,
- * including the commands that were executed.
- */
-import { errorTable, type RingholdError } from '@ringhold/sdk/protocol'
-
-/** Thrown to answer a command with an error. The message is the reply's text, with one character per byte. */
-export class CommandError extends Error {
-  /**
-   * The code under which the error is counted if Redis would have run the command (see refusals.ts), such as `lpush` or
-   * `script:limit`. The codes are a fixed set, whatever clients send.
-   */
-  readonly refusal: string | undefined
-
-  constructor(message: string, refusal?: string) {
-    super(message)
-    this.refusal = refusal
-  }
-}
-
-/** The refusal code of a write that is too large. */
-export const oversizedWrite = 'oversized-write'
+/** The errors that end a connection. */
+import { CommandError } from '../../operations/wire/errors.ts'
 
 /** Thrown for input after which the connection cannot continue. The client gets the message, and is disconnected. */
 export class ProtocolError extends CommandError {
@@ -33,31 +10,3 @@ export class ProtocolError extends CommandError {
 
 /** Thrown for input that is part of an HTTP request, which a web page could have sent. */
 export class HttpRequestError extends Error {}
-
-export function syntaxError(): CommandError {
-  return new CommandError('ERR syntax error')
-}
-
-export function notAnInteger(): CommandError {
-  return new CommandError('ERR value is not an integer or out of range')
-}
-
-export function wrongArity(command: string): CommandError {
-  return new CommandError(`ERR wrong number of arguments for '${command}' command`)
-}
-
-/** Converts a RingholdError to a Redis error reply. If Redis has an equivalent error, the reply uses its exact text. */
-export function commandErrorOf(error: RingholdError): CommandError {
-  const { code, executed, retryable } = error
-  if (code === 'RINGHOLD_NOT_A_NUMBER') return notAnInteger()
-  if (code === 'RINGHOLD_OUT_OF_RANGE') return new CommandError('ERR increment or decrement would overflow')
-  // The advice for temporary failures is written for HTTP clients and the SDK, so it is left out.
-  const message = retryable ? `${error.facts.detail ?? errorTable[code].title}.` : error.message
-  const text = `${code}: ${Buffer.from(message).toString('latin1')}`
-  if (code === 'RINGHOLD_FORBIDDEN') return new CommandError(`NOPERM ${text}`)
-  if (code === 'RINGHOLD_VALUE_TOO_LARGE' && executed === 'no') return new CommandError(`ERR ${text}`, oversizedWrite)
-  if (executed === 'unknown') return new CommandError(`ERR ${text} The command may have taken effect.`)
-  return new CommandError(`ERR ${text}${retryable ? ' Try again later.' : ''}`)
-}
-
-export const wrongType = new CommandError('WRONGTYPE Operation against a key holding the wrong kind of value')

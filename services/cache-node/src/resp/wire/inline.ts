@@ -1,6 +1,6 @@
 /** Parses inline commands, which are lines of words as a person types them: `SET greeting "hello\n"`. */
+import { latin1Of, Request } from '../../operations/wire/request.ts'
 import { HttpRequestError, ProtocolError } from './errors.ts'
-import { latin1Of, Request } from './request.ts'
 
 /**
  * Matches an HTTP request line or a Host header, to detect a web page that makes a browser send commands to this port.

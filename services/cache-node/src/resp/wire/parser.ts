@@ -11,10 +11,11 @@
  * than one request, and one call parses little more than one block.
  */
 import { highestLimits } from '@ringhold/sdk/protocol'
+import { oversizedWrite } from '../../operations/wire/errors.ts'
+import { largeRequestBytes, latin1Of, memoryOf, Request } from '../../operations/wire/request.ts'
 import { allocateManual, free, leaveToCollector } from '../../runtime/tuning/free.ts'
-import { oversizedWrite, ProtocolError } from './errors.ts'
+import { ProtocolError } from './errors.ts'
 import { parseInline } from './inline.ts'
-import { largeRequestBytes, latin1Of, memoryOf, Request } from './request.ts'
 
 /** The largest request. It fits the largest value, or an `MSET` of many smaller ones. */
 export const requestBytesMax = 16_777_216

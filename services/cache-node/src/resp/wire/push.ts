@@ -1,19 +1,6 @@
 /** Messages in RESP. A subscriber gets them and its confirmations as arrays in RESP2, and as push messages in RESP3. */
-import { checkPublication, type Publication } from '../../pubsub/message.ts'
+import type { Protocol } from '../../operations/wire/reply.ts'
 import type { MessageFormat } from '../../pubsub/outboxes.ts'
-import type { Protocol } from './reply.ts'
-import { latin1Of, type Request } from './request.ts'
-
-/** Returns the message of a `PUBLISH` or `SPUBLISH`. Throws if its channel or its payload is too large. */
-export function publicationOf(request: Request, isSharded: boolean): Publication {
-  const publication = redisPublication(latin1Of(request.borrow(1)), latin1Of(request.borrow(2)), isSharded)
-  checkPublication(publication)
-  return publication
-}
-
-export function redisPublication(channel: string, payload: string, isSharded: boolean): Publication {
-  return { channel, payload, contentType: '', isSharded, publisher: 0, term: 0 }
-}
 
 export function messageFormatOf(protocol: Protocol): MessageFormat {
   return {

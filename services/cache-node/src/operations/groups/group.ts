@@ -1,0 +1,134 @@
+/**
+ * A group while an operation runs on it: the stored members, and the writes so far. It takes the place of the entry in
+ * the operation's `KeyState`. A write returns a new group, so a failed command or script is undone like on any key.
+ */
+import { hashFieldsMax, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import type { OperationEntry } from '../../replication/commands/operation.ts'
+import type { KeyState } from '../key-state.ts'
+import { scriptWorkMax } from '../lua/limits.ts'
+import { CommandError, oversizedWrite } from '../wire/errors.ts'
+import { groupType, isName, type Meter, memberBytes, type NewMember, StoredGroup } from './stored-group.ts'
+
+/** The estimated CPU cost of opening a member, and of passing one earlier write, in nanoseconds. */
+const openWork = 500
+const writeWork = 10
+const tooSlow = new CommandError('ERR the command takes too long on this group of keys; name fewer keys')
+
+/** The state of one name. */
+interface Slot {
+  readonly name: Uint8Array
+  /** The offset of the stored member of this name, or else a negative number that is unique to the name. */
+  readonly id: number
+  readonly entry: KeyState['entry']
+}
+
+/** A list of writes, starting with the newest. */
+interface Write extends Slot {
+  readonly before: Write | undefined
+  readonly count: number
+}
+
+export class Group implements OperationEntry {
+  readonly contentType = groupType
+  readonly stored: StoredGroup
+  /** The version of the stored entry, or 0 if there is none. */
+  readonly version: Version
+  readonly size: number
+  readonly valueBytes: number
+  readonly effect: 'update' | 'overwrite'
+  readonly #writes: Write | undefined
+  #rewritten: Pick<OperationEntry, 'value' | 'expiresAt'> | undefined
+
+  static open(entry: OperationEntry | undefined, now: number): Group {
+    const stored = new StoredGroup(entry, now)
+    const { offsets, liveBytes } = stored
+    const version = entry?.version ?? 0
+    return new Group({ stored, version, size: offsets.length, valueBytes: liveBytes, effect: 'update' }, undefined)
+  }
+
+  private constructor(fields: Pick<Group, 'stored' | 'version' | 'size' | 'valueBytes' | 'effect'>, writes?: Write) {
+    this.stored = fields.stored
+    this.version = fields.version
+    this.size = fields.size
+    this.valueBytes = fields.valueBytes
+    this.effect = fields.effect
+    this.#writes = writes
+  }
+
+  get value(): Uint8Array {
+    return this.#rewrite().value
+  }
+
+  get expiresAt(): number | undefined {
+    return this.#rewrite().expiresAt
+  }
+
+  slotOf(name: Uint8Array, meter: Meter): Slot {
+    const count = this.#writes?.count ?? 0
+    meter.work += openWork + name.length + writeWork * count
+    for (let write = this.#writes; write !== undefined; write = write.before) if (isName(name, write.name)) return write
+    const at = this.stored.find(name, meter)
+    return { name, id: at ?? -1 - count, entry: at === undefined ? undefined : this.stored.entryAt(at) }
+  }
+
+  /** Returns the group in which a slot has another entry, or none. */
+  with({ name, id, entry: old }: Slot, entry: KeyState['entry']): Group {
+    const before = this.#writes
+    const fields = {
+      stored: this.stored,
+      version: this.version,
+      size: this.size + Number(entry !== undefined) - Number(old !== undefined),
+      valueBytes: this.valueBytes + memberBytes(name, entry) - memberBytes(name, old),
+      effect: entry?.effect === 'overwrite' ? 'overwrite' : this.effect,
+    }
+    return new Group(fields, { name, id, entry, before, count: (before?.count ?? 0) + 1 })
+  }
+
+  #rewrite(): Pick<OperationEntry, 'value' | 'expiresAt'> {
+    if (this.#rewritten !== undefined) return this.#rewritten
+    const written = new Set<number>()
+    const added: NewMember[] = []
+    for (let write = this.#writes; write !== undefined; write = write.before) {
+      if (!written.has(write.id) && write.entry !== undefined) added.push(write as NewMember)
+      written.add(write.id)
+    }
+    const kept = this.stored.offsets.filter((at) => !written.has(at))
+    this.#rewritten = this.stored.rewrite(kept, added, this.valueBytes)
+    return this.#rewritten
+  }
+}
+
+/** Returns the entry to store after an operation. A group is deleted with its last member. */
+export function unlessEmptyGroup(entry: OperationEntry | undefined): OperationEntry | undefined {
+  return entry instanceof Group && entry.size === 0 ? undefined : entry
+}
+
+/**
+ * Runs `use` while `state` holds one member of its group, as if that were an ordinary key. If it throws, the caller must
+ * restore the state's entry, as after any command.
+ */
+export function withMember<Result>(state: KeyState, name: Uint8Array, use: () => Result): Result {
+  // An operation starts no command beyond `scriptWorkMax`, so every command may use at least that much.
+  if (state.work > 2 * scriptWorkMax) throw tooSlow
+  const group = state.entry as Group
+  const slot = group.slotOf(name, state)
+  state.entry = slot.entry
+  const result = use()
+  const isChanged = state.entry !== slot.entry
+  const next = isChanged ? group.with(slot, state.entry) : group
+  if (next.valueBytes > group.valueBytes) checkLimits(next, state)
+  if (isChanged) state.fullness = Math.max(next.size / hashFieldsMax, next.valueBytes / state.settings.valueBytesMax)
+  state.entry = next
+  return result
+}
+
+function checkLimits({ size, valueBytes }: Group, { settings }: KeyState): void {
+  if (size > hashFieldsMax)
+    throw new CommandError(
+      `ERR RINGHOLD_VALUE_TOO_LARGE: ${size} keys would have one hash tag, but the limit is ${hashFieldsMax}; use more tags`,
+      oversizedWrite,
+    )
+  if (valueBytes <= settings.valueBytesMax) return
+  const detail = `the keys of this hash tag would have ${valueBytes} bytes together, but the limit of cache "${settings.cache}" is ${settings.valueBytesMax} bytes`
+  throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
+}

@@ -1,0 +1,114 @@
+/**
+ * Runs a batch of Redis commands on one key (an operation) at the key's coordinator, given its entry and the time. All
+ * commands see the same time, so a key cannot expire between two of them.
+ */
+import { RingholdError } from '@ringhold/sdk/protocol'
+import type { Publication } from '../pubsub/message.ts'
+import type { OperationEntry, OperationResult, OperationTime } from '../replication/commands/operation.ts'
+import type { Command } from './command.ts'
+import { Group, unlessEmptyGroup } from './groups/group.ts'
+import { applyFromProgram, memberOperationOf } from './groups/group-commands.ts'
+import { KeyState } from './key-state.ts'
+import { scriptWorkMax } from './lua/limits.ts'
+import type { ScriptHost } from './scripts/script-host.ts'
+import { ScriptMessages } from './scripts/script-messages.ts'
+import { checkArity, dataCommandOf } from './table.ts'
+import { takeOperation, usageOperation } from './types/entry-operations.ts'
+import { CommandError, commandErrorOf } from './wire/errors.ts'
+import { type FlatReply, flatten } from './wire/flat-reply.ts'
+import { encodeResult, operationBytes, Program, resultBytes, Unexecuted } from './wire/program.ts'
+import type { Request } from './wire/request.ts'
+
+const internalOperations = [usageOperation, takeOperation]
+
+/**
+ * Runs an encoded batch of commands on a key's entry, and returns the new entry and the replies. It stops early when
+ * the replies exceed `operationBytes` or the CPU cost reaches `scriptWorkMax`, but always runs at least one
+ * command. Without `scripts`, the commands cannot call scripts.
+ */
+export function operate(
+  bytes: Uint8Array,
+  stored: OperationEntry | undefined,
+  time: OperationTime,
+  scripts?: ScriptHost,
+): OperationResult {
+  const program = new Program(bytes)
+  const state = new KeyState(program.isGroup ? Group.open(stored, time.now) : stored, program, time)
+  const replies: (FlatReply | Publication)[] = []
+  const messages = new ScriptMessages()
+  let { entry, isWritten, hits, misses } = state
+  let replyBytes = 0
+  const admitsSlow = scripts?.admitsSlow(program) === true
+  while (state.work < scriptWorkMax) {
+    const reply = applyNext(program, state, scripts, admitsSlow, messages)
+    if (reply === undefined) break
+    if (reply instanceof Unexecuted) return unchanged(stored, reply)
+    const total = replyBytes + resultBytes(reply) + messages.bytes
+    if (total > operationBytes && replies.length > 0) break
+    if (messages.bytes > 0) replies.push(...messages.take())
+    replies.push(reply)
+    replyBytes = total
+    ;({ entry, isWritten, hits, misses } = state)
+  }
+  if (replyBytes > program.replyBytesMax) return unchanged(stored, new Unexecuted('tooLarge', replyBytes))
+  return {
+    isWritten,
+    entry: unlessEmptyGroup(entry),
+    reply: encodeResult(replies, replyBytes),
+    hits,
+    misses,
+    isPeek: state.isPeek,
+    fullness: state.fullness,
+    keptDefaultTtlIn: state.hasKeptDefaultTtl ? program.cache : undefined,
+  }
+}
+
+function internalOperationOf(request: Request): Command | undefined {
+  return internalOperations.find(({ name }) => request.is(0, name))
+}
+
+function unchanged(entry: OperationEntry | undefined, reason: Unexecuted): OperationResult {
+  return { isWritten: false, entry, reply: reason.encode(), hits: 0, misses: 0 }
+}
+
+/**
+ * Runs the next command of a batch, and returns its reply or its error. A command that throws changes and publishes
+ * nothing. Returns undefined after the last command.
+ */
+function applyNext(
+  program: Program,
+  state: KeyState,
+  scripts: ScriptHost | undefined,
+  admitsSlow: boolean,
+  messages: ScriptMessages,
+): FlatReply | Unexecuted | undefined {
+  const { entry, isWritten } = state
+  try {
+    const request = program.next()
+    if (request === undefined) return undefined
+    const command =
+      (program.isGroup ? memberOperationOf(request) : internalOperationOf(request)) ?? dataCommandOf(request)
+    if (!program.isTransaction) state.beginUnit()
+    checkArity(command, request)
+    if (!command.isPeek) state.isPeek = false
+    if (command.script !== undefined && scripts !== undefined) {
+      const reply = scripts.run(request, state, program, admitsSlow, messages)
+      if (reply instanceof Unexecuted) return reply
+      const flat = flatten(reply, program.protocol, state)
+      if (messages.bytes > 0) messages.checkSize(resultBytes(flat))
+      return flat
+    }
+    if (program.isGroup) return flatten(applyFromProgram(state, command, request), program.protocol, state)
+    if (command.apply === undefined) throw new CommandError(`ERR '${command.name}' is not a command on one key`)
+    return flatten(command.apply(state, { command, request }), program.protocol, state)
+  } catch (error) {
+    state.entry = entry
+    state.isWritten = isWritten
+    messages.take()
+    // Charge the error to the CPU budget, because capturing its stack trace takes as long as many commands.
+    state.work += 10_000
+    if (error instanceof CommandError) return error
+    if (error instanceof RingholdError) return commandErrorOf(error)
+    throw error
+  }
+}

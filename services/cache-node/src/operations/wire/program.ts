@@ -1,0 +1,329 @@
+/**
+ * The program of an operation is a list of Redis commands on one key, and its result is the list of their replies. Both
+ * travel between nodes. Numbers are little-endian.
+ *
+ *      program    reply bytes max u32 · value bytes max u32 · default TTL u53 (0: none) · protocol u8 ·
+ *                 flags u8 · cache chars u8 · cache · command …
+ *      command    count u32 · (bytes u32 · argument) …          the key is left empty; for a script, see script-call.ts
+ *      result     (tag u8 · payload) …                          one per command that was executed
+ *
+ * The program of a group (see groups/group.ts) keeps the keys, and has 0xffffffff before its first command.
+ *
+ * The payload of a text or of bytes starts with its length (u32). An error with a refusal code is preceded by that
+ * code, with the tag `refusal`. The reply of a script is preceded by its messages:
+ *
+ *      message    tag u8 · is sharded u8 · bytes u32 · channel · bytes u32 · payload
+ *
+ * A result can instead be the one tag `tooLarge`, with the number of bytes that the replies need, or the tag
+ * of another reason why nothing was executed.
+ */
+import { FrameWriter, highestLimits } from '@ringhold/sdk/protocol'
+import type { Publication } from '../../pubsub/message.ts'
+import { copy } from './copy.ts'
+import { CommandError } from './errors.ts'
+import type { FlatReply } from './flat-reply.ts'
+import { integerArray } from './integer-array.ts'
+import { redisPublication } from './publication.ts'
+import { Encoded, ok, type Protocol, Raw, type Reply } from './reply.ts'
+import { latin1Of, Request } from './request.ts'
+import { type ScriptCall, scriptCallBytes, writeScriptCall } from './script-call.ts'
+
+/**
+ * An atomic batch of commands on a key carries as many bytes as the largest value, so that it fits into a peer message.
+ * This applies to arguments and replies separately. A larger batch is split, but a single command is not.
+ */
+export const operationBytes = highestLimits.valueBytesMax
+
+/** The settings that the client's node sends with a batch of commands, for the key's coordinator to apply. */
+export interface ProgramSettings {
+  /** If the replies need more bytes than this, the operation changes nothing. */
+  readonly replyBytesMax: number
+  readonly valueBytesMax: number
+  readonly defaultTtlMs: number | undefined
+  /** The client's protocol, in which the coordinator encodes nested replies. */
+  readonly protocol: Protocol
+  readonly cache: string
+}
+
+/** A command narrowed to one key. `from` and `to` are the index range of the arguments that follow that key. */
+export interface KeyArguments {
+  readonly request: Request
+  readonly from: number
+  readonly to: number
+  /** The Lua script to run, for `EVAL` and its variants. */
+  readonly script?: ScriptCall
+}
+
+/**
+ * The flags of an encoded batch of commands: it calls scripts, it includes their sources, and it has already waited in
+ * the queue for slow scripts (see scripts/fairness.ts).
+ */
+export const scriptFlags = { hasScripts: 1, hasSources: 2, wasPostponed: 4 } as const
+/** The flag of a batch whose commands belong to one `MULTI`. */
+export const transactionFlag = 8
+/** The flag of a batch whose commands are on the members of a group. */
+export const groupFlag = 32
+/** The flags without which a coordinator of version 0.4.0 returns neither refusal codes nor messages. */
+const fullResultFlags = 128 | 64
+
+const settingsBytes = 19
+const tags = {
+  null: 0,
+  ok: 1,
+  byte: 2,
+  integer: 3,
+  bytes: 4,
+  raw: 5,
+  error: 6,
+  tooLarge: 7,
+  encoded: 8,
+  unknownScript: 9,
+  postponed: 10,
+  refusal: 11,
+  message: 12,
+} as const
+/** Batches of commands up to this size are encoded in one shared buffer, instead of allocating one each. */
+const smallProgramBytes = 2_048
+const shared = new FrameWriter()
+
+/** The reason why a coordinator did not execute a batch of commands. The batch must be sent again. */
+export class Unexecuted {
+  static readonly unknownScript = new Unexecuted('unknownScript')
+  static readonly postponed = new Unexecuted('postponed')
+  readonly type: 'tooLarge' | 'unknownScript' | 'postponed'
+  /** The size of the replies, if they are too large. */
+  readonly neededBytes: number
+
+  constructor(type: Unexecuted['type'], neededBytes = 0) {
+    this.type = type
+    this.neededBytes = neededBytes
+  }
+
+  encode(): Uint8Array {
+    const { type, neededBytes: bytes } = this
+    if (type !== 'tooLarge') return Uint8Array.of(tags[type])
+    return Uint8Array.of(tags.tooLarge, bytes, bytes >>> 8, bytes >>> 16, bytes >>> 24)
+  }
+}
+
+/** Returns the encoded size of a command, in bytes. */
+export function commandBytes({ request, from, to, script }: KeyArguments, hasSource = true, hasKey = false): number {
+  let bytes = 12 + request.lengthOf(0) + (script === undefined ? 0 : scriptCallBytes(script, hasSource))
+  if (hasKey && script === undefined) bytes += request.lengthOf(from - 1)
+  for (let index = from; index < to; index++) bytes += 4 + request.lengthOf(index)
+  return bytes
+}
+
+export function encodeProgram(settings: ProgramSettings, commands: readonly KeyArguments[], flags = 0): Uint8Array {
+  const hasSources = (flags & scriptFlags.hasSources) !== 0
+  const { cache } = settings
+  const isGroup = (flags & groupFlag) !== 0
+  let bytes = settingsBytes + cache.length + (isGroup ? 4 : 0)
+  for (const command of commands) bytes += commandBytes(command, hasSources, isGroup)
+  const writer = bytes <= smallProgramBytes ? shared : new FrameWriter(bytes)
+  writer.u32(settings.replyBytesMax)
+  writer.u32(settings.valueBytesMax)
+  writer.u53(settings.defaultTtlMs ?? 0)
+  writer.u8(settings.protocol)
+  writer.u8(flags | fullResultFlags)
+  writer.u8(cache.length)
+  writer.latin1(cache)
+  if (isGroup) writer.u32(0xffff_ffff)
+  for (const { request, from, to, script } of commands) {
+    writer.u32(2 + to - from)
+    writeArgument(writer, request, 0)
+    if (script !== undefined) writeScriptCall(writer, script, hasSources)
+    else if (isGroup) writeArgument(writer, request, from - 1)
+    else writer.u32(0)
+    for (let index = from; index < to; index++) writeArgument(writer, request, index)
+  }
+  return writer === shared ? writer.take() : writer.bytes
+}
+
+/** Appends a request as an argument count and length-prefixed arguments. The caller must have reserved the bytes. */
+export function writeRequest(writer: FrameWriter, request: Request): void {
+  writer.u32(request.count)
+  for (let index = 0; index < request.count; index++) writeArgument(writer, request, index)
+}
+
+function writeArgument(writer: FrameWriter, request: Request, index: number): void {
+  writer.u32(request.lengthOf(index))
+  copy(writer, request.bytes, request.from(index), request.to(index))
+}
+
+/** Decodes the command that starts at an offset. Throws if it runs past the end of the bytes. */
+export function readRequest(bytes: Uint8Array, start: number, isTransient = false): Request {
+  const count = u32At(bytes, start)
+  if (start + 4 * count > bytes.length) throw truncated()
+  const offsets = integerArray(2 * count)
+  let at = start + 4
+  for (let index = 0; index < count; index++) {
+    const to = at + 4 + u32At(bytes, at)
+    if (to > bytes.length) throw truncated()
+    offsets[2 * index] = at + 4 - start
+    offsets[2 * index + 1] = to - start
+    at = to
+  }
+  return new Request(bytes, start, offsets, isTransient)
+}
+
+function truncated(): CommandError {
+  return new CommandError('ERR the program of an operation is truncated')
+}
+
+/** Decodes a batch of Redis commands on one key: first its settings, and then one command at a time. */
+export class Program implements ProgramSettings {
+  readonly replyBytesMax: number
+  readonly valueBytesMax: number
+  readonly defaultTtlMs: number | undefined
+  readonly protocol: Protocol
+  readonly scriptFlags: number
+  readonly isTransaction: boolean
+  readonly isGroup: boolean
+  readonly #bytes: Uint8Array
+  #at: number
+
+  constructor(bytes: Uint8Array) {
+    this.replyBytesMax = u32At(bytes, 0)
+    this.valueBytesMax = u32At(bytes, 4)
+    this.defaultTtlMs = u32At(bytes, 8) + u32At(bytes, 12) * 2 ** 32 || undefined
+    this.protocol = bytes[16] === 3 ? 3 : 2
+    const flags = bytes[settingsBytes - 2] as number
+    this.scriptFlags = flags & ~(transactionFlag | groupFlag | fullResultFlags)
+    this.isTransaction = (flags & transactionFlag) !== 0
+    this.isGroup = (flags & groupFlag) !== 0
+    this.#bytes = bytes
+    this.#at = settingsBytes + (bytes[settingsBytes - 1] as number) + (this.isGroup ? 4 : 0)
+  }
+
+  get cache(): string {
+    return latin1Of(this.#bytes.subarray(settingsBytes, settingsBytes + (this.#bytes[settingsBytes - 1] as number)))
+  }
+
+  /** Returns the next command, or undefined after the last one. */
+  next(): Request | undefined {
+    const start = this.#at
+    if (!(start < this.#bytes.length)) return undefined
+    // Move to the end first, so that iteration stops if a malformed command throws.
+    this.#at = this.#bytes.length
+    const request = readRequest(this.#bytes, start)
+    if (request.count > 0) this.#at = request.to(request.count - 1)
+    return request
+  }
+}
+
+/** Returns the most bytes that `encodeResult` needs for a reply. */
+export function resultBytes(reply: FlatReply): number {
+  if (reply === null || reply === ok) return 1
+  if (typeof reply === 'number' || typeof reply === 'bigint') return reply >= 0 && reply < 256 ? 2 : 9
+  const refusal = reply instanceof CommandError ? reply.refusal : undefined
+  return 5 + payloadOf(reply).length + (refusal === undefined ? 0 : 5 + refusal.length)
+}
+
+/** A message that a script has published. `replyAt` is the index of that script's reply in the result. */
+export interface ScriptMessage {
+  readonly publication: Publication
+  readonly replyAt: number
+}
+
+/** Returns the bytes that `encodeResult` needs for a message. */
+export function messageBytes({ channel, payload }: Publication): number {
+  return 10 + channel.length + payload.length
+}
+
+/** Encodes the replies and messages of an operation, which take at most `bytes` bytes together. */
+export function encodeResult(replies: readonly (FlatReply | Publication)[], bytes: number): Uint8Array {
+  const writer = new FrameWriter(bytes)
+  for (const reply of replies) {
+    if (reply === null || reply === ok) writer.u8(reply === null ? tags.null : tags.ok)
+    else if (typeof reply === 'number' || typeof reply === 'bigint') writeInteger(writer, reply)
+    else if ('channel' in reply) writeMessage(writer, reply)
+    else {
+      if (reply instanceof CommandError && reply.refusal !== undefined) {
+        writer.u8(tags.refusal)
+        writer.u32(reply.refusal.length)
+        writer.latin1(reply.refusal)
+      }
+      const payload = payloadOf(reply)
+      if (typeof payload === 'string') writer.u8(reply instanceof Raw ? tags.raw : tags.error)
+      else writer.u8(reply instanceof Encoded ? tags.encoded : tags.bytes)
+      writer.u32(payload.length)
+      if (typeof payload === 'string') writer.latin1(payload)
+      else writer.raw(payload)
+    }
+  }
+  return writer.length === bytes ? writer.buffer : writer.bytes
+}
+
+/** Returns why a batch of commands was not executed, or undefined if the result holds its replies. */
+export function unexecutedIn(bytes: Uint8Array): Unexecuted | undefined {
+  if (bytes[0] === tags.tooLarge) return new Unexecuted('tooLarge', u32At(bytes, 1))
+  if (bytes[0] === tags.unknownScript) return Unexecuted.unknownScript
+  return bytes[0] === tags.postponed ? Unexecuted.postponed : undefined
+}
+
+/** Returns the replies in the result of an executed batch of commands, and adds its messages to `messages`. */
+export function decodeResult(bytes: Uint8Array, messages?: ScriptMessage[]): Reply[] {
+  const replies: Reply[] = []
+  let refusal: string | undefined
+  for (let at = 0; at < bytes.length; ) {
+    const tag = bytes[at++]
+    if (tag === tags.null || tag === tags.ok) replies.push(tag === tags.null ? null : ok)
+    else if (tag === tags.byte) replies.push(bytes[at++] as number)
+    else if (tag === tags.integer) {
+      const [low, high] = [u32At(bytes, at), u32At(bytes, at + 4) | 0]
+      replies.push(Math.abs(high) < 2 ** 20 ? high * 2 ** 32 + low : (BigInt(high) << 32n) + BigInt(low))
+      at += 8
+    } else if (tag === tags.message) {
+      const channel = textAt(bytes, at + 1)
+      const publication = redisPublication(channel, textAt(bytes, at + 5 + channel.length), bytes[at] === 1)
+      messages?.push({ publication, replyAt: replies.length })
+      at += messageBytes(publication) - 1
+    } else {
+      const payload = bytes.subarray(at + 4, at + 4 + u32At(bytes, at))
+      at += 4 + payload.length
+      if (tag === tags.bytes) replies.push(payload)
+      else if (tag === tags.encoded) replies.push(new Encoded(payload))
+      else if (tag === tags.raw) replies.push(new Raw(latin1Of(payload)))
+      else if (tag !== tags.refusal) replies.push(new CommandError(latin1Of(payload), refusal))
+      refusal = tag === tags.refusal ? latin1Of(payload) : undefined
+    }
+  }
+  return replies
+}
+
+function writeMessage(writer: FrameWriter, { channel, payload, isSharded }: Publication): void {
+  writer.u8(tags.message)
+  writer.u8(Number(isSharded))
+  for (const text of [channel, payload]) {
+    writer.u32(text.length)
+    writer.latin1(text)
+  }
+}
+
+function textAt(bytes: Uint8Array, at: number): string {
+  return latin1Of(bytes.subarray(at + 4, at + 4 + u32At(bytes, at)))
+}
+
+function writeInteger(writer: FrameWriter, integer: number | bigint): void {
+  const isByte = integer >= 0 && integer < 256
+  writer.u8(isByte ? tags.byte : tags.integer)
+  if (isByte) writer.u8(Number(integer))
+  else if (typeof integer === 'bigint') writer.i64(integer)
+  else {
+    writer.u32(integer)
+    writer.u32(Math.floor(integer / 2 ** 32))
+  }
+}
+
+/** Returns the bytes or the text of a reply. */
+function payloadOf(reply: Uint8Array | Encoded | Raw | CommandError): Uint8Array | string {
+  if (reply instanceof Uint8Array) return reply
+  if (reply instanceof Encoded) return reply.bytes
+  return reply instanceof Raw ? reply.text : reply.message
+}
+
+export function u32At(bytes: Uint8Array, at: number): number {
+  const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8) | ((bytes[at + 2] as number) << 16)
+  return (low | ((bytes[at + 3] as number) << 24)) >>> 0
+}
