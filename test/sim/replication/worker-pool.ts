@@ -7,6 +7,8 @@ import type { Job, Line } from './worker.ts'
 
 /** V8 flags for the workers. Each worker has only one core, and a simulation allocates many short-lived objects. */
 const memory = ['--single-threaded-gc', '--max-semi-space-size=64']
+/** A worker with up to this many runs would spend more CPU time on inlining functions than inlining saves. */
+const shortJobRuns = 20
 
 export interface WorkerPoolOptions extends Job {
   readonly onLine: (line: Line) => void
@@ -62,7 +64,8 @@ async function work(options: WorkerPoolOptions, children: ChildProcess[], onLine
   if (seeds.length === 0) return
   const worker = fileURLToPath(new URL('worker.js', import.meta.url))
   const job = JSON.stringify({ seeds, times, isRace } satisfies Job)
-  const child = spawn(process.execPath, [...memory, ...execArguments, worker, job], {
+  const compiler = seeds.length * times <= shortJobRuns ? ['--no-turbo-inlining'] : []
+  const child = spawn(process.execPath, [...memory, ...compiler, ...execArguments, worker, job], {
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, ...environment },
   })
