@@ -1,5 +1,7 @@
 /** Tests the cleanup of strays, which are entries held by a node that no longer owns their token. */
+import type { Ring } from '@ringhold/sdk/ring'
 import { test } from 'tap'
+import { isExpiryCheck } from '#node/replication/rebalance/stray-expiry.js'
 import { type Node, Peers } from '../peers.ts'
 
 const keys = Array.from({ length: 300 }, (_, index) => `key-${index}`)
@@ -285,4 +287,31 @@ test('an expired stray is kept until its coordinator has claimed and synced the 
   peers.latencyMsOf = () => 1
   t.ok(peers.runUntil(hasNone(peers), 30_000))
   t.ok(isPlaced(peers, () => 5))
+})
+
+test('a replica with another ring does not release an expired stray that its coordinator still needs', async (t) => {
+  const peers = new Peers({ names: ['a', 'b', 'c', 'd'], settings: { tombstoneGraceMs } })
+  const { core } = peers.node('a')
+  const [older, newer] = [
+    ['b', 'c'],
+    ['b', 'c', 'd'],
+  ].map((names) => {
+    peers.ring(names)
+    return core.ring
+  }) as [Ring, Ring]
+  const key = keys.find((key) => {
+    const { token } = peers.place(key)
+    return older.coordinator(token) === 'b' && newer.owners(token).join() === 'd,b'
+  }) as string
+  // Node a takes b for the coordinator, but b knows that it is the replica of d, which has yet to claim the token.
+  core.ring = older
+  peers.put('a', key, { version: 5 })
+  peers.run(tombstoneGraceMs)
+  t.ok(
+    peers.sent.some(
+      ({ from, to, request }) =>
+        from === 'a' && to === 'b' && request.type === 'compare' && isExpiryCheck(request.digests),
+    ),
+  )
+  t.equal(peers.version('a', key), 5)
 })
