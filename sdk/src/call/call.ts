@@ -155,6 +155,12 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     return this.inDoubtSinceMs !== undefined
   }
 
+  /** Whether this is the retry of a set or delete with `ack: 'none'`. `#wasUndone` needs the version in its outcome. */
+  get needsOutcome(): boolean {
+    const isRetry = this.lastError !== undefined || this.mayHaveRun || this.skipsQueue
+    return isRetry && isOverwrite(this.command) && ackOf(this.command) === 'none'
+  }
+
   get #isWrite(): boolean {
     return this.sequence !== 0 && this.command.type !== 'lease'
   }
@@ -280,7 +286,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   complete(outcome: Outcome): void {
     if (!this.#leave(this.endpoint, outcome)) return
     try {
-      this.value = this.#read(outcome as OutcomeOf<C>, this.command)
+      this.value = this.#read((this.needsOutcome ? accepted : outcome) as OutcomeOf<C>, this.command)
     } catch (error) {
       this.#dependencies.counters.failures++
       this.#reject(error, this)
@@ -398,6 +404,7 @@ function isRetryable(error: unknown): boolean {
   return error instanceof RingholdError && error.retryable
 }
 
+const accepted: Outcome = { type: 'accepted' }
 const noSettings: CallSettings = { timeoutMs: 0, signal: undefined, failOpen: false }
 
 function noop(): void {}

@@ -34,6 +34,8 @@ export interface Attempt {
   readonly isDirect: boolean
   /** Whether a replica should answer this read from its own copy. */
   readonly isHedge?: boolean
+  /** Whether to ask for the outcome of this write although it has `ack: 'none'`. */
+  readonly needsOutcome?: boolean
   /** The request id on the connection that the attempt was sent on, or 0 if it has not been sent. */
   id: number
   /**
@@ -149,7 +151,8 @@ export function writeAttempt(writer: FrameWriter, attempt: Attempt, supported: n
     writeRetry(writer, now() - inDoubtSinceMs)
   const traceparent = traceparentOf(command)
   if (traceparent !== undefined && (supported & capabilities.traces) !== 0) writeTrace(writer, traceparent)
-  writeCommand(writer, command, sending)
+  const isAwaited = command.type !== 'get' && command.ack === 'none' && attempt.needsOutcome
+  writeCommand(writer, isAwaited ? { ...command, ack: undefined } : command, sending)
 }
 
 /**

@@ -104,8 +104,7 @@ testEachTransport('writes that are not awaited act in order, whichever of them f
     if (isConnected) await client.connect()
     const cache = client.cache<number>('default')
     const key = `key-${++keys}`
-    // A reply to `ack: 'none'` has no version, so the client cannot tell that a lost attempt came too early.
-    node.plan(faults, ack === 'all' ? cutAt : undefined)
+    node.plan(faults, cutAt)
     let value: number | undefined
     const actual: Promise<unknown[]>[] = []
     const expected: unknown[][] = []
@@ -132,17 +131,39 @@ testEachTransport('writes that are not awaited act in order, whichever of them f
   t.ok(node.reordered > 0, 'the node executed commands after it had refused an earlier one')
 })
 
-testEachTransport(
-  'a set is repeated if its lost attempt ran before the retry of an earlier set',
-  async (t, transport) => {
-    const node = await unreliableNode(t)
-    await using cache = await Ringhold.connect({ nodes: node.url, transport, timeoutMs: patienceMs })
-    await cache.set('k', 0)
-    node.plan(['refuse'], 0)
-    await Promise.all([1, 2, 3].map((value) => cache.set('k', value)))
-    t.equal(await cache.get('k'), 3)
-  },
-)
+for (const ack of ['all', 'none'] as const) {
+  testEachTransport(
+    `a set with ack ${ack} is repeated if its lost attempt ran before the retry of an earlier set`,
+    async (t, transport) => {
+      const node = await unreliableNode(t)
+      await using cache = await Ringhold.connect({ nodes: node.url, transport, timeoutMs: patienceMs })
+      await cache.set('k', 0)
+      node.plan(['refuse'], 0)
+      const results = await Promise.all([1, 2, 3].map((value) => cache.set('k', value, { ack })))
+      t.equal(await cache.get('k'), 3)
+      for (const result of results) t.match(result, ack === 'all' ? { stored: true } : { reason: 'accepted' })
+    },
+  )
+
+  testEachTransport(
+    `a set with ack ${ack} is repeated if its lost attempt ran before the late retry of a delete`,
+    async (t, transport) => {
+      const node = await unreliableNode(t)
+      await using cache = await Ringhold.connect({ nodes: node.url, transport, timeoutMs: patienceMs })
+      const states: string[] = []
+      cache.on('lateDelete', ({ state }) => states.push(state))
+      await cache.set('k', 0)
+      // The signal makes the delete time out just when the node has executed the set.
+      const deadline = new AbortController()
+      node.plan(['refuse'], 1, () => deadline.abort(new RingholdError('RINGHOLD_TIMEOUT')))
+      const deleted = cache.delete('k', { ack, failOpen: ack === 'all', signal: deadline.signal })
+      await Promise.all([deleted, cache.set('k', 1, { ack })])
+      t.equal(await cache.get('k'), 1)
+      await until(() => states.length === 2, 'the events')
+      t.strictSame(states, ['waiting', 'done'])
+    },
+  )
+}
 
 /** Connects to a node that keeps each command in `held`, until `execute` is called for it. */
 async function holdingNode(t: Test, options: Partial<RingholdOptions> = {}) {
@@ -168,6 +189,20 @@ test('writes of one kind are pipelined, also behind a write of another kind', as
   for (const type of ['set', 'increment', 'touch']) {
     await until(() => held.length >= 50, `all commands of the type ${type}`)
     t.strictSame([...new Set(held.map(({ command }) => command.type))], [type])
+    for (const exchange of held.splice(0)) exchange.answer({ type: 'accepted' })
+  }
+  await Promise.all(calls)
+})
+
+test('increments with a TTL are not pipelined with those without one, because the first decides the expiry', async (t) => {
+  const { cache, held } = await holdingNode(t)
+  const calls = [undefined, undefined, 1_000, 2_000, undefined].map((ttlMs) => cache.increment('k', 1, { ttlMs }))
+  for (const run of [[undefined, undefined], [1_000, 2_000], [undefined]]) {
+    await until(() => held.length >= run.length, 'the increments')
+    t.strictSame(
+      held.flatMap(({ command }) => (command.type === 'increment' ? [command.ttlMs] : [])),
+      run,
+    )
     for (const exchange of held.splice(0)) exchange.answer({ type: 'accepted' })
   }
   await Promise.all(calls)

@@ -16,6 +16,7 @@ export async function unreliableNode(t: Test) {
   let faults: Fault[] = []
   let untilCut = -1
   let isCut = false
+  let onCut: (() => void) | undefined
   /** The sequence numbers of the refused writes that have yet to be executed. */
   const refused = new Set<number>()
 
@@ -50,8 +51,7 @@ export async function unreliableNode(t: Test) {
     }
     refused.delete(sequence)
     if ([...refused].some((other) => other < sequence)) node.reordered++
-    const executed = execute(command)
-    const outcome = ackOf(command) === 'none' ? ({ type: 'accepted' } as const) : executed
+    const outcome = execute(command)
     // A command that has failed is not recorded, so its retry runs again.
     if (sequence !== 0 && !(outcome instanceof RingholdError)) outcomes.set(sequence, outcome)
     return outcome
@@ -63,11 +63,13 @@ export async function unreliableNode(t: Test) {
       isCut = true
       queueMicrotask(() => {
         isCut = false
+        onCut?.()
         exchange.breakOff()
       })
     }
     const answer = answerOf(exchange.command, exchange.sequence)
-    if (!isCut) exchange.answer(answer)
+    const isHidden = ackOf(exchange.command) === 'none' && !(answer instanceof RingholdError)
+    if (!isCut) exchange.answer(isHidden ? { type: 'accepted' } : answer)
     return true
   }
 
@@ -76,9 +78,10 @@ export async function unreliableNode(t: Test) {
     /** How many commands were executed while an earlier one was waiting for its retry. */
     reordered: 0,
     /** Sets the faults of the next commands. The command at `cutAt`, and those that came with it, lose their replies. */
-    plan(planned: readonly Fault[], cutAt = -1): void {
+    plan(planned: readonly Fault[], cutAt = -1, beforeCut?: () => void): void {
       faults = [...planned]
       untilCut = cutAt
+      onCut = beforeCut
       refused.clear()
     },
   }
