@@ -5,7 +5,7 @@ import { freePorts } from '#support/free-ports.js'
 import type { Fleet } from '../fleet.ts'
 import { HttpSender } from '../http-sender.ts'
 import { redisSender, sdkSender } from '../pipelined-senders.ts'
-import { RequestLoad, type RequestSender, value, writeShare } from '../request-load.ts'
+import { type RequestCounts, RequestLoad, type RequestSender, value, writeShare } from '../request-load.ts'
 import type { Scenario } from '../scenario.ts'
 import { Resources } from '../soak/resources.ts'
 import type { Stage } from '../stage.ts'
@@ -29,11 +29,17 @@ interface Plan {
   readonly medianMsMax?: number
   /** The share of writes among the served requests must be at least this fraction of their share of the load. */
   readonly writesMin?: number
+  /**
+   * Whether the client that generates the load needs more than a core on a slow machine. It then delays the probes and
+   * its own recovery, so their time limits are checks of speed.
+   */
+  readonly isClientBound?: boolean
 }
 
 const times = 3
 const normalAfterS = 2
 const warmUpSecondsMax = 60
+const recoverySecondsMax = 30
 /** Matches the probe timeout in deploy/kubernetes. */
 const probeTimeoutMs = 3_000
 
@@ -68,7 +74,7 @@ const pipelined = { coreShare: 1 / 4, concurrency: 1_024, warmUpRequests: 500_00
 export const sdkOverload: Scenario = {
   name: 'overload-sdk',
   title: 'three nodes that share a quarter of a core receive three times their capacity through the SDK',
-  play: (stage) => play(stage, { ...pipelined, connect: sdkSender, medianMsMax: 1_600 }),
+  play: (stage) => play(stage, { ...pipelined, connect: sdkSender, medianMsMax: 1_600, isClientBound: true }),
 }
 
 export const redisOverload: Scenario = {
@@ -113,6 +119,7 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
   await load.offer(capacity / 3, normalAfterS)
   const after = await (await load.offer(capacity / 3, measureS / 2)).tally
   await limit.lift()
+  const hasRecovered = await recovers(load, concurrency)
   await sender.close()
 
   const tally = await during.tally
@@ -126,9 +133,10 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
   const writes = Math.round((100 * servedWrites) / (writeShare * served)) / 100
   if (writesMin !== undefined)
     stage.checkSpeed(`writes get at least ${writesMin} × their share`, writes >= writesMin, { writes, servedWrites })
-  const failed = after.refused + after.unanswered + after.unsent
-  stage.check(`no request fails ${normalAfterS} s after the overload ends`, failed === 0 && after.served > 0, after)
-  stage.check('every readiness probe succeeds', probes.failed === 0, probes)
+  const checkTime = plan.isClientBound ? 'checkSpeed' : 'check'
+  stage[checkTime](`no request fails ${normalAfterS} s after the overload ends`, isAllServed(after), after)
+  stage[checkTime](`every readiness probe succeeds within ${probeTimeoutMs} ms`, probes.failed === 0, probes)
+  stage.check('the same clients are served in full once the nodes have CPU time again', hasRecovered, { hasRecovered })
   const deaths = (await fleet.reports()).reduce((sum, { gossip }) => sum + gossip.deaths, 0)
   stage.check('no member is declared dead', deaths === 0, { deaths })
   await stage.checkFinalState(fleet, keys, filled)
@@ -138,6 +146,17 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
 async function warmUp(load: RequestLoad, { concurrency, warmUpRequests }: Plan): Promise<void> {
   for (let second = 0, served = 0; served < warmUpRequests && second < warmUpSecondsMax; second++)
     served += (await load.saturate(concurrency, 1)).served
+}
+
+/** Returns whether a second of full load passes without a failure, within `recoverySecondsMax`. */
+async function recovers(load: RequestLoad, concurrency: number): Promise<boolean> {
+  for (let second = 0; second < recoverySecondsMax; second++)
+    if (isAllServed(await load.saturate(concurrency, 1))) return true
+  return false
+}
+
+function isAllServed({ served, refused, unanswered, unsent }: RequestCounts): boolean {
+  return served > 0 && refused + unanswered + unsent === 0
 }
 
 /** Sends each node a readiness probe once a second, on a new connection each time. */
