@@ -34,8 +34,11 @@ With one, all of its tests run with all cases. So do the quick tests if ALL_CASE
 
 /** The number of processes that each lane runs at a time. */
 const jobs: Record<Lane, number> = { exclusive: 1, 'real-time': 2, 'virtual-time': 2 }
-/** Tests allocate many short-lived objects, and the other cores are busy with other tests. */
-const gcFlags = ['--single-threaded-gc', '--min-semi-space-size=32', '--max-semi-space-size=32']
+/**
+ * Tests allocate many short-lived objects, and the other cores are busy with other tests. Most of them end before
+ * inlining has saved the CPU time that V8 spends on it.
+ */
+const v8Flags = ['--single-threaded-gc', '--min-semi-space-size=32', '--max-semi-space-size=32', '--no-turbo-inlining']
 /** A test that makes no progress fails after `stallMs`, or `graceMs` later if it blocks the event loop. */
 const stallMs = 110_000
 const graceMs = 5_000
@@ -83,7 +86,7 @@ async function runAndReport(group: Group): Promise<void> {
     compiled: 'test/dist',
     log,
     env: { ...process.env, SAMPLED_TESTS: isSampled ? '1' : undefined },
-    flags: [...(group.lane === 'exclusive' ? [] : gcFlags), ...(isOnly ? ['--enable-source-maps'] : [])],
+    flags: [...(group.lane === 'exclusive' ? [] : v8Flags), ...(isOnly ? ['--enable-source-maps'] : [])],
     limits: { stallMs: group.files.some((file) => isListed(file, schedule.quiet)) ? quietStallMs : stallMs, graceMs },
     signal: interruption.signal,
   })

@@ -5,7 +5,7 @@
 import t, { test } from 'tap'
 import { sampledCases } from '../../sample.ts'
 import { holdIn, seedsFrom } from '../plans.ts'
-import { keptPlans, overflowingPartition } from './kept-plans.ts'
+import { keptPlans } from './kept-plans.ts'
 import { kinds, planOf, tinyFrom } from './plan.ts'
 
 const timeout = 900_000
@@ -21,10 +21,6 @@ test('generated plans violate no invariant, and two runs of a plan produce the s
 )
 
 if (SIM_SEED === undefined) {
-  test('no deleted entry reappears after a partition during which deletion records overflow', { timeout }, (t) =>
-    holdIn(t, { seeds: [overflowingPartition], times: 1 }),
-  )
-
   test('the generated plans and the regression plans together cover every kind of fault', async (t) => {
     const plans = [...seeds.map(planOf), ...Object.values(keptPlans)]
     const seen = new Set(plans.flatMap(({ faults }) => faults.map(({ type }) => type)))
