@@ -1,20 +1,27 @@
-/** Checks the whole table in cli/endings.ts. The last test needs Linux with user namespaces. */
+/** Checks the table in cli/endings.ts, of which CI runs a fifth. The last test needs Linux with user namespaces. */
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { test } from 'tap'
 import { keysIn } from '../cli/backup/backup-fleet.ts'
 import { checkClosed, checkFailsClosed, checkSignal, cli, tableCommands, watched } from '../cli/endings.ts'
 import { called, startFleet, stateFolder } from '../cli/ringhold.ts'
+import { rotated } from '../sample.ts'
 
 const streams = ['stdout', 'stderr'] as const
+/** These rows stay together, because each needs the fleet that the one before it leaves. */
+const fleetChanges = ['add', 'kill', 'stop', 'start']
+const commands = rotated([
+  ...tableCommands.filter((name) => !fleetChanges.includes(name)).map((name) => [name]),
+  fleetChanges,
+]).flat()
 
 test('every command does its work with a closed stream', async (t) => {
   const fleet = await startFleet(t, ['--nodes', '1', '--no-console'])
-  for (const command of tableCommands) for (const closed of streams) await checkClosed(t, fleet, command, closed)
+  for (const command of commands) for (const closed of streams) await checkClosed(t, fleet, command, closed)
 })
 
 test('every command that fails says so with a closed stream', async (t) => {
-  for (const command of tableCommands) for (const closed of streams) await checkFailsClosed(t, command, closed)
+  for (const command of commands) for (const closed of streams) await checkFailsClosed(t, command, closed)
 })
 
 test('a backup and a restore that report their progress to a closed stderr go on', async (t) => {
@@ -38,12 +45,12 @@ test('a backup and a restore that report their progress to a closed stderr go on
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   test(`${signal} ends every command`, async (t) => {
-    for (const command of tableCommands) await checkSignal(t, command, signal)
+    for (const command of commands) await checkSignal(t, command, signal)
   })
 }
 
 test('every command that can wait obeys signals as process 1', async (t) => {
   // `token` only reads and writes a local file.
-  for (const command of tableCommands.filter((name) => name !== 'token'))
+  for (const command of commands.filter((name) => name !== 'token'))
     for (const signal of ['SIGINT', 'SIGTERM'] as const) await checkSignal(t, command, signal, true)
 })

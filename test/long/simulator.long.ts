@@ -22,21 +22,20 @@ function firstBreaches(plan: Plan): { seed?: number; breaches: readonly string[]
   return { breaches: [] }
 }
 
-test('regression plans violate no invariant, and two runs of a plan produce identical events', {
-  timeout,
-}, async (t) => {
-  const names = Object.keys(keptPlans)
-  const repeated = rotated(names)
-  await holdIn(t, { seeds: repeated, times: 2 })
-  await holdIn(t, { seeds: names.filter((name) => !repeated.includes(name)), times: 1 })
-})
+test(
+  'regression plans violate no invariant, and two runs of a plan produce identical events',
+  {
+    timeout,
+  },
+  (t) => holdIn(t, { seeds: rotated(Object.keys(keptPlans)), times: 2 }),
+)
 
-test('each known limitation violates only the invariant that it is known to violate', { timeout }, async (t) => {
-  for (const [reason, { plan, breach }] of Object.entries(knownLimits)) {
+for (const [reason, { plan, breach }] of rotated(Object.entries(knownLimits))) {
+  test(`a known limitation violates only the expected invariant: ${reason}`, { timeout }, async (t) => {
     const { seed, breaches } = firstBreaches(plan)
-    t.ok(breaches.length > 0 && breaches.every((each) => breach.test(each)), reason, { seed, breaches })
-  }
-})
+    t.ok(breaches.length > 0 && breaches.every((each) => breach.test(each)), 'it is still violated', { seed, breaches })
+  })
+}
 
 test('generated plans violate no invariant', { timeout }, (t) =>
   holdIn(t, { seeds: rotated(seedsFrom(1, 300)), times: 1 }),

@@ -35,7 +35,8 @@ export class FreshFolder {
     t.teardown(() => rm(path, { recursive: true, force: true }))
     await cp(join(root, files), path, { recursive: true, filter: (file) => !file.endsWith('node_modules') })
     const workspaces = ['@ringhold/sdk', ...others].flatMap((name) => ['--workspace', name])
-    await unhooked('npm', ['pack', ...workspaces, '--pack-destination', path], root)
+    // The test run has built the packages, and installed.packages.ts checks their `prepack` scripts.
+    await unhooked('npm', ['pack', '--ignore-scripts', ...workspaces, '--pack-destination', path], root)
     const packed = (await readdir(path)).filter((file) => file.endsWith('.tgz'))
     const sdk = packed.find((file) => file.includes('sdk')) as string
     const options = ['--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline']

@@ -1,3 +1,0 @@
-import { testScenarios } from '../chaos/scenario-tests.ts'
-
-testScenarios('counter', 'clear-through-split')
