@@ -3,11 +3,12 @@ import { randomBytes } from 'node:crypto'
 import { deflateRawSync } from 'node:zlib'
 import { type Test, test } from 'tap'
 import type { CacheNode } from '#node/index.js'
-import { BentoBus } from '#sdk/adapters/bentocache.js'
+import { BentoBus, BentoDriver } from '#sdk/adapters/bentocache.js'
 import type { SocketIoOptions } from '#sdk/adapters/socket-io.js'
 import { Assembly, type Part, pack, split, splitBytesMax, unpack } from '#sdk/adapters/socket-io-messages.js'
 import { Ringhold, RingholdError } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
+import { pausePeers } from '../node/pubsub/pause-peers.ts'
 import { SocketIoServer } from '../sdk/adapters/socket-io-server.ts'
 import { sharedFleet, startFleet } from './in-process-fleet.ts'
 
@@ -148,6 +149,40 @@ test('a broadcast that fails is an error event here and a gap elsewhere, also af
   first.adapter.close()
   await until(() => second.seen.length > 1, 'the second gap is reported')
   t.equal(await second.adapter.serverCount(), 1)
+})
+
+test("neither a socket nor BentoCache's driver proceeds before the first subscription is confirmed", async (t) => {
+  const [n1] = (await sharedFleet(3)) as [CacheNode]
+  const client = clientOf(t, n1)
+  const cache = client.cache('bento-start')
+  const resume = pausePeers(n1)
+  const events: string[] = []
+  void new BentoBus({ client }).subscribe('starting', () => undefined)
+  const admitted = serverOf(t, client).admit()
+  const read = new BentoDriver({ cache }).get('key')
+  const both = Promise.all([admitted, read].map((done) => done.then(() => events.push('proceeds'))))
+  await cache.get('bentocache:key')
+  events.push('confirmed')
+  resume()
+  await both
+  t.strictSame(events, ['confirmed', 'proceeds', 'proceeds'])
+})
+
+test('closing a server waits for its queued broadcasts, and a loss that no gap can report is a warning', async (t) => {
+  const [n1] = await sharedFleet(3)
+  const client = clientOf(t, n1)
+  const warnings = t.capture(process, 'emitWarning')
+  const [closing, forgotten] = [serverOf(t, client), serverOf(t, client)]
+  for (let at = 0; at < 100; at++) closing.emit(at)
+  await closing.adapter.close()
+  t.ok(client.stats().pubsub.published >= 100)
+  forgotten.emit('lost')
+  await client.destroy()
+  client.publish = () => Promise.reject(new RingholdError('RINGHOLD_FORBIDDEN'))
+  await t.rejects(new BentoBus({ client }).publish('bus', {}))
+  client.publish = Ringhold.prototype.publish
+  const codes = warnings().map(({ args }) => (args[1] as { code: string }).code)
+  t.strictSame(codes, ['RINGHOLD_MESSAGES_MISSED', 'RINGHOLD_FORBIDDEN'])
 })
 
 test('the bus replaces too many keys, and a message that fails, with a clear', async (t) => {

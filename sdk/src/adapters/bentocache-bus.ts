@@ -28,6 +28,12 @@ interface Envelope {
 
 const contentType = 'application/json'
 
+/**
+ * The first attempts of this process's buses to subscribe, while they are in flight. The driver waits for them, because
+ * BentoCache does not, and an entry that reached the L1 layer earlier could miss its invalidation.
+ */
+export const startingBuses = new Set<Promise<void>>()
+
 /** Implements the `Transport` interface of @boringnode/bus. */
 export class BentoBus {
   readonly #client: Ringhold
@@ -67,6 +73,8 @@ export class BentoBus {
         return this.#send(channel, clearOf(namespace))
       })
     } catch (error) {
+      // BentoCache's logger is off by default, and a missing permission does not go away.
+      if (!(error instanceof RingholdError && error.retryable)) this.#warn(error)
       this.#markers.add(channel, this.#envelopeOf(clearOf(this.#prefix)))
       throw error
     }
@@ -83,7 +91,9 @@ export class BentoBus {
     }
     const receive = ({ value }: { value: Envelope }) => value.busId === this.#id || handler(value.payload as T)
     const handlers = new Map([[channel, receive]])
-    return keepSubscribed(this.#client, { handlers, signal: abort.signal, onGap, warn: this.#warn })
+    const started = keepSubscribed(this.#client, { handlers, signal: abort.signal, onGap, warn: this.#warn })
+    startingBuses.add(started)
+    return started.then(() => void startingBuses.delete(started))
   }
 
   async unsubscribe(channel: string): Promise<void> {

@@ -5,7 +5,8 @@
  *      new BentoCache({ default: 'both', stores: { both: bentostore().useL2Layer(l2) } })
  */
 import type { Cache } from '../cache.ts'
-import { replaceCached } from './writes.ts'
+import { startingBuses } from './bentocache-bus.ts'
+import { oneCall, replaceCached } from './writes.ts'
 
 export { BentoBus, type BentoBusOptions, ringholdBus } from './bentocache-bus.ts'
 
@@ -42,33 +43,38 @@ export class BentoDriver {
   }
 
   get(key: string): Promise<string | undefined> {
-    return this.#cache.get<string>(this.#keyOf(key))
+    return this.#run(() => this.#cache.get<string>(this.#keyOf(key)))
   }
 
   pull(key: string): Promise<string | undefined> {
-    return this.#cache.take<string>(this.#keyOf(key))
+    return this.#run(() => this.#cache.take<string>(this.#keyOf(key)))
   }
 
   set(key: string, value: string, ttl?: number): Promise<boolean> {
-    return replaceCached(this.#cache, { key: this.#keyOf(key), value, ttl })
+    return this.#run(() => replaceCached(this.#cache, { key: this.#keyOf(key), value, ttl }))
   }
 
   delete(key: string): Promise<boolean> {
-    return this.#cache.delete(this.#keyOf(key))
+    return this.#run(() => this.#cache.delete(this.#keyOf(key)))
   }
 
   /** Deletes keys. It returns true even if none of them existed, as BentoCache expects. */
   async deleteMany(keys: string[]): Promise<boolean> {
-    await this.#cache.deleteMany(keys.map((key) => this.#keyOf(key)))
+    await this.#run(() => this.#cache.deleteMany(keys.map((key) => this.#keyOf(key))))
     return true
   }
 
   clear(): Promise<void> {
-    return this.#cache.clear({ prefix: `${this.#prefix}:` })
+    return this.#run(() => this.#cache.clear({ prefix: `${this.#prefix}:` }))
   }
 
   /** Does nothing, because the application owns the client and closes it. */
   async disconnect(): Promise<void> {}
+
+  /** Makes a call once the buses have subscribed. All calls wait, so that they keep their order. */
+  #run<T>(call: () => Promise<T>): Promise<T> {
+    return startingBuses.size === 0 ? call() : oneCall(this.#cache, () => Promise.all(startingBuses).then(call))
+  }
 
   #keyOf(key: string): string {
     return `${this.#prefix}:${key}`

@@ -17,6 +17,7 @@ import {
   MessageType,
 } from 'socket.io-adapter'
 import type { Ringhold } from '../client.ts'
+import { RingholdError } from '../protocol/index.ts'
 import { adapterAccessOf } from '../pubsub/adapter-access.ts'
 import type { PublishOptions } from '../pubsub/arguments.ts'
 import { backgroundOptionsOf, GapMarkers, keepSubscribed } from './channels.ts'
@@ -35,6 +36,12 @@ interface Namespace {
   readonly name: string
 }
 
+/** The parts of a namespace that the public type omits. */
+interface FullNamespace extends Namespace {
+  readonly server: object
+  use?(middleware: (socket: unknown, next: () => void) => void): unknown
+}
+
 /** What the adapters of all namespaces of one server share. */
 interface Shared {
   readonly client: Ringhold
@@ -51,7 +58,7 @@ export function createAdapter(client: Ringhold, options: SocketIoOptions = {}): 
   const sharedByServer = new WeakMap<object, Shared>()
   // Socket.IO calls this function with `new`, which an arrow function does not allow.
   function adapterOf(namespace: Namespace): Adapter {
-    const { server } = namespace as Namespace & { readonly server: object }
+    const { server } = namespace as FullNamespace
     const shared = sharedByServer.get(server) ?? {
       client,
       options,
@@ -60,7 +67,7 @@ export function createAdapter(client: Ringhold, options: SocketIoOptions = {}): 
       markers: new GapMarkers(client),
     }
     sharedByServer.set(server, shared)
-    return new RingholdAdapter(namespace, shared)
+    return new RingholdAdapter(namespace as FullNamespace, shared)
   }
   return adapterOf
 }
@@ -82,9 +89,11 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
   readonly #started: Promise<void>
   /** A request that waits until the other servers are known, and the messages behind it. */
   #held: (() => void)[] | undefined
+  /** Resolves when the latest message has been published, or has failed. */
+  #sent: Promise<unknown> | undefined
 
   /** Subscribes at once, because Socket.IO 4.8.0 and 4.8.1 never call `init`. */
-  constructor(namespace: Namespace, shared: Shared) {
+  constructor(namespace: FullNamespace, shared: Shared) {
     const { client, options, warn } = shared
     const { prefix = 'socket.io', heartbeatInterval = 5_000, heartbeatTimeout = 10_000 } = options
     super(namespace, { heartbeatInterval, heartbeatTimeout })
@@ -103,20 +112,26 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
       super.init()
       return this.#reportGap()
     }
+    let hasStarted = false
     // Announce this server once it can hear the answers.
     this.#started = keepSubscribed(client, { handlers, signal, onGap, warn }).then(() => {
+      hasStarted = true
       if (!signal.aborted) super.init()
     })
+    // A socket that connected earlier, like the one that creates a dynamic namespace, would miss broadcasts.
+    namespace.use?.((_socket, next) => (hasStarted ? next() : void this.#started.then(() => next())))
   }
 
   override init(): Promise<void> {
     return this.#started
   }
 
-  override close(): void {
+  /** Waits for the queued messages, because the application closes its client next. */
+  override async close(): Promise<void> {
     this.#release()
     super.close()
     this.#abort.abort()
+    await this.#sent
   }
 
   /**
@@ -173,7 +188,8 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
     try {
       const strings = split(message)
       return () => {
-        for (const text of strings) this.#shared.client.publish(channel, text, this.#publishOptions).catch(onError)
+        for (const text of strings)
+          this.#sent = this.#shared.client.publish(channel, text, this.#publishOptions).catch(onError)
       }
     } catch (error) {
       return () => onError(error)
@@ -260,7 +276,13 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
 
   /** Reports a failure here, and as a gap on the other servers. */
   readonly #reportLoss = (error: unknown): void => {
-    const { markers, id: server } = this.#shared
+    const { markers, id: server, warn } = this.#shared
+    if (error instanceof RingholdError && error.code === 'RINGHOLD_CLOSED') {
+      const detail = 'the client was closed before a message reached the other servers'
+      const advice = 'Await `io.close()` before you close the client.'
+      warn(new RingholdError('RINGHOLD_MESSAGES_MISSED', { detail, advice }))
+      return
+    }
     this.#report(error)
     markers.add(this.#channel, pack({ type: 'gap', uid: emitterUid, nsp: this.nsp.name, server }))
   }

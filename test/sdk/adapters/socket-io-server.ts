@@ -11,6 +11,8 @@ export class SocketIoServer {
   /** What the server's first socket has received, and the events that other servers have sent to this one. */
   onValue: (value: unknown) => unknown = (value) => this.seen.push(value)
   readonly seen: unknown[] = []
+  /** Runs the middleware that the adapter has added to the namespace, as for a socket that connects. */
+  admit: () => Promise<void> = async () => undefined
   readonly #sockets = new Map<string, object>()
 
   constructor(client: Ringhold, options: SocketIoOptions = {}) {
@@ -18,6 +20,9 @@ export class SocketIoServer {
       name: '/',
       sockets: this.#sockets,
       server: { opts: {}, encoder: { encode: (packet: unknown) => [packet] } },
+      use: (middleware: (socket: object, next: () => void) => void) => {
+        this.admit = () => new Promise((resolve) => middleware({}, resolve))
+      },
       _onServerSideEmit: ([value, answer]: [unknown, ((answer: unknown) => void)?]) => {
         this.onValue(value)
         answer?.(value)
