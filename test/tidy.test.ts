@@ -1,9 +1,9 @@
 /**
- * Checks the structure of the source tree: there are no import cycles, and only tuning/ folders touch V8 flags or
- * Node.js internals.
+ * Checks the structure of the source tree: there are no import cycles, the floors of the node import only downwards, and
+ * only tuning/ folders touch V8 flags or Node.js internals.
  */
 import { readdirSync, readFileSync } from 'node:fs'
-import { dirname, join, normalize, relative } from 'node:path'
+import { dirname, join, normalize, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { test } from 'tap'
 import ts from 'typescript'
@@ -135,6 +135,21 @@ function findCycle(graph: Graph): string[] | undefined {
   return undefined
 }
 
+const nodeSources = 'services/cache-node/src'
+/** The main folders of the node, from the top. The folders of one floor must not import each other. */
+const floors = [['http', 'resp', 'session'], ['operations'], ['replication'], ['store']]
+
+/** Returns one message for each import that leads from a folder of `floors` to another one that is not below it. */
+function floorViolations(files: Graph): string[] {
+  const folderOf = (file: string): string => relative(nodeSources, file).split(sep)[0] as string
+  const floorOf = (file: string): number => floors.findIndex((floor) => floor.includes(folderOf(file)))
+  return [...files].flatMap(([from, targets]) =>
+    [...targets]
+      .filter((to) => folderOf(to) !== folderOf(from) && floorOf(to) >= 0 && floorOf(to) <= floorOf(from))
+      .map((to) => `${relative(nodeSources, from)} imports ${relative(nodeSources, to)}`),
+  )
+}
+
 /** Functions that set V8 flags or give access to Node.js internals. */
 const internalApis = new Set(['setFlagsFromString', 'binding', 'getOwnPropertySymbols'])
 
@@ -161,6 +176,33 @@ for (const place of packages) {
     t.strictSame(others.flatMap(internalApiUses), [])
   })
 }
+
+test('no port of the node imports another, and no floor imports a higher one, not even types', async (t) => {
+  const sources = sourcesOf(nodeSources)
+  for (const folder of floors.flat())
+    t.ok(
+      sources.some(({ fileName }) => fileName.startsWith(`${nodeSources}/${folder}/`)),
+      `${folder}/ exists`,
+    )
+  t.strictSame(floorViolations(allImportsOf(sources)), [])
+})
+
+test('the check of the floors detects imports that lead sideways or upwards', async (t) => {
+  const rows: [from: string, to: string, isAllowed: boolean][] = [
+    ['resp', 'http', false],
+    ['http', 'session', false],
+    ['operations', 'resp', false],
+    ['replication', 'operations', false],
+    ['resp', 'resp', true],
+    ['session', 'operations', true],
+    ['http', 'store', true],
+    ['operations', 'config', true],
+  ]
+  for (const [from, to, isAllowed] of rows) {
+    const source = sourceOf(`${nodeSources}/${from}/a.ts`, `import type { B } from '../${to}/b.ts'`)
+    t.equal(floorViolations(allImportsOf([source])).length, isAllowed ? 0 : 1, `${from} imports ${to}`)
+  }
+})
 
 test('the codecs and the transport of the SDK do not import from near-cache, not even types', async (t) => {
   const importers = ['sdk/src/codecs', 'sdk/src/transport']

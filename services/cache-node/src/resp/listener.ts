@@ -4,14 +4,15 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type ListenOptions, type Server, type Socket } from 'node:net'
 import type { FastifyBaseLogger } from 'fastify'
 import type { Authorizer } from '../auth/authorizer.ts'
-import type { Unreadiness } from '../http/admin/health-routes.ts'
 import type { Accounts } from '../memory/accounts.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
 import type { ConnectionLimit } from '../net/connection-limit.ts'
 import { type AddressLimit, limitAddresses } from '../net/listener.ts'
 import { LoopCounter } from '../net/time-slice.ts'
 import type { TlsOptions } from '../net/tls-server.ts'
+import type { Unreadiness } from '../observability/health.ts'
 import type { OversizedWrites } from '../observability/oversized-writes.ts'
+import type { RespStats } from '../observability/resp-stats.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import type { ServerInfo } from './commands/command.ts'
 import { Connection, type Shared } from './connection.ts'
@@ -43,16 +44,6 @@ export interface RespListenerOptions {
   readonly addressLimit?: AddressLimit | undefined
   /** Only tests override the timeouts. */
   readonly timeouts?: RespTimeouts
-}
-
-/** The number of open connections, and counters since the start. */
-export interface RespStats {
-  readonly connections: number
-  readonly acceptedConnections: number
-  readonly refusedConnections: number
-  readonly commands: number
-  readonly errors: number
-  readonly refusedCommands: Readonly<Record<string, number>>
 }
 
 /**

@@ -2,16 +2,7 @@ import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebo
 import { RingholdError } from '@ringhold/sdk/protocol'
 import * as Type from 'typebox'
 import { isPlaintextProbe } from '../../net/plaintext.ts'
-
-/** The reason why the node is not ready for requests, or undefined if it is ready. */
-export type Unreadiness = 'joining' | 'fenced' | 'leaving' | undefined
-
-/** A state of the node that is probably a mistake, but may be intended. `ringhold doctor` shows it as a notice. */
-export interface Notice {
-  readonly code: 'no-access-tokens' | 'truncated-permissions'
-  readonly text: string
-  readonly advice: string
-}
+import type { Notice, Unreadiness } from '../../observability/health.ts'
 
 const Live = Type.Object({ status: Type.Literal('live') })
 const Ready = Type.Object({

@@ -4,7 +4,7 @@ import type { Certificates } from '../../config/certificates.ts'
 import { longWaitMs } from '../../memory/account.ts'
 import { type CacheReads, missesOf, readsOf } from '../../observability/cache-reads.ts'
 import type { Histogram } from '../../observability/histogram.ts'
-import type { RespStats } from '../../resp/listener.ts'
+import type { RespStats } from '../../observability/resp-stats.ts'
 import { NoQuery } from '../schema.ts'
 import type { NodeStats } from './stats-route.ts'
 

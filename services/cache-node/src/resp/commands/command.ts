@@ -2,8 +2,8 @@
 
 import type { AccessRequest } from '../../auth/principal.ts'
 import { groupsByHashTag, valueBytesMaxOf } from '../../config/caches.ts'
-import type { Unreadiness } from '../../http/admin/health-routes.ts'
 import type { ClientRecord } from '../../observability/client-list.ts'
+import type { Unreadiness } from '../../observability/health.ts'
 import type { SlowEntry } from '../../observability/slow-log.ts'
 import type { Command } from '../../operations/command.ts'
 import { notAnInteger } from '../../operations/wire/errors.ts'

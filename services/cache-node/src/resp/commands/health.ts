@@ -1,6 +1,6 @@
 /** Tells Redis clients and load balancers whether the node can serve commands, for `PING` and `INFO`. */
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Unreadiness } from '../../http/admin/health-routes.ts'
+import type { Unreadiness } from '../../observability/health.ts'
 import type { Reply } from '../../operations/wire/reply.ts'
 import { defaultReplicationSettings } from '../../replication/settings.ts'
 import { Barrier, type Work } from '../execution/steps.ts'

@@ -1,7 +1,7 @@
 /** The commands that describe the node, which presents itself as a standalone Redis. */
 
 import { valueBytesMaxOf } from '../../config/caches.ts'
-import type { Unreadiness } from '../../http/admin/health-routes.ts'
+import type { Unreadiness } from '../../observability/health.ts'
 import { slowEntriesMax } from '../../observability/slow-log.ts'
 import { readTime } from '../../operations/scripts/time.ts'
 import { type Reply, Verbatim } from '../../operations/wire/reply.ts'
