@@ -11,6 +11,7 @@ import ts from 'typescript'
 const root = fileURLToPath(new URL('../../', import.meta.url))
 
 const ring = 'sdk/src/ring'
+const operations = 'services/cache-node/src/operations'
 const pure = [
   ring,
   'sdk/src/protocol',
@@ -21,6 +22,7 @@ const pure = [
   'services/cache-node/src/leases',
   'services/cache-node/src/membership',
   'services/cache-node/src/memory/sizes.ts',
+  operations,
   ...['broker', 'exchange', 'grants', 'interest', 'message', 'pattern', 'remote-broker', 'subscriptions'].map(
     (name) => `services/cache-node/src/pubsub/${name}.ts`,
   ),
@@ -29,6 +31,13 @@ const pure = [
   'services/cache-node/src/scans/scan.ts',
   'services/cache-node/src/store',
   'services/cache-node/src/watches',
+]
+/** The parts of `operations/` that load Lua, and that share, schedule and log scripts. The pure parts must not import them. */
+const shells = [
+  ...['runtime.ts', 'sandbox.ts', 'script.ts'].map((name) => `${operations}/lua/${name}`),
+  ...['cache', 'fairness.ts', 'script-host.ts', 'script-log.ts', 'time.ts'].map(
+    (name) => `${operations}/scripts/${name}`,
+  ),
 ]
 const purePackages = /^@ringhold\/sdk\/(ring|protocol|membership)$/
 
@@ -105,9 +114,15 @@ function portabilityOffences({ path, text }: Source): string[] {
 
 function isPureImport(path: string, specifier: string): boolean {
   if (purePackages.test(specifier)) return true
+  // This module has only functions of bytes, like the global `Buffer`. Operations need its fast check for UTF-8.
+  if (specifier === 'node:buffer') return isIn(path, [operations])
   if (!specifier.startsWith('.')) return false
   const target = normalize(join(dirname(path), specifier))
-  return pure.some((place) => target === place || target.startsWith(`${place}/`))
+  return isIn(target, pure) && !isIn(target, shells)
+}
+
+function isIn(path: string, places: readonly string[]): boolean {
+  return places.some((place) => path === place || path.startsWith(`${place}/`))
 }
 
 function sourcesIn(place: string): Source[] {
@@ -119,7 +134,7 @@ function sourcesIn(place: string): Source[] {
 
 for (const place of pure) {
   test(`${place} is pure`, async (t) => {
-    const sources = sourcesIn(place)
+    const sources = sourcesIn(place).filter(({ path }) => !isIn(path, shells))
     t.ok(sources.length > 0, 'the sources were found')
     t.strictSame(sources.flatMap(offences), [])
   })
@@ -140,6 +155,7 @@ test('the check detects each kind of impurity, and ignores comments, strings and
     ['const port = process.env.PORT', 'mentions process'],
     ['const here = import.meta.url', 'mentions import.meta'],
     ["import { readFileSync } from 'node:fs'", 'imports node:fs'],
+    ["import { isUtf8 } from 'node:buffer'", 'imports node:buffer'],
     ["import fastify from 'fastify'", 'imports fastify'],
     ["export { request } from 'undici'", 'imports undici'],
     ["import type { Logger } from 'pino'", 'imports pino'],
@@ -153,6 +169,8 @@ test('the check detects each kind of impurity, and ignores comments, strings and
     const path = 'sdk/src/protocol/sample.ts'
     t.strictSame(offences({ path, text }), offence === undefined ? [] : [`${path} ${offence}`], text)
   }
+  const shellImport = { path: `${operations}/sample.ts`, text: "import type { Sandbox } from './lua/sandbox.ts'" }
+  t.strictSame(offences(shellImport), [`${shellImport.path} imports ./lua/sandbox.ts`])
   const portability: [code: string, offence: string][] = [
     ['const bytes = Buffer.from(text)', 'mentions Buffer'],
     ['const wide = 1n', 'has the bigint 1n'],

@@ -321,7 +321,10 @@ export function respListener(
       pubsub: node.pubsub,
       begin: (command, sink, receivedAt, sender) => executor.begin(command, 'plain', sink, receivedAt, sender),
       tokenOf: (key) => node.ring.tokenOfRange(key),
-      operate: (program, entry, time) => operate(program, entry, time, node.scripts),
+      operateWithoutKey: (program) => {
+        const context = { now: 0, wallMs: Date.now(), random: Math.random, keyHash: node.store.keyHash }
+        return operate(program, undefined, context, node.scripts).reply
+      },
       scripts: node.scripts,
       version: () => executor.version,
       now: () => clock.now(),

@@ -225,9 +225,9 @@ export class CacheNode {
       capabilitiesOf: (member) => this.replicator.capabilitiesOf(member),
       memory: this.accounts.pool,
       largeCollections: this.largeCollections,
-      operate: (program, entry, time) => {
+      operate: (program, entry, context) => {
         const startedAt = performance.now()
-        const result = operate(program, entry, time, this.scripts)
+        const result = operate(program, entry, context, this.scripts)
         this.slowLog.executed(performance.now() - startedAt)
         if (result.keptDefaultTtlIn !== undefined) this.keptDefaultTtls.record(result.keptDefaultTtlIn)
         countCopiedBytes(result.reply.length + (result.isWritten ? (result.entry?.valueBytes ?? 0) : 0))

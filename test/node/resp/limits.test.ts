@@ -18,6 +18,7 @@ import { type ErrorCode, errorTable, RingholdError } from '#sdk/protocol/index.j
 import { until } from '#support/until.js'
 import { addNode } from '../../integration/in-process-fleet.ts'
 import { areUnused, fill, smallAccounts, tick } from '../memory/small-accounts.ts'
+import { contextAt } from '../operations/context.ts'
 import { deafSocket, encoded, listenerOn, RedisClient } from './redis-client.ts'
 
 const node = await addNode(tap, [], 'n1', { respPort: 0 })
@@ -31,7 +32,7 @@ const backend: Backend = {
   clients: node.clients,
   begin: (command, sink) => node.executor.begin(command, 'plain', sink),
   tokenOf: (key) => node.ring.tokenOfRange(key),
-  operate,
+  operateWithoutKey: (program) => operate(program, undefined, contextAt(0)).reply,
   scripts: node.scripts,
   pubsub: node.pubsub,
   version: () => node.executor.version,

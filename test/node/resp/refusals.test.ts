@@ -12,6 +12,7 @@ import { Request } from '#node/operations/wire/request.js'
 import { commands } from '#node/resp/commands/table.js'
 import { called } from '../../cli/ringhold.ts'
 import { addNode, agree } from '../../integration/in-process-fleet.ts'
+import { contextAt } from '../operations/context.ts'
 import { run } from '../operations/lua/run.ts'
 import { listenerOn, RedisClient } from './redis-client.ts'
 
@@ -152,7 +153,7 @@ test('a coordinator returns refusal codes, and a program has the flags that vers
   const withoutField = { request: new Request(Buffer.from('HGETk'), 0, [0, 4, 4, 5]), from: 2, to: 2 }
   const program = encodeProgram(settings, [append, withoutField])
   const refusalsOf = (bytes: Uint8Array): unknown[] =>
-    (decodeResult(operate(bytes, undefined, { now: 0, wallMs: 0 }).reply) as CommandError[]).map((each) => each.refusal)
+    (decodeResult(operate(bytes, undefined, contextAt(0)).reply) as CommandError[]).map((each) => each.refusal)
   t.strictSame(refusalsOf(program), ['oversized-write', undefined])
   t.equal(program[17], 128 | 64)
 })

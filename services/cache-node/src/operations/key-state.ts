@@ -1,6 +1,6 @@
 /** A working copy of one key for a batch of commands. Nothing reaches the store until they have all run. */
 import type { WriteEffect } from '../replication/commands/derive.ts'
-import type { OperationEntry, OperationTime } from '../replication/commands/operation.ts'
+import type { OperationContext, OperationEntry } from '../replication/commands/operation.ts'
 import { ttlMsLeft } from '../replication/hit-sink.ts'
 import { checkSize, contentTypeOf } from './types/values.ts'
 import type { ProgramSettings } from './wire/program.ts'
@@ -55,16 +55,20 @@ export class KeyState {
   readonly settings: ProgramSettings
   /** The Unix time of the operation, in milliseconds. */
   readonly wallMs: number
+  readonly random: OperationContext['random']
+  readonly keyHash: OperationContext['keyHash']
   readonly #now: number
   #unit = 0
   /** The value after the last `append`, and its backing buffer, whose spare capacity the next `append` can use. */
   #appended: { readonly value: Uint8Array; readonly buffer: Uint8Array } | undefined
 
-  constructor(entry: OperationEntry | undefined, settings: ProgramSettings, { now, wallMs }: OperationTime) {
+  constructor(entry: OperationEntry | undefined, settings: ProgramSettings, context: OperationContext) {
     this.entry = entry
     this.settings = settings
-    this.wallMs = wallMs
-    this.#now = now
+    this.wallMs = context.wallMs
+    this.random = context.random
+    this.keyHash = context.keyHash
+    this.#now = context.now
   }
 
   /**

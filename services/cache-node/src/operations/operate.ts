@@ -4,20 +4,34 @@
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Publication } from '../pubsub/message.ts'
-import type { OperationEntry, OperationResult, OperationTime } from '../replication/commands/operation.ts'
+import type { OperationContext, OperationEntry, OperationResult } from '../replication/commands/operation.ts'
 import type { Command } from './command.ts'
 import { Group, unlessEmptyGroup } from './groups/group.ts'
 import { applyFromProgram, memberOperationOf } from './groups/group-commands.ts'
 import { KeyState } from './key-state.ts'
 import { scriptWorkMax } from './lua/limits.ts'
-import type { ScriptHost } from './scripts/script-host.ts'
 import { ScriptMessages } from './scripts/script-messages.ts'
 import { checkArity, dataCommandOf } from './table.ts'
 import { takeOperation, usageOperation } from './types/entry-operations.ts'
 import { CommandError, commandErrorOf } from './wire/errors.ts'
 import { type FlatReply, flatten } from './wire/flat-reply.ts'
 import { encodeResult, operationBytes, Program, resultBytes, Unexecuted } from './wire/program.ts'
+import type { Reply } from './wire/reply.ts'
 import type { Request } from './wire/request.ts'
+
+/** Runs the script calls of operations. It is not pure, because scripts share a cache, a CPU budget and a clock. */
+export interface ScriptRunner {
+  /** Returns whether this event-loop iteration has CPU budget left for the slow scripts of a batch of commands. */
+  admitsSlow(program: Program): boolean
+  /** Runs one script call from a batch of commands. If it throws, the caller must undo the changes to the key. */
+  run(
+    request: Request,
+    state: KeyState,
+    program: Program,
+    admitsSlow: boolean,
+    messages: ScriptMessages,
+  ): Reply | Unexecuted
+}
 
 const internalOperations = [usageOperation, takeOperation]
 
@@ -29,11 +43,11 @@ const internalOperations = [usageOperation, takeOperation]
 export function operate(
   bytes: Uint8Array,
   stored: OperationEntry | undefined,
-  time: OperationTime,
-  scripts?: ScriptHost,
+  context: OperationContext,
+  scripts?: ScriptRunner,
 ): OperationResult {
   const program = new Program(bytes)
-  const state = new KeyState(program.isGroup ? Group.open(stored, time.now) : stored, program, time)
+  const state = new KeyState(program.isGroup ? Group.open(stored, context.now) : stored, program, context)
   const replies: (FlatReply | Publication)[] = []
   const messages = new ScriptMessages()
   let { entry, isWritten, hits, misses } = state
@@ -78,7 +92,7 @@ function unchanged(entry: OperationEntry | undefined, reason: Unexecuted): Opera
 function applyNext(
   program: Program,
   state: KeyState,
-  scripts: ScriptHost | undefined,
+  scripts: ScriptRunner | undefined,
   admitsSlow: boolean,
   messages: ScriptMessages,
 ): FlatReply | Unexecuted | undefined {

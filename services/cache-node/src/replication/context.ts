@@ -9,6 +9,7 @@ import { Ring, tokenCount } from '@ringhold/sdk/ring'
 import { SlowLog } from '../observability/slow-log.ts'
 import type { ByteStore } from '../store/byte-store.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
+import type { KeyHash } from '../store/key-hash.ts'
 import { type KeyLocation, ReadTarget, rangeOf } from '../store/store.ts'
 import type { ReplicationSettings } from './settings.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest } from './wire/messages.ts'
@@ -77,6 +78,10 @@ export class ReplicationContext {
     this.ringChanges++
     this.previousRing = this.#ring
     this.#ring = ring
+  }
+
+  get keyHash(): KeyHash {
+    return this.store.keyHash
   }
 
   get envelope(): PeerEnvelope {

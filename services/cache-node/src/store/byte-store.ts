@@ -18,28 +18,30 @@ import { StoreEngine } from './engine.ts'
 import { type SizeVisitor, visitSizes } from './entry-sizes.ts'
 import type { BytesByKind, MissCounts } from './entry-table.ts'
 import { tableOf } from './hash-index.ts'
+import { KeyHash } from './key-hash.ts'
 import { tombstones } from './memory/entry.ts'
 import { keysOfToken, pageOf } from './pages.ts'
 import { StoreReader } from './reader.ts'
-import type {
-  AbsenceReason,
-  ApplyResult,
-  CacheStats,
-  Change,
-  ChangePage,
-  Digest,
-  Entry,
-  EvictionBatch,
-  KeyLocation,
-  KeyVersionPage,
-  MissedInvalidations,
-  PageRequest,
-  ReadTarget,
-  StoreInvalidation,
-  TokenKeysRequest,
-  WriteResult,
+import {
+  type AbsenceReason,
+  type ApplyResult,
+  type CacheStats,
+  type Change,
+  type ChangePage,
+  type Digest,
+  type Entry,
+  type EvictionBatch,
+  type KeyLocation,
+  type KeyRange,
+  type KeyVersionPage,
+  type MissedInvalidations,
+  type PageRequest,
+  type ReadTarget,
+  rangeOf,
+  type StoreInvalidation,
+  type TokenKeysRequest,
+  type WriteResult,
 } from './store.ts'
-import { type KeyRange, rangeOf } from './store.ts'
 import type { DeletionBudgets, VersionFloors } from './version-floors.ts'
 import { StoreWriter } from './writer.ts'
 
@@ -115,6 +117,8 @@ export class ByteStore {
    * The minimum versions that keep deleted entries from returning after their tombstones were dropped to save memory.
    */
   readonly floors: VersionFloors
+  /** The hash function with the store's secret. Tables outside the store must use a negative number as the cache id. */
+  readonly keyHash: KeyHash
   readonly #engine: StoreEngine
   readonly #reader: StoreReader
   readonly #writer: StoreWriter
@@ -124,6 +128,7 @@ export class ByteStore {
     if (!(bytesMax >= least)) throw new TypeError(`bytesMax must be at least ${least}, not ${bytesMax}`)
     this.#engine = new StoreEngine({ bytesMax, secret, now, segmentBytes, budgets })
     this.floors = this.#engine.floors
+    this.keyHash = new KeyHash(secret)
     this.#reader = new StoreReader(this.#engine, onAllocate)
     this.#writer = new StoreWriter(this.#engine)
     this.setShares(shares)

@@ -12,6 +12,7 @@ import { fleetOf } from '../../../cli/backup/backup-fleet.ts'
 import { stateFolder } from '../../../cli/ringhold.ts'
 import { addNode } from '../../../integration/in-process-fleet.ts'
 import { RedisClient, type Value } from '../../resp/redis-client.ts'
+import { contextAt } from '../context.ts'
 
 const caches = new Map([
   ['default', { groupByHashTag: true }],
@@ -34,7 +35,7 @@ function operateAt(now: number, entry: OperationEntry | undefined, commands: str
     groupFlag,
   )
   program[17] = flags
-  const result = operate(program, entry, { now, wallMs: 0 })
+  const result = operate(program, entry, contextAt(now))
   return { ...result, replies: decodeResult(result.reply) }
 }
 

@@ -9,6 +9,7 @@ import type { NodeCommand } from '#node/replication/node-command.js'
 import { Rename } from '#node/resp/commands/rename.js'
 import { Key } from '#node/resp/execution/key.js'
 import type { Barrier } from '#node/resp/execution/steps.js'
+import { contextAt } from '../../operations/context.ts'
 
 /** The keys have one letter, so that 'xy' stands for `RENAME x y`. A single letter stands for an `EXPIRE` of that key. */
 interface Race {
@@ -119,7 +120,7 @@ class Execution {
     if (type === 'get') return entry ?? ({ type: 'miss' } as Outcome)
     if (operation !== undefined) {
       const stored = entry && { ...entry, valueBytes: entry.value.length, expiresAt: undefined, tags: undefined }
-      const result = operate(operation, stored, { now: 0, wallMs: 0 })
+      const result = operate(operation, stored, contextAt(0))
       if (result.entry === undefined) this.#entries.delete(key)
       return { type: 'hit', value: result.reply, contentType: '', version: 0 }
     }

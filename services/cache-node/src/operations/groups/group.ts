@@ -7,7 +7,7 @@ import type { OperationEntry } from '../../replication/commands/operation.ts'
 import type { KeyState } from '../key-state.ts'
 import { scriptWorkMax } from '../lua/limits.ts'
 import { CommandError, oversizedWrite } from '../wire/errors.ts'
-import { groupType, isName, type Meter, memberBytes, type NewMember, StoredGroup } from './stored-group.ts'
+import { groupType, isName, memberBytes, type NewMember, StoredGroup } from './stored-group.ts'
 
 /** The estimated CPU cost of opening a member, and of passing one earlier write, in nanoseconds. */
 const openWork = 500
@@ -63,11 +63,11 @@ export class Group implements OperationEntry {
     return this.#rewrite().expiresAt
   }
 
-  slotOf(name: Uint8Array, meter: Meter): Slot {
+  slotOf(name: Uint8Array, state: KeyState): Slot {
     const count = this.#writes?.count ?? 0
-    meter.work += openWork + name.length + writeWork * count
+    state.work += openWork + name.length + writeWork * count
     for (let write = this.#writes; write !== undefined; write = write.before) if (isName(name, write.name)) return write
-    const at = this.stored.find(name, meter)
+    const at = this.stored.find(name, state)
     return { name, id: at ?? -1 - count, entry: at === undefined ? undefined : this.stored.entryAt(at) }
   }
 

@@ -41,8 +41,6 @@ const passWork = 30
 const plainSearches = 4
 const empty = new Uint8Array(0)
 
-export type Meter = Pick<KeyState, 'work'>
-
 /** A member that an operation has written. */
 export interface NewMember {
   readonly name: Uint8Array
@@ -93,18 +91,18 @@ export class StoredGroup {
   }
 
   /** Returns the offset of a member, or undefined if there is none of that name. */
-  find(name: Uint8Array, meter: Meter): number | undefined {
+  find(name: Uint8Array, state: KeyState): number | undefined {
     const { offsets } = this
     const bytes = this.#bytes
     if (++this.#searches <= plainSearches) {
-      meter.work += passWork * offsets.length
+      state.work += passWork * offsets.length
       return offsets.find((at) => isName(name, bytes, at + headBytes, itemEnd(bytes, at)))
     }
-    const names = this.#names ?? new NameSet(bytes, offsets.length)
+    const names = this.#names ?? new NameSet(bytes, offsets.length, state.keyHash)
     if (this.#names === undefined) for (const at of offsets) names.add(at + headBytes, itemEnd(bytes, at))
     this.#names = names
     const number = names.numberOf(name, 0, name.length)
-    meter.work += names.work
+    state.work += names.work
     names.work = 0
     return offsets[number]
   }

@@ -6,7 +6,6 @@
  * All of the interpreter's state is in this memory, and only about 60 KiB of it are in use between scripts. Every script
  * therefore starts from a copy, called an image, and can be abandoned at any instruction.
  */
-import { readFileSync } from 'node:fs'
 import { CommandError } from '../wire/errors.ts'
 import type { CApi, CFunction, Pointer } from './c-api.ts'
 import { costs } from './costs.ts'
@@ -48,14 +47,15 @@ export class Machine {
   readonly #heapEndAt: Pointer
   readonly #functions: ((...args: number[]) => number)[] = []
 
-  constructor() {
+  /** `load` returns the bytes of the interpreter's module. */
+  constructor(load: () => Uint8Array) {
     if (typeof WebAssembly === 'undefined') {
       throw new CommandError(
         'ERR Scripts need WebAssembly, which this node lacks. Start Node.js without --jitless.',
         'script:off',
       )
     }
-    const api = this.#instantiate()
+    const api = this.#instantiate(load)
     this.api = api
     this.memory = Buffer.from(api.memory.buffer)
     this.#words = new Int32Array(api.memory.buffer)
@@ -136,7 +136,7 @@ export class Machine {
     return crashed(error.message)
   }
 
-  #instantiate(): CApi {
+  #instantiate(load: () => Uint8Array): CApi {
     const provided: Record<string, unknown> = {
       invoke_vii: (code: Pointer, first: number, second: number): void => this.#callProtected(code, first, second),
       _emscripten_throw_longjmp: (): never => {
@@ -158,7 +158,7 @@ export class Machine {
     }
     const imports = new Proxy(provided, { get: (_, name: string) => provided[name] ?? refused(name) })
     try {
-      const module = new WebAssembly.Module(readFileSync(new URL(import.meta.resolve('#lua.wasm'))))
+      const module = new WebAssembly.Module(load())
       return new WebAssembly.Instance(module, { env: imports, wasi_snapshot_preview1: imports }).exports as CApi
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException

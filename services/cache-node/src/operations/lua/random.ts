@@ -6,9 +6,12 @@ import type { Stack } from './stack.ts'
 const period = 2 ** 31 - 1
 
 export class RandomLibrary {
+  readonly #source: () => number
   #state: bigint | undefined
 
-  constructor(main: Stack) {
+  /** `source` returns a random number in [0, 1). It seeds a script that sets no seed. */
+  constructor(main: Stack, source: () => number) {
+    this.#source = source
     extend(main, 'math', {
       random: (stack) => stack.result(this.#random(stack)),
       randomseed: (stack) => {
@@ -25,7 +28,7 @@ export class RandomLibrary {
 
   #random(stack: Stack): number {
     stack.machine.spend(costs.value)
-    this.#state ??= BigInt(Math.floor(Math.random() * 2 ** 48))
+    this.#state ??= BigInt(Math.floor(this.#source() * 2 ** 48))
     this.#state = BigInt.asUintN(48, this.#state * 0x5deece66dn + 0xbn)
     const fraction = (Number(this.#state >> 17n) % period) / period
     const count = stack.top

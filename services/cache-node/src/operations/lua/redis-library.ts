@@ -11,7 +11,6 @@ import { ScriptAbort, scriptMemoryBytesMax, scriptMessageBytesMax, tooMuchMemory
 import { trimmedMessage } from './messages.ts'
 import { formatNumber } from './numbers.ts'
 import { pushReply, pushTagged } from './reply-to-lua.ts'
-import { sha1Of } from './script.ts'
 import type { Stack } from './stack.ts'
 
 const replicationFlags = { REPL_NONE: 0, REPL_AOF: 1, REPL_REPLICA: 2, REPL_SLAVE: 2, REPL_ALL: 3 }
@@ -21,6 +20,9 @@ const version = {
   REDIS_VERSION_NUM: redisVersion.split('.').reduce((number, part) => 256 * number + Number(part), 0),
 }
 
+/** Returns the digest of some bytes, in lowercase hexadecimal. */
+type Digest = (bytes: Uint8Array) => string
+
 export class RedisLibrary {
   /** The protocol in which the script sees the replies of its commands. */
   protocol: Protocol = 2
@@ -28,7 +30,7 @@ export class RedisLibrary {
   refusal: string | undefined
   #invocation: Invocation | undefined
 
-  constructor(main: Stack) {
+  constructor(main: Stack, sha1Of: Digest) {
     const functions: Library = {
       call: (stack) => (this.#call(stack) ? 1 : stack.raise()),
       pcall: (stack) => {
@@ -37,7 +39,7 @@ export class RedisLibrary {
       },
       error_reply: (stack) => taggedReply(stack, 'err'),
       status_reply: (stack) => taggedReply(stack, 'ok'),
-      sha1hex,
+      sha1hex: (stack) => sha1hex(stack, sha1Of),
       log: (stack) => this.#log(stack),
       setresp: (stack) => this.#setProtocol(stack),
       // A no-op, as in Redis 7: a script's writes are always replicated, never the script itself.
@@ -153,7 +155,7 @@ function checkReplicationFlags(stack: Stack): number {
   return 0
 }
 
-function sha1hex(stack: Stack): number {
+function sha1hex(stack: Stack, sha1Of: Digest): number {
   if (stack.top !== 1) raise(stack, 'wrong number of arguments')
   const bytes = stack.isText(1) ? stack.view(1) : new Uint8Array()
   stack.machine.spend(costs.digest + costs.scannedByte * bytes.length)

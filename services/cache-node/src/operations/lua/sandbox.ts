@@ -1,4 +1,5 @@
 /** Compiles and runs scripts. A compiled script is a snapshot (image) of the interpreter's memory, ready to call it. */
+import { readFileSync } from 'node:fs'
 import { LRUCache } from 'lru-cache'
 import { CommandError } from '../wire/errors.ts'
 import type { Reply } from '../wire/reply.ts'
@@ -20,7 +21,7 @@ import { protectGlobals } from './read-only.ts'
 import { RedisLibrary } from './redis-library.ts'
 import { ReplyReader } from './reply-from-lua.ts'
 import { pushArray } from './reply-to-lua.ts'
-import { codeOf, type Script } from './script.ts'
+import { codeOf, type Script, sha1Of } from './script.ts'
 import { Stack } from './stack.ts'
 import { openStructLibrary } from './struct-library.ts'
 
@@ -33,7 +34,7 @@ const writableGlobalsIndex = 2
 const runtimeError = 2
 
 export class Sandbox {
-  readonly machine = new Machine()
+  readonly machine = new Machine(() => readFileSync(new URL(import.meta.resolve('#lua.wasm'))))
   readonly #stack = new Stack(this.machine, this.machine.api.luaL_newstate())
   /** The compiled scripts by their SHA-1 digest. */
   readonly #compiled = new LRUCache<string, Image>({ maxSize: compiledScriptsBytesMax })
@@ -52,9 +53,9 @@ export class Sandbox {
     openBitLibrary(stack)
     openMsgpackLibrary(stack)
     openStructLibrary(stack)
-    this.#random = new RandomLibrary(stack)
+    this.#random = new RandomLibrary(stack, Math.random)
     this.#json = new JsonLibrary(stack)
-    this.#redis = new RedisLibrary(stack)
+    this.#redis = new RedisLibrary(stack, sha1Of)
     pushErrorHandler(stack, () => this.#sha)
     watchAbsentMembers(stack, (refusal) => {
       this.#absent = refusal

@@ -3,6 +3,7 @@ import type { KeyState } from '../key-state.ts'
 import { ScriptAbort, scriptWorkMax } from '../lua/limits.ts'
 import { compileScript, runScript } from '../lua/runtime.ts'
 import { type Script, scriptOf } from '../lua/script.ts'
+import type { ScriptRunner } from '../operate.ts'
 import { CommandError } from '../wire/errors.ts'
 import { type Program, scriptFlags, Unexecuted } from '../wire/program.ts'
 import type { Reply } from '../wire/reply.ts'
@@ -29,7 +30,7 @@ export interface ScriptHostOptions {
   readonly commandOf: CommandOf
 }
 
-export class ScriptHost {
+export class ScriptHost implements ScriptRunner {
   readonly sharing: ScriptSharing
   readonly postponed = new PostponedScripts()
   readonly #options: ScriptHostOptions
@@ -51,12 +52,10 @@ export class ScriptHost {
       )
   }
 
-  /** Returns whether this event-loop iteration has CPU budget left for the slow scripts of a batch of commands. */
   admitsSlow(program: Program): boolean {
     return !this.#budgetOf(program).isUsedUp
   }
 
-  /** Runs one script call from a batch of commands. If it throws, the caller must undo the changes to the key. */
   run(
     request: Request,
     state: KeyState,

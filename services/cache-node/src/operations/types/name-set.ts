@@ -1,6 +1,5 @@
 /** Sets of field names. A name stays a range of its buffer, because decoding many names would take too long. */
-import { randomInt } from 'node:crypto'
-import { KeyHash } from '../../store/key-hash.ts'
+import type { KeyHash } from '../../store/key-hash.ts'
 import { type IntegerArray, integerArray } from '../wire/integer-array.ts'
 
 /** A set of up to this many names is searched without hashing. */
@@ -8,8 +7,8 @@ const comparedNames = 2
 /** The estimated CPU cost of one hash table lookup, and of each byte that is read, in nanoseconds. */
 const lookupWork = 80
 const byteWork = 2
-/** The hash function has a secret, so that a client cannot choose names that collide. */
-const keyHash = new KeyHash([randomInt(2 ** 32), randomInt(2 ** 32)])
+/** No cache has this id, so names are hashed differently from the keys in the store. */
+const noCache = -1
 
 /** The names in one buffer, numbered from 0 in the order in which they were added. */
 export class NameSet {
@@ -17,13 +16,16 @@ export class NameSet {
   work = 0
   size = 0
   readonly #bytes: Uint8Array
+  readonly #keyHash: KeyHash
   /** The start and the end of each name. */
   readonly #offsets: IntegerArray
   /** A hash table with linear probing. Each slot has a name's hash, and its number plus 1. */
   readonly #table: Int32Array | undefined
 
-  constructor(bytes: Uint8Array, capacity: number) {
+  /** `keyHash` has a secret, so that a client cannot choose names that collide. */
+  constructor(bytes: Uint8Array, capacity: number, keyHash: KeyHash) {
     this.#bytes = bytes
+    this.#keyHash = keyHash
     this.#offsets = integerArray(2 * capacity)
     this.#table = capacity <= comparedNames ? undefined : new Int32Array(4 << (32 - Math.clz32(capacity - 1)))
   }
@@ -49,7 +51,7 @@ export class NameSet {
       return -1
     }
     this.work += lookupWork + byteWork * (to - from)
-    const hash = keyHash.of(0, bytes, from, to - from)
+    const hash = this.#keyHash.of(noCache, bytes, from, to - from)
     const mask = table.length - 2
     let slot = hash & mask
     for (; table[slot + 1] !== 0; slot = (slot + 2) & mask) {

@@ -91,7 +91,7 @@ function has(key: KeyState, call: Arguments): number[] {
 function pop(key: KeyState, { request }: Arguments): Reply {
   const count = popCountOf(request)
   const set = new StoredMembers(key, type)
-  const ranks = distinctRanks(set.size, count ?? 1)
+  const ranks = distinctRanks(key, set.size, count ?? 1)
   set.remove(ranks)
   return count === undefined ? firstOf(set, ranks) : set.list(ranks, 'set')
 }
@@ -101,10 +101,10 @@ function sample(key: KeyState, call: Arguments): Reply {
   if (call.request.count > 3) throw syntaxError()
   const count = call.request.count === 2 ? undefined : Number(amountOf(call))
   const set = read(key)
-  if (count === undefined) return firstOf(set, distinctRanks(set.size, 1))
-  if (count >= 0 || set.size === 0) return set.list(distinctRanks(set.size, count))
+  if (count === undefined) return firstOf(set, distinctRanks(key, set.size, 1))
+  if (count >= 0 || set.size === 0) return set.list(distinctRanks(key, set.size, count))
   if (-count > hashFieldsMax) throw tooManyElements(type, `the reply would have ${-count}`, false)
-  return limited(set.list(Array.from({ length: -count }, () => randomBelow(set.size))), 'ask for fewer members')
+  return limited(set.list(Array.from({ length: -count }, () => randomBelow(key, set.size))), 'ask for fewer members')
 }
 
 function firstOf(set: StoredMembers, [rank]: readonly number[]): Uint8Array | null {
@@ -112,15 +112,15 @@ function firstOf(set: StoredMembers, [rank]: readonly number[]): Uint8Array | nu
 }
 
 /** Draws up to `count` distinct ranks below `size`, with Floyd's sampling algorithm. */
-function distinctRanks(size: number, count: number): number[] {
+function distinctRanks(key: KeyState, size: number, count: number): number[] {
   const ranks = new Set<number>()
   for (let last = Math.max(0, size - count); last < size; last++) {
-    const rank = randomBelow(last + 1)
+    const rank = randomBelow(key, last + 1)
     ranks.add(ranks.has(rank) ? last : rank)
   }
   return [...ranks]
 }
 
-function randomBelow(limit: number): number {
-  return Math.floor(Math.random() * limit)
+function randomBelow({ random }: KeyState, limit: number): number {
+  return Math.floor(random() * limit)
 }

@@ -63,7 +63,7 @@ export class StoredCollection {
   find(request: Request, step: number, first = 2): Found {
     const { bytes, type } = this
     const capacity = Math.ceil((request.count - first) / step)
-    const names = new NameSet(request.bytes, capacity)
+    const names = new NameSet(request.bytes, capacity, this.key.keyHash)
     const named = integerArray(capacity)
     const present = integerArray(capacity)
     const indexes = integerArray(capacity)

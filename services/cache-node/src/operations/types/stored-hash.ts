@@ -15,7 +15,7 @@ export class StoredHash extends StoredCollection {
   /** Calls `visit` with the ranges of each field's name and value in `bytes`. */
   each(visit: (nameFrom: number, nameTo: number, valueFrom: number, valueTo: number) => void): void {
     const { bytes } = this
-    const names = new NameSet(bytes, this.size)
+    const names = new NameSet(bytes, this.size, this.key.keyHash)
     for (let at = 0; at < bytes.length; ) {
       const from = at + headBytes
       const to = hashItemEnd(bytes, at)

@@ -11,6 +11,7 @@ import type { Outcome, Version } from '@ringhold/sdk/protocol'
 import type { LargeCollections } from '../../observability/large-collections.ts'
 import { absenceOf, freshOf } from '../../store/content-types.ts'
 import { EntryHead } from '../../store/entry-head.ts'
+import type { KeyHash } from '../../store/key-hash.ts'
 import type { AbsenceReason, Entry } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import { replyType } from '../dedup/saved-replies.ts'
@@ -31,10 +32,15 @@ export interface OperationEntry extends Omit<Entry, 'version'> {
   readonly effect?: WriteEffect
 }
 
-/** The time at which Redis commands run on a key. `now` is monotonic like `expiresAt`, and `wallMs` is Unix time. */
-export interface OperationTime {
+/** The time and the randomness with which an operation runs. */
+export interface OperationContext {
+  /** `now` is monotonic like `expiresAt`, and `wallMs` is Unix time. */
   readonly now: number
   readonly wallMs: number
+  /** Returns a random number in [0, 1). */
+  readonly random: () => number
+  /** A hash function with a secret, for tables of names that clients choose. */
+  readonly keyHash: KeyHash
 }
 
 export interface OperationResult {
@@ -57,7 +63,11 @@ export interface OperationResult {
  * Runs encoded Redis commands (`program`) on one key's entry. It must have no side effects, because the engine may
  * discard the result and call it again.
  */
-export type Operate = (program: Uint8Array, entry: OperationEntry | undefined, time: OperationTime) => OperationResult
+export type Operate = (
+  program: Uint8Array,
+  entry: OperationEntry | undefined,
+  context: OperationContext,
+) => OperationResult
 
 /**
  * The largest reply that is saved to answer a retry. It is replicated together with the new value, and both must fit

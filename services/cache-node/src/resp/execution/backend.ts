@@ -7,7 +7,6 @@ import type { Broker } from '../../pubsub/broker.ts'
 import type { Listings } from '../../pubsub/listings.ts'
 import type { Outboxes } from '../../pubsub/outboxes.ts'
 import type { CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
-import type { Operate } from '../../replication/commands/operation.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
 import type { Scans } from '../../scans/scans.ts'
@@ -27,8 +26,8 @@ export interface Backend {
   ) => CommandResult | DeferredResult | undefined
   /** Returns the ring token of the key in `bytes`. */
   readonly tokenOf: (key: { readonly bytes: Uint8Array; readonly from: number; readonly to: number }) => number
-  /** Runs an encoded batch of Redis commands on a given entry locally, as the key's coordinator would. */
-  readonly operate: Operate
+  /** Runs an encoded batch of scripts without keys on this node, and returns the encoded replies. */
+  readonly operateWithoutKey: (program: Uint8Array) => Uint8Array
   readonly scripts: Pick<ScriptHost, 'sharing' | 'postponed' | 'checkEnabled' | 'findKey'>
   readonly pubsub: { readonly broker: Broker; readonly outboxes: Outboxes; readonly listings: Listings }
   readonly slowLog: SlowLog

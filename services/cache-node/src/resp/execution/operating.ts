@@ -201,7 +201,7 @@ export class Operating extends GuardedStep {
   #runHere(program: Uint8Array): void {
     const startedAt = this.host.backend.now()
     try {
-      const { reply } = this.host.backend.operate(program, undefined, { now: 0, wallMs: Date.now() })
+      const reply = this.host.backend.operateWithoutKey(program)
       this.#receive(reply, unexecutedIn(reply))
     } catch (error) {
       this.reject(error)
