@@ -1,15 +1,14 @@
 /** The commands that add to a number. Integers are stored like Ringhold's own counters, so all interfaces share them. */
-
+import { counterType, digitsOf, incremented, int64Min } from '../../replication/commands/counter.ts'
 import type { Arguments, Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { CommandError, notAnInteger } from '../wire/errors.ts'
-import { int64Max, int64Min, parseInteger } from '../wire/integer.ts'
+import { parseInteger } from '../wire/integer.ts'
 import { latin1Of } from '../wire/request.ts'
 import { formatLongDouble, type LongDouble, longDoubleChars, parseLongDouble, sumOf, zero } from './long-double.ts'
 import { checkString } from './values.ts'
 
 const counter = { access: 'increment', keys: 'first', isCumulative: true } as const
-const jsonType = 'application/json'
 /** The estimated CPU cost of one `INCRBYFLOAT`, and of each digit of its result, in nanoseconds. */
 const floatWork = 10_000
 const digitWork = 200
@@ -48,26 +47,28 @@ export function amountOf({ request }: Arguments, index = 2): bigint {
 function add(key: KeyState, by: bigint): number | bigint {
   checkString(key)
   const { entry } = key
-  const current = entry === undefined ? 0n : parseInteger(entry.value)
-  if (current === undefined) throw notAnInteger()
-  const sum = integerSumOf(current, by)
-  key.modify(digitsOf(String(sum)), 'update', entry === undefined ? jsonType : key.contentType)
-  return sum
+  const { sum, value } = incremented(entry?.value, { by }, integerOf)
+  key.modify(value, 'update', entry === undefined ? counterType : key.contentType)
+  return integerReplyOf(sum)
 }
 
-/** Returns a sum as a reply, or throws Redis' error if it needs more than 64 bits. */
-export function integerSumOf(current: bigint, by: bigint): number | bigint {
-  const sum = current + by
-  if (sum < int64Min || sum > int64Max) throw new CommandError('ERR increment or decrement would overflow')
-  const number = Number(sum)
-  return Number.isSafeInteger(number) ? number : sum
+function integerOf(value: Uint8Array): bigint {
+  const integer = parseInteger(value)
+  if (integer === undefined) throw notAnInteger()
+  return integer
+}
+
+/** Returns an integer as a reply, which is a number if that is exact. */
+export function integerReplyOf(integer: bigint): number | bigint {
+  const number = Number(integer)
+  return Number.isSafeInteger(number) ? number : integer
 }
 
 function addFloat(key: KeyState, { request }: Arguments): Uint8Array {
   checkString(key)
   const value = floatSumOf(key, key.entry === undefined ? zero : floatOf(key.entry.value), floatOf(request.view(2)))
   // Keep the JSON content type of a counter, so that the SDK still reads it as a number.
-  key.modify(value, 'update', key.contentType === jsonType ? jsonType : undefined)
+  key.modify(value, 'update', key.contentType === counterType ? counterType : undefined)
   return value
 }
 
@@ -85,11 +86,4 @@ export function floatOf(bytes: Uint8Array, error = 'ERR value is not a valid flo
   const number = parseLongDouble(latin1Of(bytes.subarray(0, longDoubleChars)))
   if (number === undefined) throw new CommandError(error)
   return number
-}
-
-/** Returns the text of a number as bytes. */
-export function digitsOf(digits: string): Uint8Array {
-  const bytes = new Uint8Array(digits.length)
-  for (let at = 0; at < digits.length; at++) bytes[at] = digits.charCodeAt(at)
-  return bytes
 }

@@ -1,9 +1,9 @@
 /** Expiry arguments, and the conditions of `EXPIRE`. */
 import { ttlMsMax } from '@ringhold/sdk/protocol'
+import { int64Max, int64Min } from '../../replication/commands/counter.ts'
 import type { Arguments } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { CommandError, notAnInteger } from '../wire/errors.ts'
-import { int64Max, int64Min } from '../wire/integer.ts'
 
 /** How an argument gives an expiry: as a duration or as a Unix time, and in which unit. */
 export interface ExpiryUnit {

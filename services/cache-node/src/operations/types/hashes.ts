@@ -1,5 +1,6 @@
 /** The commands on hashes. A hash is one entry, so every change writes and replicates all of its fields. */
 import { collectionTypes, hashFieldsMax } from '@ringhold/sdk/protocol'
+import { incremented } from '../../replication/commands/counter.ts'
 import type { Arguments, Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { CommandError, wrongArity } from '../wire/errors.ts'
@@ -7,7 +8,7 @@ import { parseInteger } from '../wire/integer.ts'
 import { ok, type Reply } from '../wire/reply.ts'
 import { Slices } from '../wire/slices.ts'
 import { counting, limited, reading, scanOf, variadic, writing } from './collections.ts'
-import { amountOf, digitsOf, floatOf, floatSumOf, integerSumOf } from './counters.ts'
+import { amountOf, floatOf, floatSumOf, integerReplyOf } from './counters.ts'
 import { zero } from './long-double.ts'
 import { tooManyElements } from './stored-collection.ts'
 import { StoredHash } from './stored-hash.ts'
@@ -147,15 +148,18 @@ function set(key: KeyState, call: Arguments): number {
 }
 
 function add(key: KeyState, call: Arguments): Reply {
-  const amount = amountOf(call, 3)
+  const by = amountOf(call, 3)
   const hash = new StoredHash(key)
   const found = hash.find(call.request, 2)
-  const value = hash.get(found)
-  const current = value === null ? 0n : parseInteger(value)
-  if (current === undefined) throw new CommandError('ERR hash value is not an integer')
-  const sum = integerSumOf(current, amount)
-  hash.set(found, call.request, digitsOf(String(sum)))
-  return sum
+  const { sum, value } = incremented(hash.get(found) ?? undefined, { by }, integerOf)
+  hash.set(found, call.request, value)
+  return integerReplyOf(sum)
+}
+
+function integerOf(value: Uint8Array): bigint {
+  const integer = parseInteger(value)
+  if (integer === undefined) throw new CommandError('ERR hash value is not an integer')
+  return integer
 }
 
 function addFloat(key: KeyState, { request }: Arguments): Reply {

@@ -1,7 +1,5 @@
 /** Redis' syntax for integers, which applies to arguments and to the values of counters. */
-
-export const int64Min = -(2n ** 63n)
-export const int64Max = 2n ** 63n - 1n
+import { int64Max, int64Min } from '../../replication/commands/counter.ts'
 
 const int64Digits = 19
 /** A number with up to this many digits is exact as a double. */

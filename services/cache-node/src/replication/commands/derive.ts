@@ -7,6 +7,7 @@ import { freshOf } from '../../store/content-types.ts'
 import type { Entry } from '../../store/store.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
 import type { NodeCommand } from '../node-command.ts'
+import { counterType, incremented } from './counter.ts'
 
 /**
  * What a write does to its key's value: a 'touch' changes only the TTL, an 'update' adds to the value or deletes all or
@@ -30,10 +31,7 @@ export interface DerivedWrite {
 }
 
 const miss: Outcome = { type: 'miss' }
-/** The content type of a new counter. Counters are stored as decimal text, which any client can read as JSON. */
-const contentType = 'application/json'
 const numberPattern = /^-?\d{1,19}$/
-const [int64Min, int64Max] = [-(2n ** 63n), 2n ** 63n - 1n]
 
 /** Returns whether a command is a read-modify-write command. */
 export function isDerived({ type, operation }: NodeCommand): boolean {
@@ -102,26 +100,23 @@ export function derive(command: NodeCommand, stored: Entry | undefined, now: num
 }
 
 function increment(command: NodeCommand, present: Entry | undefined, now: number): DerivedWrite {
-  const { by, initial = 0n, min = int64Min, max = int64Max, ttlMs } = command
-  const value = (present === undefined ? initial : parseInteger(present.value)) + by
-  if (value < min || value > max || value < int64Min || value > int64Max) {
-    throw new RingholdError('RINGHOLD_OUT_OF_RANGE', {
-      detail: `the counter would become ${value}, which is outside its bounds or the signed 64-bit range`,
-    })
-  }
+  const { ttlMs } = command
+  const { sum, value } = incremented(present?.value, command, parseInteger)
   const created = present === undefined
   const expiresAt = created ? (ttlMs === undefined ? undefined : now + ttlMs) : present.expiresAt
   return {
     effect: 'update',
     isReplySaved: true,
-    entry: {
-      value: new TextEncoder().encode(String(value)),
-      contentType: present?.contentType ?? contentType,
-      expiresAt,
-      tags: present?.tags,
-    },
+    entry: { value, contentType: present?.contentType ?? counterType, expiresAt, tags: present?.tags },
     outcome: (version, copies) => {
-      return { type: 'counted', value, created, version, copies, ttlMs: created ? ttlMs : ttlMsLeft(expiresAt, now) }
+      return {
+        type: 'counted',
+        value: sum,
+        created,
+        version,
+        copies,
+        ttlMs: created ? ttlMs : ttlMsLeft(expiresAt, now),
+      }
     },
   }
 }
