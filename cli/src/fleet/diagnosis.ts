@@ -1,5 +1,5 @@
 /** The checks of `ringhold doctor`: pure functions that turn the nodes' responses into findings with advice. */
-import { longWaitMs } from '@ringhold/cache-node/settings'
+import { longWaitMs, type NoticeName, noticeNames, operationNotices } from '@ringhold/cache-node/settings'
 import type { Topology } from '@ringhold/sdk/protocol'
 import { bytesText, countText, percentText, plural, secondsText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
@@ -39,7 +39,7 @@ export type FindingCode =
   | 'commands-refused'
   | 'script-limit'
   | 'oversized-writes'
-  | 'default-ttl-kept'
+  | (typeof operationNotices)[NoticeName]['code']
   | 'large-collections'
   | 'eviction-misses'
   | NodeNotice['code']
@@ -96,7 +96,7 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...refusals(evidence),
     ...scriptLimits(evidence),
     ...oversizedWrites(evidence),
-    ...keptDefaultTtls(evidence),
+    ...noticeNames.flatMap((name) => operationNotice(name, evidence)),
     ...largeCollections(evidence),
   ]
   return problemsFirst(findings)
@@ -338,15 +338,13 @@ function oversizedWrites({ stats }: Evidence): Finding[] {
   return [notice('oversized-writes', namesOf(refusing), text, advice)]
 }
 
-function keptDefaultTtls({ stats }: Evidence): Finding[] {
-  const cachesOf = ([, each]: [string, NodeStats]): string[] => Object.keys(each.keptDefaultTtls ?? {})
+function operationNotice(name: NoticeName, { stats }: Evidence): Finding[] {
+  const cachesOf = ([, each]: [string, NodeStats]): string[] => Object.keys(each[name] ?? {})
   const affected = [...stats].filter((node) => cachesOf(node).length > 0)
   if (affected.length === 0) return []
   const caches = [...new Set(affected.flatMap(cachesOf))].sort().map(printable)
-  const text = `EXPIRE NX has failed on keys that probably had the default TTL of their cache: ${caches.join(', ')}`
-  const advice =
-    'A rate limiter then blocks its users for the default TTL instead of its own window. Send its commands in one MULTI or script, or give it a cache without ttlMs.'
-  return [notice('default-ttl-kept', namesOf(affected), text, advice)]
+  const { code, text, advice } = operationNotices[name]
+  return [notice(code, namesOf(affected), `${text}: ${caches.join(', ')}`, advice)]
 }
 
 function largeCollections({ stats }: Evidence): Finding[] {

@@ -2,6 +2,7 @@
 
 import { Readable } from 'node:stream'
 import type { ReadableStream } from 'node:stream/web'
+import type { NoticeName } from '@ringhold/cache-node/settings'
 import type { Status } from '@ringhold/sdk/membership'
 import { errorOf, isOtherFleet, RingholdError, readTopology, type Topology } from '@ringhold/sdk/protocol'
 import type { HotKey } from './hot-keys.ts'
@@ -13,8 +14,11 @@ import { textLinesOf } from './text-lines.ts'
 import { fetchNode } from './tls.ts'
 import type { Load } from './totals.ts'
 
+/** How often operations have reported each notice, by cache. A node has only the notices of its version. */
+type NoticeCounts = { readonly [Name in NoticeName]?: Readonly<Record<string, number>> }
+
 /** The fields of the `GET /v1/stats` response that the CLI uses. */
-export interface NodeStats {
+export interface NodeStats extends NoticeCounts {
   readonly node: string
   readonly status: Status
   /** The checksum of the node's ring. */
@@ -44,8 +48,6 @@ export interface NodeStats {
   readonly refusedCommands?: Readonly<Record<string, number>> | undefined
   /** Writes that were refused as too large. Absent up to version 0.3.0. */
   readonly oversizedWrites?: number
-  /** `EXPIRE … NX` commands that probably failed because of a default TTL, by cache. Absent up to version 0.3.0. */
-  readonly keptDefaultTtls?: Readonly<Record<string, number>>
   /** Redis hashes and sets that are more than half full or rewritten very often. Absent up to version 0.3.0. */
   readonly largeCollections?: readonly LargeCollection[]
   /** The memory accounts, by name. Absent up to version 0.4.0. */

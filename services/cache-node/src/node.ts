@@ -47,12 +47,12 @@ import { OpenFiles } from './net/open-files.ts'
 import { ClientList, clientTickMs } from './observability/client-list.ts'
 import { EventLog } from './observability/event-log.ts'
 import { CommandSamples } from './observability/hot-keys.ts'
-import { KeptDefaultTtls } from './observability/kept-default-ttls.ts'
 import { LargeCollections } from './observability/large-collections.ts'
 import { Observer } from './observability/observer.ts'
 import { OversizedWrites } from './observability/oversized-writes.ts'
 import type { RespStats } from './observability/resp-stats.ts'
 import { SlowLog } from './observability/slow-log.ts'
+import { NoticeCounts } from './operations/notices.ts'
 import { operate } from './operations/operate.ts'
 import { ScriptSharing, sharingTickMs } from './operations/scripts/cache/sharing.ts'
 import { ScriptHost } from './operations/scripts/script-host.ts'
@@ -126,7 +126,7 @@ export class CacheNode {
   readonly clients = new ClientList(() => this.clock.now())
   readonly slowLog: SlowLog
   readonly oversizedWrites: OversizedWrites
-  readonly keptDefaultTtls = new KeptDefaultTtls()
+  readonly operationNotices = new NoticeCounts()
   readonly largeCollections = new LargeCollections()
   readonly events: EventLog
   readonly #instance = randomUUID()
@@ -229,7 +229,7 @@ export class CacheNode {
         const startedAt = performance.now()
         const result = operate(program, entry, context, this.scripts)
         this.slowLog.executed(performance.now() - startedAt)
-        if (result.keptDefaultTtlIn !== undefined) this.keptDefaultTtls.record(result.keptDefaultTtlIn)
+        if (result.notices !== undefined) this.operationNotices.record(result.notices)
         countCopiedBytes(result.reply.length + (result.isWritten ? (result.entry?.valueBytes ?? 0) : 0))
         return result
       },

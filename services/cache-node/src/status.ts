@@ -18,6 +18,7 @@ import type { LargeCollection, LargeCollections } from './observability/large-co
 import type { OversizedWrites } from './observability/oversized-writes.ts'
 import type { RespStats } from './observability/resp-stats.ts'
 import { groupType } from './operations/groups/stored-group.ts'
+import type { NoticeCounts } from './operations/notices.ts'
 import type { PubSub } from './pubsub/pubsub.ts'
 import type { Counters } from './replication/commands/local-execution.ts'
 import { ttlMsLeft } from './replication/hit-sink.ts'
@@ -58,7 +59,7 @@ export interface StatsSource extends StoreSource {
   readonly resp: RespStats | undefined
   readonly pubsub: PubSub
   readonly oversizedWrites: OversizedWrites
-  readonly keptDefaultTtls: { readonly counts: Record<string, number> }
+  readonly operationNotices: NoticeCounts
 }
 
 /** The parts of a node that decide whether it is ready for requests. */
@@ -149,7 +150,7 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
     gossip: node.gossip,
     pubsub: { ...node.pubsub.broker.stats, closedSubscribers, heldBytes },
     oversizedWrites: node.oversizedWrites.count,
-    keptDefaultTtls: node.keptDefaultTtls.counts,
+    ...node.operationNotices.counts,
     ...(node.resp && { refusedCommands: node.resp.refusedCommands }),
   }
 }

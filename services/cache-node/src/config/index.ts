@@ -1,6 +1,7 @@
 /** The `@ringhold/cache-node/settings` entry point, with which the CLI reads settings as a node does. It is unstable. */
 
 export { longWaitMs } from '../memory/account.ts'
+export { type NoticeName, noticeNames, operationNotices } from '../operations/notices.ts'
 export { setV8Flag } from '../runtime/tuning/v8-flags.ts'
 export { allocatorEnv } from './allocator.ts'
 export { appendedLine, decodeText, encodingOf } from './text-file.ts'

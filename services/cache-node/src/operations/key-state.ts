@@ -2,6 +2,7 @@
 import type { WriteEffect } from '../replication/commands/derive.ts'
 import type { OperationContext, OperationEntry } from '../replication/commands/operation.ts'
 import { ttlMsLeft } from '../replication/hit-sink.ts'
+import type { NoticeName } from './notices.ts'
 import { checkSize, contentTypeOf } from './types/values.ts'
 import type { ProgramSettings } from './wire/program.ts'
 
@@ -44,8 +45,8 @@ export class KeyState {
   isWritten = false
   /** Whether all commands so far have only inspected the key's type or size. */
   isPeek = true
-  /** Whether an `EXPIRE … NX` has probably failed because of the cache's default TTL. */
-  hasKeptDefaultTtl = false
+  /** The notices that the commands have reported, if any. */
+  notices: Set<NoticeName> | undefined = undefined
   /** The fraction of its limit that the last written hash, set or group uses, or undefined if none was written. */
   fullness: number | undefined = undefined
   hits = 0
@@ -93,6 +94,12 @@ export class KeyState {
   /** The entry's content type. It is undefined for a missing key, or a new value whose type is yet to be inferred. */
   get contentType(): string | undefined {
     return this.entry instanceof WrittenEntry ? this.entry.givenType : this.entry?.contentType
+  }
+
+  /** Reports a notice for `ringhold doctor`. */
+  notice(name: NoticeName): void {
+    this.notices ??= new Set()
+    this.notices.add(name)
   }
 
   /** Returns the entry, and counts a hit or a miss. */

@@ -10,6 +10,7 @@ import { Group, unlessEmptyGroup } from './groups/group.ts'
 import { applyFromProgram, memberOperationOf } from './groups/group-commands.ts'
 import { KeyState } from './key-state.ts'
 import { scriptWorkMax } from './lua/limits.ts'
+import type { Reported } from './notices.ts'
 import { ScriptMessages } from './scripts/script-messages.ts'
 import { checkArity, dataCommandOf } from './table.ts'
 import { takeOperation, usageOperation } from './types/entry-operations.ts'
@@ -45,7 +46,7 @@ export function operate(
   stored: OperationEntry | undefined,
   context: OperationContext,
   scripts?: ScriptRunner,
-): OperationResult {
+): OperationResult & { readonly notices?: Reported | undefined } {
   const program = new Program(bytes)
   const state = new KeyState(program.isGroup ? Group.open(stored, context.now) : stored, program, context)
   const replies: (FlatReply | Publication)[] = []
@@ -73,7 +74,7 @@ export function operate(
     misses,
     isPeek: state.isPeek,
     fullness: state.fullness,
-    keptDefaultTtlIn: state.hasKeptDefaultTtl ? program.cache : undefined,
+    notices: state.notices && { cache: program.cache, names: state.notices },
   }
 }
 

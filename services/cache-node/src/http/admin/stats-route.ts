@@ -3,6 +3,7 @@ import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebo
 import type { Static } from 'typebox'
 import * as Type from 'typebox'
 import { longWaitMs } from '../../memory/account.ts'
+import { byNotice, operationNotices } from '../../operations/notices.ts'
 import { Count, strict } from '../schema.ts'
 
 /** The body of GET /v1/stats. */
@@ -188,10 +189,8 @@ const NodeStats = Type.Object({
   oversizedWrites: Type.Optional(
     Type.Integer({ minimum: 0, description: 'Writes of clients that were refused as too large, on all interfaces.' }),
   ),
-  keptDefaultTtls: Type.Optional(
-    Type.Record(Type.String(), Count, {
-      description: 'Redis `EXPIRE NX` commands that probably failed because the key had the default TTL, by cache.',
-    }),
+  ...byNotice((name) =>
+    Type.Optional(Type.Record(Type.String(), Count, { description: operationNotices[name].description })),
   ),
   pubsub: Type.Optional(PubSubStats),
   largeCollections: Type.Optional(

@@ -64,7 +64,7 @@ function expireCommand(name: string, unit: ExpiryUnit): Command {
   const apply: Command['apply'] = (key, call) => {
     const expire = new Expire(call, unit, key.wallMs)
     if (key.entry === undefined) return 0
-    key.hasKeptDefaultTtl ||= expire.isStoppedByDefaultTtl(key)
+    if (expire.isStoppedByDefaultTtl(key)) key.notice('keptDefaultTtls')
     if (!expire.allows(key)) return 0
     key.expire(expire.ttlMs)
     return 1

@@ -53,8 +53,6 @@ export interface OperationResult {
   readonly misses: number
   /** Whether the commands only inspected the key's type or size, which does not count as an access for eviction. */
   readonly isPeek?: boolean
-  /** The cache's name, if its default TTL has probably kept a command from setting a shorter one. */
-  readonly keptDefaultTtlIn?: string | undefined
   /** The fraction of its limit that a written Redis hash or set uses. */
   readonly fullness?: number | undefined
 }
