@@ -1,7 +1,7 @@
 /**
  * Builds and runs two successive releases of examples/next, with the extra routes in test/packages/next. Two server
  * processes share a fleet, and a third runs the same build with the built-in cache of Next.js. All three must give the
- * same responses.
+ * same responses. They run the lowest version of Next.js that the manual names.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -98,8 +98,9 @@ async function deploy(t: Test, folder: FreshFolder) {
 const polling = { everyMs: 50, withinMs: 30_000 }
 
 test("a Next.js application responds alike with the fleet and with Next.js's own cache", async (t) => {
-  const folder = await FreshFolder.with(t, 'examples/next')
-  await cp(resolve(import.meta.dirname, '../../packages/next'), folder.path, { recursive: true })
+  const folder = await FreshFolder.with(t, 'test/packages/next')
+  const filter = (path: string) => !/(node_modules|package\.json)$/.test(path)
+  await cp(resolve(import.meta.dirname, '../../../examples/next'), folder.path, { recursive: true, filter })
   const client = await Ringhold.connect({ nodes: folder.node })
   t.teardown(() => client.close())
   const [pages, components] = [client.cache('pages'), client.cache('components')]
