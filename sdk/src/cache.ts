@@ -59,6 +59,7 @@ import {
   type NoInference,
   type WrapOptions,
 } from './loading/get-or-set.ts'
+import { type LockContext, type LockOptions, type LockResult, withLock } from './locking/with-lock.ts'
 import type { NearCache } from './near-cache/near-cache.ts'
 import { ownCopy } from './own-copy.ts'
 import { badOption } from './protocol/bad-option.ts'
@@ -324,6 +325,21 @@ export class Cache<Value = unknown> {
     }
     return async (...args) =>
       getOrSet(this.#context, key(...args), () => load(...args), { options: others as LoadOptions<T, Args>, args })
+  }
+
+  /**
+   * Runs `job` while it holds a lock on the key, renews the lock meanwhile, and releases it when the job has ended.
+   * Resolves to `{ acquired: false }` if another caller holds the lock. It never fails open, so an outage rejects.
+   *
+   * If the lock may be lost, the job's signal is aborted, and the call rejects with RINGHOLD_LOCK_LOST when the job has
+   * ended. Two callers can still hold the lock at the same time: see docs/using-the-sdk.md#take-a-best-effort-lock.
+   */
+  withLock<T>(
+    key: string,
+    job: (lock: LockContext) => T | Promise<T>,
+    options: LockOptions = noOptions,
+  ): Promise<LockResult<T>> {
+    return this.#engine.runWhole(() => withLock(this.#context, key, job, options))
   }
 
   /**

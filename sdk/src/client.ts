@@ -157,8 +157,8 @@ export class Ringhold extends Cache {
 
   /**
    * Rejects new calls, ends all subscriptions, waits up to `timeoutMs` (default: 5,000) for the calls in flight, and
-   * closes all connections. A loader or an `update` function that is running can still make the calls that it awaits
-   * directly.
+   * closes all connections. It aborts the signals of `withLock` jobs. A job, a loader or an `update` function that is
+   * running can still make the calls that it awaits directly.
    */
   async close({ timeoutMs = closeTimeoutMs }: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     checkTimeoutMs(timeoutMs)

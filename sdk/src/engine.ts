@@ -22,6 +22,7 @@ import type { Routes } from './fleet/router.ts'
 import { RoutingChoice } from './fleet/routing-choice.ts'
 import { TopologyRefresher } from './fleet/topology-refresher.ts'
 import { Loads } from './loading/singleflight.ts'
+import { Locks } from './locking/locks.ts'
 import { type NearCacheStats, NearCaches } from './near-cache/near-caches.ts'
 import type { Settings } from './options.ts'
 import {
@@ -104,6 +105,7 @@ export class Engine implements CallDependencies {
   readonly recovery: Recovery
   readonly busyWait: BusyWait
   readonly loads = new Loads()
+  readonly locks = new Locks()
   readonly near: NearCaches
   readonly updates = new UpdateQueues()
   readonly pubsub: PubSub
@@ -318,6 +320,7 @@ export class Engine implements CallDependencies {
     this.#setStatus('closing')
     this.pubsub.endSubscriptions()
     this.#closing = this.#drain(timeoutMs)
+    this.locks.notifyClose()
     return this.#closing
   }
 
@@ -329,6 +332,7 @@ export class Engine implements CallDependencies {
     this.routing.stop()
     this.lateDeletes.giveUp()
     this.pubsub.destroy()
+    this.locks.notifyClose()
     this.deadlines.expireAll()
     this.wholeCalls.stopWaiting()
     await this.fleet.destroy()

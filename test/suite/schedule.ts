@@ -104,6 +104,8 @@ export const schedule: Schedule = {
     'long/cpu-load',
     // This needs more than 10,000 open files in each of two processes.
     'long/event-streams',
+    // This takes over a minute and 13 processes. sdk/locking checks the same rules in virtual time.
+    'long/locks',
   ],
   exclusive: ['chaos/under-load', 'end-to-end/changes', 'redis/script-failover'],
   tolerant: [

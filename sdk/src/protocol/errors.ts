@@ -242,6 +242,13 @@ export const errorTable = {
     'A call waits for its own result',
     'Do not wait for `getOrSet` of a key inside its own loader, or for `update` of a key inside its own update.',
   ),
+  RINGHOLD_LOCK_LOST: entry(
+    undefined,
+    'The lock was lost while its job ran',
+    'Another caller may have taken the lock. Check what the job has done; a longer `ttlMs` outlasts longer pauses and outages.',
+    false,
+    'unknown',
+  ),
   RINGHOLD_PARTIAL: entry(
     undefined,
     'Some keys of a multi-key call failed',

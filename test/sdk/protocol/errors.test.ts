@@ -35,6 +35,7 @@ test('only errors after which the command may have run have executed set to unkn
     'RINGHOLD_CONNECTION_LOST',
     'RINGHOLD_CLOSED',
     'RINGHOLD_BAD_REPLY',
+    'RINGHOLD_LOCK_LOST',
     'RINGHOLD_PARTIAL',
   ])
 })

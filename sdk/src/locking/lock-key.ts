@@ -1,0 +1,189 @@
+/**
+ * The commands on a lock's key. A lock is an entry with a TTL, whose value is the random ID of its holder.
+ *
+ * Every write is conditional, so none can change another holder's lock. A failed condition does not prove that there is
+ * another holder, because an earlier write with an unknown outcome may have changed the version. The stored ID decides.
+ */
+import type { ResultDecoder } from '../call/result-decoder.ts'
+import type { CallSettings } from '../call-options.ts'
+import { deleteCommand, getWithTagsCommand, setCommand, type Target } from '../commands.ts'
+import type { Engine } from '../engine.ts'
+import { type DeleteCommand, type GetCommand, RingholdError, type Version } from '../protocol/index.ts'
+import { type SetResult, setDecoder } from '../results.ts'
+
+/** The parts of the client that locks use. */
+export type LockEngine = Pick<Engine, 'step' | 'locks' | 'wholeCalls' | 'events' | 'isDestroyed'>
+
+export interface LockSettings {
+  readonly ttlMs: number
+  readonly timeoutMs: number
+  readonly minCopies: number | undefined
+}
+
+/** A confirmed write of a lock. */
+export interface Grant {
+  readonly id: string
+  readonly version: Version
+  /** When the write was sent. The TTL cannot have started earlier. */
+  readonly sentMs: number
+}
+
+/** The entry that a lock's key holds. */
+interface StoredLock {
+  readonly id: string
+  readonly version: Version
+}
+
+/** How often a conditional write is sent in a row, while reading the key shows that the next one should succeed. */
+const roundsMax = 3
+/** The interval at which the client tries to remove a lock that it has abandoned. */
+const cleanUpEveryMs = 500
+/** The share of the TTL for which a holder trusts a write. The rest allows for clock drift, and lets the job stop. */
+const trustedShare = 0.9
+const idBytes = 36
+
+const lockDecoder: ResultDecoder<GetCommand, StoredLock | undefined> = {
+  read: (outcome) =>
+    outcome.type === 'hit'
+      ? { id: Buffer.from(outcome.value.subarray(0, idBytes)).toString(), version: outcome.version }
+      : undefined,
+  whenUnreachable: undefined,
+}
+
+const removalDecoder: ResultDecoder<DeleteCommand, boolean> = {
+  read: ({ type }) => type === 'deleted',
+  whenUnreachable: false,
+}
+
+export class LockKey {
+  readonly engine: LockEngine
+  readonly settings: LockSettings
+  /** The lock's name in error messages. */
+  readonly name: string
+  /** How long after sending a confirmed write its holder may rely on the lock. */
+  readonly trustedMs: number
+  readonly #target: Target
+  readonly #key: string
+  readonly #get: GetCommand
+
+  /** Throws RINGHOLD_BAD_KEY. */
+  constructor(engine: LockEngine, target: Target, key: string, settings: LockSettings) {
+    this.#get = getWithTagsCommand(target, key)
+    this.engine = engine
+    this.settings = settings
+    this.name = `the lock ${JSON.stringify(key.slice(0, 80))}`
+    this.trustedMs = trustedShare * settings.ttlMs
+    this.#target = target
+    this.#key = key
+  }
+
+  /**
+   * Takes the lock if it is free. Otherwise it returns the ID of the holder, or an empty string if that has changed in
+   * every round. If it rejects, it leaves no lock behind, as far as the fleet can be reached.
+   */
+  async acquire(signal: AbortSignal): Promise<Grant | string> {
+    const { clock, abandoned } = this.engine.locks
+    let lateMs: number | undefined
+    for (let round = 0; round < roundsMax; round++) {
+      signal.throwIfAborted()
+      const id = process.getBuiltinModule('node:crypto').randomUUID()
+      const sentMs = clock.now()
+      let result: SetResult | undefined
+      lateMs = undefined
+      try {
+        result = await this.write(id, undefined, signal)
+        if (result.stored) {
+          if (clock.now() < sentMs + this.trustedMs) return { id, version: result.version, sentMs }
+          lateMs = clock.now() - sentMs
+          await this.release(id, result.version)
+          continue
+        }
+        const stored = await this.read(signal)
+        if (stored === undefined) continue
+        // The key has this attempt's own ID if a node has executed the write twice.
+        if (stored.id !== id && !abandoned.has(stored.id)) return stored.id
+        await this.#delete(stored.version, signal)
+      } catch (error) {
+        const known = error instanceof RingholdError && !signal.aborted ? error : undefined
+        if (known?.code === 'RINGHOLD_TOO_FEW_COPIES') await this.release(id, known.facts.version)
+        else if (result !== undefined) this.abandon(id)
+        else if (known?.executed !== 'no') this.abandon(id, sentMs + this.settings.timeoutMs)
+        throw error
+      }
+    }
+    if (lateMs === undefined) return ''
+    throw new RingholdError('RINGHOLD_TIMEOUT', {
+      detail: `taking ${this.name} took ${Math.round(lateMs)} ms, which used up its TTL of ${this.settings.ttlMs} ms`,
+      advice: 'Raise `ttlMs`, which is in milliseconds.',
+      executed: 'no',
+    })
+  }
+
+  /** Stores the ID with a full TTL if the key has this version, or has no value if `ifVersion` is undefined. */
+  write(id: string, ifVersion: Version | undefined, signal: AbortSignal): Promise<SetResult> {
+    const { ttlMs, minCopies } = this.settings
+    const options = { ttlMs, minCopies, ifVersion, ifAbsent: ifVersion === undefined }
+    return this.engine.step(setCommand(this.#target, this.#key, id, options), this.#call(signal), setDecoder)
+  }
+
+  read(signal?: AbortSignal): Promise<StoredLock | undefined> {
+    return this.engine.step(this.#get, this.#call(signal), lockDecoder)
+  }
+
+  /**
+   * Removes a holder's lock. A failure is emitted as `error`, and the removal then goes on in the background. 'lost'
+   * means that the key had no lock of this holder.
+   */
+  async release(id: string, version: Version | undefined): Promise<'released' | 'lost' | 'failed'> {
+    try {
+      return (await this.#remove(id, version)) ? 'released' : 'lost'
+    } catch (error) {
+      this.engine.events.report(error as RingholdError)
+      this.abandon(id)
+      return 'failed'
+    }
+  }
+
+  /**
+   * Removes a holder's lock in the background, so that other callers need not wait for it to expire. `deadlineMs` is
+   * the time until which an unanswered write of the lock can still take effect.
+   */
+  abandon(id: string, deadlineMs = this.engine.locks.clock.now()): void {
+    const { abandoned } = this.engine.locks
+    abandoned.add(id)
+    void this.#cleanUp(id, deadlineMs).finally(() => abandoned.delete(id))
+  }
+
+  async #cleanUp(id: string, deadlineMs: number): Promise<void> {
+    const { locks, wholeCalls } = this.engine
+    const expiredMs = Math.max(deadlineMs, locks.clock.now()) + this.settings.ttlMs
+    while (!this.engine.isDestroyed && locks.clock.now() < expiredMs) {
+      const isPastDeadline = locks.clock.now() >= deadlineMs
+      const isRemoved = await wholeCalls.run(() => this.#remove(id, undefined)).catch(() => undefined)
+      if (isRemoved || (isRemoved === false && isPastDeadline)) return
+      await locks.sleep(cleanUpEveryMs)
+    }
+  }
+
+  /** Deletes the lock if it has this ID, and returns whether it had. `version` saves a read if it is current. */
+  async #remove(id: string, version: Version | undefined): Promise<boolean> {
+    if (version !== undefined && (await this.#delete(version))) return true
+    for (let round = 0; round < roundsMax; round++) {
+      const stored = await this.read()
+      if (stored?.id !== id) return false
+      if (await this.#delete(stored.version)) return true
+    }
+    throw new RingholdError('RINGHOLD_CONDITION_FAILED', {
+      detail: `${this.name} was not released, because its version kept changing`,
+      advice: 'Do not write to the key of a lock.',
+    })
+  }
+
+  #delete(ifVersion: Version, signal?: AbortSignal): Promise<boolean> {
+    return this.engine.step(deleteCommand(this.#target, this.#key, { ifVersion }), this.#call(signal), removalDecoder)
+  }
+
+  #call(signal: AbortSignal | undefined): CallSettings {
+    return { timeoutMs: this.settings.timeoutMs, signal, failOpen: false }
+  }
+}

@@ -1,0 +1,55 @@
+/** What the `withLock` calls of one client share. */
+import { RingholdError } from '../protocol/index.ts'
+import { offAbort, onAbort } from '../time/aborts.ts'
+import { clearTimeout, now, setTimeout } from '../time/timers.ts'
+
+/**
+ * The time of locks. Unlike the deadlines of calls, it counts a stall of this process in full, because the lock's TTL
+ * runs out on the nodes meanwhile.
+ */
+export interface Clock {
+  now(): number
+  /** Runs a task after `ms` milliseconds, and returns a function that cancels it. */
+  schedule(task: () => void, ms: number, keepsAlive: boolean): () => void
+}
+
+const realClock: Clock = {
+  now,
+  schedule(task, ms, keepsAlive) {
+    const timer = setTimeout(task, Math.max(0, ms))
+    if (!keepsAlive) timer.unref()
+    return () => clearTimeout(timer)
+  },
+}
+
+export class Locks {
+  readonly clock: Clock
+  /** The holder IDs whose jobs are running. */
+  readonly running = new Set<string>()
+  /** The holder IDs that no job uses, but that may still be stored because a command failed. */
+  readonly abandoned = new Set<string>()
+  /** One listener for each unfinished call. It is called when the client starts closing, and when it is destroyed. */
+  readonly closeListeners = new Set<(error: RingholdError) => void>()
+
+  constructor(clock = realClock) {
+    this.clock = clock
+  }
+
+  notifyClose(): void {
+    for (const listener of [...this.closeListeners]) listener(new RingholdError('RINGHOLD_CLOSED'))
+  }
+
+  /** Resolves after `ms` milliseconds, or as soon as the signal is aborted. */
+  sleep(ms: number, { signal, keepsAlive = false }: { signal?: AbortSignal; keepsAlive?: boolean } = {}): Promise<void> {
+    if (signal?.aborted) return Promise.resolve()
+    return new Promise((resolve) => {
+      const wake = () => {
+        cancel()
+        if (signal !== undefined) offAbort(signal, wake)
+        resolve()
+      }
+      const cancel = this.clock.schedule(wake, ms, keepsAlive)
+      if (signal !== undefined) onAbort(signal, wake)
+    })
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * Implements `withLock`. This file validates the options, waits for the lock, runs the job, and decides what the caller
+ * gets. lock-key.ts has the commands, and holder.ts renews the lock.
+ */
+import { callSites } from '../call/deadlocks.ts'
+import { type CallOptions, type CallSettings, checkNames, checkTimeoutMs, givenSettings } from '../call-options.ts'
+import type { Target } from '../commands.ts'
+import { badOption } from '../protocol/bad-option.ts'
+import { checkTtlMs, RingholdError } from '../protocol/index.ts'
+import { offAbort, onAbort } from '../time/aborts.ts'
+import { Holder } from './holder.ts'
+import { type Grant, type LockEngine, LockKey } from './lock-key.ts'
+
+/**
+ * The options of `withLock`. `timeoutMs` limits each command on the lock, and not the job. `signal` ends the wait for
+ * the lock and aborts the job's signal, and the call then rejects with its reason once the job has ended.
+ */
+export interface LockOptions extends Omit<CallOptions, 'failOpen'> {
+  /**
+   * How many milliseconds the lock outlives a holder that has crashed, at most one day. It is renewed after a third of
+   * that time. The cache's `ttlMs` does not apply. Default: 30,000.
+   */
+  readonly ttlMs?: number | undefined
+  /**
+   * How many milliseconds to keep trying while the lock is taken or the fleet fails, at most one day. Waiting callers
+   * poll, and are not served in order. Default: 0.
+   */
+  readonly waitMs?: number | undefined
+  /**
+   * The minimum number of nodes that must store the lock and each renewal. With fewer, the job does not start and the
+   * call rejects with RINGHOLD_TOO_FEW_COPIES, or the renewal does not count. Default: no minimum.
+   */
+  readonly minCopies?: number | undefined
+}
+
+/** The argument that `withLock` passes to the job. */
+export interface LockContext {
+  /** Aborted when the lock may be lost, the caller's signal is aborted, or the client starts closing. */
+  readonly signal: AbortSignal
+  /**
+   * The fencing number, which is higher for each later holder and fixed while the job runs. It is a safe integer that
+   * needs a 64-bit column. Store it with the job's writes, and refuse writes that have a lower one.
+   */
+  readonly fence: number
+}
+
+/** The result of `withLock`: what the job returned, or that another caller holds the lock. */
+export type LockResult<T> = { readonly acquired: true; readonly value: T } | { readonly acquired: false }
+
+const lockNames = new Set(['ttlMs', 'waitMs', 'minCopies', 'timeoutMs', 'signal'])
+const defaultTtlMs = 30_000
+/** The interval at which a waiting caller polls. It doubles up to the maximum, and has jitter. */
+const firstPollMs = 10
+const pollMsMax = 250
+
+/** Runs a job under a lock, unless another caller holds the lock for all of `waitMs`. */
+export async function withLock<T>(
+  context: { readonly engine: LockEngine; readonly target: Target; readonly settings: CallSettings },
+  key: string,
+  job: (context: LockContext) => T | Promise<T>,
+  options: LockOptions,
+): Promise<LockResult<T>> {
+  if (typeof job !== 'function') throw badOption('`withLock` requires a function to run while it holds the lock')
+  checkNames(options, lockNames, 'withLock')
+  const { timeoutMs, signal } = givenSettings(options, context.settings)
+  const { ttlMs = defaultTtlMs, waitMs = 0, minCopies } = options
+  checkTtlMs(ttlMs, Date.now)
+  checkTimeoutMs(ttlMs, 'ttlMs')
+  if (waitMs !== 0) checkTimeoutMs(waitMs, 'waitMs')
+  const { engine, target } = context
+  const lock = new LockKey(engine, target, key, { ttlMs, timeoutMs, minCopies })
+  signal?.throwIfAborted()
+
+  const abort = new AbortController()
+  let holder: Holder | undefined
+  const onCallerAbort = () => abort.abort(signal?.reason)
+  const onClose = (error: RingholdError) => {
+    // A closing client still renews the lock, but a destroyed one cannot.
+    if (engine.isDestroyed) holder?.lose(error)
+    abort.abort(error)
+  }
+  if (signal !== undefined) onAbort(signal, onCallerAbort)
+  engine.locks.closeListeners.add(onClose)
+  try {
+    const grant = await waitFor(lock, waitMs, abort.signal)
+    if (grant === undefined) return { acquired: false }
+    if (abort.signal.aborted) {
+      lock.abandon(grant.id)
+      throw abort.signal.reason
+    }
+    holder = new Holder(lock, grant, abort)
+    const [outcome] = await Promise.allSettled([
+      runAs(engine, grant.id, () => job({ signal: abort.signal, fence: grant.version })),
+    ])
+    const wasAborted = signal?.aborted
+    await holder.release()
+    if (holder.loss !== undefined) throw lossError(holder.loss, outcome)
+    if (outcome.status === 'rejected') throw outcome.reason
+    if (wasAborted) throw signal?.reason
+    return { acquired: true, value: outcome.value }
+  } finally {
+    if (signal !== undefined) offAbort(signal, onCallerAbort)
+    engine.locks.closeListeners.delete(onClose)
+  }
+}
+
+/** Tries to take the lock until `waitMs` has passed. The last attempt decides between undefined and an error. */
+async function waitFor(lock: LockKey, waitMs: number, signal: AbortSignal): Promise<Grant | undefined> {
+  const { locks } = lock.engine
+  const endMs = locks.clock.now() + waitMs
+  for (let pollMs = firstPollMs; ; pollMs = Math.min(pollMsMax, 2 * pollMs)) {
+    try {
+      const result = await lock.acquire(signal)
+      if (typeof result !== 'string') return result
+      if (locks.running.has(result) && callSites().some((site) => site.getFunctionName() === result)) {
+        const detail = `${lock.name} is held by the job that is waiting for it`
+        throw new RingholdError('RINGHOLD_DEADLOCK', { detail, advice: 'Locks are not reentrant, so do not nest them.' })
+      }
+      if (locks.clock.now() >= endMs) return undefined
+    } catch (error) {
+      if (signal.aborted || !(error instanceof RingholdError)) throw error
+      const hasTooFewCopies = error.code === 'RINGHOLD_TOO_FEW_COPIES'
+      if (!hasTooFewCopies && (!error.retryable || locks.clock.now() >= endMs)) throw error
+      if (locks.clock.now() >= endMs) {
+        const advice = 'The job did not run. Wait until more nodes are up, or require fewer copies.'
+        throw new RingholdError(error.code, { ...error.facts, advice, executed: 'no' })
+      }
+    }
+    const pauseMs = Math.min(endMs - locks.clock.now(), (pollMs * (1 + Math.random())) / 2)
+    await locks.sleep(pauseMs, { signal, keepsAlive: true })
+  }
+}
+
+/**
+ * Runs a job in a function that is named after its holder ID. A call that finds the lock taken can then see in V8's
+ * async stack trace that the holder is waiting for it, as in deadlocks.ts. A task of that file would also make every
+ * `update` read its stack trace for as long as the job runs.
+ */
+async function runAs<T>({ locks, wholeCalls }: LockEngine, id: string, job: () => T | Promise<T>): Promise<T> {
+  const named = Object.defineProperty(async () => await wholeCalls.within(job), 'name', { value: id })
+  locks.running.add(id)
+  try {
+    return await named()
+  } finally {
+    locks.running.delete(id)
+  }
+}
+
+/** Returns the error for a lost lock. If the job has failed for a reason of its own, that becomes the `cause`. */
+function lossError(loss: RingholdError, outcome: PromiseSettledResult<unknown>): RingholdError {
+  if (outcome.status === 'fulfilled' || outcome.reason === loss || outcome.reason?.cause === loss) return loss
+  return new RingholdError(loss.code, { ...loss.facts, cause: outcome.reason })
+}
