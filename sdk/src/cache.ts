@@ -83,6 +83,7 @@ import {
 } from './results.ts'
 import { isTraced, traced } from './tracing/channels.ts'
 import { type UpdateOptions, update } from './updating/update.ts'
+import { Validator } from './validation/validator.ts'
 
 /** How many values `entries` fetches at a time. */
 const entriesPerBatch = 100
@@ -100,28 +101,35 @@ export class Cache<Value = unknown> {
   readonly #settings: CacheSettings
   readonly #context: CacheContext
   readonly #decoders: ValueDecoders
+  readonly #validator: Validator | undefined
 
   /** @internal Use `Ringhold.connect()` and `client.cache(name)`. */
-  constructor(engine: Engine, name: unknown, options: CacheOptions = noOptions) {
+  constructor(engine: Engine, name: unknown, options: CacheOptions & { readonly schema?: unknown } = noOptions) {
     checkCacheName(name)
     this.name = name
     this.#engine = engine
     this.#settings = cacheSettingsOf(options, engine.settings)
     const { ttlMs, codec } = this.#settings
     this.#target = { cache: name, limits: engine.limits, ttlMs, codec }
-    this.#decoders = decodersFor(codec, (error) => engine.events.report(error))
+    const hasSchema = options.schema !== undefined
+    const decoders = decodersFor({ codec, hasSchema }, (error) => engine.events.report(error))
+    const validator = hasSchema ? new Validator(engine, options.schema, this.#settings) : undefined
+    this.#decoders = decoders
+    this.#validator = validator
     const near = engine.near.open(name, options.nearCache)
-    this.#context = { engine, target: this.#target, settings: this.#settings, near, decoders: this.#decoders }
+    this.#context = { engine, target: this.#target, settings: this.#settings, near, decoders, validator }
   }
 
   /** Returns the value of a key, or undefined on a miss. */
   get<T = Value>(key: string, options: CallOptions = noOptions): Promise<T | undefined> {
-    return this.#get(key, options, this.#decoders.value as ResultDecoder<GetCommand, T | undefined>)
+    const read = this.#get(key, options, this.#decoders.value as ResultDecoder<GetCommand, T | undefined>)
+    return this.#validator?.value(key, read, options) ?? read
   }
 
   /** Returns the value of a key with its version, remaining TTL, content type and tags, or undefined on a miss. */
   getEntry<T = Value>(key: string, options: EntryOptions = noOptions): Promise<Entry<T> | undefined> {
-    return this.#entry(key, options, this.#decoders.entry as ResultDecoder<GetCommand, Entry<T> | undefined>)
+    const read = this.#entry(key, options, this.#decoders.entry as ResultDecoder<GetCommand, Entry<T> | undefined>)
+    return this.#validator?.entry(key, read, options) ?? read
   }
 
   /** Works like `getEntry`, but returns the stored bytes without decoding them. It bypasses the near cache. */
@@ -131,11 +139,14 @@ export class Cache<Value = unknown> {
 
   /** Works like `getEntry`, but also reports the reason for a miss if the node still remembers it. */
   lookup<T = Value>(key: string, options: CallOptions = noOptions): Promise<Lookup<T>> {
-    return this.#get(key, options, this.#decoders.lookup as ResultDecoder<GetCommand, Lookup<T>>, getWithTagsCommand)
+    const decoder = this.#decoders.lookup as ResultDecoder<GetCommand, Lookup<T>>
+    const read = this.#get(key, options, decoder, getWithTagsCommand)
+    return this.#validator?.lookup(key, read, options) ?? read
   }
 
   /** Returns whether the key has a value. It transfers the value, so it costs as much as a `get`. */
   has(key: string, options: CallOptions = noOptions): Promise<boolean> {
+    if (this.#validator !== undefined) return this.get(key, options).then((value) => value !== undefined)
     return this.#get(key, options, presenceDecoder)
   }
 
@@ -147,7 +158,9 @@ export class Cache<Value = unknown> {
   set(key: string, value: Value, options: SetOptions = noOptions): Promise<SetResult> {
     try {
       const settings = callSettingsOf(options, this.#settings)
-      return this.#write(setCommand(this.#target, key, value, options), settings, setDecoder)
+      const command = setCommand(this.#target, key, value, options)
+      if (this.#validator !== undefined) return this.#setIfValid(this.#validator, command, settings)
+      return this.#write(command, settings, setDecoder)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -209,7 +222,8 @@ export class Cache<Value = unknown> {
   async getAndTouch<T = Value>(key: string, options: TouchOptions = noOptions): Promise<T | undefined> {
     const settings = callSettingsOf(options, this.#settings)
     const command = touchCommand('get-and-touch', this.#target, key, options)
-    return this.#write(command, settings, this.#decoders.changedValue) as Promise<T | undefined>
+    const read = this.#write(command, settings, this.#decoders.changedValue) as Promise<T | undefined>
+    return this.#validator?.value(key, read, settings) ?? read
   }
 
   /**
@@ -220,7 +234,8 @@ export class Cache<Value = unknown> {
   async take<T = Value>(key: string, options: TakeOptions = noOptions): Promise<T | undefined> {
     const settings = callSettingsOf(options, this.#settings)
     const command = takeCommand(this.#target, key, options)
-    return this.#write(command, settings, this.#decoders.changedValue) as Promise<T | undefined>
+    const read = this.#write(command, settings, this.#decoders.changedValue) as Promise<T | undefined>
+    return this.#validator?.value(key, read, settings) ?? read
   }
 
   /**
@@ -233,8 +248,12 @@ export class Cache<Value = unknown> {
   ): Promise<(T | undefined)[]> {
     const settings = callSettingsOf(options, this.#settings)
     const requested = listOf(keys, 'keys')
+    const read = this.#getMany<T>(requested, settings, options)
+    return this.#validator?.values(requested, read, settings) ?? read
+  }
+
+  #getMany<T>(requested: string[], settings: CallSettings, { onProgress }: ManyOptions): Promise<(T | undefined)[]> {
     const commands = requested.map((key) => getCommand(this.#target, key))
-    const { onProgress } = options
     const decoder = this.#decoders.value as ResultDecoder<GetCommand, T | undefined>
     const { near } = this.#context
     if (near === undefined || settings.signal?.aborted)
@@ -443,6 +462,17 @@ export class Cache<Value = unknown> {
     return this.#engine.step(command, settings, decoder)
   }
 
+  #setIfValid(validator: Validator, command: CountedSet, settings: CallSettings): Promise<SetResult> {
+    const engine = this.#engine
+    engine.admit()
+    const validation = validator.check([command], settings)
+    const start = () => {
+      engine.loads.supersede(command)
+      return engine.step(command, settings, setDecoder)
+    }
+    return engine.delayed.inOrder([command], start, { signal: settings.signal, validation })
+  }
+
   async #entry<T>(
     key: string,
     options: EntryOptions,
@@ -486,10 +516,15 @@ export class Cache<Value = unknown> {
   ): Promise<R[]> {
     if (onProgress !== undefined && typeof onProgress !== 'function') throw badOption('`onProgress` must be a function')
     this.#engine.begin()
-    for (const command of commands) if (command.type !== 'get') this.#engine.loads.supersede(command)
+    const isSet = commands[0]?.type === 'set'
+    const validation = isSet ? this.#validator?.check(commands as readonly CountedSet[], settings) : undefined
     const execute = () => executeMany(this.#engine, commands, { settings, ownSettings, read, onProgress, doneBefore })
+    const start = () => {
+      for (const command of commands) if (command.type !== 'get') this.#engine.loads.supersede(command)
+      return isTraced() ? traced(commands, execute) : execute()
+    }
     const { values, failures } = await this.#engine.wholeCalls.run(() =>
-      isTraced() ? traced(commands, execute) : execute(),
+      this.#engine.delayed.inOrder(commands, start, { signal: settings.signal, validation }),
     )
     if (failures.size === 0) return values as R[]
     const failed = new Map<string, RingholdError>()

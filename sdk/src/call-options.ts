@@ -100,7 +100,7 @@ const callNames = new Set([
   'onProgress',
 ])
 const countNames = new Set(['timeoutMs', 'signal', 'failOpen', 'ttlMs', 'ack', 'initial', 'min', 'max'])
-const cacheNames = new Set(['timeoutMs', 'failOpen', 'ttlMs', 'nearCache', 'codec'])
+const cacheNames = new Set(['timeoutMs', 'failOpen', 'ttlMs', 'nearCache', 'codec', 'schema'])
 
 /** Validates the options of a call and applies the defaults. Throws RINGHOLD_BAD_OPTION. */
 export function callSettingsOf(options: CallOptions, defaults: CallSettings): CallSettings {

@@ -11,6 +11,7 @@ import { grantAdapterAccess } from './pubsub/adapter-access.ts'
 import type { PublishOptions } from './pubsub/arguments.ts'
 import type { ChannelOrPattern, MessageHandler, SubscribeOptions, Subscription } from './pubsub/subscription.ts'
 import type { Ring } from './ring/index.ts'
+import type { ValidatedCache, ValidatedCacheOptions } from './validation/validated-cache.ts'
 
 /** How long `close()` waits for calls in flight by default. */
 export const closeTimeoutMs = 5000
@@ -75,7 +76,12 @@ export class Ringhold extends Cache {
    * Returns a handle for another named cache, which shares the client's connections. Throws RINGHOLD_BAD_CACHE for an
    * invalid name, and RINGHOLD_BAD_OPTION or RINGHOLD_BAD_TTL for an invalid option.
    */
-  cache<Value = unknown>(name: string, options?: CacheOptions): Cache<Value> {
+  cache<Value = unknown>(name: string, options?: CacheOptions & { readonly schema?: undefined }): Cache<Value>
+  /** Returns a handle for a named cache whose values are validated by `schema`, and whose types follow from it. */
+  cache<Value, Input = Value>(name: string, options: ValidatedCacheOptions<Value, Input>): ValidatedCache<Value, Input>
+  // The plain signature comes first for options of type `any`, and last for `ReturnType` and `Parameters`.
+  cache<Value = unknown>(name: string, options?: CacheOptions): Cache<Value>
+  cache(name: string, options?: CacheOptions): Cache | ValidatedCache<unknown> {
     return new Cache(this.#engine, name, options)
   }
 

@@ -30,6 +30,7 @@ import {
   type Version,
 } from './protocol/index.ts'
 import type { ExportedEntry, ValueDecoders } from './results.ts'
+import type { Validator } from './validation/validator.ts'
 
 /** The options that every write accepts. */
 export interface WriteOptions extends CallOptions {
@@ -149,6 +150,8 @@ export interface CacheContext {
   readonly settings: CacheSettings
   readonly near: NearCache | undefined
   readonly decoders: ValueDecoders
+  /** Applies the cache's schema, if it has one. */
+  readonly validator: Validator | undefined
 }
 
 export function getCommand({ cache, limits }: Target, key: unknown): GetCommand {

@@ -101,8 +101,8 @@ const unknownCount: Count = { value: Number.NaN, ttlMs: undefined, created: fals
 /** The result decoders that return values, and therefore depend on the cache's codec. */
 export interface ValueDecoders {
   /**
-   * Decodes the value of a hit. If the cache has a codec and decoding fails, it reports the error and returns
-   * undefined.
+   * Decodes the value of a hit. If the cache has a codec or a schema and decoding fails, it reports the error and
+   * returns undefined.
    */
   readonly decode: (hit: Hit) => unknown
   readonly value: ResultDecoder<GetCommand, unknown>
@@ -115,14 +115,20 @@ export interface ValueDecoders {
 }
 
 /**
- * Returns the value decoders for a cache. With a codec, a value that cannot be decoded counts as a miss and the error
- * is reported.
+ * Returns the value decoders for a cache. With a codec or a schema, a value that cannot be decoded counts as a miss and
+ * the error is reported.
  */
-export function decodersFor(codec: Codec | undefined, report: (error: RingholdError) => void): ValueDecoders {
-  if (codec === undefined) return defaultDecoders
+export function decodersFor(
+  { codec, hasSchema }: { readonly codec: Codec | undefined; readonly hasSchema: boolean },
+  report: (error: RingholdError) => void,
+): ValueDecoders {
+  if (codec === undefined && !hasSchema) return defaultDecoders
   return createDecoders((hit) => {
     try {
-      return decodeHit(hit, codec)
+      const value = decodeHit(hit, codec)
+      // A schema may transform its input in place, so it gets a copy of the frozen object that a near cache shares.
+      const isShared = hasSchema && typeof value === 'object' && 'decoded' in hit && value === hit.decoded
+      return isShared ? structuredClone(value) : value
     } catch (error) {
       report(error as RingholdError)
       return undefined

@@ -58,7 +58,7 @@ test('a lock is lost if its key is deleted, and is not granted with too few copi
   await t.rejects(client.withLock('report', never, { minCopies: 3 }), { code: 'RINGHOLD_TOO_FEW_COPIES' })
   t.notOk(await client.has('report'))
   await using cutOff = new Ringhold({ nodes: `127.0.0.1:${(await freePorts(1))[0]}`, failOpen: true })
-  await t.rejects(cutOff.withLock('report', never), { retryable: true })
+  await t.rejects(cutOff.withLock('report', never), { code: 'RINGHOLD_NO_NODES' })
 })
 
 test('a job that waits for its own lock is a deadlock, but another call of the same client is not', async (t) => {

@@ -14,7 +14,7 @@ import { runAll } from '../call/batch.ts'
 import { Task } from '../call/deadlocks.ts'
 import type { ResultDecoder } from '../call/result-decoder.ts'
 import { type CacheSettings, type CallOptions, callSettingsOf, checkNames, checkTimeoutMs } from '../call-options.ts'
-import { copyOfEncoded, jsonType } from '../codecs/codec.ts'
+import { copyOfEncoded, type Encoded, jsonType } from '../codecs/codec.ts'
 import { type CacheContext, getWithTagsCommand, listOf } from '../commands.ts'
 import type { Engine } from '../engine.ts'
 import { frozen } from '../near-cache/near-cache.ts'
@@ -30,6 +30,7 @@ import {
 } from '../protocol/index.ts'
 import { untilAborted } from '../time/aborts.ts'
 import { clearTimeout, now, setTimeout } from '../time/timers.ts'
+import type { Validator, Verdict } from '../validation/validator.ts'
 import { loadBatch } from './batch-loader.ts'
 import { type LoadRequest, type LoadSettings, loadAll, type MissingKey } from './load.ts'
 import { type Flight, type LoadFailure, nextTime, type Reader } from './singleflight.ts'
@@ -160,6 +161,7 @@ export async function getOrSet<T, Args extends unknown[]>(
     } catch (error) {
       requested.found = readFailed(engine, error)
     }
+    if (context.validator !== undefined) await validate(context.validator, [requested], settings)
     const { found } = requested
     if (found instanceof Object && found.value !== undefined && found.freshMs > 0) return found.value.is as T
     const loadOne: LoadRequest['load'] = async (_keys, signal) => [await load({ signal })]
@@ -247,8 +249,10 @@ class Caller {
     })
     const commands = remote.map(({ command }) => near?.watchedGet(command) ?? command)
     const onError = (error: unknown) => readFailed(engine, error)
-    const found = await runAll(engine, commands, settings.call, { ...(near?.caching(decoder) ?? decoder), onError })
+    const start = () => runAll(engine, commands, settings.call, { ...(near?.caching(decoder) ?? decoder), onError })
+    const found = await engine.delayed.inOrder(commands, start, settings.call)
     for (const [at, requested] of remote.entries()) requested.found = found[at]
+    if (context.validator !== undefined) await validate(context.validator, keys, settings)
   }
 
   /** Returns each key's value: the one that the cache read found if it is usable, and otherwise a newly loaded one. */
@@ -308,24 +312,38 @@ class Caller {
 
   /** Waits for the load of a key and records its value. It records nothing if the key must be read again. */
   async #wait(requested: RequestedKey, flight: Flight, parent: Task | undefined): Promise<void> {
-    const { context, settings } = this.#request
+    const { settings } = this.#request
     const hasFallback = isWithin(requested.found, settings.staleIfErrorMs)
     const loading = flight.resultFor(this.#begunAt)
     const isBounded = hasFallback && settings.softTimeoutMs !== undefined
     const waiting = isBounded ? Promise.race([loading, this.#whenSoftTimeout()]) : loading
     if (!isBounded) parent?.waitFor(flight.task, untilAborted(waiting, settings.call.signal), requested.key)
     const result = await waiting
-    if (result?.type === 'failed' && !this.#shares(result))
-      this.#failedJoins.set(requested.key, (this.#failedJoins.get(requested.key) ?? 0) + 1)
+    if (result?.type === 'failed' && !this.#shares(result)) this.#countFailedJoin(requested.key)
     else if (result === undefined || (result.type === 'failed' && hasFallback)) this.#serveCached(requested)
     else if (result.type === 'failed') throw result.error
-    else if (result.type === 'loaded') {
-      const { value } = result
-      this.#values.set(
-        requested.key,
-        value && shared(context, copyOfEncoded(value, context.target.codec), value.contentType),
-      )
+    else if (result.type === 'loaded') await this.#accept(requested.key, result.value)
+  }
+
+  /**
+   * Records this call's own copy of a loaded value. It records nothing if the value does not match the cache's schema,
+   * which happens if a handle with another schema has loaded it.
+   */
+  async #accept(key: string, value: Encoded | undefined): Promise<void> {
+    const { context, settings } = this.#request
+    if (value === undefined || context.validator === undefined) {
+      this.#values.set(key, value && shared(context, copyOfEncoded(value, context.target.codec), value.contentType))
+      return
     }
+    const [verdict] = (await context.validator.verdictsOf([{ key, ...value }], settings.call)) as [Verdict]
+    if (verdict.error === undefined) this.#values.set(key, verdict.output)
+    else if (this.#countFailedJoin(key) > failedJoinsMax) throw verdict.error
+  }
+
+  #countFailedJoin(key: string): number {
+    const count = (this.#failedJoins.get(key) ?? 0) + 1
+    this.#failedJoins.set(key, count)
+    return count
   }
 
   /**
@@ -336,6 +354,7 @@ class Caller {
   #shares({ by, cause }: LoadFailure): boolean {
     if (by === this.#request) return true
     if (by.isBatch || this.#request.isBatch || cause === 'caller') return false
+    if (by.context.validator?.schema !== this.#request.context.validator?.schema) return false
     return cause === 'loader' || this.#request.settings.loadTimeoutMs <= by.settings.loadTimeoutMs
   }
 
@@ -356,9 +375,28 @@ function isWithin(found: Found, staleMs: number): boolean {
   return found instanceof Object && found.value !== undefined && found.freshMs > -staleMs
 }
 
-/** Freezes a JSON value if a near cache is enabled, for consistency with near cache hits, which are always frozen. */
-function shared({ near }: CacheContext, value: unknown, contentType: string): unknown {
-  return near !== undefined && contentType === jsonType && !Object.isFrozen(value) ? frozen(value) : value
+/** Replaces each value that was read by the schema's output. An invalid value counts as one that cannot be decoded. */
+async function validate(
+  validator: Validator,
+  requested: readonly RequestedKey[],
+  { call }: LoadSettings,
+): Promise<void> {
+  const keys = requested.map(({ key }) => key)
+  const values = requested.map(({ found }) => (found instanceof Object ? found.value?.is : undefined))
+  const outputs = await validator.outputsOf(keys, values, call)
+  for (const [at, each] of requested.entries()) {
+    const is = outputs[at]
+    if (values[at] !== undefined) each.found = { ...(each.found as CachedValue), value: is === undefined ? is : { is } }
+  }
+}
+
+/**
+ * Freezes a JSON value if a near cache is enabled, for consistency with near cache hits. Those are frozen unless the
+ * cache has a schema.
+ */
+function shared({ near, validator }: CacheContext, value: unknown, contentType: string): unknown {
+  const isShared = near !== undefined && validator === undefined && contentType === jsonType
+  return isShared && !Object.isFrozen(value) ? frozen(value) : value
 }
 
 /**

@@ -29,6 +29,7 @@ import {
 } from '../protocol/index.ts'
 import { withTimeout } from '../time/aborts.ts'
 import { clearInterval, now, setInterval, setTimeout } from '../time/timers.ts'
+import type { Validator } from '../validation/validator.ts'
 import { Lease, renewEveryMs, sendLeases, waitMs } from './lease.ts'
 import { changed, type Flight, type LoadFailure, nextTime } from './singleflight.ts'
 
@@ -76,7 +77,14 @@ interface Load extends MissingKey {
   readonly lease: Lease
 }
 
-/** A value that the loader has returned. */
+/** What the loader has returned for a key (`given`), and its stored form. */
+interface Returned {
+  readonly load: Load
+  readonly given: unknown
+  readonly value: Encoded | undefined
+}
+
+/** A value that the loader has returned, and how to store it. */
 interface Loaded {
   readonly load: Load
   readonly value: Encoded | undefined
@@ -152,20 +160,42 @@ async function loadTogether(request: LoadRequest, loads: readonly Load[], renewa
   } finally {
     for (const load of loads) renewals.delete(load)
   }
-  const { codec } = request.context.target
-  const loaded: Loaded[] = []
-  for (const [at, load] of loads.entries()) {
+  const { target, validator } = request.context
+  const results = loads.flatMap((load, at): Returned[] => {
     const given = values[at]
-    cause = 'loader'
     try {
-      const value = given === undefined ? undefined : encode(given, { limits: noLimits, codec })
-      cause = 'caller'
-      loaded.push(loadedOf(request, load, { given, value }))
+      return [
+        { load, given, value: given === undefined ? given : encode(given, { limits: noLimits, codec: target.codec }) },
+      ]
     } catch (error) {
-      fail(request, [load], error, cause)
+      fail(request, [load], error, 'loader')
+      return []
+    }
+  })
+  const loaded: Loaded[] = []
+  for (const result of validator === undefined ? results : await validOf(request, validator, results)) {
+    try {
+      loaded.push(loadedOf(request, result))
+    } catch (error) {
+      fail(request, [result.load], error, 'caller')
     }
   }
   await release(request, await store(request, loaded))
+}
+
+/** Returns the results that match the cache's schema or have no value, and fails the loads of the others. */
+async function validOf(request: LoadRequest, validator: Validator, results: readonly Returned[]): Promise<Returned[]> {
+  const writes = results.flatMap(({ load, value }) => (value === undefined ? [] : { ...value, key: load.key, load }))
+  try {
+    const verdicts = await validator.verdictsOf(writes, { timeoutMs: request.settings.call.timeoutMs })
+    for (const [at, { load }] of writes.entries()) {
+      const error = verdicts[at]?.error
+      if (error !== undefined) fail(request, [load], error, 'loader')
+    }
+  } catch (error) {
+    for (const { load } of writes) fail(request, [load], error, 'caller')
+  }
+  return results.filter(({ load }) => !load.flight.hasEnded)
 }
 
 function callLoader(
@@ -256,12 +286,8 @@ function fail(request: LoadRequest, loads: readonly Load[], error: unknown, caus
  */
 const noLimits = { ...defaultLimits, valueBytesMax: Number.POSITIVE_INFINITY }
 
-/** Decides how to store what the loader returned (`given`, encoded as `value`). Throws for an invalid TTL or tag. */
-function loadedOf(
-  { context: { engine, target }, settings }: LoadRequest,
-  load: Load,
-  { given, value }: { readonly given: unknown; readonly value: Encoded | undefined },
-): Loaded {
+/** Decides how to store what the loader returned. Throws for an invalid TTL or tag. */
+function loadedOf({ context: { engine, target }, settings }: LoadRequest, { load, given, value }: Returned): Loaded {
   const { cache, key } = load.command
   const { condition } = load.lease
   const isNothing = value === undefined || (value.value === 'null' && value.contentType === jsonType)

@@ -27,10 +27,15 @@ export interface LoadFailure {
   readonly type: 'failed'
   readonly error: unknown
   /** The call that started the load. */
-  readonly by: { readonly isBatch: boolean; readonly settings: { readonly loadTimeoutMs: number } }
+  readonly by: {
+    readonly isBatch: boolean
+    readonly settings: { readonly loadTimeoutMs: number }
+    readonly context: { readonly validator: { readonly schema: unknown } | undefined }
+  }
   /**
-   * `'loader'`: the loader threw, or returned a value that cannot be encoded. `'timeout'`: it exceeded `loadTimeoutMs`.
-   * `'caller'`: the call that started the load was aborted, or its `ttlMs` or `tags` function failed.
+   * `'loader'`: the loader threw, or returned a value that cannot be encoded or is invalid. `'timeout'`: it exceeded
+   * `loadTimeoutMs`. `'caller'`: the call that started the load was aborted, its `ttlMs` or `tags` function failed, or
+   * its schema timed out.
    */
   readonly cause: 'loader' | 'timeout' | 'caller'
 }

@@ -40,7 +40,10 @@ export class Locks {
   }
 
   /** Resolves after `ms` milliseconds, or as soon as the signal is aborted. */
-  sleep(ms: number, { signal, keepsAlive = false }: { signal?: AbortSignal; keepsAlive?: boolean } = {}): Promise<void> {
+  sleep(
+    ms: number,
+    { signal, keepsAlive = false }: { signal?: AbortSignal; keepsAlive?: boolean } = {},
+  ): Promise<void> {
     if (signal?.aborted) return Promise.resolve()
     return new Promise((resolve) => {
       const wake = () => {

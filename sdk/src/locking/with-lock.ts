@@ -114,7 +114,10 @@ async function waitFor(lock: LockKey, waitMs: number, signal: AbortSignal): Prom
       if (typeof result !== 'string') return result
       if (locks.running.has(result) && callSites().some((site) => site.getFunctionName() === result)) {
         const detail = `${lock.name} is held by the job that is waiting for it`
-        throw new RingholdError('RINGHOLD_DEADLOCK', { detail, advice: 'Locks are not reentrant, so do not nest them.' })
+        throw new RingholdError('RINGHOLD_DEADLOCK', {
+          detail,
+          advice: 'Locks are not reentrant, so do not nest them.',
+        })
       }
       if (locks.clock.now() >= endMs) return undefined
     } catch (error) {

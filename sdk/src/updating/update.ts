@@ -61,7 +61,7 @@ export async function update<T>(
 ): Promise<T | undefined> {
   if (typeof compute !== 'function')
     throw badOption('`update` requires a function that computes the new value from the current one')
-  const { engine, settings, target } = context
+  const { engine, settings, target, validator } = context
   const call = callSettingsOf(options, settings)
   for (const name of reservedNames) {
     if ((options as SetOptions)[name] === undefined) continue
@@ -106,7 +106,9 @@ export async function update<T>(
       ack: 'all',
       failOpen: call.failOpen,
     })
-    return compute(undefined)
+    const value = await compute(undefined)
+    if (validator === undefined || value === undefined) return value
+    return (await validator.outputOfWritten(setCommand(target, key, value, options), call)) as T
   } finally {
     round.turn?.release(call.timeoutMs)
   }
@@ -141,8 +143,8 @@ interface Round<T> {
   /** The turn that the update has asked for, until its write has passed the turn on. */
   turn: Turn | undefined
   /**
-   * Whether `compute` has been called and has not returned. An error at that point comes from the application, so
-   * `failOpen` must not suppress it.
+   * Whether `compute` or the cache's schema has been called and has not returned. An error at that point comes from the
+   * application, so `failOpen` must not suppress it.
    */
   isComputing: boolean
   /** Whether the call was rejected while the update was queued, so that it must not run. */
@@ -186,19 +188,24 @@ async function repeat<T>(context: CacheContext, round: Round<T>, call: CallSetti
 const conflict = Symbol('write conflict')
 
 async function tryOnce<T>(
-  { engine, target, decoders }: CacheContext,
+  { engine, target, decoders, validator }: CacheContext,
   round: Round<T>,
   call: CallSettings,
 ): Promise<T | undefined | typeof conflict> {
   const { key, read, compute, options, queue } = round
-  const { entry, version } = await engine.step(read, call, decoders.present)
-  call.signal?.throwIfAborted()
-  round.isComputing = queue.isComputing = true
-  const work = () => engine.wholeCalls.within(() => compute(entry?.value as T | undefined))
-  const value = await queue.task.run(work, call.signal)
-  call.signal?.throwIfAborted()
-  round.isComputing = queue.isComputing = false
+  const computing = async <R>(work: () => R | Promise<R>): Promise<R> => {
+    call.signal?.throwIfAborted()
+    round.isComputing = queue.isComputing = true
+    const result = await queue.task.run(() => engine.wholeCalls.within(work), call.signal)
+    call.signal?.throwIfAborted()
+    round.isComputing = queue.isComputing = false
+    return result
+  }
+  const { entry: found, version } = await engine.step(read, call, decoders.present)
+  const entry = validator && found ? await computing(() => validator.entry(key, Promise.resolve(found), call)) : found
+  const value = await computing(() => compute(entry?.value as T | undefined))
   if (value === undefined) return undefined
+  let output: unknown = value
   const givesWay = round.turn === undefined && offersTurns(engine, read.key)
   const condition =
     version === undefined ? { ifAbsent: true } : { ifVersion: givesWay ? [version, turnVersion] : version }
@@ -207,7 +214,8 @@ async function tryOnce<T>(
   const collection = collectionTypeOf(contentType)
   let isWritten: boolean
   if (collection !== undefined && isEmptyCollection(collection, value)) {
-    if (version === undefined) return value
+    if (validator !== undefined) output = await computing(() => validator.outputOfUnstored(key, value, call))
+    if (version === undefined) return output as T
     const command = deleteCommand(target, key, { ...options, ...condition })
     engine.loads.supersede(command)
     isWritten = await engine.step(command, call, removalDecoder)
@@ -216,12 +224,13 @@ async function tryOnce<T>(
     const { tags = entry?.tags } = options
     const stored = collection === undefined ? value : storedCollectionOf(collection, value)
     const command = setCommand({ ...target, ttlMs }, key, stored, { ...options, tags, contentType, ...condition })
+    if (validator !== undefined) output = await computing(() => validator.outputOfWritten(command, call))
     engine.loads.supersede(command)
     isWritten = (await engine.step(command, call, setDecoder)).stored
   }
   if (!isWritten) return conflict
   round.turn = undefined
-  return value
+  return output as T
 }
 
 /** Returns whether a conditional delete took effect. The delete of a stale value reports 'absent', with a version. */

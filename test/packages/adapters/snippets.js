@@ -1,6 +1,7 @@
 /**
  * Type-checks the code blocks of the Markdown files that are given as arguments, as TypeScript in strict mode. Prints
- * the compiler's errors with their lines in the Markdown file, or the number of blocks if there are no errors.
+ * the compiler's errors with their lines in the Markdown file, or the number of blocks if there are no errors. It also
+ * checks schema-types.mts, which would take twice as long in a program of its own.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
@@ -29,7 +30,7 @@ const files = process.argv.slice(2).flatMap((page) => {
   })
 })
 
-const program = ts.createProgram([...files, write('snippets/assumed.d.ts', assumed)], {
+const program = ts.createProgram([...files, 'schema-types.mts', write('snippets/assumed.d.ts', assumed)], {
   strict: true,
   target: ts.ScriptTarget.ES2022,
   module: ts.ModuleKind.NodeNext,

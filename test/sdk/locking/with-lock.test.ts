@@ -38,7 +38,10 @@ test('a lock is renewed after each third of its TTL, and leaves nothing behind',
     ['set 0', 'set 10000', 'set 20000', 'set 30000', 'delete 35000'],
   )
   const { running, abandoned, closeListeners } = client.engine.locks
-  t.strictSame([fleet.holder, fleet.timers.size, running.size, abandoned.size, closeListeners.size], [undefined, 0, 0, 0, 0])
+  t.strictSame(
+    [fleet.holder, fleet.timers.size, running.size, abandoned.size, closeListeners.size],
+    [undefined, 0, 0, 0, 0],
+  )
   t.strictSame(getEventListeners(caller.signal, 'abort'), [])
   fleet.stall(60_000)
   t.notOk(signal.aborted, 'the signal of a finished job stays as it is')
@@ -300,7 +303,11 @@ test('invalid arguments reject before anything is sent', async (t) => {
 
 test('under random faults, a job starts only when every earlier one has ended or been aborted', async (t) => {
   const delay = fc.constantFrom(0, 0, 0, 40, 900)
-  const fault = fc.record({ fault: fc.constantFrom({}, {}, ...Object.values(failures)), requestMs: delay, replyMs: delay })
+  const fault = fc.record({
+    fault: fc.constantFrom({}, {}, ...Object.values(failures)),
+    requestMs: delay,
+    replyMs: delay,
+  })
   const faults = fc.array(fault, { minLength: 80, maxLength: 80 })
   const jobs = fc.array(fc.constantFrom(1, 1_000, 5_000), { minLength: 4, maxLength: 4 })
   const property = fc.asyncProperty(faults, jobs, async (planned, durations) => {

@@ -1,0 +1,171 @@
+/**
+ * Applies a cache's schema to the values that it reads and writes.
+ *
+ *       write    input ─► encode ─┬─► stored as it is
+ *                                 └─► decode ─► schema ─► rejects the call if it is invalid
+ *       read     stored ─► decode ─► schema ─► output, or a miss if it is invalid
+ *
+ * The cache stores the schema's input, because a transformed value need not be a valid input again. A write is checked
+ * in the form in which it would be read, so a value that the codec does not preserve fails at once, instead of being a
+ * miss forever.
+ */
+import type { CallOptions } from '../call-options.ts'
+import { type Codec, copyOfEncoded, type Encoded } from '../codecs/codec.ts'
+import type { Engine } from '../engine.ts'
+import { RingholdError } from '../protocol/index.ts'
+import { type Entry, type Lookup, RingholdPartialError } from '../results.ts'
+import { untilAborted } from '../time/aborts.ts'
+import { Alarm } from '../time/deadlines.ts'
+import { now } from '../time/timers.ts'
+import { checkSchema, type SchemaResult, type StandardSchema, summaryOf } from './standard-schema.ts'
+
+/** The schema's output for a value, or the reason why it has none. */
+export type Verdict = { readonly output: unknown; readonly error?: undefined } | { readonly error: RingholdError }
+
+/** A value in its stored form, such as a set command. */
+export type Written = Encoded & { readonly key: string }
+
+const advice = {
+  read: 'It counts as a miss. That is expected after the schema has changed.',
+  write: 'Nothing was stored. The schema sees the value as it is read back, so without a codec a Date is a string.',
+}
+
+export class Validator {
+  readonly schema: StandardSchema
+  readonly #standard: StandardSchema['~standard']
+  readonly #engine: Engine
+  readonly #codec: Codec | undefined
+  readonly #timeoutMs: number
+
+  /** Throws RINGHOLD_BAD_OPTION unless `schema` is a Standard Schema. */
+  constructor(
+    engine: Engine,
+    schema: unknown,
+    cache: { readonly codec: Codec | undefined; readonly timeoutMs: number },
+  ) {
+    checkSchema(schema)
+    this.schema = schema
+    this.#standard = schema['~standard']
+    this.#engine = engine
+    this.#codec = cache.codec
+    this.#timeoutMs = cache.timeoutMs
+  }
+
+  /** Returns the outputs for values that were read. An invalid value becomes undefined, and is emitted as `error`. */
+  async outputsOf(keys: readonly string[], values: readonly unknown[], call: CallOptions): Promise<unknown[]> {
+    const pending = values.map((value, at) =>
+      value === undefined ? { output: undefined } : this.#judge(keys[at] as string, () => value, 'read'),
+    )
+    return (await this.#all(pending, call)).map((verdict) => {
+      if (verdict.error === undefined) return verdict.output
+      this.#engine.events.report(verdict.error)
+      return undefined
+    })
+  }
+
+  /** Validates the result of a read. `close` waits for the read and the validation as one call. */
+  value<T>(key: string, read: Promise<T | undefined>, call: CallOptions): Promise<T | undefined> {
+    return this.#engine.wholeCalls.run(
+      async () => (await this.outputsOf([key], [await read], call))[0] as T | undefined,
+    )
+  }
+
+  async entry<T>(key: string, read: Promise<Entry<T> | undefined>, call: CallOptions): Promise<Entry<T> | undefined> {
+    const stored = read.then((entry) => entry?.value)
+    const value = await this.value(key, stored, call)
+    return value === undefined ? undefined : { ...((await read) as Entry<T>), value }
+  }
+
+  async lookup<T>(key: string, read: Promise<Lookup<T>>, call: CallOptions): Promise<Lookup<T>> {
+    const stored = read.then((lookup) => (lookup.found ? lookup.value : undefined))
+    const value = await this.value(key, stored, call)
+    const lookup = await read
+    if (!lookup.found) return lookup
+    return value === undefined ? { found: false, reason: undefined } : { ...lookup, value }
+  }
+
+  /** Validates the result of a multi-key read, or the values in its RINGHOLD_PARTIAL error. */
+  values<T>(keys: readonly string[], read: Promise<T[]>, call: CallOptions): Promise<T[]> {
+    return this.#engine.wholeCalls.run(async () => {
+      const values = await read.catch(async (error) => {
+        if (!(error instanceof RingholdPartialError)) throw error
+        throw new RingholdPartialError(error.failures, await this.outputsOf(keys, error.values, call))
+      })
+      return (await this.outputsOf(keys, values, call)) as T[]
+    })
+  }
+
+  /** Validates values that are about to be stored. The result is a promise only if the schema returns one. */
+  verdictsOf(writes: readonly Written[], call: CallOptions): Verdict[] | Promise<Verdict[]> {
+    const pending = writes.map((write) => this.#judge(write.key, () => copyOfEncoded(write, this.#codec), 'write'))
+    return this.#all(pending, call)
+  }
+
+  /** Throws RINGHOLD_BAD_VALUE if a value is invalid. If the schema is asynchronous, the returned promise rejects. */
+  check(writes: readonly Written[], call: CallOptions): Promise<void> | undefined {
+    const verdicts = this.verdictsOf(writes, call)
+    if (!Array.isArray(verdicts)) return verdicts.then((settled) => settled.forEach(outputOf))
+    verdicts.forEach(outputOf)
+    return undefined
+  }
+
+  /** Returns the output for a value that is about to be stored. Rejects with RINGHOLD_BAD_VALUE. */
+  async outputOfWritten(write: Written, call: CallOptions): Promise<unknown> {
+    return outputOf((await this.verdictsOf([write], call))[0] as Verdict)
+  }
+
+  /** Works like `outputOfWritten`, for a value that has no stored form. */
+  async outputOfUnstored(key: string, value: unknown, call: CallOptions): Promise<unknown> {
+    return outputOf((await this.#all([this.#judge(key, () => value, 'write')], call))[0] as Verdict)
+  }
+
+  /** Runs the schema on one value. A schema that throws, as a transformation of an old shape may, has rejected it. */
+  #judge(key: string, decode: () => unknown, use: keyof typeof advice): Verdict | Promise<Verdict> {
+    const rejected = (reason: string, cause: unknown): Verdict => {
+      const subject = `the ${use === 'read' ? 'stored ' : ''}value of the key ${JSON.stringify(key.slice(0, 80))}`
+      const detail = `${subject} does not match the cache's schema: ${reason}`
+      return { error: new RingholdError('RINGHOLD_BAD_VALUE', { detail, advice: advice[use], cause }) }
+    }
+    const thrown = (cause: unknown) => rejected(cause instanceof Error ? cause.message : String(cause), cause)
+    const verdictOf = (result: SchemaResult<unknown>): Verdict =>
+      result.issues ? rejected(summaryOf(result.issues), result.issues) : { output: result.value }
+    try {
+      const result = this.#standard.validate(decode())
+      // The promise may come from another realm, as it does in Jest.
+      return 'then' in result ? Promise.resolve(result).then(verdictOf).catch(thrown) : verdictOf(result)
+    } catch (cause) {
+      return thrown(cause)
+    }
+  }
+
+  #all(verdicts: (Verdict | Promise<Verdict>)[], call: CallOptions): Verdict[] | Promise<Verdict[]> {
+    return verdicts.some((each) => each instanceof Promise) ? this.#wait(verdicts, call) : (verdicts as Verdict[])
+  }
+
+  /** Waits for an asynchronous schema until the timeout, an abort, or the client is destroyed. */
+  async #wait(verdicts: (Verdict | Promise<Verdict>)[], call: CallOptions): Promise<Verdict[]> {
+    const { timeoutMs = this.#timeoutMs, signal } = call
+    const engine = this.#engine
+    let reject: (error: RingholdError) => void = () => {}
+    const expired = new Promise<never>((_, given) => {
+      reject = given
+    })
+    const alarm = new Alarm(() => {
+      const detail = `the cache's schema did not finish validating within ${timeoutMs} ms`
+      reject(
+        engine.isDestroyed ? new RingholdError('RINGHOLD_CLOSED') : new RingholdError('RINGHOLD_TIMEOUT', { detail }),
+      )
+    })
+    engine.deadlines.add(alarm, timeoutMs, now())
+    try {
+      return await untilAborted(Promise.race([Promise.all(verdicts), expired]), signal)
+    } finally {
+      engine.deadlines.remove(alarm)
+    }
+  }
+}
+
+function outputOf(verdict: Verdict): unknown {
+  if (verdict.error !== undefined) throw verdict.error
+  return verdict.output
+}
