@@ -168,19 +168,16 @@ test("neither a socket nor BentoCache's driver proceeds before the first subscri
   t.strictSame(events, ['confirmed', 'proceeds', 'proceeds'])
 })
 
-test('closing a server waits for its queued broadcasts, and a loss that no gap can report is a warning', async (t) => {
+test('a loss that no gap can report is a process warning', async (t) => {
   const [n1] = await sharedFleet(3)
   const client = clientOf(t, n1)
   const warnings = t.capture(process, 'emitWarning')
-  const [closing, forgotten] = [serverOf(t, client), serverOf(t, client)]
-  for (let at = 0; at < 100; at++) closing.emit(at)
-  await closing.adapter.close()
-  t.ok(client.stats().pubsub.published >= 100)
-  forgotten.emit('lost')
+  serverOf(t, client).emit('lost')
   await client.destroy()
-  client.publish = () => Promise.reject(new RingholdError('RINGHOLD_FORBIDDEN'))
-  await t.rejects(new BentoBus({ client }).publish('bus', {}))
-  client.publish = Ringhold.prototype.publish
+  const refused = clientOf(t, n1)
+  refused.publish = () => Promise.reject(new RingholdError('RINGHOLD_FORBIDDEN'))
+  await t.rejects(new BentoBus({ client: refused }).publish('bus', {}))
+  refused.publish = Ringhold.prototype.publish
   const codes = warnings().map(({ args }) => (args[1] as { code: string }).code)
   t.strictSame(codes, ['RINGHOLD_MESSAGES_MISSED', 'RINGHOLD_FORBIDDEN'])
 })

@@ -89,8 +89,6 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
   readonly #started: Promise<void>
   /** A request that waits until the other servers are known, and the messages behind it. */
   #held: (() => void)[] | undefined
-  /** Resolves when the latest message has been published, or has failed. */
-  #sent: Promise<unknown> | undefined
 
   /** Subscribes at once, because Socket.IO 4.8.0 and 4.8.1 never call `init`. */
   constructor(namespace: FullNamespace, shared: Shared) {
@@ -126,12 +124,10 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
     return this.#started
   }
 
-  /** Waits for the queued messages, because the application closes its client next. */
-  override async close(): Promise<void> {
+  override close(): void {
     this.#release()
     super.close()
     this.#abort.abort()
-    await this.#sent
   }
 
   /**
@@ -188,8 +184,7 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
     try {
       const strings = split(message)
       return () => {
-        for (const text of strings)
-          this.#sent = this.#shared.client.publish(channel, text, this.#publishOptions).catch(onError)
+        for (const text of strings) this.#shared.client.publish(channel, text, this.#publishOptions).catch(onError)
       }
     } catch (error) {
       return () => onError(error)
@@ -279,7 +274,7 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
     const { markers, id: server, warn } = this.#shared
     if (error instanceof RingholdError && error.code === 'RINGHOLD_CLOSED') {
       const detail = 'the client was closed before a message reached the other servers'
-      const advice = 'Await `io.close()` before you close the client.'
+      const advice = 'Close the server first, and give `client.close` a `timeoutMs` in which its queue can drain.'
       warn(new RingholdError('RINGHOLD_MESSAGES_MISSED', { detail, advice }))
       return
     }
