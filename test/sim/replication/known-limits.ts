@@ -1,6 +1,6 @@
 /**
  * Simulator plans that still violate a guarantee, each named after the cause. docs/guarantees.md and
- * docs/internals/faults.md describe these limits. Once a limit is fixed, its plan moves to kept-plans.ts. A plan
+ * docs/internals/faults.md describe these limits. Once a limit is fixed, its plan moves to kept-plans.jsonl. A plan
  * should show its violation with many seeds, because the test tries only its own seed and a few following ones.
  */
 import { retainedBytesFor } from '../../node/replication/bare-parts.ts'

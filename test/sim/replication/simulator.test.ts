@@ -3,6 +3,7 @@
  * plan that has ever failed. `npm run sim:long` runs any number of plans, and SIM_SEED=N repeats a single one.
  */
 import t, { test } from 'tap'
+import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { sampledCases } from '../../sample.ts'
 import { holdIn, seedsFrom } from '../plans.ts'
 import { keptPlans } from './kept-plans.ts'
@@ -21,6 +22,14 @@ test('generated plans violate no invariant, and two runs of a plan produce the s
 )
 
 if (SIM_SEED === undefined) {
+  test('the regression plans have only kinds of fault and settings that exist', async (t) => {
+    const unknown = Object.values(keptPlans).flatMap(({ faults, settings, limits }) => [
+      ...faults.map(({ type }) => type).filter((type) => !kinds.includes(type) && type !== 'roll'),
+      ...Object.keys({ ...settings, ...limits?.settings }).filter((name) => !(name in defaultReplicationSettings)),
+    ])
+    t.strictSame(unknown, [])
+  })
+
   test('the generated plans and the regression plans together cover every kind of fault', async (t) => {
     const plans = [...seeds.map(planOf), ...Object.values(keptPlans)]
     const seen = new Set(plans.flatMap(({ faults }) => faults.map(({ type }) => type)))
