@@ -105,6 +105,24 @@ test('while a client closes, its loaders can make calls, and other code cannot',
   t.strictSame(await other.getMany(['page', 'sum']), [[1, 2], 1])
 })
 
+test('a function that outlives the client ends its update at once, and its load at the timeout', async (t) => {
+  const client = await Ringhold.connect(await optionsOf())
+  const { open, opened } = gate()
+  let running = 0
+  const after = (promise: Promise<unknown>) => () => {
+    running++
+    return promise.then(() => 1)
+  }
+  const never = new Promise(() => {})
+  const updating = t.rejects(client.update('hung update', after(never)), closed)
+  const slow = client.getOrSet('slow load', after(opened))
+  await until(() => running === 2, 'the functions')
+  const hung = client.getOrSet('hung load', () => client.destroy().then(after(never)), { loadTimeoutMs: 100 })
+  await Promise.all([updating, t.rejects(hung, { code: 'RINGHOLD_TIMEOUT' })])
+  open()
+  t.equal(await slow, 1)
+})
+
 test('close waits for the reload of a stale value', async (t) => {
   const options = await optionsOf()
   await using observer = await Ringhold.connect(options)

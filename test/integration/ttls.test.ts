@@ -67,6 +67,23 @@ test('every way of passing a TTL refuses a timestamp, and accepts the durations 
   }
 })
 
+test('update does not extend the TTL by the time that its function takes', async (t) => {
+  await using client = await Ringhold.connect({
+    nodes: (await sharedFleet(1))[0]?.clientUrl as string,
+    timeoutMs: 30_000,
+  })
+  const ttlMs = async () => (await client.getEntry('kept expiry'))?.ttlMs as number
+  await client.set('kept expiry', 0, { ttlMs: hourMs })
+  let leftMs = 0
+  await client.update('kept expiry', async () => {
+    const beforeMs = await ttlMs()
+    do leftMs = await ttlMs()
+    while (leftMs > beforeMs - 100)
+    return 1
+  })
+  t.ok((await ttlMs()) <= leftMs)
+})
+
 test('update keeps a remaining TTL that happens to be close to the current time', async (t) => {
   const nodes = await startFleet(t, 1)
   await settle(nodes)

@@ -95,6 +95,32 @@ test('with failOpen, updates that conflict until their timeout reject, and so do
   t.equal(cache.stats().failedOpen, 0)
 })
 
+test('an update that times out reports an unknown outcome only if its write was in flight', async (t) => {
+  const fleet = await fakeFleet(t, 1)
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 30_000 })
+  const hung = () => new Promise<number>(() => {})
+  const calls = [hung, plusOne].map((compute, at) => cache.update('a', compute, { timeoutMs: at === 0 ? 200 : 50 }))
+  await Promise.all(calls.map((call) => t.rejects(call, { code: 'RINGHOLD_TIMEOUT', executed: 'no' })))
+  fleet.node('node-1').onCommand = ({ command }) => {
+    if (command.type === 'set') void cache.destroy()
+    return command.type === 'set'
+  }
+  await t.rejects(cache.update('a', plusOne), { code: 'RINGHOLD_CLOSED', executed: 'unknown' })
+})
+
+test('a slow update succeeds although its key is touched during every call of its function', async (t) => {
+  const fleet = await fakeFleet(t, 1)
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 30_000 })
+  await cache.set('a', 1)
+  const seen: unknown[] = []
+  const result = await cache.update<number>('a', async (count = 0) => {
+    // Like a touch, a set of the same value changes only the version.
+    if (seen.push(count) < 9) await cache.set('a', Math.min(count + 1, 3))
+    return count + 10
+  })
+  t.strictSame([seen, result, await cache.get('a')], [[1, 2, 3], 13, 13])
+})
+
 test('an update only backs off if the coordinator behind a forwarding node has no turns', async (t) => {
   const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')

@@ -28,6 +28,17 @@ export type Condition =
  */
 export const turnVersion: Version = Number.MAX_SAFE_INTEGER
 
+/**
+ * Another version that no entry has. As the second one in a version condition, it makes a set keep the expiry of the
+ * entry that it replaces. An older node reads it as any other version, and uses the command's TTL.
+ */
+export const keepExpiryVersion: Version = turnVersion - 1
+
+/** Returns whether a set with this condition keeps the entry's expiry. */
+export function keepsExpiry(condition: Condition | undefined): boolean {
+  return condition?.type === 'version' && condition.versions[1] === keepExpiryVersion
+}
+
 /** Returns whether a condition ends with `turnVersion`. */
 export function listsTurn(condition: Condition | undefined): boolean {
   return condition?.type === 'version' && condition.versions.at(-1) === turnVersion

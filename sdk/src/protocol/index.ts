@@ -56,6 +56,8 @@ export {
   type GetCommand,
   type Hit,
   type IncrementCommand,
+  keepExpiryVersion,
+  keepsExpiry,
   type LeaseCommand,
   listsTurn,
   type Miss,

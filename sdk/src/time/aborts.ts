@@ -1,7 +1,7 @@
 /** Helpers for AbortSignal: shared abort listeners, and running application code with a timeout. */
 import { RingholdError } from '../protocol/index.ts'
 import { Alarm, type Deadlines } from './deadlines.ts'
-import { now } from './timers.ts'
+import { clearTimeout, now, setTimeout } from './timers.ts'
 
 /**
  * The callbacks for each AbortSignal, which share a single event listener. Hundreds of calls may use the same signal,
@@ -44,24 +44,32 @@ export interface TimeLimit {
   readonly timeoutDetail: () => string
   /** The error's advice, if the limit is not the `timeoutMs` option. */
   readonly advice?: string
+  /** Whether the work may have changed anything. It is read when the time is up. */
   readonly executed: 'no' | 'unknown'
+  /** Whether the work is pointless without the client, and ends with RINGHOLD_CLOSED when the client is destroyed. */
+  readonly needsClient?: boolean
 }
 
-/**
- * Runs application code with a signal that is aborted on timeout. The work continues if the client is closed meanwhile.
- */
+/** Runs application code with a signal that is aborted on timeout, even if the client is closed meanwhile. */
 export async function withTimeout<T>(
   client: { readonly deadlines: Deadlines; readonly isDestroyed: boolean },
   work: (signal: AbortSignal) => Promise<T>,
-  { timeoutMs, signal, timeoutDetail, advice, executed }: TimeLimit,
+  limit: TimeLimit,
 ): Promise<T> {
+  const { timeoutMs, signal, timeoutDetail, advice } = limit
   const abort = new AbortController()
+  const begunMs = now()
+  const timeOut = () =>
+    abort.abort(new RingholdError('RINGHOLD_TIMEOUT', { detail: timeoutDetail(), advice, executed: limit.executed }))
+  let timer: NodeJS.Timeout | undefined
+  // Destroying a client rings all of its alarms early.
   const alarm = new Alarm(() => {
-    if (!client.isDestroyed)
-      abort.abort(new RingholdError('RINGHOLD_TIMEOUT', { detail: timeoutDetail(), advice, executed }))
+    if (!client.isDestroyed) timeOut()
+    else if (limit.needsClient) abort.abort(new RingholdError('RINGHOLD_CLOSED', { executed: limit.executed }))
+    else timer = setTimeout(timeOut, Math.max(0, begunMs + timeoutMs - now())).unref()
   })
   const leave = () => abort.abort(signal?.reason)
-  client.deadlines.add(alarm, timeoutMs, now())
+  client.deadlines.add(alarm, timeoutMs, begunMs)
   if (signal?.aborted) leave()
   else if (signal !== undefined) onAbort(signal, leave)
   try {
@@ -69,6 +77,7 @@ export async function withTimeout<T>(
   } finally {
     if (signal !== undefined) offAbort(signal, leave)
     client.deadlines.remove(alarm)
+    clearTimeout(timer)
   }
 }
 

@@ -19,14 +19,16 @@ import {
   collectionTypeOf,
   type DeleteCommand,
   type GetCommand,
+  type Hit,
   isEmptyCollection,
+  keepExpiryVersion,
   RingholdError,
   storedCollectionOf,
   turnVersion,
   withUnknownOutcome,
 } from '../protocol/index.ts'
-import { deleteDecoder, setDecoder } from '../results.ts'
-import { untilAborted, withTimeout } from '../time/aborts.ts'
+import { deleteDecoder, setDecoder, type ValueDecoders } from '../results.ts'
+import { type TimeLimit, untilAborted, withTimeout } from '../time/aborts.ts'
 import { now, setImmediate, setTimeout } from '../time/timers.ts'
 import { offersTurns, Turn } from './turn.ts'
 import type { UpdateQueue } from './update-queues.ts'
@@ -80,13 +82,23 @@ export async function update<T>(
     turn: undefined,
     isComputing: false,
     isRefused: false,
+    isWriting: false,
+    computed: undefined,
     conflicts: 0,
   }
   const timeoutDetail = () => {
-    const wait = isHeldUp(queue, call) ? ', while other updates of the key went first' : ''
+    const wait = isHeldUp(queue, call) ? ', while other writes of the key went first' : ''
     return `the update timed out after ${call.timeoutMs} ms and ${round.conflicts} conflicts with other writes to the key${wait}`
   }
-  const limit = { timeoutMs: call.timeoutMs, signal: call.signal, timeoutDetail, executed: 'unknown' } as const
+  const limit: TimeLimit = {
+    timeoutMs: call.timeoutMs,
+    signal: call.signal,
+    timeoutDetail,
+    needsClient: true,
+    get executed() {
+      return round.isWriting ? 'unknown' : 'no'
+    },
+  }
   const work = (signal: AbortSignal) =>
     engine.updates.run(id, queue, () => runInQueue(context, round, { ...call, signal, failOpen: false }))
   const startedMs = now()
@@ -131,6 +143,8 @@ async function checkForDeadlock<T>(round: Round<T>, result: Promise<unknown>): P
   }
 }
 
+type StoredValue = Pick<Hit, 'value' | 'contentType'>
+
 /** The state of one update. */
 interface Round<T> {
   /** The key as the application gave it. */
@@ -149,6 +163,10 @@ interface Round<T> {
   isComputing: boolean
   /** Whether the call was rejected while the update was queued, so that it must not run. */
   isRefused: boolean
+  /** Whether the update has sent a write that is not known to have conflicted. */
+  isWriting: boolean
+  /** The last result of `compute` after a conflict, with the stored value from which it was computed. */
+  computed: { readonly from: StoredValue; readonly value: T } | undefined
   conflicts: number
 }
 
@@ -201,16 +219,22 @@ async function tryOnce<T>(
     round.isComputing = queue.isComputing = false
     return result
   }
-  const { entry: found, version } = await engine.step(read, call, decoders.present)
+  // Most updates never conflict, and need no copy of the stored value.
+  const decoder: ReadDecoder = round.conflicts === 0 ? decoders.present : withStoredValue(decoders.present)
+  const { entry: found, version, from } = await engine.step(read, call, decoder)
   const entry = validator && found ? await computing(() => validator.entry(key, Promise.resolve(found), call)) : found
-  const value = await computing(() => compute(entry?.value as T | undefined))
+  // A touch changes only the version. If `compute` ran again for each, a slow one would never win against frequent touches.
+  const known = from && round.computed && isSameValue(from, round.computed.from) ? round.computed : undefined
+  const value = known ? known.value : await computing(() => compute(entry?.value as T | undefined))
   if (value === undefined) return undefined
+  round.computed = from && { from, value }
   let output: unknown = value
   const givesWay = round.turn === undefined && offersTurns(engine, read.key)
-  const condition =
-    version === undefined ? { ifAbsent: true } : { ifVersion: givesWay ? [version, turnVersion] : version }
+  const keepsExpiry = options.ttlMs === undefined && entry?.ttlMs !== undefined
+  const markers = [...(keepsExpiry ? [keepExpiryVersion] : []), ...(givesWay ? [turnVersion] : [])]
+  const condition = version === undefined ? { ifAbsent: true } : { ifVersion: [version, ...markers] }
   // A Redis hash, set or sorted set keeps its type, because Redis clients could not read its elements from JSON.
-  const { contentType = collectionTypeOf(entry?.contentType)?.contentType } = options
+  const { contentType = collectionTypeOf(found?.contentType)?.contentType } = options
   const collection = collectionTypeOf(contentType)
   let isWritten: boolean
   if (collection !== undefined && isEmptyCollection(collection, value)) {
@@ -218,6 +242,7 @@ async function tryOnce<T>(
     if (version === undefined) return output as T
     const command = deleteCommand(target, key, { ...options, ...condition })
     engine.loads.supersede(command)
+    round.isWriting = true
     isWritten = await engine.step(command, call, removalDecoder)
   } else {
     const ttlMs = options.ttlMs ?? (entry === undefined ? target.ttlMs : entry.ttlMs)
@@ -226,11 +251,31 @@ async function tryOnce<T>(
     const command = setCommand({ ...target, ttlMs }, key, stored, { ...options, tags, contentType, ...condition })
     if (validator !== undefined) output = await computing(() => validator.outputOfWritten(command, call))
     engine.loads.supersede(command)
+    round.isWriting = true
     isWritten = (await engine.step(command, call, setDecoder)).stored
   }
+  round.isWriting = isWritten
   if (!isWritten) return conflict
   round.turn = undefined
   return output as T
+}
+
+type ReadDecoder = ResultDecoder<GetCommand, ReturnType<ValueDecoders['present']['read']> & { from?: StoredValue }>
+
+/** Adds a copy of a fresh entry's stored value to the result of a read. `compute` may change the original's bytes. */
+function withStoredValue({ read, whenUnreachable }: ValueDecoders['present']): ReadDecoder {
+  return {
+    read: (outcome, command) => {
+      const result = read(outcome, command)
+      if (outcome.type !== 'hit' || result.entry === undefined) return result
+      return { ...result, from: { value: Buffer.from(outcome.value), contentType: outcome.contentType } }
+    },
+    whenUnreachable,
+  }
+}
+
+function isSameValue(one: StoredValue, other: StoredValue): boolean {
+  return one.contentType === other.contentType && Buffer.compare(one.value, other.value) === 0
 }
 
 /** Returns whether a conditional delete took effect. The delete of a stale value reports 'absent', with a version. */

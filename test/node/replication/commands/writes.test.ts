@@ -1,4 +1,4 @@
-import type { ByteCommand, Condition } from '@ringhold/sdk/protocol'
+import { type ByteCommand, type Condition, keepExpiryVersion } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { largeRecordBytes } from '#node/replication/commands/replica-logs.js'
 import { dataParts } from '#node/replication/data-parts.js'
@@ -28,6 +28,22 @@ test('a write is readable only once a replica has it, and is acknowledged once a
     if (ms === 25) t.equal(a?.storedValue(key), 'x', 'the coordinator applies the write after the first reply')
   }
   t.match(box?.answer, { by: 'a', outcome: { type: 'created', copies: 3 } })
+})
+
+test('a conditional set can keep the exact expiry of the entry that it replaces', async (t) => {
+  const net = fleet(['a', 'b'])
+  const key = net.keyOf('a', ['a', 'b'])
+  const [a, b] = [net.node('a'), net.node('b')]
+  const place = { token: a.engine.ring.token(key), cache: 'default', key: Buffer.from(key) }
+  const expiresAt = net.now + 1_000
+  a.set(key, 'first', { ttlMs: 1_000 })
+  net.run(300)
+  const versions = [a.store.version(place, net.now) as number, keepExpiryVersion]
+  b.set(key, 'second', { ttlMs: 1_000, condition: { type: 'version', versions } })
+  net.run(20)
+  t.strictSame([a.storedValue(key), a.store.read(place, net.now)?.expiresAt], ['second', expiresAt])
+  net.run(700)
+  t.strictSame([a.storedValue(key), b.storedValue(key)], [undefined, undefined])
 })
 
 /** Returns a set command with an idempotency key. Using the same sequence number again simulates a retry. */

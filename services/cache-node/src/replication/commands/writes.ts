@@ -12,6 +12,7 @@
 import {
   assert,
   cachesMax,
+  keepsExpiry,
   listsTurn,
   type Outcome,
   RingholdError,
@@ -19,7 +20,7 @@ import {
   withUnknownOutcome,
 } from '@ringhold/sdk/protocol'
 import type { Leases } from '../../leases/leases.ts'
-import { absenceOf } from '../../store/content-types.ts'
+import { absenceOf, freshOf } from '../../store/content-types.ts'
 import type { Change, Entry, EntryView, KeyLocation, KeyRange, WriteRefusal, WriteResult } from '../../store/store.ts'
 import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -291,6 +292,11 @@ export class Writes {
     entry.pointAt(command)
     entry.version = version
     entry.expiresAt = command.ttlMs === undefined ? undefined : now + command.ttlMs
+    if (command.ttlMs !== undefined && keepsExpiry(command.condition)) {
+      const replaced = store.change(command, now)
+      // An entry that has turned stale meanwhile has no time left, so its successor expires at once.
+      if (replaced?.type === 'entry') entry.expiresAt = freshOf(replaced, now)?.expiresAt ?? now + 1
+    }
     return entry
   }
 
