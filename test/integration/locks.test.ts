@@ -68,15 +68,19 @@ test('a job that waits for its own lock is a deadlock, but another call of the s
   await t.rejects(client.withLock('report', inner, options), { code: 'RINGHOLD_DEADLOCK' })
   const { result } = await startJob(client, async () => 1)
   t.strictSame(await client.withLock('report', () => 2), { acquired: false })
-  await Promise.all([client.close({ timeoutMs: patienceMs }), result])
+  await Promise.all([client.close({ timeoutMs: patienceMs }), t.rejects(result, { code: 'RINGHOLD_CLOSED' })])
 })
 
 test('close aborts a job and ends a wait, and lets the job finish and release its lock', async (t) => {
   const [client, observer] = [await clientOf(t), await clientOf(t)]
-  const { result } = await startJob(client, async ({ reason }) => [reason.code, await client.has('report')])
+  let seen: unknown
+  const { result } = await startJob(client, async ({ reason }) => {
+    seen = [reason.code, await client.has('report')]
+  })
   const waiting = client.withLock('report', () => t.fail('the job ran'), { waitMs: patienceMs })
-  await Promise.all([t.rejects(waiting, { code: 'RINGHOLD_CLOSED' }), client.close({ timeoutMs: patienceMs })])
-  t.strictSame(await result, { acquired: true, value: ['RINGHOLD_CLOSED', true] })
+  const closed = { code: 'RINGHOLD_CLOSED' }
+  await Promise.all([t.rejects(waiting, closed), t.rejects(result, closed), client.close({ timeoutMs: patienceMs })])
+  t.strictSame(seen, ['RINGHOLD_CLOSED', true])
   t.notOk(await observer.has('report'))
   await t.rejects(client.withLock('report', String), { code: 'RINGHOLD_CLOSED' })
 })

@@ -92,11 +92,12 @@ export async function withLock<T>(
     const [outcome] = await Promise.allSettled([
       runAs(engine, grant.id, () => job({ signal: abort.signal, fence: grant.version })),
     ])
-    const wasAborted = signal?.aborted
+    // A job that was asked to stop may have returned with half of its work done.
+    const wasAborted = abort.signal.aborted
     await holder.release()
     if (holder.loss !== undefined) throw lossError(holder.loss, outcome)
     if (outcome.status === 'rejected') throw outcome.reason
-    if (wasAborted) throw signal?.reason
+    if (wasAborted) throw abort.signal.reason
     return { acquired: true, value: outcome.value }
   } finally {
     if (signal !== undefined) offAbort(signal, onCallerAbort)
