@@ -83,6 +83,7 @@ import {
 } from './results.ts'
 import { isTraced, traced } from './tracing/channels.ts'
 import { type UpdateOptions, update } from './updating/update.ts'
+import { settingsAfterWait } from './validation/delayed-calls.ts'
 import { Validator } from './validation/validator.ts'
 
 /** How many values `entries` fetches at a time. */
@@ -394,7 +395,7 @@ export class Cache<Value = unknown> {
    * RINGHOLD_BAD_OPTION if `prefix` is present but empty or undefined.
    */
   clear(options: ListOptions = noOptions): Promise<void> {
-    return this.#engine.runWhole(() => {
+    return this.#invalidating(options, () => {
       this.#engine.loads.supersedeAll(this.name, { prefix: options?.prefix })
       return this.#engine.near.clearing(this.name, clear(this.#listingContext, options))
     })
@@ -403,7 +404,7 @@ export class Cache<Value = unknown> {
   /** Deletes every entry of this cache that has the tag, or any of the tags in an array. */
   async invalidateTag(tag: string | readonly string[], options: CallOptions = noOptions): Promise<void> {
     const tags = typeof tag === 'string' ? [tag] : listOf(tag, 'tags')
-    return this.#engine.runWhole(() => {
+    return this.#invalidating(options, () => {
       this.#engine.loads.supersedeAll(this.name, { tags })
       return this.#engine.near.clearing(this.name, invalidate(this.#listingContext, tags, options), tags)
     })
@@ -463,14 +464,16 @@ export class Cache<Value = unknown> {
   }
 
   #setIfValid(validator: Validator, command: CountedSet, settings: CallSettings): Promise<SetResult> {
-    const engine = this.#engine
-    engine.admit()
+    this.#engine.begin()
     const validation = validator.check([command], settings)
-    const start = () => {
-      engine.loads.supersede(command)
-      return engine.step(command, settings, setDecoder)
-    }
-    return engine.delayed.inOrder([command], start, { signal: settings.signal, validation })
+    this.#engine.loads.supersede(command)
+    return this.#engine.stepInOrder(command, settings, setDecoder, validation)
+  }
+
+  /** Runs an invalidation as one call, after the earlier writes that are waiting for a schema. */
+  #invalidating(options: CallOptions, start: () => Promise<void>): Promise<void> {
+    const settingsOf = () => givenSettings(options ?? noOptions, this.#settings)
+    return this.#engine.runWhole(() => this.#engine.delayed.afterAll(this.name, settingsOf, start))
   }
 
   async #entry<T>(
@@ -518,13 +521,14 @@ export class Cache<Value = unknown> {
     this.#engine.begin()
     const isSet = commands[0]?.type === 'set'
     const validation = isSet ? this.#validator?.check(commands as readonly CountedSet[], settings) : undefined
-    const execute = () => executeMany(this.#engine, commands, { settings, ownSettings, read, onProgress, doneBefore })
-    const start = () => {
-      for (const command of commands) if (command.type !== 'get') this.#engine.loads.supersede(command)
+    for (const command of commands) if (command.type !== 'get') this.#engine.loads.supersede(command)
+    const start = (givenUp: AbortSignal | undefined) => {
+      const options = { settings: settingsAfterWait(settings, givenUp), read, onProgress, doneBefore }
+      const execute = () => executeMany(this.#engine, commands, givenUp ? options : { ...options, ownSettings })
       return isTraced() ? traced(commands, execute) : execute()
     }
     const { values, failures } = await this.#engine.wholeCalls.run(() =>
-      this.#engine.delayed.inOrder(commands, start, { signal: settings.signal, validation }),
+      this.#engine.delayed.inOrder(commands, settings, start, validation),
     )
     if (failures.size === 0) return values as R[]
     const failed = new Map<string, RingholdError>()

@@ -47,7 +47,7 @@ import { loadUndici } from './transport/http-pools.ts'
 import { BusyWait } from './tuning/busy-wait.ts'
 import { keepTicksFast } from './tuning/ticks.ts'
 import { UpdateQueues } from './updating/update-queues.ts'
-import { DelayedCalls } from './validation/delayed-calls.ts'
+import { DelayedCalls, settingsAfterWait } from './validation/delayed-calls.ts'
 
 /** The current state of a client, and its counters since it was created. */
 export interface ClientStats extends Readonly<Counters> {
@@ -103,11 +103,7 @@ export class Engine implements CallDependencies {
   })
   readonly plainCalls: PlainCalls = new PlainCalls(this)
   readonly wholeCalls = new WholeCalls()
-  readonly delayed: DelayedCalls = new DelayedCalls({
-    wholeCalls: this.wholeCalls,
-    onWrite: (command) => this.near.wrote(command),
-    beginStep: () => this.beginStep(),
-  })
+  readonly delayed: DelayedCalls = new DelayedCalls(this)
   readonly recovery: Recovery
   readonly busyWait: BusyWait
   readonly loads = new Loads()
@@ -231,14 +227,25 @@ export class Engine implements CallDependencies {
   /** Works like `run`, for a command of a call in flight. It also runs while the client is closing. */
   step<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
     this.beginStep()
-    if (this.delayed.holdsBack(command)) return this.#stepLater(command, settings, decoder)
+    if (this.delayed.holdsBack(command)) return this.stepInOrder(command, settings, decoder, undefined)
+    return this.#traced(command, settings, decoder)
+  }
+
+  /** Runs a command of a call that has begun, after the validation of its value and the delayed calls on its key. */
+  stepInOrder<C extends Command, R>(
+    command: C,
+    settings: CallSettings,
+    decoder: ResultDecoder<C, R>,
+    validation: Promise<void> | undefined,
+  ): Promise<R> {
+    const start = (givenUp?: AbortSignal) => this.#traced(command, settingsAfterWait(settings, givenUp), decoder)
+    return this.delayed.inOrder([command], settings, start, validation)
+  }
+
+  #traced<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
     return isTraced()
       ? traced([command], () => this.#run(command, settings, decoder))
       : this.#run(command, settings, decoder)
-  }
-
-  #stepLater<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
-    return this.delayed.inOrder([command], () => this.step(command, settings, decoder), settings)
   }
 
   #run<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {

@@ -181,7 +181,12 @@ test('a schema that hangs ends with the timeout, the signal or the client, and c
   let validations = 0
   const prices = raw.cache('default', { schema: priceSchema(() => new Promise(() => validations++)) })
   await raw.set('a', { cents: 100 })
-  await t.rejects(prices.set('a', { cents: 1 }, { timeoutMs: 1 }), { code: 'RINGHOLD_TIMEOUT', message: /schema/ })
+  const timedOut = { code: 'RINGHOLD_TIMEOUT', message: /schema/, executed: 'no' }
+  await t.rejects(prices.set('a', { cents: 1 }, { timeoutMs: 1, failOpen: false }), timedOut)
+  const unsent = { stored: false, reason: 'unreachable' }
+  const quiet = { timeoutMs: 1, failOpen: false, ack: 'none' } as const
+  t.match(await prices.set('a', { cents: 1 }, quiet), unsent)
+  t.match(await prices.setMany([['a', { cents: 1 }, { timeoutMs: patienceMs }]], quiet), [unsent])
   const caller = new AbortController()
   const { signal } = caller
   const aborted = Promise.allSettled([
@@ -189,12 +194,30 @@ test('a schema that hangs ends with the timeout, the signal or the client, and c
     prices.update('a', () => ({ cents: 1 }), { signal }),
     prices.getOrSet('a', () => ({ cents: 1 }), { signal }),
   ])
-  await until(() => validations === 4, 'the schema has been called')
+  await until(() => validations === 6, 'the schema has been called')
   caller.abort('stop')
   t.strictSame(await aborted, Array(3).fill({ status: 'rejected', reason: 'stop' }))
   t.strictSame(await raw.get('a'), { cents: 100 })
   const closed = { code: 'RINGHOLD_CLOSED' }
-  await Promise.all([t.rejects(prices.set('a', { cents: 1 }), closed), t.rejects(raw.get('a'), closed), raw.destroy()])
+  const pending = [t.rejects(prices.set('a', { cents: 1 }), closed), t.rejects(raw.get('a'), closed)]
+  t.equal(await raw.get('a', { timeoutMs: 1 }), undefined, 'a call behind the write has its own timeout')
+  await t.rejects(raw.invalidateTag('tag', { timeoutMs: 1 }), timedOut)
+  await Promise.all([...pending, t.resolves(raw.delete('a', { ack: 'none' })), raw.destroy()])
+})
+
+test('clear and invalidateTag are sent after a write that waits for its schema', async (t) => {
+  const raw = await clientOf(t)
+  await raw.connect()
+  const { open, opened } = gate()
+  const prices = raw.cache('default', { schema: priceSchema(() => opened) })
+  let ended = 0
+  const write = prices.set('a', { cents: 1 }, { tags: ['tag'] })
+  const calls = [raw.clear(), raw.invalidateTag('tag')].map((call) => call.then(() => ended++))
+  await Promise.all([raw.cache('other').clear(), raw.cache('other').invalidateTag('tag')])
+  await raw.cache('other').clear()
+  t.equal(ended, 0)
+  open()
+  await Promise.all([write, ...calls])
 })
 
 test('close waits for an asynchronous schema', async (t) => {

@@ -30,6 +30,7 @@ import {
 } from '../protocol/index.ts'
 import { untilAborted } from '../time/aborts.ts'
 import { clearTimeout, now, setTimeout } from '../time/timers.ts'
+import { settingsAfterWait } from '../validation/delayed-calls.ts'
 import type { Validator, Verdict } from '../validation/validator.ts'
 import { loadBatch } from './batch-loader.ts'
 import { type LoadRequest, type LoadSettings, loadAll, type MissingKey } from './load.ts'
@@ -249,8 +250,12 @@ class Caller {
     })
     const commands = remote.map(({ command }) => near?.watchedGet(command) ?? command)
     const onError = (error: unknown) => readFailed(engine, error)
-    const start = () => runAll(engine, commands, settings.call, { ...(near?.caching(decoder) ?? decoder), onError })
-    const found = await engine.delayed.inOrder(commands, start, settings.call)
+    const found = await engine.delayed.inOrder(commands, settings.call, (givenUp) =>
+      runAll(engine, commands, settingsAfterWait(settings.call, givenUp), {
+        ...(near?.caching(decoder) ?? decoder),
+        onError,
+      }),
+    )
     for (const [at, requested] of remote.entries()) requested.found = found[at]
     if (context.validator !== undefined) await validate(context.validator, keys, settings)
   }

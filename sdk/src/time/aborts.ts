@@ -36,6 +36,11 @@ export function offAbort(signal: AbortSignal, listener: () => void): void {
   signal.removeEventListener('abort', listeners)
 }
 
+export interface TimedClient {
+  readonly deadlines: Deadlines
+  readonly isDestroyed: boolean
+}
+
 export interface TimeLimit {
   readonly timeoutMs: number
   /** An optional signal with which the caller can abort the work before it times out. */
@@ -52,7 +57,7 @@ export interface TimeLimit {
 
 /** Runs application code with a signal that is aborted on timeout, even if the client is closed meanwhile. */
 export async function withTimeout<T>(
-  client: { readonly deadlines: Deadlines; readonly isDestroyed: boolean },
+  client: TimedClient,
   work: (signal: AbortSignal) => Promise<T>,
   limit: TimeLimit,
 ): Promise<T> {
@@ -78,6 +83,27 @@ export async function withTimeout<T>(
     if (signal !== undefined) offAbort(signal, leave)
     client.deadlines.remove(alarm)
     clearTimeout(timer)
+  }
+}
+
+/** Waits for a promise, but rejects at the timeout, when the signal is aborted, or when the client is destroyed. */
+export async function untilDeadline<T>(
+  client: TimedClient,
+  promise: Promise<T>,
+  { timeoutMs, signal, ...facts }: Pick<TimeLimit, 'timeoutMs' | 'signal' | 'executed'> & { readonly detail: string },
+): Promise<T> {
+  let reject: (error: RingholdError) => void = () => {}
+  const expired = new Promise<never>((_, given) => {
+    reject = given
+  })
+  const alarm = new Alarm(() =>
+    reject(client.isDestroyed ? new RingholdError('RINGHOLD_CLOSED') : new RingholdError('RINGHOLD_TIMEOUT', facts)),
+  )
+  client.deadlines.add(alarm, timeoutMs, now())
+  try {
+    return await untilAborted(Promise.race([promise, expired]), signal)
+  } finally {
+    client.deadlines.remove(alarm)
   }
 }
 

@@ -14,9 +14,7 @@ import { type Codec, copyOfEncoded, type Encoded } from '../codecs/codec.ts'
 import type { Engine } from '../engine.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { type Entry, type Lookup, RingholdPartialError } from '../results.ts'
-import { untilAborted } from '../time/aborts.ts'
-import { Alarm } from '../time/deadlines.ts'
-import { now } from '../time/timers.ts'
+import { untilDeadline } from '../time/aborts.ts'
 import { checkSchema, type SchemaResult, type StandardSchema, summaryOf } from './standard-schema.ts'
 
 /** The schema's output for a value, or the reason why it has none. */
@@ -139,29 +137,10 @@ export class Validator {
   }
 
   #all(verdicts: (Verdict | Promise<Verdict>)[], call: CallOptions): Verdict[] | Promise<Verdict[]> {
-    return verdicts.some((each) => each instanceof Promise) ? this.#wait(verdicts, call) : (verdicts as Verdict[])
-  }
-
-  /** Waits for an asynchronous schema until the timeout, an abort, or the client is destroyed. */
-  async #wait(verdicts: (Verdict | Promise<Verdict>)[], call: CallOptions): Promise<Verdict[]> {
+    if (!verdicts.some((each) => each instanceof Promise)) return verdicts as Verdict[]
     const { timeoutMs = this.#timeoutMs, signal } = call
-    const engine = this.#engine
-    let reject: (error: RingholdError) => void = () => {}
-    const expired = new Promise<never>((_, given) => {
-      reject = given
-    })
-    const alarm = new Alarm(() => {
-      const detail = `the cache's schema did not finish validating within ${timeoutMs} ms`
-      reject(
-        engine.isDestroyed ? new RingholdError('RINGHOLD_CLOSED') : new RingholdError('RINGHOLD_TIMEOUT', { detail }),
-      )
-    })
-    engine.deadlines.add(alarm, timeoutMs, now())
-    try {
-      return await untilAborted(Promise.race([Promise.all(verdicts), expired]), signal)
-    } finally {
-      engine.deadlines.remove(alarm)
-    }
+    const detail = `the cache's schema did not finish validating within ${timeoutMs} ms`
+    return untilDeadline(this.#engine, Promise.all(verdicts), { timeoutMs, signal, detail, executed: 'unknown' })
   }
 }
 
