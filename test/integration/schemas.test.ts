@@ -121,6 +121,16 @@ test('a stale value is served only if it is valid, and also if the loader return
   t.strictSame(await prices.getOrSet('old', () => ({ cents: 300 }), { ttlMs: 1, staleMs: patienceMs }), { euros: 3 })
 })
 
+test('update keeps a hash a hash, even if its fields do not match the schema', async (t) => {
+  const raw = await clientOf(t)
+  const contentType = 'application/vnd.ringhold.hash'
+  const validate = (value: unknown) => ('name' in (value as object) ? { value } : { issues: [{ message: 'no name' }] })
+  const users = raw.cache('default', { schema: { '~standard': { version: 1, validate } } })
+  await raw.set('ada', { fullName: 'Ada' }, { contentType })
+  t.strictSame(await users.update('ada', (user) => user ?? { name: 7 }), { name: '7' })
+  t.equal((await raw.getEntry('ada'))?.contentType, contentType)
+})
+
 test('a loader may find nothing, and that result can be cached', async (t) => {
   const prices = (await clientOf(t)).cache('default', { schema: priceSchema() })
   const options = { missingTtlMs: 10 * patienceMs }
