@@ -45,12 +45,17 @@ export class RequestDispatcher {
   }
 
   serve(requestId: number, envelope: PeerEnvelope, request: PeerRequest): void {
-    const { context, data, claims, invalidator, replicaReads, replicaWrites, batchExecution, scan, failovers } =
-      this.#parts
+    const { context, replicaWrites } = this.#parts
+    if (request.type !== 'apply') this.#serveOther(requestId, envelope, request)
+    else context.sendReply(requestId, { type: 'applied', results: replicaWrites.apply(request.records, envelope.from) })
+  }
+
+  /** This is separate from `serve`, because V8 would allocate the closure for every replicated write. */
+  #serveOther(requestId: number, envelope: PeerEnvelope, request: Exclude<PeerRequest, { type: 'apply' }>): void {
+    const { context, data, claims, invalidator, replicaReads, batchExecution, scan, failovers } = this.#parts
     const { from, clock } = envelope
     const reply = (message: PeerReply) => context.sendReply(requestId, message)
-    if (request.type === 'apply') reply({ type: 'applied', results: replicaWrites.apply(request.records, from) })
-    else if (request.type === 'command') this.#serveCommand(request, clock, forwardedBy(from), reply)
+    if (request.type === 'command') this.#serveCommand(request, clock, forwardedBy(from), reply)
     else if (request.type === 'commands') batchExecution.serve(request, clock, forwardedBy(from), reply)
     else if (request.type === 'claim') this.#serveClaim(request, from, reply)
     else if (request.type === 'follow') reply(data.followers.serve(request, envelope))

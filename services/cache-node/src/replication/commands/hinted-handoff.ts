@@ -149,7 +149,11 @@ export class HintedHandoff {
   /** Sends an owner its next batch of hints, unless a batch is already in flight. */
   replay(owner: string): void {
     const backlog = this.#backlogs.get(owner)
-    if (backlog === undefined || backlog.inFlight > 0 || this.#options.peers.isAway(owner)) return
+    if (backlog?.inFlight === 0 && !this.#options.peers.isAway(owner)) this.#replayBatch(owner, backlog)
+  }
+
+  /** This is separate from `replay`, because V8 would allocate the closure's context after every replicated write. */
+  #replayBatch(owner: string, backlog: HintBacklog): void {
     const records: ReplicatedRecord[] = []
     const locations: KeyLocation[] = []
     let bytes = 0
