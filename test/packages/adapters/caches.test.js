@@ -74,7 +74,7 @@ test.each([
   // Vitest cannot load the ES module of this release.
   ['5', createRequire(import.meta.url)('keyv-lowest')],
   ['6', LowestKeyv6],
-])('the first release of Keyv %s stores, lists and clears its namespace', async (_version, Keyv) => {
+])('the lowest version of Keyv %s stores, lists and clears its namespace', async (_version, Keyv) => {
   const cache = emptyCache()
   const [shop, other] = ['shop', 'other'].map((namespace) => new Keyv({ store: new KeyvRinghold(cache), namespace }))
   await Promise.all([shop.set('a', { list: [1] }, 3_600_000), shop.set('b', 2), other.set('a', 3)])
