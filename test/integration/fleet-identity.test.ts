@@ -156,7 +156,9 @@ test('a load balancer with one node of another fleet does not move the client th
   const impostor = await impostorOf(t, 'n1', hidden)
   service.point(socketOf(node))
   const { client, changes } = await clientOf(t, [service], { routing: 'forwarded', checkIntervalMs: 20 })
-  service.point(inTurn(() => [impostor, impostor, impostor, node].map(socketOf)))
+  // The client still connects during the teardown, when the stopped nodes no longer have an address.
+  const backends = [impostor, impostor, impostor, node].map(socketOf)
+  service.point(inTurn(() => backends))
   const { refreshes } = client.stats()
   await until(async () => {
     await client.set('session', 1)
