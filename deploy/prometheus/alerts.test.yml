@@ -156,3 +156,159 @@ tests:
           - { labels: '{alertname="RingholdCertificateExpired", fleet="shop", instance="b"}', value: 1 }
           - { labels: '{alertname="RingholdCaExpiring", fleet="blog"}', value: 1 }
           - { labels: '{alertname="RingholdTlsFilesRejected", fleet="blog", instance="c"}', value: 1 }
+
+  # A single event after 20 minutes fires each alert, which ends by itself. Counts from before the first scrape do not.
+  - interval: 1m
+    input_series:
+      - series: ringhold_node_info{instance="a", fleet="shop", status="alive", ring="r1"}
+        values: 1x60
+      - series: process_start_time_seconds{instance="a"}
+        values: -9000x60
+      - series: ringhold_resp_commands_total{instance="a"}
+        values: 0+9x60
+      - series: ringhold_resp_refused_commands_total{instance="a", command="lpush"}
+        values: _x20 1x40
+      - series: ringhold_resp_refused_commands_total{instance="a", command="watch"}
+        values: 7x19 8x40
+      - series: ringhold_resp_refused_commands_total{instance="a", command="xadd"}
+        values: 3x60
+      - series: ringhold_oversized_writes_total{instance="a"}
+        values: 4x19 5x40
+      - series: ringhold_pubsub_gaps_total{instance="a"}
+        values: 4x19 5x40
+      - series: ringhold_account_long_waits_total{instance="a", account="replication"}
+        values: 0x19 1x40
+      - series: ringhold_account_long_waits_total{instance="a", account="input"}
+        values: 2x60
+      - series: ringhold_fullest_collection_ratio{instance="a"}
+        values: 0.8x19 0.81x3 0x36
+    promql_expr_test:
+      - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples: []
+      - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
+        eval_time: 23m
+        exp_samples:
+          - { labels: '{alertname="RingholdCommandsRefused", fleet="shop", command="lpush"}', value: 1 }
+          - { labels: '{alertname="RingholdCommandsRefused", fleet="shop", command="watch"}', value: 1 }
+          - { labels: '{alertname="RingholdOversizedWrites", fleet="shop"}', value: 1 }
+          - { labels: '{alertname="RingholdCollectionNearlyFull", fleet="shop"}', value: 1 }
+          - { labels: '{alertname="RingholdPubSubGaps", fleet="shop"}', value: 1 }
+          - { labels: '{alertname="RingholdMemoryWaits", fleet="shop", account="replication"}', value: 1 }
+      - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples: []
+
+  # A node restarts after 20 minutes, and has the same counts as before by its first scrape.
+  - interval: 1m
+    input_series:
+      - series: ringhold_node_info{instance="a", fleet="shop", status="alive", ring="r1"}
+        values: 1x60
+      - series: process_start_time_seconds{instance="a"}
+        values: -9000x19 1190x40
+      - series: ringhold_resp_commands_total{instance="a"}
+        values: 0+9x60
+      - series: ringhold_resp_refused_commands_total{instance="a", command="lpush"}
+        values: 1x60
+      - series: ringhold_oversized_writes_total{instance="a"}
+        values: 1x60
+      - series: ringhold_account_long_waits_total{instance="a", account="input"}
+        values: 1x60
+    promql_expr_test:
+      - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples: []
+      - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="RingholdCommandsRefused", fleet="shop", command="lpush"}', value: 1 }
+          - { labels: '{alertname="RingholdOversizedWrites", fleet="shop"}', value: 1 }
+          - { labels: '{alertname="RingholdMemoryWaits", fleet="shop", account="input"}', value: 1 }
+      - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
+        eval_time: 31m
+        exp_samples: []
+
+  # A planned restart resets old counts, and causes gaps and waits for replicas. Node a restarts between two scrapes, and
+  # is scraped a minute after b. The fleet blog loses a node by plan. Only the fleet wiki, which is unchanged, has a fault.
+  - interval: 1m
+    input_series:
+      - series: ringhold_node_info{instance="a", fleet="shop", status="alive", ring="r1"}
+        values: 1x60
+      - series: ringhold_node_info{instance="b", fleet="shop", status="alive", ring="r1"}
+        values: 1x60
+      - series: ringhold_node_info{instance="c", fleet="blog", status="alive", ring="r1"}
+        values: 1x60
+      - series: ringhold_node_info{instance="d", fleet="wiki", status="alive", ring="r1"}
+        values: 1x60
+      - series: process_start_time_seconds{instance="a"}
+        values: -9000x20 1190x39
+      - series: process_start_time_seconds{instance="b"}
+        values: -9000x60
+      - series: process_start_time_seconds{instance="c"}
+        values: -9000x60
+      - series: process_start_time_seconds{instance="d"}
+        values: -9000x60
+      - series: ringhold_resp_commands_total{instance="a"}
+        values: 0+9x20 0+9x39
+      - series: ringhold_resp_refused_commands_total{instance="a", command="lpush"}
+        values: 5x20 stale
+      - series: ringhold_oversized_writes_total{instance="a"}
+        values: 5x20 0x39
+      - series: ringhold_account_long_waits_total{instance="a", account="input"}
+        values: 5x20 0x39
+      - series: ringhold_account_long_waits_total{instance="b", account="replication"}
+        values: 0x20 1x39
+      - series: ringhold_pubsub_gaps_total{instance="a"}
+        values: 0x20 2x39
+      - series: ringhold_pubsub_gaps_total{instance="b"}
+        values: 0x19 3x40
+      - series: ringhold_members{instance="c", status="alive"}
+        values: 3x19 2x40
+      - series: ringhold_pubsub_gaps_total{instance="c"}
+        values: 0x19 3x40
+      - series: ringhold_pubsub_gaps_total{instance="d"}
+        values: 0x19 3x40
+    promql_expr_test:
+      - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
+        eval_time: 21m
+        exp_samples: []
+      - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
+        eval_time: 23m
+        exp_samples:
+          - { labels: '{alertname="RingholdPubSubGaps", fleet="wiki"}', value: 1 }
+      - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
+        eval_time: 31m
+        exp_samples: []
+      - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
+        eval_time: 36m
+        exp_samples: []
+
+  # A node that crashes or stalls causes an alert for its gaps, although the members change too.
+  - interval: 1m
+    input_series:
+      - series: ringhold_node_info{instance="a", fleet="shop", status="alive", ring="r1"}
+        values: 1x60
+      - series: ringhold_node_info{instance="c", fleet="blog", status="alive", ring="r1"}
+        values: 1x60
+      - series: ringhold_members{instance="a", status="alive"}
+        values: 3x19 2 3x39
+      - series: ringhold_deaths_total{instance="a"}
+        values: 0x19 1x40
+      - series: ringhold_pubsub_gaps_total{instance="a"}
+        values: 0x19 1x40
+      - series: ringhold_members{instance="c", status="alive"}
+        values: 3x19 2 3x39
+      - series: ringhold_suspicions_total{instance="c"}
+        values: 0x19 1x40
+      - series: ringhold_pubsub_gaps_total{instance="c"}
+        values: 0x19 1x40
+    promql_expr_test:
+      - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
+        eval_time: 23m
+        exp_samples:
+          - { labels: '{alertname="RingholdNodesLost", fleet="shop"}', value: 1 }
+          - { labels: '{alertname="RingholdPubSubGaps", fleet="shop"}', value: 1 }
+          - { labels: '{alertname="RingholdPubSubGaps", fleet="blog"}', value: 1 }

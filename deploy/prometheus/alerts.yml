@@ -113,3 +113,92 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot use its changed TLS files'
           description: The node keeps its previous files until it restarts. Its log says what to correct.
+  # These alerts fire on a single event, because applications often hide the error, and end 10 minutes after the last one.
+  # `increase` misses events before the first scrape of a process, so every count of a new process is taken as recent.
+  - name: ringhold-applications
+    rules:
+      # Present for 15 minutes after a node of the fleet has started or stopped, unless a node has failed.
+      - record: fleet:ringhold_planned_change:present
+        expr: |
+          group by (job, namespace, fleet) (
+            (changes(ringhold_members{status="alive"}[15m]) > 0 or time() - process_start_time_seconds < 900)
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+          unless
+          group by (job, namespace, fleet) (
+            (increase(ringhold_deaths_total[10m]) > 0 or increase(ringhold_suspicions_total[10m]) > 0)
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+      # A command's series begins with its first refusal. It then has fewer samples than a series that always exists.
+      - alert: RingholdCommandsRefused
+        expr: |
+          group by (job, namespace, fleet, command) (
+            (
+              increase(ringhold_resp_refused_commands_total[10m]) > 0
+              or ringhold_resp_refused_commands_total > 0 and on (job, namespace, instance) time() - process_start_time_seconds < 600
+              or ringhold_resp_refused_commands_total > 0 and count_over_time(ringhold_resp_refused_commands_total[10m])
+                < ignoring (command) group_left count_over_time(ringhold_resp_commands_total[10m])
+            )
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: 'The fleet {{ $labels.fleet }} has refused a Redis command or script: {{ $labels.command }}'
+          description: The application may hide the error, and then fail to cache or limit. Run `ringhold doctor`.
+      - alert: RingholdOversizedWrites
+        expr: |
+          group by (job, namespace, fleet) (
+            (
+              increase(ringhold_oversized_writes_total[10m]) > 0
+              or ringhold_oversized_writes_total > 0 and on (job, namespace, instance) time() - process_start_time_seconds < 600
+            )
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: 'The fleet {{ $labels.fleet }} has refused a write as too large'
+          description: Run `ringhold doctor` for the cache and the key. Store less, or raise the cache's valueBytesMax.
+      # A restarted node learns of a collection with its next write, so the alert bridges the time until then.
+      - alert: RingholdCollectionNearlyFull
+        expr: |
+          max by (job, namespace, fleet) (
+            max_over_time(ringhold_fullest_collection_ratio[10m])
+              * on (job, namespace, instance) group_left (fleet)
+                max by (job, namespace, instance, fleet) (max_over_time(ringhold_node_info[10m]))
+          ) > 0.8
+        labels: { severity: warning }
+        annotations:
+          summary: 'A hash, set, sorted set or group in the fleet {{ $labels.fleet }} is more than 80% full'
+          description: Writes fail when it is full. Run `ringhold doctor` for the cache and the key.
+      # A planned restart can cause gaps too. The delay lets Prometheus scrape the restarted node first.
+      - alert: RingholdPubSubGaps
+        expr: |
+          group by (job, namespace, fleet) (
+            (
+              increase(ringhold_pubsub_gaps_total[10m]) > 0
+              or ringhold_pubsub_gaps_total > 0 and on (job, namespace, instance) time() - process_start_time_seconds < 600
+            )
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+          unless fleet:ringhold_planned_change:present
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Subscribers of the fleet {{ $labels.fleet }} may have missed messages'
+          description: Look for a failed node or network. Applications that ignore a gap may keep stale data.
+      # Rebalancing competes with writes for the replicas, so waits for replication memory are expected in a planned change.
+      - alert: RingholdMemoryWaits
+        expr: |
+          group by (job, namespace, fleet, instance, account) (
+            (
+              increase(ringhold_account_long_waits_total[10m]) > 0
+              or ringhold_account_long_waits_total > 0 and on (job, namespace, instance) time() - process_start_time_seconds < 600
+            )
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+          unless on (job, namespace, fleet, account)
+            label_replace(fleet:ringhold_planned_change:present, "account", "replication", "", "")
+        labels: { severity: warning }
+        annotations:
+          summary: 'Requests have waited 4 s or more for {{ $labels.account }} buffer memory on {{ $labels.instance }}'
+          description: Slow clients or replicas hold that memory. Run `ringhold doctor`.

@@ -255,7 +255,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   })
   app.register(metricsRoute, {
     cacheReads: node.counters.cacheReads,
-    stats: () => statsOf(node),
+    stats: () => ({ ...statsOf(node), largeCollections: largeCollectionsOf(node) }),
     members: () => membersOf(node),
     process: processStats,
     durations: node.durations,

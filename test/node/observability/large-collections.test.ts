@@ -60,12 +60,16 @@ test('doctor names a collection while it is more than half full, to those who ma
   )
   t.strictSame(await listed(), ['hash', 'zset', 'set', 'many'])
   t.strictSame(await listed('other-token'), [])
+  const metrics = async () =>
+    (await fetch(`${node.clientUrl}/metrics`, { headers: { authorization: 'Bearer other-token' } })).text()
+  t.match(await metrics(), '\nringhold_fullest_collection_ratio 0.9\n')
   const { stdout } = await called(['doctor', '--json', '--seeds', node.clientUrl], { RINGHOLD_TOKEN: 'owner-token' })
   const finding = JSON.parse(stdout).findings.find(({ code }: { code: string }) => code === 'large-collections')
   t.match(finding, { level: 'notice', nodes: ['n1'], text: /"hash" in cache "db1" \(90.0 % full.* and 1 more$/ })
 
   await redis.all('DEL hash', `SET zset ${text(99)}`, `SREM set ${text(61)}`, 'SELECT 0', 'SPOP many')
   t.strictSame(await listed(), [])
+  t.match(await metrics(), '\nringhold_fullest_collection_ratio 0\n')
   await redis.all('SELECT 1', `MSET {a}1 ${text(10)} {a}2 ${text(10)}`, `SET {b}1 ${text(10)}`)
   t.strictSame(await listed(), ['{ringhold:group}a'])
 })

@@ -184,6 +184,12 @@ function addNode(add: Add, node: NodeStats, members: ReadonlyMap<string, number>
   add('ringhold_oversized_writes_total', 'counter', 'Writes of clients that were refused as too large.', [
     node.oversizedWrites ?? 0,
   ])
+  add(
+    'ringhold_fullest_collection_ratio',
+    'gauge',
+    'Fraction of its limit that the fullest hash, set, sorted set or group uses. It may be 0 up to half full.',
+    [Math.max(0, ...(node.largeCollections ?? []).map(({ fullness }) => fullness))],
+  )
   add('ringhold_evictions_total', 'counter', 'Entries evicted to free memory.', [node.evictions])
   add('ringhold_expirations_total', 'counter', 'Entries removed because their TTL expired.', [node.expirations])
   add(
