@@ -96,6 +96,17 @@ export class History {
     return count
   }
 
+  /**
+   * Returns the number of holders that make up for a crash. Joining nodes do not, because no read reaches their entries,
+   * and they drop them when their stream breaks.
+   */
+  copiesOf(version: number, now: number): number {
+    let count = 0
+    for (const [{ membership }, held] of this.holders)
+      if (membership.self.status !== 'joining' && held.version >= version && held.expiresAt > now) count++
+    return count
+  }
+
   everHolding(version: number): number {
     let count = 0
     for (const highest of this.everHeld.values()) if (highest >= version) count++
@@ -134,16 +145,6 @@ export class History {
     const { acknowledged: promise } = this
     if (version > this.crashedUpTo) return false
     return promise === undefined || version > promise.version || promise.crashes >= promise.copies
-  }
-
-  /**
-   * Returns true if crashes explain the loss of this version, although joining nodes still hold it. No read reaches
-   * their entries, and they drop them when they learn of the crash.
-   */
-  survivesOnlyOnFollowers(version: number): boolean {
-    const holders = [...this.holders].filter(([, held]) => held.version >= version)
-    const areJoining = holders.every(([{ membership }]) => membership.self.status === 'joining')
-    return holders.length > 0 && areJoining && this.hasCrashed(version)
   }
 
   /** Returns true if the key was deleted after this version was written. */

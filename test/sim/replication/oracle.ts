@@ -282,12 +282,7 @@ export class Oracle {
     history.everHeld.set(node, Math.max(history.everHeld.get(node) ?? 0, change.version))
     const { acknowledged: promise } = history
     if (promise === undefined || promise.crashes === 0) return
-    // A joining node's entry does not make up for a crash, because the node drops it if its stream breaks.
-    const copies = [...history.holders].filter(
-      ([{ membership }, held]) =>
-        membership.self.status !== 'joining' && held.version >= promise.version && held.expiresAt > now,
-    )
-    if (copies.length >= promise.copies) promise.crashes = 0
+    if (history.copiesOf(promise.version, now) >= promise.copies) promise.crashes = 0
   }
 
   /**
@@ -395,8 +390,12 @@ export class Oracle {
     // A node drops its copy once other nodes report that they hold the version. Those nodes may have crashed while
     // their reports were in flight, which excuses the loss.
     if (history.hasCrashed(held.version)) return this.#excuse(history, held.version)
-    // A joining node may drop a write that is still in flight, because its coordinator applies the write last.
-    if (node.membership.self.status === 'joining' && history.issued.get(held.version)?.isAcknowledged === false) return
+    // A new node may drop a write that its coordinator has not applied: it is still in flight, or the coordinator has
+    // crashed with the last copy of the key.
+    const isLostToCrashes = history.acknowledged !== undefined && history.hasCrashed(history.acknowledged.version)
+    const isUnacknowledged = history.issued.get(held.version)?.isAcknowledged === false
+    if (isUnacknowledged && node.membership.self.status === 'joining') return
+    if (isUnacknowledged && isLostToCrashes && cause === 'dropped') return this.#excuse(history, held.version)
     if (!history.isGone(held.version, now + expiryToleranceMs)) {
       this.breach(`${node.name} removed the last copy of ${name} at ${held.version} (${cause})`)
     }
@@ -449,7 +448,7 @@ export class Oracle {
       !history.isGone(promise.version, now + expiryToleranceMs)
     ) {
       promise.crashes++
-      if (history.holdersOf(promise.version, now) === 0) {
+      if (history.copiesOf(promise.version, now) === 0) {
         const { copies, crashes } = promise
         const what = `${key.name} at ${promise.version}, acknowledged with ${copies} copies`
         if (crashes < copies) this.breach(`${what}, was lost with ${node.name} after only ${crashes} crash(es)`)
@@ -457,7 +456,7 @@ export class Oracle {
       }
     }
     // A version that a client has read but that was never acknowledged may be lost in a single crash.
-    if (shown > 0 && history.holdersOf(shown, now) === 0) {
+    if (shown > 0 && history.copiesOf(shown, now) === 0) {
       history.excusedUpTo = Math.max(history.excusedUpTo, shown)
       history.resetShown()
     }
@@ -521,7 +520,7 @@ export class Oracle {
     const issued = history.issued.get(version)
     if (issued) issued.isAcknowledged = true
     if (version <= (history.acknowledged?.version ?? 0)) return
-    const crashes = Math.max(0, copies - history.holdersOf(version, this.#now()))
+    const crashes = Math.max(0, copies - history.copiesOf(version, this.#now()))
     history.acknowledged = { version, copies, crashes }
     if (crashes >= copies) history.excusedUpTo = Math.max(history.excusedUpTo, version)
   }
@@ -598,14 +597,13 @@ export class Oracle {
       this.breach(`${name} was read at ${version} after it had been read at ${shown}`)
     // If no node holds this version any more, it was lost while the reply was in flight, and that loss has already been
     // checked.
-    if (history.holdersOf(version, this.#now()) > 0) history.shown = Math.max(history.shown, version)
+    if (history.copiesOf(version, this.#now()) > 0) history.shown = Math.max(history.shown, version)
   }
 
   #sawNothing(history: History, { shown, key }: ClientRequest): void {
     if (!this.isStrict || shown === 0 || history.issued.get(shown)?.type === 'tombstone') return
     // A miss is legitimate if there is a later delete, even one whose reply has not reached a client yet.
     if (history.isGone(shown, this.#now() + expiryToleranceMs) || history.isDeletedAbove(shown)) return
-    if (this.crashes > 0 && history.survivesOnlyOnFollowers(shown)) return
     this.breach(`${key.name} is missing after it had been read at ${shown}`)
   }
 

@@ -69,11 +69,14 @@ export class Counting {
 
   /** Reads every counter and compares it with the numbers of requested and acknowledged increments. */
   check(): void {
-    const { plan, oracle, clients } = this.#world
+    const { plan, oracle, clients, running, seedNames } = this.#world
+    // A client may never find a fleet whose seed nodes have all left for good.
+    const isReachable = running.some(({ name }) => seedNames.includes(name))
     const isGentle = plan.faults.every(({ type }) => gentle.has(type))
     for (const [name, { asked, acknowledged }] of this.#counts) {
       const key = Buffer.from(name)
       clients[0]?.call(name, { type: 'get', cache: cacheName, key }, (ending) => {
+        if (ending.type === 'failed' && !isReachable) return
         const value = ending.type === 'hit' ? Number(Buffer.from(ending.value)) : 0
         if (value > asked) oracle.breach(`${name} is ${value} after ${asked} increments`)
         if (isGentle && value < acknowledged)
