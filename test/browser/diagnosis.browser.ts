@@ -123,6 +123,10 @@ test('the console answers the five questions', async (t) => {
       await headline.locator('a[href="#overview"]').click()
       await page.getByText('Writes that were too large: 1.').waitFor()
       t.match(await rowOf(page, 'lpush').textContent(), 'lpush1')
+      const remedy = page.getByText('one of the Redis databases 16 to 31')
+      t.equal(await remedy.isVisible(), false)
+      await redis.one(['EVAL', "redis.call('GET', KEYS[1]) redis.call('GET', KEYS[2])", '2', '{a}1', '{a}2'])
+      await remedy.waitFor()
       await checkNarrow(t, page, 'overview')
     })
 

@@ -282,10 +282,10 @@ function refusals({ stats }: Evidence): Finding[] {
   const advice =
     'A library may hide these errors, and then fail to cache, invalidate or limit. To find the client, search the logs of the nodes for "refused a Redis command".'
   const needsGroups = refusing.some(([, each]) => each.refusedCommands?.['script:hash-tag'])
-  const setting = needsGroups
-    ? ' To allow scripts on keys with one hash tag, set groupByHashTag for their cache in RINGHOLD_CACHES.'
+  const remedy = needsGroups
+    ? ' To allow scripts on keys with one hash tag, move the application to one of the Redis databases 16 to 31, for example with /16 at the end of its Redis URL.'
     : ''
-  return [notice('commands-refused', namesOf(refusing), text, advice + setting)]
+  return [notice('commands-refused', namesOf(refusing), text, advice + remedy)]
 }
 
 /** The likely cause of a long wait in each memory account. */

@@ -91,6 +91,16 @@ test('scopes per cache and revocation apply, and refusals and clears are audited
   t.equal(await slow.one('PING'), '+PONG')
 })
 
+test('a database that groups hash tags has the permissions of its own cache', async (t) => {
+  const flushed = ['default', ...Array.from({ length: 15 }, (_, at) => `db${at + 1}`)].map((cache) => `${cache}:admin`)
+  const { clientOf } = await guardedNode(t, { first: flushed.join(' '), limiter: 'db16:write' })
+  const [first, limiter] = [await clientOf('first'), await clientOf('limiter')]
+  const refused = /^-NOPERM/
+  t.match(await limiter.all('SET {a}1 v', 'SELECT 16', 'SET {a}1 v'), [refused, /OK/, /OK/])
+  t.match(await first.all('FLUSHALL', 'SELECT 16', 'GET {a}1', 'FLUSHALL'), [/OK/, /OK/, refused, refused])
+  t.equal(await limiter.one('GET {a}1'), 'v')
+})
+
 test('a batch above the rate limit waits and succeeds, and the other clients of its access token are served', async (t) => {
   const { node, clientOf } = await guardedNode(t, { shop: 'write 1000/s' })
   const [batch, other] = [await clientOf('shop'), await clientOf('shop')]

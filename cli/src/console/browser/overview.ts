@@ -201,7 +201,12 @@ function refusedTable(): Component<FleetSnapshot> {
     keyOf: ({ command }) => command,
     columns: [textColumn('Command', ({ command }) => command), numberColumn('Refusals', ({ count }) => count)],
   })
-  const commands = el('div', {}, el('p', {}, 'Ringhold does not support these Redis commands:'), list.element)
+  const remedy = el(
+    'p',
+    {},
+    'To allow scripts on keys with one hash tag (script:hash-tag), move the application to one of the Redis databases 16 to 31, for example with /16 at the end of its Redis URL.',
+  )
+  const commands = el('div', {}, el('p', {}, 'These Redis commands and scripts were refused:'), list.element, remedy)
   const sizes = el('p')
   const element = el(
     'div',
@@ -216,6 +221,7 @@ function refusedTable(): Component<FleetSnapshot> {
     update: ({ refusedCommands, oversizedWrites }) => {
       list.update(refusedCommands)
       commands.hidden = refusedCommands.length === 0
+      remedy.hidden = !refusedCommands.some(({ command }) => command === 'script:hash-tag')
       setText(sizes, `Writes that were too large: ${countText(oversizedWrites)}. The limit is a cache's valueBytesMax.`)
       sizes.hidden = oversizedWrites === 0
       element.hidden = commands.hidden && sizes.hidden

@@ -22,7 +22,7 @@ export interface ClientSocket {
 
 /** The state that only a Redis connection has. */
 export interface RedisState {
-  readonly cache: string
+  readonly database: { readonly cache: string; readonly alwaysGroups: boolean }
   readonly protocol: number
   /** The number of commands that are queued since `MULTI`, or -1 outside of it. */
   readonly queuedCommands: number

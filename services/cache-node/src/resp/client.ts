@@ -9,7 +9,7 @@ import type { Protocol } from '../operations/wire/reply.ts'
 import type { Request } from '../operations/wire/request.ts'
 import type { Access } from './access.ts'
 import { Call, type ClientState, type RedisCommand, type Transaction } from './commands/command.ts'
-import { cachesOf, databases } from './commands/databases.ts'
+import { cachesOf, defaultDatabase } from './commands/databases.ts'
 import { workOf } from './commands/each-key.ts'
 import { asOneCall } from './commands/group-calls.ts'
 import { changesSubscriptions, checkChannels, checkMode } from './commands/pubsub.ts'
@@ -36,7 +36,7 @@ export class Client implements ClientState {
   readonly workingMemory: ClientState['workingMemory']
   readonly subscriptions: ClientState['subscriptions']
   readonly buffers = new RequestBuffers()
-  cache = databases[0] as string
+  database = defaultDatabase
   libraryName = ''
   libraryVersion = ''
   protocol: Protocol = 2
@@ -78,7 +78,7 @@ export class Client implements ClientState {
       if (this.subscriptions.isChanging && !changesSubscriptions(command)) return undefined
       if (!command.isOpen) this.access.checkAuthenticated()
       if (command.pubsub !== undefined || this.isInSubscriberMode) checkMode(command, this)
-      const call = new Call(command, request, this, transaction?.cache ?? this.cache)
+      const call = new Call(command, request, this, transaction?.database ?? this.database)
       if (!this.#admits(call)) return undefined
       return request.count > distinctArguments && command.keys === 'first' && !command.isVariadic
         ? this.#startShortened(call)
@@ -109,7 +109,7 @@ export class Client implements ClientState {
     if (this.transaction?.calls !== undefined && call.request.isTransient)
       this.transaction.memoryBytes += call.request.to(call.request.count - 1)
     try {
-      return this.#start(new Call(call.command, request, this, call.cache))
+      return this.#start(new Call(call.command, request, this, call.database))
     } catch (error) {
       if (this.transaction !== undefined) abort(this.transaction)
       throw error

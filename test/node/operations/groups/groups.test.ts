@@ -106,13 +106,13 @@ test('a script that fails, or leaves its hash tag, changes no key', async (t) =>
   t.equal(await redis.one(script(`${writes} return redis.call('EXISTS', KEYS[1], '{f}undeclared')`, '{f}a')), 2)
 })
 
-test('without the setting, the error of a script and doctor name it', async (t) => {
+test('without groups, the error of a script and doctor name the databases that have them', async (t) => {
   const client = new RedisClient(t, nodes[0]?.respPort)
   const both = "redis.call('GET', KEYS[1]) redis.call('GET', KEYS[2])"
-  t.notMatch((await client.all('SELECT 1', script(both, '{a}1', '{b}1')))[1], /groupByHashTag/)
-  t.notMatch((await run('doctor')).stdout, /groupByHashTag/)
-  t.match(await client.one(script(both, '{a}1', '{a}2')), /^-ERR .* set groupByHashTag/)
-  t.match((await run('doctor')).stdout, /script:hash-tag \(1\).*groupByHashTag/s)
+  t.notMatch((await client.all('SELECT 1', script(both, '{a}1', '{b}1')))[1], /16 to 31/)
+  t.notMatch((await run('doctor')).stdout, /16 to 31/)
+  t.match(await client.one(script(both, '{a}1', '{a}2')), /^-ERR .* databases 16 to 31.* \/16 /)
+  t.match((await run('doctor')).stdout, /script:hash-tag \(1\).*databases\s+16\s+to\s+31/s)
   t.match((await run('caches')).stdout, /grouped by hash tag/)
 })
 

@@ -154,7 +154,7 @@ test("a cache's default TTL and size limit apply, and FLUSHALL leaves named cach
   t.match(await client.all('PERSIST k', 'APPEND k d', 'TTL k', 'APPEND k e'), [1, 4, -1, /RINGHOLD_VALUE_TOO_LARGE/])
   await client.all('SELECT 15', 'SET k 1')
   t.equal(await sdk.cache('db15').get('k'), '1')
-  const replies = await client.all('FLUSHALL', 'GET k', 'SELECT 16', 'SELECT timed', 'GET k')
+  const replies = await client.all('FLUSHALL', 'GET k', 'SELECT 32', 'SELECT timed', 'GET k')
   t.strictSame(replies, ['+OK', null, '-ERR DB index is out of range', '+OK', 'abcd'])
 })
 

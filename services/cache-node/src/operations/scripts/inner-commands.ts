@@ -118,7 +118,8 @@ function otherKeyError(request: Request, at: number, outer: Request, keyAt: numb
     `This call ${own} and tried to access '${request.text(at)}', so it has changed nothing.`
   if (keyAt === 0 || !hasTag(request, at, hashTagOf(outer.borrow(keyAt))))
     return new ScriptAbort(message, 'script:keys')
-  const advice = 'Both keys have one hash tag: to allow this, set groupByHashTag for the cache in RINGHOLD_CACHES.'
+  const advice =
+    'Both keys have one hash tag: to allow this, use one of the databases 16 to 31, for example with /16 at the end of the Redis URL.'
   return new ScriptAbort(`${message} ${advice}`, 'script:hash-tag')
 }
 

@@ -5,8 +5,8 @@ import { CommandError, syntaxError } from '../../operations/wire/errors.ts'
 import { Raw, Verbatim } from '../../operations/wire/reply.ts'
 import type { Work } from '../execution/steps.ts'
 import { BuiltReply, chunkBytes } from './built-reply.ts'
-import type { Call, ClientState, RedisCommand } from './command.ts'
-import { databases } from './databases.ts'
+import type { Call, ClientState, Database, RedisCommand } from './command.ts'
+import { databases, isSameDatabase } from './databases.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 
 /** The client types of Redis that a node never has. */
@@ -86,7 +86,8 @@ function redisFieldsOf(record: ClientRecord, viewer: ClientState): string {
   const { id, address, localAddress, name, accessToken = 'default', lastCommand = 'NULL', unreadBytes, redis } = record
   const { protocol = 2, queuedCommands = -1, libraryName = '', libraryVersion = '' } = redis ?? {}
   const now = viewer.backend.now()
-  const shownCache = shownCacheOf(record, viewer)
+  const shown = shownDatabaseOf(record, viewer)
+  const number = databases.findIndex((database) => isSameDatabase(database, shown))
   const flags = (record.subscriptions > 0 ? 'P' : '') + (queuedCommands < 0 ? '' : 'x') || 'N'
   const patterns = redis?.subscriptions.countOf('pattern') ?? 0
   const shardChannels = redis?.subscriptions.countOf('shard') ?? 0
@@ -94,7 +95,7 @@ function redisFieldsOf(record: ClientRecord, viewer: ClientState): string {
   return (
     `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${fieldOf(name)} ` +
     `age=${Math.floor((now - record.openedAt) / 1_000)} idle=${Math.floor(record.idleMs(now) / 1_000)} ` +
-    `flags=${flags} db=${Math.max(0, databases.indexOf(shownCache))} ` +
+    `flags=${flags} db=${Math.max(0, number)} ` +
     `sub=${channels} psub=${patterns} ssub=${shardChannels} ` +
     `multi=${queuedCommands} qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=${unreadBytes} ` +
     `tot-mem=${unreadBytes} events=${unreadBytes > 0 ? 'rw' : 'r'} cmd=${lastCommand} user=${accessToken} redir=-1 ` +
@@ -105,13 +106,14 @@ function redisFieldsOf(record: ClientRecord, viewer: ClientState): string {
 /** Returns the fields that Redis 7.2 does not have. */
 function addedFieldsOf(record: ClientRecord, viewer: ClientState): string {
   return (
-    `tot-cmds=${record.commands} interface=${record.interface} cache=${shownCacheOf(record, viewer)} ` +
+    `tot-cmds=${record.commands} interface=${record.interface} cache=${shownDatabaseOf(record, viewer)?.cache ?? ''} ` +
     `cmds-per-sec=${record.commandsPerSecond(viewer.backend.now())}`
   )
 }
 
-/** Returns the connection's selected cache, or an empty string if the viewer may not see it. */
-function shownCacheOf(record: ClientRecord, viewer: ClientState): string {
-  const cache = record.redis?.cache ?? ''
-  return record === viewer.record || viewer.access.allows({ type: 'get', cache }) ? cache : ''
+/** Returns the connection's selected database, or undefined if it has none or the viewer may not see it. */
+function shownDatabaseOf(record: ClientRecord, viewer: ClientState): Database | undefined {
+  const database = record.redis?.database
+  if (database === undefined || record === viewer.record) return database
+  return viewer.access.allows({ type: 'get', cache: database.cache }) ? database : undefined
 }

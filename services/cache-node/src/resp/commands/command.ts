@@ -67,13 +67,20 @@ export interface ServerInfo {
   readonly caches: ReadonlyMap<string, { readonly entries: number; readonly replicas: number }>
 }
 
+/** What `SELECT` chooses: a cache, and how the connection's keys are stored in it. */
+export interface Database {
+  readonly cache: string
+  /** Whether keys are grouped by hash tag even if the cache does not have the setting `groupByHashTag`. */
+  readonly alwaysGroups: boolean
+}
+
 /** The state of a connection, which commands read and change. */
 export interface ClientState {
   /** The connection's entry in the client list, which has its id and its name. */
   readonly record: ClientRecord
   readonly backend: Backend
-  /** The selected cache. */
-  cache: string
+  /** The selected database. */
+  database: Database
   libraryName: string
   libraryVersion: string
   protocol: Protocol
@@ -117,8 +124,8 @@ export interface ClientState {
 export interface Transaction {
   /** The queued commands, or undefined once the transaction has been aborted. */
   calls: QueuedCalls | undefined
-  /** The cache that the next queued command will use. A `SELECT` inside the transaction changes it. */
-  cache: string
+  /** The database that the next queued command will use. A `SELECT` inside the transaction changes it. */
+  database: Database
   memoryBytes: number
   /** Whether a command was refused instead of being queued. `EXEC` then runs nothing. */
   isAborted: boolean
@@ -129,13 +136,22 @@ export class Call {
   readonly command: RedisCommand
   readonly request: Request
   readonly client: ClientState
-  readonly cache: string
+  readonly database: Database
 
-  constructor(command: RedisCommand, request: Request, client: ClientState, cache: string) {
+  constructor(command: RedisCommand, request: Request, client: ClientState, database: Database) {
     this.command = command
     this.request = request
     this.client = client
-    this.cache = cache
+    this.database = database
+  }
+
+  get cache(): string {
+    return this.database.cache
+  }
+
+  /** Whether the keys of one hash tag are stored in one entry. */
+  get hasGroups(): boolean {
+    return this.database.alwaysGroups || groupsByHashTag(this.client.backend.caches, this.cache)
   }
 
   /**
@@ -156,7 +172,7 @@ export class Call {
     const { request, cache } = this
     const { backend } = this.client
     const key =
-      (groupsByHashTag(backend.caches, cache) ? groupKeyOf(cache, request.view(index)) : undefined) ??
+      (this.hasGroups ? groupKeyOf(cache, request.view(index)) : undefined) ??
       (request.isTransient
         ? new Key(cache, request.view(index), 0, request.lengthOf(index))
         : new Key(cache, request.bytes, request.from(index), request.to(index)))

@@ -7,7 +7,7 @@ import { redisVersion } from '../../operations/wire/version.ts'
 import { DeferredReply, type Work } from '../execution/steps.ts'
 import { clientListCommands } from './client-list.ts'
 import type { Call, ClientState, RedisCommand } from './command.ts'
-import { databases } from './databases.ts'
+import { defaultDatabase } from './databases.ts'
 import { withUnreadiness } from './health.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 import { withSubcommands } from './subcommands.ts'
@@ -49,7 +49,7 @@ export const connectionCommands: readonly RedisCommand[] = [
     isImmediate: true,
     summary: 'Returns the connection to its initial state.',
     run: ({ client }) => {
-      client.cache = databases[0] as string
+      client.database = defaultDatabase
       client.record.name = undefined
       client.transaction = undefined
       client.subscriptions.clear()

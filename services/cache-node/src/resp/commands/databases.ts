@@ -1,7 +1,6 @@
 /** Redis' numbered databases, which are caches, and the commands that work on a whole cache across the fleet. */
 import { checkCacheName } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
-import { groupsByHashTag } from '../../config/caches.ts'
 import { cursorOf } from '../../operations/types/collections.ts'
 import { CommandError, notAnInteger, syntaxError } from '../../operations/wire/errors.ts'
 import { noReply, ok, Raw } from '../../operations/wire/reply.ts'
@@ -9,17 +8,26 @@ import type { Request } from '../../operations/wire/request.ts'
 import { Glob } from '../../scans/glob.ts'
 import { withRetries } from '../execution/attempts.ts'
 import { Barrier, type Work } from '../execution/steps.ts'
-import type { Call, RedisCommand } from './command.ts'
+import type { Call, Database, RedisCommand } from './command.ts'
 import { countKeys } from './group-listing.ts'
 import { keyTypes } from './key-types.ts'
 import { Listing } from './listing.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 
-export const databasesMax = 16
-/** The caches of the numbered databases, by number. */
-export const databases: readonly string[] = Array.from({ length: databasesMax }, (_, number) =>
-  number === 0 ? 'default' : `db${number}`,
-)
+export const databasesMax = 32
+/**
+ * The databases from this number on group keys by hash tag. Unlike the setting `groupByHashTag`, a rule that is fixed in
+ * the code needs no agreement between nodes.
+ */
+const firstGroupingDatabase = 16
+/** The numbered databases, by number. */
+export const databases: readonly Database[] = Array.from({ length: databasesMax }, (_, number) => ({
+  cache: number === 0 ? 'default' : `db${number}`,
+  alwaysGroups: number >= firstGroupingDatabase,
+}))
+export const defaultDatabase = databases[0] as Database
+/** The caches that every `FLUSHALL` clears. Access tokens that may clear only these can run it. */
+const flushedCaches = databases.slice(0, firstGroupingDatabase).map(({ cache }) => cache)
 
 /** The most keys that are requested from the fleet at once. A larger `COUNT` is lowered to it. */
 const pageKeys = 1_000
@@ -32,7 +40,7 @@ export const databaseCommands: readonly RedisCommand[] = [
     arity: 2,
     summary: 'Switches to a numbered database, or to the cache with the given name.',
     run: ({ request, client }) => {
-      client.cache = selectedCacheOf(request)
+      client.database = selectedDatabaseOf(request)
       return ok
     },
   },
@@ -46,20 +54,31 @@ export const databaseCommands: readonly RedisCommand[] = [
     run: size,
   },
   { name: 'flushdb', arity: -1, access: 'clear', summary: 'Clears the selected cache.', run: flush },
-  { name: 'flushall', arity: -1, access: 'clear', summary: 'Clears all numbered databases.', run: flush },
+  {
+    name: 'flushall',
+    arity: -1,
+    access: 'clear',
+    summary: 'Clears the databases 0 to 15, and the selected numbered database.',
+    run: flush,
+  },
 ]
 
 /** Returns the caches that a call works on. */
-export function cachesOf({ command, cache }: Call): readonly string[] {
-  return command.name === 'flushall' ? databases : [cache]
+export function cachesOf({ command, cache, database }: Call): readonly string[] {
+  if (command.name !== 'flushall') return [cache]
+  return database.alwaysGroups ? [...flushedCaches, cache] : flushedCaches
 }
 
-/** Returns the cache that a `SELECT` names. Throws Redis' errors for anything else. */
-export function selectedCacheOf(request: Request): string {
+export function isSameDatabase(one: Database, other: Database | undefined): boolean {
+  return one.cache === other?.cache && one.alwaysGroups === other.alwaysGroups
+}
+
+/** Returns the database that a `SELECT` names. Throws Redis' errors for anything else. */
+export function selectedDatabaseOf(request: Request): Database {
   const number = request.integer(1)
   if (number !== undefined) {
-    const cache = databases[Number(number)]
-    if (cache !== undefined) return cache
+    const database = databases[Number(number)]
+    if (database !== undefined) return database
     if (BigInt.asIntN(32, number) === number) throw new CommandError('ERR DB index is out of range')
     throw new CommandError('ERR value is out of range, value must between -2147483648 and 2147483647')
   }
@@ -70,13 +89,13 @@ export function selectedCacheOf(request: Request): string {
     throw notAnInteger()
   }
   if (/^\d+$/.test(name)) throw notAnInteger()
-  return name
+  return { cache: name, alwaysGroups: false }
 }
 
 function size(call: Call): Work {
   const { cache, client } = call
   const { backend } = client
-  if (groupsByHashTag(backend.caches, cache)) return new Barrier((step) => countKeys(step, call))
+  if (call.hasGroups) return new Barrier((step) => countKeys(step, call))
   return new Barrier((step) => withRetries(backend, step, () => backend.scans.count({ cache }, step.caller)))
 }
 

@@ -1,5 +1,4 @@
 /** Sends a command whose keys are all in one group to the coordinator in one piece, so that it is atomic as a whole. */
-import { groupsByHashTag } from '../../config/caches.ts'
 import { applyInGroup, keyOutside, keyStepOf } from '../../operations/groups/group-commands.ts'
 import { hashTagOf } from '../../operations/groups/hash-tag.ts'
 import { operationBytes } from '../../operations/wire/program.ts'
@@ -13,13 +12,13 @@ const wholeCommands = new Map<RedisCommand, RedisCommand>()
  * piece. Returns any other call as it is, and also one that is too large for that.
  */
 export function asOneCall(call: Call): Call {
-  const { command, request, client, cache } = call
-  if (command.keys === undefined || !groupsByHashTag(client.backend.caches, cache)) return call
+  const { command, request, client, database } = call
+  if (command.keys === undefined || !call.hasGroups) return call
   const keys = (request.count - 1) / keyStepOf(command, request)
   if (!Number.isInteger(keys) || keys > mergedCommandsMax || request.memoryBytes > operationBytes) return call
   if (keys === 1 && command.apply !== undefined) return call
   if (keyOutside(command, request, hashTagOf(request.borrow(1))) !== undefined) return call
-  return new Call(wholeOf(command), request, client, cache)
+  return new Call(wholeOf(command), request, client, database)
 }
 
 function wholeOf(command: RedisCommand): RedisCommand {

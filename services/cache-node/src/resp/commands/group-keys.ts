@@ -2,7 +2,7 @@
 import { hashTagOf } from '../../operations/groups/hash-tag.ts'
 import { Key, redisKeyOf } from '../execution/key.ts'
 
-/** The start of a group's key. It is a hash tag itself, so no Redis key can name such an entry. */
+/** The start of a group's key. It is a hash tag itself, so no key of a database that groups can name such an entry. */
 const groupPrefix = '{ringhold:group}'
 const prefixBytes = Buffer.from(groupPrefix)
 

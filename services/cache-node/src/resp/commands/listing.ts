@@ -1,7 +1,6 @@
 /** Collects the keys for the reply of `KEYS` or `SCAN`. */
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { defaultLimits } from '@ringhold/sdk/protocol'
-import { groupsByHashTag } from '../../config/caches.ts'
 import { sliceMs } from '../../net/time-slice.ts'
 import { arrayOf, framingBytes, Replies } from '../../operations/wire/reply.ts'
 import { latin1Of } from '../../operations/wire/request.ts'
@@ -52,10 +51,9 @@ export class Listing {
 
   /** Adds the matching keys of one page, and returns the cursor of the next. Throws if the reply becomes too large. */
   async addPage(step: Barrier, { cursor, limit, select, type }: PageOptions): Promise<string | undefined> {
-    const { cache, client } = this.#call
+    const { cache, client, hasGroups } = this.#call
     const { backend } = client
     await this.#reply.reserve(limit * (defaultLimits.keyBytesMax + framingBytes))
-    const hasGroups = groupsByHashTag(backend.caches, cache)
     // The keys in a group can have any prefix.
     const request = { cache, prefix: hasGroups ? '' : this.#glob.prefix, cursor, limit }
     const attempt = { caller: step.caller, acceptedAt: backend.now() }

@@ -2,14 +2,15 @@
  * The commands that `MULTI` has queued. They are packed into a few blocks, because as objects small commands would take
  * several times their size, and large ones would fragment the allocator's heap. Each command is stored as:
  *
- *      u32 index in `#commands` · u32 index in `#caches` · the request, unless it is in `#unpacked`
+ *      u32 index in `#commands` · u32 index in `#databases` · the request, unless it is in `#unpacked`
  */
 import { FrameWriter } from '@ringhold/sdk/protocol'
 import { type IntegerArray, pushed } from '../../operations/wire/integer-array.ts'
 import { readRequest, u32At, writeRequest } from '../../operations/wire/program.ts'
 import { largeRequestBytes, type Request } from '../../operations/wire/request.ts'
 import { allocateManual, free } from '../../runtime/tuning/free.ts'
-import { Call, type ClientState, type RedisCommand } from './command.ts'
+import { Call, type ClientState, type Database, type RedisCommand } from './command.ts'
+import { isSameDatabase } from './databases.ts'
 
 /** The sizes of the first and of the largest block. glibc returns the largest to the system (config/allocator.ts). */
 const firstBlockBytes = 256
@@ -23,10 +24,10 @@ const overheadBytes = 32
 
 export class QueuedCalls {
   readonly #client: ClientState
-  /** The distinct commands, how often each is queued, and the cache after each `SELECT`. */
+  /** The distinct commands, how often each is queued, and the database after each `SELECT`. */
   readonly #commands: RedisCommand[] = []
   readonly #counts: number[] = []
-  readonly #caches: string[] = []
+  readonly #databases: Database[] = []
   readonly #blocks: Uint8Array[] = []
   /** For each command, the number of its block times `lastBlockBytes`, plus its offset in that block. */
   #positions: IntegerArray = []
@@ -60,18 +61,18 @@ export class QueuedCalls {
   }
 
   /** Begins a command in a block that also has space for `requestBytes`. */
-  #addHeader({ command, cache }: Call, requestBytes: number): void {
+  #addHeader({ command, database }: Call, requestBytes: number): void {
     const writer = this.#writer
     const bytes = headerBytes + requestBytes
     if (writer.length + bytes > writer.buffer.length) this.#addBlock(bytes)
     if (!this.#commands.includes(command)) this.#commands.push(command)
     const number = this.#commands.indexOf(command)
     this.#counts[number] = (this.#counts[number] ?? 0) + 1
-    if (this.#caches.at(-1) !== cache) this.#caches.push(cache)
+    if (!isSameDatabase(database, this.#databases.at(-1))) this.#databases.push(database)
     const position = (this.#blocks.length - 1) * lastBlockBytes + writer.length
     this.#positions = pushed(this.#positions, this.#length++, position)
     writer.u32(number)
-    writer.u32(this.#caches.length - 1)
+    writer.u32(this.#databases.length - 1)
   }
 
   #addBlock(bytes: number): void {
@@ -99,7 +100,7 @@ export class QueuedCalls {
     const at = position % lastBlockBytes
     const request =
       this.#unpacked?.get(index) ?? readRequest(block, at + headerBytes, block.length >= largeRequestBytes)
-    return new Call(this.commandAt(index), request, this.#client, this.#caches[u32At(block, at + 4)] as string)
+    return new Call(this.commandAt(index), request, this.#client, this.#databases[u32At(block, at + 4)] as Database)
   }
 
   #blockOf(position: number): Uint8Array {

@@ -1,6 +1,5 @@
 /** `EVAL` and `SCRIPT` on the client's node, which finds the script and its key. The key's coordinator runs it. */
 import { longKeyBytesMax, RingholdError } from '@ringhold/sdk/protocol'
-import { groupsByHashTag } from '../../config/caches.ts'
 import { hashTagOf, hasTag } from '../../operations/groups/hash-tag.ts'
 import { costs } from '../../operations/lua/costs.ts'
 import { scriptWorkMax, tooMuchWork } from '../../operations/lua/limits.ts'
@@ -120,8 +119,8 @@ function plan(call: Call): PlannedScript {
 }
 
 /** Returns whether all `KEYS` of a call are in one group. */
-function isOneGroup({ request, client, cache }: Call, keysEnd: number): boolean {
-  const tag = groupsByHashTag(client.backend.caches, cache) ? hashTagOf(request.borrow(firstKeyAt)) : undefined
+function isOneGroup({ request, hasGroups }: Call, keysEnd: number): boolean {
+  const tag = hasGroups ? hashTagOf(request.borrow(firstKeyAt)) : undefined
   for (let at = firstKeyAt + 1; at < keysEnd; at++) if (!hasTag(request, at, tag)) return false
   return true
 }

@@ -96,7 +96,7 @@ const sections: Readonly<Record<string, (facts: ServerInfo, node: string, unread
   Cluster: () => ({ cluster_enabled: 0 }),
   Keyspace: ({ caches }) =>
     Object.fromEntries(
-      databases.flatMap((cache, number) => {
+      databases.flatMap(({ cache }, number) => {
         const { entries = 0, replicas = 0 } = caches.get(cache) ?? {}
         return entries > replicas ? [[`db${number}`, `keys=${entries - replicas},expires=0,avg_ttl=0`]] : []
       }),

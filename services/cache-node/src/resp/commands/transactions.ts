@@ -4,7 +4,7 @@ import { CommandError, oversizedWrite } from '../../operations/wire/errors.ts'
 import { ok, type Reply, status } from '../../operations/wire/reply.ts'
 import { Sequence } from '../execution/steps.ts'
 import type { Call, ClientState, RedisCommand, Transaction } from './command.ts'
-import { selectedCacheOf } from './databases.ts'
+import { selectedDatabaseOf } from './databases.ts'
 import { execParts } from './exec.ts'
 import { QueuedCalls } from './queued-calls.ts'
 
@@ -21,7 +21,8 @@ export const transactionCommands: readonly RedisCommand[] = [
     summary: 'Starts queueing commands.',
     run: ({ client }) => {
       if (client.transaction !== undefined) throw new CommandError('ERR MULTI calls can not be nested')
-      client.transaction = { calls: new QueuedCalls(client), cache: client.cache, memoryBytes: 0, isAborted: false }
+      const { database } = client
+      client.transaction = { calls: new QueuedCalls(client), database, memoryBytes: 0, isAborted: false }
       return ok
     },
   },
@@ -50,7 +51,7 @@ export const transactionCommands: readonly RedisCommand[] = [
 export function enqueue(transaction: Transaction, call: Call): Reply {
   if (transaction.calls === undefined) return queued
   if (call.command.name === 'select')
-    transaction.cache = unlessInvalid(() => selectedCacheOf(call.request)) ?? call.cache
+    transaction.database = unlessInvalid(() => selectedDatabaseOf(call.request)) ?? call.database
   transaction.memoryBytes += transaction.calls.add(call)
   if (transaction.memoryBytes > transactionBytesMax)
     throw new CommandError(

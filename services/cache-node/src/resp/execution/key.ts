@@ -50,8 +50,13 @@ export class Key {
     return `${this.cache}/${latin1Of(this.bytes.subarray(this.from, this.to))}`
   }
 
+  /**
+   * Returns whether commands on both keys can run in one operation. A group differs from its own entry, which a
+   * connection that does not group can name as an ordinary key.
+   */
   equals(other: Key): boolean {
     const { bytes, from, to } = this
+    if ((other.member === undefined) !== (this.member === undefined)) return false
     if (other.token !== this.token || other.cache !== this.cache || other.to - other.from !== to - from) return false
     for (let at = from; at < to; at++) if (bytes[at] !== other.bytes[other.from + at - from]) return false
     return true

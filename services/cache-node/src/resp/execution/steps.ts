@@ -129,7 +129,7 @@ export abstract class Step {
   protected logIfSlow(startedAt: number): void {
     const { host, client, commandName: command = '' } = this
     const durationMs = host.backend.now() - startedAt
-    const cache = client.redis?.cache ?? ''
+    const cache = client.redis?.database.cache ?? ''
     host.backend.slowLog.addIfSlow({ durationMs, command, cache, bytes: 0, waitedFor: 'execution', client })
   }
 }
