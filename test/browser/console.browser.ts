@@ -156,6 +156,7 @@ test('the console shows a live fleet', async (t) => {
       await page.getByLabel('Key prefix or pattern').fill('u:*:c[a-c]r?')
       await page.keyboard.press('Enter')
       await page.getByText('Showing 3 keys.').waitFor()
+      t.equal(await page.getByRole('cell', { name: 'string', exact: true }).count(), 3, 'each key has its type')
       t.strictSame(await sortedBy('Key'), ['u:2:cart', 'u:9:cart', 'u:10:cart'])
       t.strictSame(await sortedBy('Size'), ['u:9:cart', 'u:2:cart', 'u:10:cart'])
       t.strictSame(await sortedBy('Size'), ['u:10:cart', 'u:2:cart', 'u:9:cart'])

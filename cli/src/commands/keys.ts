@@ -5,6 +5,7 @@ import { checkCacheName, RingholdError } from '@ringhold/sdk/protocol'
 import { type Command, Option } from 'commander'
 import { examples, integerInRange } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
+import { keyTypeOf } from '../fleet/key-type.ts'
 import { withCache } from '../fleet/with-cache.ts'
 import { KeyPattern } from '../key-pattern.ts'
 import { jsonLine, type Report } from '../output/report.ts'
@@ -19,12 +20,24 @@ export interface Selection {
 
 interface Search extends Selection {
   readonly pattern: string | undefined
+  readonly types?: boolean
 }
 
 interface KeysOptions extends Selection {
   readonly biggest?: number
   readonly byPrefix?: number
+  readonly types?: boolean
 }
+
+/** A line of the listing. It has the two types only if they were requested. */
+interface ListedKey {
+  readonly key: string
+  readonly type?: string
+  readonly contentType?: string
+}
+
+/** The number of values that `--types` reads at once. Each can be several MiB large. */
+const concurrentReads = 16
 
 const patternHelp = 'glob pattern with *, ? and [a-z], as in Redis; quote it so that the shell does not expand it'
 
@@ -38,6 +51,12 @@ export function addKeys(program: Command, shell: Shell): void {
     .argument('[pattern]', patternHelp)
     .option('--cache <name>', 'cache name', 'default')
     .option('--prefix <text>', 'list only keys that start with this prefix')
+    .addOption(
+      new Option(
+        '--types',
+        "print each key's type first, such as string, hash, set or zset; reads every value",
+      ).conflicts(['biggest', 'byPrefix']),
+    )
     .addOption(countOption('--biggest [count]', 'list the largest keys with their sizes', biggestKeysMax))
     .addOption(countOption('--by-prefix [count]', 'list the key prefixes that take the most memory', prefixesMax))
     .addHelpText(
@@ -45,6 +64,7 @@ export function addKeys(program: Command, shell: Shell): void {
       examples(
         'ringhold keys',
         "ringhold keys 'user:*'",
+        "ringhold keys 'cart:*' --types",
         'ringhold keys --cache sessions --prefix user: | wc -l',
         'ringhold keys --biggest 20',
         'ringhold keys --by-prefix --prefix user:',
@@ -89,10 +109,14 @@ export async function listKeys(context: Context, search: Search): Promise<Report
   const { stdout } = context.terminal
   let isEmpty = true
   await withCache(context, cache, async (target) => {
-    for await (const key of matchingKeys(target, search)) {
+    const print = (listed: ListedKey) => {
       isEmpty = false
-      await writeTo(stdout, context.format === 'json' ? jsonLine({ key }) : `${printable(key)}\n`)
+      const type = listed.type === undefined ? '' : `${listed.type.padEnd(6)} `
+      return writeTo(stdout, context.format === 'json' ? jsonLine(listed) : `${type}${printable(listed.key)}\n`)
     }
+    const keys = matchingKeys(target, search)
+    if (search.types) for await (const listed of withTypes(target, keys)) await print(listed)
+    else for await (const key of keys) await print({ key })
   })
   const isExact = pattern !== undefined && new KeyPattern(pattern).isLiteral
   return isEmpty && isExact
@@ -118,4 +142,16 @@ async function* matchingKeys(target: Cache, { prefix, pattern = '*' }: Search): 
   for await (const key of target.keys({ prefix: prefix ?? (glob.prefix || undefined) })) {
     if (pattern === '*' || glob.matches(key)) yield key
   }
+}
+
+/** Yields the keys with their types, and leaves out those that no longer exist. */
+async function* withTypes(target: Cache, keys: AsyncIterable<string>): AsyncGenerator<ListedKey> {
+  const read = async (key: string): Promise<ListedKey[]> => {
+    const contentType = (await target.getBytes(key))?.contentType
+    return contentType === undefined ? [] : [{ key, type: keyTypeOf(contentType), contentType }]
+  }
+  const waiting: string[] = []
+  const readWaiting = async () => (await Promise.all(waiting.splice(0).map(read))).flat()
+  for await (const key of keys) if (waiting.push(key) === concurrentReads) yield* await readWaiting()
+  yield* await readWaiting()
 }

@@ -17,6 +17,7 @@ import {
   storedCollectionOf,
   unmarkedType,
 } from '@ringhold/sdk/protocol'
+import { keyTypeOf } from '../fleet/key-type.ts'
 
 /**
  * How a value is represented in the editor. Browsers turn every line break of a text field into LF, so `crlf` marks
@@ -36,8 +37,8 @@ export interface ShownEntry {
   readonly tags: readonly string[]
 }
 
-/** One row of the key list: an entry with a shortened value, or the reason why it could not be read. */
-export type ListedEntry = ShownEntry | { readonly key: string; readonly problem: string }
+/** One row of the key list: an entry with its type and a shortened value, or the reason why it could not be read. */
+export type ListedEntry = (ShownEntry & { readonly type: string }) | { readonly key: string; readonly problem: string }
 
 /** The user's changes to an entry. A field that is absent stays as it is. */
 export interface EntryEdit {
@@ -71,7 +72,11 @@ export async function listEntries(cache: Cache, keys: readonly string[]): Promis
   const rowOf = (key: string): Promise<ListedEntry> =>
     readEntry(cache, key).then(
       // Copy the preview, because a slice of a string keeps the whole value in memory.
-      (entry) => ({ ...entry, value: [...entry.value.slice(0, previewChars)].join('') }),
+      (entry) => ({
+        ...entry,
+        type: keyTypeOf(entry.contentType),
+        value: [...entry.value.slice(0, previewChars)].join(''),
+      }),
       (error: RingholdError) => ({ key, problem: error.facts?.detail ?? error.message }),
     )
   const rows: ListedEntry[] = []

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
+import { Ringhold } from '@ringhold/sdk'
 import { ringOf, type Topology } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { until } from '#support/until.js'
@@ -131,6 +132,25 @@ test('commands work against a running fleet', async (t) => {
     t.match(await fleet.call(['touch', 'absent']), { code: 3, stdout: '' })
     await fleet.call(['set', 'word', 'x'])
     t.match(await fleet.call(['incr', 'word']), { code: 1, stdout: '', stderr: /RINGHOLD_NOT_A_NUMBER/ })
+  })
+
+  t.test('keys --types prints the type of each key', async (t) => {
+    await using client = await Ringhold.connect({ nodes: fleet.node('node-1').url, cache: 'typed', timeoutMs: 20_000 })
+    const words = Array.from({ length: 20 }, (_, at) => `word:${at}`)
+    await client.setMany(words.map((key) => [key, 'x']))
+    await client.set('cart', { lamp: '1' }, { contentType: 'application/vnd.ringhold.hash' })
+    await client.set('online', new Set(['ada']), { contentType: 'application/vnd.ringhold.set' })
+    await client.set('scores', new Map([['ada', 1]]), { contentType: 'application/vnd.ringhold.zset' })
+    const { stdout } = await fleet.call(['keys', '--cache', 'typed', '--types'])
+    const expected = ['', 'hash   cart', 'set    online', 'zset   scores', ...words.map((key) => `string ${key}`)]
+    t.same(stdout.split('\n').sort(), expected.sort())
+    t.same(await fleet.json(['keys', 'cart', '--cache', 'typed', '--types']), {
+      key: 'cart',
+      type: 'hash',
+      contentType: 'application/vnd.ringhold.hash',
+    })
+    t.match(await fleet.call(['keys', '--types', '--biggest']), { code: 2 })
+    await client.clear()
   })
 
   t.test('keys, count and clear apply to a whole cache or to a prefix', async (t) => {

@@ -69,5 +69,8 @@ test('saving an entry changes only the edited fields', async (t) => {
   for (const edit of [{ version }, { version, tags: ['t'] }, { value: 'new' }])
     t.equal(await saveEntry(cache, 'k', edit), 'conflict', JSON.stringify(edit))
   t.equal(await saveEntry(cache, 'gone', { version, value: 'x' }), 'conflict')
-  t.match(await listEntries(cache, ['k', 'gone']), [{ value: /^n{80}$/, bytes: 100 }, { problem: /no longer exists/ }])
+  t.match(await listEntries(cache, ['k', 'gone']), [
+    { value: /^n{80}$/, bytes: 100, type: 'string' },
+    { problem: /no longer exists/ },
+  ])
 })

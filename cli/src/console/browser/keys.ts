@@ -19,6 +19,7 @@ const keysPerDelete = 500
 interface Row extends Partial<ShownEntry> {
   readonly cache: string
   readonly key: string
+  readonly type?: string
   readonly problem?: string
   readonly owners: readonly string[]
 }
@@ -146,6 +147,7 @@ function entryTable(live: Live, form: EntryForm): Table<Row> {
         value: ({ key }) => key,
         create: ({ cache, key }) => keyButton(key, () => form.open(cache, key)),
       },
+      textColumn('Type', ({ type = '' }) => type, 'slimmest optional'),
       textColumn('Value', ({ value = '', problem }) => problem ?? value, 'value wide'),
       numberColumn('Size', ({ bytes }) => bytes, bytesText, 'slim'),
       numberColumn(

@@ -1,0 +1,9 @@
+/** Names the type of a key for `ringhold keys` and the console. */
+
+/**
+ * Returns `hash`, `set` or `zset` for a collection, as Redis' `TYPE` does, `group` for the entry that holds the keys of
+ * one hash tag, and `string` for any other value.
+ */
+export function keyTypeOf(contentType: string): string {
+  return /^application\/vnd\.ringhold\.(hash|set|zset|group)$/.exec(contentType)?.[1] ?? 'string'
+}
