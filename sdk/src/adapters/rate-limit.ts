@@ -4,6 +4,7 @@
  *      app.use(rateLimit({ windowMs: 60_000, limit: 100, store: expressRateLimitStore(cache) }))
  *      fastify.register(fastifyRateLimit, { max: 100, timeWindow: 60_000, store: fastifyRateLimitStore(cache) })
  *      const RateLimiter = flexibleRateLimiter(cache, await import('rate-limiter-flexible'))
+ *      ThrottlerModule.forRoot({ throttlers: [{ ttl: 60_000, limit: 100 }], storage: nestThrottlerStorage(cache) })
  *
  * If the cache has `failOpen` set (see `client.cache(name, options)`), all requests are allowed while the fleet is
  * unreachable.
@@ -11,6 +12,8 @@
 import type { Cache } from '../cache.ts'
 import { type RingholdError, ttlMsMax } from '../protocol/index.ts'
 import { oneCall, withTtl } from './writes.ts'
+
+export { type NestThrottlerStorage, nestThrottlerStorage } from './nest-throttler.ts'
 
 /** The count in a rate limit window, and the milliseconds until the window ends. */
 interface WindowCount {

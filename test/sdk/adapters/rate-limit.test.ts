@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { expressRateLimitStore } from '#sdk/adapters/rate-limit.js'
+import { expressRateLimitStore, nestThrottlerStorage } from '#sdk/adapters/rate-limit.js'
 import { Ringhold } from '#sdk/index.js'
 import { fakeFleet } from '../fake-fleet.ts'
 
@@ -10,4 +10,6 @@ test('with failOpen, no request is rate-limited while the fleet is unreachable',
   store.init({ windowMs: 60_000 })
   await fleet.node('node-1').crash()
   for (let hit = 0; hit < 3; hit++) t.match(await store.increment('client-1'), { totalHits: 1, resetTime: Date })
+  const storage = nestThrottlerStorage(client.cache('limits', { failOpen: true }))
+  t.match(await storage.increment('client-1', 60_000, 1, 60_000, 'default'), { isBlocked: false, timeToExpire: 60 })
 })

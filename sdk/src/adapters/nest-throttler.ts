@@ -1,0 +1,76 @@
+/**
+ * The storage for @nestjs/throttler. Each client has one counter, which expires at the end of its window. A block
+ * replaces the counter with a number beyond every limit, so the client starts again from zero when the block expires.
+ * A refused request is not counted, and only the one that starts a block writes anything.
+ */
+import type { Cache } from '../cache.ts'
+import { type RingholdError, ttlMsMax } from '../protocol/index.ts'
+import { oneCall, withTtl } from './writes.ts'
+
+/** The result of one request. The two durations are in seconds. */
+interface ThrottlerRecord {
+  readonly totalHits: number
+  readonly timeToExpire: number
+  readonly isBlocked: boolean
+  readonly timeToBlockExpire: number
+}
+
+/** The storage interface that @nestjs/throttler 6 expects. `ttl` and `blockDuration` are in milliseconds. */
+export interface NestThrottlerStorage {
+  increment(key: string, ttl: number, limit: number, blockDuration: number, name: string): Promise<ThrottlerRecord>
+}
+
+/** The value of a blocked client's counter. */
+const blockedCount = Number.MAX_SAFE_INTEGER
+
+/**
+ * Returns the `storage` option of @nestjs/throttler. Applications that share a cache but not their limits need
+ * different prefixes (default: 'rate-limit:').
+ */
+export function nestThrottlerStorage(cache: Cache, { prefix = 'rate-limit:' } = {}): NestThrottlerStorage {
+  return {
+    increment: (id, windowMs, limit, blockMs, name) =>
+      oneCall(cache, async () => {
+        const key = `${prefix}${name}:${id}`
+        const max = Math.min(Math.max(Math.floor(limit), 0), blockedCount - 1)
+        try {
+          const counted = await withTtl(cache, Math.max(windowMs, 1), (ttlMs) =>
+            cache.increment(key, 1, { ttlMs, max }),
+          )
+          // NaN means that the fleet is unreachable and the call failed open. Treat the request as the first one.
+          const totalHits = Number(counted.value) || 1
+          return {
+            totalHits,
+            timeToExpire: secondsOf(counted.ttlMs ?? windowMs),
+            isBlocked: false,
+            timeToBlockExpire: 0,
+          }
+        } catch (error) {
+          if ((error as RingholdError).code !== 'RINGHOLD_OUT_OF_RANGE') throw error
+        }
+        const seconds = secondsOf(await block(cache, key, max, blockMs))
+        return { totalHits: max + 1, timeToExpire: seconds, isBlocked: true, timeToBlockExpire: seconds }
+      }),
+  }
+}
+
+/**
+ * Blocks a client that has exceeded its limit, unless it is blocked already, and returns the milliseconds that it must
+ * wait. Without a positive `blockMs`, it waits only for the end of its window.
+ */
+async function block(cache: Cache, key: string, max: number, blockMs: number): Promise<number> {
+  // Unlike `getEntry`, this read bypasses the near cache.
+  const entry = await cache.getBytes(key)
+  const count = entry === undefined ? 0 : Number(new TextDecoder().decode(entry.value))
+  // The window or the block has ended since the request was refused.
+  if (count < max) return 0
+  if (count === blockedCount || !(blockMs > 0)) return entry?.ttlMs ?? 0
+  // A full counter no longer changes, so the condition fails only if it has expired or another request has blocked it.
+  const condition = entry === undefined ? { ifAbsent: true } : { ifVersion: entry.version }
+  await withTtl(cache, blockMs, (ttlMs) => cache.set(key, blockedCount, { ttlMs, ...condition }))
+  return blockMs
+}
+
+function secondsOf(durationMs: number): number {
+  return Math.ceil(Math.min(durationMs, ttlMsMax) / 1_000)
+}
