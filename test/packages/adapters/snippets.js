@@ -1,18 +1,22 @@
 /**
- * Type-checks the code blocks of the Markdown files that are given as arguments, as TypeScript in strict mode. Prints
+ * Usage: node snippets.js ROOT PAGE... Type-checks the code blocks of Markdown files as TypeScript in strict mode. Prints
  * the compiler's errors with their lines in the Markdown file, or the number of blocks if there are no errors. It also
  * checks schema-types.mts, which would take twice as long in a program of its own.
+ *
+ * A `ts` block right after a heading lists the signatures of a reference entry, and is not a program.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { basename, dirname, resolve } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import ts from 'typescript'
 
 /** Declarations for the variables that the documentation's code blocks use without defining them. */
 const assumed = `
   declare const client: import('@ringhold/sdk').Ringhold
+  declare const Ringhold: typeof import('@ringhold/sdk').Ringhold
+  declare const cache: import('@ringhold/sdk').Ringhold
   declare const app: import('express').Express
   declare const fastify: import('fastify').FastifyInstance
-  declare const secret: string`
+  declare const secret: string, token: string, ca: string`
 
 function write(path, text) {
   mkdirSync(dirname(path), { recursive: true })
@@ -20,13 +24,14 @@ function write(path, text) {
   return resolve(path)
 }
 
-const files = process.argv.slice(2).flatMap((page) => {
-  const text = readFileSync(page, 'utf8')
-  return [...text.matchAll(/^ *```(?:js|ts)\n(.*?)^ *```$/gms)].map(({ 1: code, index }) => {
+const [root, ...pages] = process.argv.slice(2)
+const files = pages.flatMap((page) => {
+  const text = readFileSync(resolve(root, page), 'utf8')
+  return [...text.matchAll(/^ *```(?:js|(?<!^#[^\n]*\n\n```)ts)\n(.*?)^ *```$/gms)].map(({ 1: code, index }) => {
     const line = text.slice(0, index).split('\n').length
     // A block that starts with a comment such as `// cache/pages.js` gets that name, so that others can import it.
     const name = /^\/\/ ([\w./-]+)\.[jt]s\b/.exec(code)?.[1] ?? `line-${line}`
-    return write(`snippets/${basename(page, '.md')}/${name}.ts`, `${'\n'.repeat(line)}${code}export {}\n`)
+    return write(`snippets/${page}/${name}.ts`, `${'\n'.repeat(line)}${code}export {}\n`)
   })
 })
 
