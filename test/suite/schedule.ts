@@ -118,6 +118,11 @@ export const schedule: Schedule = {
     'long/upgrade',
     'monitoring',
     'node/memory/planted-bugs',
+    // The other package tests run the build scripts, which may replace files that running tests need.
+    'packages/adapters',
+    'packages/consumers',
+    'packages/examples',
+    'packages/next',
     'redis',
     'sdk/call/planted-bugs',
   ],
