@@ -49,6 +49,8 @@ export class KeyState {
   notices: Set<NoticeName> | undefined = undefined
   /** The fraction of its limit that the last written hash, set or group uses, or undefined if none was written. */
   fullness: number | undefined = undefined
+  /** While the state holds a member of a group: throws if the group has no room for the member at this size. */
+  checkGroupGrowth: ((valueBytes: number) => void) | undefined = undefined
   hits = 0
   misses = 0
   /** The estimated CPU cost of the commands so far. One unit is about a nanosecond, or the copying of one byte. */

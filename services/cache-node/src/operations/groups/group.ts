@@ -28,6 +28,8 @@ interface Write extends Slot {
   readonly count: number
 }
 
+type GroupSize = Pick<Group, 'size' | 'valueBytes'>
+
 export class Group implements OperationEntry {
   readonly contentType = groupType
   readonly stored: StoredGroup
@@ -71,14 +73,24 @@ export class Group implements OperationEntry {
     return { name, id: at ?? -1 - count, entry: at === undefined ? undefined : this.stored.entryAt(at) }
   }
 
+  /** Returns the members and bytes that the group would have if a slot had another entry, or none. */
+  sizeWith({ name, entry: old }: Slot, entry: Pick<OperationEntry, 'valueBytes'> | undefined): GroupSize {
+    return {
+      size: this.size + Number(entry !== undefined) - Number(old !== undefined),
+      valueBytes: this.valueBytes + memberBytes(name, entry) - memberBytes(name, old),
+    }
+  }
+
   /** Returns the group in which a slot has another entry, or none. */
-  with({ name, id, entry: old }: Slot, entry: KeyState['entry']): Group {
+  with(slot: Slot, entry: KeyState['entry']): Group {
+    const { name, id } = slot
     const before = this.#writes
+    const { size, valueBytes } = this.sizeWith(slot, entry)
     const fields = {
       stored: this.stored,
       version: this.version,
-      size: this.size + Number(entry !== undefined) - Number(old !== undefined),
-      valueBytes: this.valueBytes + memberBytes(name, entry) - memberBytes(name, old),
+      size,
+      valueBytes,
       effect: entry?.effect === 'overwrite' ? 'overwrite' : this.effect,
     }
     return new Group(fields, { name, id, entry, before, count: (before?.count ?? 0) + 1 })
@@ -113,6 +125,7 @@ export function withMember<Result>(state: KeyState, name: Uint8Array, use: () =>
   const group = state.entry as Group
   const slot = group.slotOf(name, state)
   state.entry = slot.entry
+  state.checkGroupGrowth = (valueBytes) => checkLimits(group.sizeWith(slot, { valueBytes }), state)
   const result = use()
   const isChanged = state.entry !== slot.entry
   const next = isChanged ? group.with(slot, state.entry) : group
@@ -122,7 +135,7 @@ export function withMember<Result>(state: KeyState, name: Uint8Array, use: () =>
   return result
 }
 
-function checkLimits({ size, valueBytes }: Group, { settings }: KeyState): void {
+function checkLimits({ size, valueBytes }: GroupSize, { settings }: KeyState): void {
   if (size > hashFieldsMax)
     throw new CommandError(
       `ERR RINGHOLD_VALUE_TOO_LARGE: ${size} keys would have one hash tag, but the limit is ${hashFieldsMax}; use more tags`,

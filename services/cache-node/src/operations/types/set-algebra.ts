@@ -70,9 +70,13 @@ export function merged({ name }: Command, first: Uint8Array, next: Uint8Array): 
     }
     if (order <= 0) at = end
     if (order >= 0) nextAt = nextEnd
+    if (count > hashFieldsMax || writer.length > highestLimits.valueBytesMax) throw resultTooLarge()
   }
-  if (count <= hashFieldsMax && writer.length <= highestLimits.valueBytesMax) return writer.bytes
-  throw new CommandError(
+  return writer.bytes
+}
+
+function resultTooLarge(): CommandError {
+  return new CommandError(
     `ERR RINGHOLD_VALUE_TOO_LARGE: the result has more than ${hashFieldsMax} members or ${highestLimits.valueBytesMax} bytes; combine fewer sets`,
   )
 }

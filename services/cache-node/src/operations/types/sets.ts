@@ -6,8 +6,10 @@ import { syntaxError } from '../wire/errors.ts'
 import type { Reply } from '../wire/reply.ts'
 import { limited, popCountOf, reading, scanOf, variadic, writing } from './collections.ts'
 import { amountOf } from './counters.ts'
+import type { NamedMember } from './member-order.ts'
+import { NameSet } from './name-set.ts'
 import { tooManyElements } from './stored-collection.ts'
-import { type Addition, ranksOf, StoredMembers } from './stored-members.ts'
+import { ranksOf, StoredMembers } from './stored-members.ts'
 
 const type = collectionTypes.set
 
@@ -64,28 +66,28 @@ function read(key: KeyState): StoredMembers {
   return new StoredMembers(key, type)
 }
 
-/** Returns the rank of each member that a command names, or -1 if the set does not have it. */
-function namedRanks(set: StoredMembers, { request }: Arguments): number[] {
-  const ranks: number[] = []
-  for (let index = 2; index < request.count; index++) ranks.push(set.rankOf(request, index))
-  return ranks
-}
-
 function add(key: KeyState, { request }: Arguments): number {
   const set = new StoredMembers(key, type)
-  const added: Addition[] = []
-  for (let index = 2; index < request.count; index++)
-    if (set.rankOf(request, index) < 0) added.push({ from: request.from(index), to: request.to(index), score: 0 })
-  return set.add(request, added, [], 'overwrite')
+  const ranks = set.namedRanks(request)
+  const names = new NameSet(request.bytes, ranks.length, key.keyHash)
+  const added: NamedMember[] = []
+  for (let index = 2; index < request.count; index++) {
+    const from = request.from(index)
+    const to = request.to(index)
+    if (ranks[index - 2] === -1 && names.add(from, to) === added.length) added.push({ from, to, score: 0 })
+  }
+  set.add(request, added, [], 'overwrite')
+  return added.length
 }
 
-function remove(key: KeyState, call: Arguments): number {
+function remove(key: KeyState, { request }: Arguments): number {
   const set = new StoredMembers(key, type)
-  return set.remove([...new Set(namedRanks(set, call))].filter((rank) => rank >= 0))
+  return set.remove([...new Set(set.namedRanks(request))].filter((rank) => rank >= 0))
 }
 
-function has(key: KeyState, call: Arguments): number[] {
-  return namedRanks(read(key), call).map((rank) => (rank < 0 ? 0 : 1))
+function has(key: KeyState, { request }: Arguments): number[] {
+  const set = read(key)
+  return set.namedRanks(request).map((rank) => (rank < 0 ? 0 : 1))
 }
 
 function pop(key: KeyState, { request }: Arguments): Reply {

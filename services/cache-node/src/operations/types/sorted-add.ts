@@ -7,8 +7,9 @@ import { CommandError, syntaxError } from '../wire/errors.ts'
 import { Double, type Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 import { longDoubleChars } from './long-double.ts'
+import type { NamedMember } from './member-order.ts'
 import { tooManyElements } from './stored-collection.ts'
-import { type Addition, StoredMembers } from './stored-members.ts'
+import { StoredMembers } from './stored-members.ts'
 
 const type = collectionTypes.zset
 const optionNames = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'] as const
@@ -51,7 +52,7 @@ export function addScores(key: KeyState, call: Arguments): Reply {
     if (current === undefined || options.ch) counted++
   }
 
-  const added: Addition[] = []
+  const added: NamedMember[] = []
   const replaced: number[] = []
   for (const [member, score] of after.entries()) {
     if (score === undefined || score === before[member]) continue

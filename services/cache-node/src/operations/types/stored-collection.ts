@@ -100,6 +100,7 @@ export class StoredCollection {
     const { key, type } = this
     if (size > hashFieldsMax) throw tooManyElements(type, `the ${type.noun} would have ${size}`)
     key.checkGrowth(length)
+    if (length > this.bytes.length) key.checkGroupGrowth?.(length)
   }
 
   /** Stores the new value, which has `size` elements, or deletes the key if no element is left. */

@@ -13,10 +13,13 @@ import type { KeyState } from '../key-state.ts'
 import { copy } from '../wire/copy.ts'
 import type { Request } from '../wire/request.ts'
 import { Slices } from '../wire/slices.ts'
+import { inStoredOrder, type NamedMember } from './member-order.ts'
 import { corrupt, namedWork, StoredCollection } from './stored-collection.ts'
 
 /** The estimated CPU cost of comparing two members, in nanoseconds. Long members add an eighth for each byte. */
 const compareWork = 60
+/** Up to this many names, a binary search for each is used. More are hashed, and found in one pass over the set. */
+const searchedNames = 8_192
 /** Beyond this many bytes, Node's native comparison is faster than a loop. */
 const nativeCompareBytes = 64
 /**
@@ -27,23 +30,15 @@ const starts = new Int32Array(hashFieldsMax + 1)
 const scoreBytes = new Uint8Array(8)
 const scoreView = new DataView(scoreBytes.buffer)
 
-/** A member that a request adds, as a range of the request's bytes. */
-export interface Addition {
-  readonly from: number
-  readonly to: number
-  readonly score: number
-}
-
 export class StoredMembers extends StoredCollection {
   constructor(key: KeyState, type: CollectionType) {
     super(key, type, starts)
     starts[this.size] = this.bytes.length
   }
 
-  /** Returns the first rank for which `isBefore` is false. */
-  search(isBefore: (rank: number) => boolean): number {
-    let low = 0
-    for (let high = this.size; low < high; ) {
+  /** Returns the first rank from `low` up to `high` for which `isBefore` is false, or else `high`. */
+  search(isBefore: (rank: number) => boolean, low = 0, high = this.size): number {
+    while (low < high) {
       const middle = (low + high) >>> 1
       if (isBefore(middle)) low = middle + 1
       else high = middle
@@ -56,11 +51,21 @@ export class StoredMembers extends StoredCollection {
     return this.search((rank) => startOf(rank) < offset)
   }
 
-  /** Returns the rank of an argument in a plain set, or -1 if it is not a member. */
-  rankOf(request: Request, index: number): number {
-    const [from, to] = [request.from(index), request.to(index)]
-    const rank = this.#placeOf(request.bytes, { from, to, score: 0 })
-    return rank < this.size && this.compare(rank, request.bytes, from, to) === 0 ? rank : -1
+  /** Returns the rank of each member that a command on a plain set names, or -1 if the set does not have it. */
+  namedRanks(request: Request): number[] {
+    if (this.size > 0 && request.count - 2 > searchedNames) {
+      const { named, offsets } = this.find(request, 1)
+      return Array.from(named, (member) => (offsets[member] === -1 ? -1 : this.rankAt(offsets[member] as number)))
+    }
+    const { bytes } = request
+    const ranks: number[] = []
+    for (let index = 2; index < request.count; index++) {
+      const from = request.from(index)
+      const to = request.to(index)
+      const rank = this.#placeOf(bytes, { from, to, score: 0 }, 0, this.size)
+      ranks.push(rank < this.size && this.compare(rank, bytes, from, to) === 0 ? rank : -1)
+    }
+    return ranks
   }
 
   /** Compares the bytes of a member with a range of a buffer. The result is negative if the member comes first. */
@@ -105,45 +110,62 @@ export class StoredMembers extends StoredCollection {
     return ranks.length
   }
 
-  /**
-   * Adds members that the collection does not have, or whose old ranks are in `replaced`. Returns their number, in which
-   * equal additions count once.
-   */
-  add(request: Request, added: Addition[], replaced: readonly number[], effect: 'update' | 'overwrite'): number {
-    const { bytes } = request
-    const order = (one: Addition, other: Addition): number => {
-      this.key.work += compareWork + ((one.to - one.from) >>> 3)
-      if (one.score !== other.score) return one.score < other.score ? -1 : 1
-      return compareRanges(bytes, one.from, one.to, bytes, other.from, other.to)
-    }
-    const distinct = added.sort(order).filter((each, at) => at === 0 || order(each, added[at - 1] as Addition) !== 0)
-    if (distinct.length > 0) this.#rewrite(replaced, distinct, bytes, effect)
-    return distinct.length
+  /** Adds distinct members that the collection does not have, or whose old ranks are in `replaced`. */
+  add(
+    request: Request,
+    added: readonly NamedMember[],
+    replaced: readonly number[],
+    effect: 'update' | 'overwrite',
+  ): void {
+    if (added.length > 0) this.#rewrite(replaced, added, request.bytes, effect)
   }
 
-  /** Returns the number of members that come before the given one. */
-  #placeOf(source: Uint8Array, { from, to, score }: Addition): number {
-    return this.search((rank) => {
+  /** Returns the number of members that come before the given one, which is known to be between `low` and `high`. */
+  #placeOf(source: Uint8Array, { from, to, score }: NamedMember, low: number, high: number): number {
+    const isBefore = (rank: number): boolean => {
       const own = this.scoreOf(rank)
       return own === score ? this.compare(rank, source, from, to) < 0 : own < score
-    })
+    }
+    return this.search(isBefore, low, high)
   }
 
-  /** Stores the value without the `removed` ranks, and with the `added` members of `source`, which are in order. */
+  /**
+   * Returns the places of members that are in order. The place of the middle one narrows the search for both halves, so
+   * that many members take about one comparison each.
+   */
+  #placesOf(source: Uint8Array, members: readonly NamedMember[]): number[] {
+    const places = new Array<number>(members.length)
+    const place = (first: number, end: number, low: number, high: number): void => {
+      if (first === end) return
+      const middle = (first + end) >>> 1
+      const found = this.#placeOf(source, members[middle] as NamedMember, low, high)
+      places[middle] = found
+      place(first, middle, low, found)
+      place(middle + 1, end, found, high)
+    }
+    place(0, members.length, 0, this.size)
+    return places
+  }
+
+  /** Stores the value without the `removed` ranks, and with the `added` members of `source`. */
   #rewrite(
     removed: readonly number[],
-    added: readonly Addition[],
+    added: readonly NamedMember[],
     source: Uint8Array,
     effect: 'update' | 'overwrite',
   ): void {
     const { bytes, size, type } = this
-    const gaps = removed.length > 1 ? Int32Array.from(removed).sort() : removed
     let length = bytes.length
-    for (const rank of gaps) length -= startOf(rank + 1) - startOf(rank)
+    for (const rank of removed) length -= startOf(rank + 1) - startOf(rank)
     for (const { from, to } of added) length += headBytes + to - from + type.tailBytes
-    this.key.work += namedWork * (gaps.length + added.length)
-    const newSize = size - gaps.length + added.length
+    const newSize = size - removed.length + added.length
+    this.key.work += namedWork * (removed.length + added.length)
+    // Sorting takes most of the time of a large command, so the limits are checked first.
     this.checkChange(newSize, length)
+    const gaps = removed.length > 1 ? Int32Array.from(removed).sort() : removed
+    const sorted = inStoredOrder(source, added)
+    if (added.length > 1) this.key.work += 2 * compareWork * (added.length - 1)
+    const places = this.#placesOf(source, sorted)
     const writer = new FrameWriter(length)
     let [next, gap] = [0, 0]
     const copyUpTo = (end: number): void => {
@@ -152,9 +174,9 @@ export class StoredMembers extends StoredCollection {
       copy(writer, bytes, startOf(next), startOf(end))
       next = end
     }
-    for (const addition of added) {
-      const { from, to, score } = addition
-      copyUpTo(this.#placeOf(source, addition))
+    for (let at = 0; at < sorted.length; at++) {
+      const { from, to, score } = sorted[at] as NamedMember
+      copyUpTo(places[at] as number)
       writer.u32(to - from)
       copy(writer, source, from, to)
       // Adding 0 turns -0 into 0, as Redis does in a small sorted set.
