@@ -77,6 +77,11 @@ export const errorTable = {
     'The stored value is not a set or a sorted set',
     'Read the key as a plain value, or delete it.',
   ),
+  RINGHOLD_NOT_A_LIMITER: entry(
+    409,
+    'The stored value is not the state of a rate limiter',
+    'Give the limiter a name that starts no other keys, or delete the key.',
+  ),
   RINGHOLD_OUT_OF_RANGE: entry(
     409,
     'The result would be out of range',

@@ -144,6 +144,35 @@ export {
 export { digestChars, longKeyBytesMax, shortenedStartOf } from './long-key.ts'
 export { Names } from './names.ts'
 export {
+  type BucketSettings,
+  type ChangeSettings,
+  checkOperation,
+  type ElementName,
+  isWriteOperation,
+  type Operation,
+  type OperationSettings,
+  type OperationType,
+  operationKinds,
+} from './operation.ts'
+export {
+  encodeOperation,
+  float64At,
+  float64Bytes,
+  OperationHead,
+  putFloat64,
+  readOperation,
+} from './operation-request.ts'
+export {
+  type BucketResult,
+  corruptCollection,
+  type OperationResults,
+  type RankedMember,
+  readOperationResult,
+  resultHeadBytesMax,
+  resultTags,
+  type StoredChange,
+} from './operation-result.ts'
+export {
   type Hello,
   type News,
   readHello,

@@ -13,6 +13,7 @@ import { scriptWorkMax } from './lua/limits.ts'
 import type { Reported } from './notices.ts'
 import { ScriptMessages } from './scripts/script-messages.ts'
 import { checkArity, dataCommandOf } from './table.ts'
+import { runTyped } from './typed/run.ts'
 import { takeOperation, usageOperation } from './types/entry-operations.ts'
 import { CommandError, commandErrorOf } from './wire/errors.ts'
 import { type FlatReply, flatten } from './wire/flat-reply.ts'
@@ -49,6 +50,7 @@ export function operate(
 ): OperationResult & { readonly notices?: Reported | undefined } {
   const program = new Program(bytes)
   const state = new KeyState(program.isGroup ? Group.open(stored, context.now) : stored, program, context)
+  if (program.isTyped) return runTyped(program, state, context.now)
   const replies: (FlatReply | Publication)[] = []
   const messages = new ScriptMessages()
   let { entry, isWritten, hits, misses } = state

@@ -35,6 +35,8 @@ export class NodeCommand extends CommandView {
    * this get or set.
    */
   operation: Uint8Array | undefined = undefined
+  /** The type of a client's typed operation, such as 'hash.increment', for logs. It is not forwarded. */
+  operationType: string | undefined = undefined
   /**
    * A precondition that keeps a delayed write from undoing later ones. If the write runs at or after `lateAt`
    * (monotonic clock), it fails if the key has changed since `version`.
@@ -60,6 +62,7 @@ export class NodeCommand extends CommandView {
     kept.caller = this.caller
     kept.retryMs = this.retryMs
     kept.operation = this.operation?.slice()
+    kept.operationType = this.operationType
     kept.guard = this.guard
     return kept
   }
@@ -71,6 +74,6 @@ export class NodeCommand extends CommandView {
     this.dueAt = Number.POSITIVE_INFINITY
     this.reserved = this.retryMs = 0
     this.isBorrowed = this.isMove = false
-    this.caller = this.operation = this.guard = this.inDoubtSince = undefined
+    this.caller = this.operation = this.operationType = this.guard = this.inDoubtSince = undefined
   }
 }

@@ -9,6 +9,9 @@
  *
  * The program of a group (see groups/group.ts) keeps the keys, and has 0xffffffff before its first command.
  *
+ * The program of a typed operation (see typed/) has the protocol 0, and one command whose arguments are the items of the
+ * client's request. Its result has a format of its own.
+ *
  * The payload of a text or of bytes starts with its length (u32). An error with a refusal code is preceded by that
  * code, with the tag `refusal`. The reply of a script is preceded by its messages:
  *
@@ -17,7 +20,7 @@
  * A result can instead be the one tag `tooLarge`, with the number of bytes that the replies need, or the tag
  * of another reason why nothing was executed.
  */
-import { FrameWriter, highestLimits } from '@ringhold/sdk/protocol'
+import { FrameWriter, highestLimits, type ValueRange } from '@ringhold/sdk/protocol'
 import type { Publication } from '../../pubsub/message.ts'
 import { copy } from './copy.ts'
 import { CommandError } from './errors.ts'
@@ -67,6 +70,10 @@ export const groupFlag = 32
 const fullResultFlags = 128 | 64
 
 const settingsBytes = 19
+const protocolAt = 16
+const typedProtocol = 0
+/** The name of the command of a typed operation, which no version has as a Redis command. */
+const typedName = 'typed'
 const tags = {
   null: 0,
   ok: 1,
@@ -120,14 +127,7 @@ export function encodeProgram(settings: ProgramSettings, commands: readonly KeyA
   const isGroup = (flags & groupFlag) !== 0
   let bytes = settingsBytes + cache.length + (isGroup ? 4 : 0)
   for (const command of commands) bytes += commandBytes(command, hasSources, isGroup)
-  const writer = bytes <= smallProgramBytes ? shared : new FrameWriter(bytes)
-  writer.u32(settings.replyBytesMax)
-  writer.u32(settings.valueBytesMax)
-  writer.u53(settings.defaultTtlMs ?? 0)
-  writer.u8(settings.protocol)
-  writer.u8(flags | fullResultFlags)
-  writer.u8(cache.length)
-  writer.latin1(cache)
+  const writer = beginProgram(settings, settings.protocol, flags, bytes)
   if (isGroup) writer.u32(0xffff_ffff)
   for (const { request, from, to, script } of commands) {
     writer.u32(2 + to - from)
@@ -138,6 +138,33 @@ export function encodeProgram(settings: ProgramSettings, commands: readonly KeyA
     for (let index = from; index < to; index++) writeArgument(writer, request, index)
   }
   return writer === shared ? writer.take() : writer.bytes
+}
+
+/** Encodes the program of a typed operation from a validated request, which consists of `items` items. */
+export function encodeTypedProgram(settings: CommonSettings, request: ValueRange, items: number): Uint8Array {
+  const { valueBuffer, valueAt, valueLength } = request
+  const bytes = settingsBytes + settings.cache.length + 8 + typedName.length + valueLength
+  const writer = beginProgram(settings, typedProtocol, 0, bytes)
+  writer.u32(1 + items)
+  writer.u32(typedName.length)
+  writer.latin1(typedName)
+  copy(writer, valueBuffer, valueAt, valueAt + valueLength)
+  return writer === shared ? writer.take() : writer.bytes
+}
+
+type CommonSettings = Omit<ProgramSettings, 'protocol'>
+
+/** Writes the settings of a program of `bytes` bytes, and returns the writer for its commands. */
+function beginProgram(settings: CommonSettings, protocol: number, flags: number, bytes: number): FrameWriter {
+  const writer = bytes <= smallProgramBytes ? shared : new FrameWriter(bytes)
+  writer.u32(settings.replyBytesMax)
+  writer.u32(settings.valueBytesMax)
+  writer.u53(settings.defaultTtlMs ?? 0)
+  writer.u8(protocol)
+  writer.u8(flags | fullResultFlags)
+  writer.u8(settings.cache.length)
+  writer.latin1(settings.cache)
+  return writer
 }
 
 /** Appends a request as an argument count and length-prefixed arguments. The caller must have reserved the bytes. */
@@ -180,6 +207,7 @@ export class Program implements ProgramSettings {
   readonly scriptFlags: number
   readonly isTransaction: boolean
   readonly isGroup: boolean
+  readonly isTyped: boolean
   readonly #bytes: Uint8Array
   #at: number
 
@@ -187,7 +215,8 @@ export class Program implements ProgramSettings {
     this.replyBytesMax = u32At(bytes, 0)
     this.valueBytesMax = u32At(bytes, 4)
     this.defaultTtlMs = u32At(bytes, 8) + u32At(bytes, 12) * 2 ** 32 || undefined
-    this.protocol = bytes[16] === 3 ? 3 : 2
+    this.protocol = bytes[protocolAt] === 3 ? 3 : 2
+    this.isTyped = bytes[protocolAt] === typedProtocol
     const flags = bytes[settingsBytes - 2] as number
     this.scriptFlags = flags & ~(transactionFlag | groupFlag | fullResultFlags)
     this.isTransaction = (flags & transactionFlag) !== 0

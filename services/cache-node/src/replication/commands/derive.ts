@@ -38,6 +38,11 @@ export function isDerived({ type, operation }: NodeCommand): boolean {
   return type === 'set' ? operation !== undefined : type !== 'get' && type !== 'delete' && type !== 'lease'
 }
 
+/** Returns whether a command is a typed operation that writes. Unlike Redis commands, those report their copies. */
+export function isTypedWrite({ operation, reportsCopies }: NodeCommand): boolean {
+  return operation !== undefined && reportsCopies
+}
+
 /** Returns whether a command is a write that does not depend on the key's current entry. */
 export function isBlindWrite(command: NodeCommand): boolean {
   return command.isWrite && command.condition === undefined && !isDerived(command)

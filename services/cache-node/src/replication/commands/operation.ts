@@ -120,6 +120,7 @@ export class Operations {
     if (!isWritten && pending !== undefined) return 'must-wait'
     this.#count(command, result)
     if (!isWritten) return outcomeOf(reply, 0)
+    const { reportsCopies } = command
     if (entry !== undefined && result.fullness !== undefined)
       this.#options.largeCollections?.record(command, entry.valueBytes, result.fullness, this.#context.now)
     return {
@@ -132,7 +133,7 @@ export class Operations {
       effect: entry?.effect ?? 'update',
       isReplySaved: reply.length <= savedReplyBytesMax,
       returnedBytes: reply.length,
-      outcome: (version) => outcomeOf(reply, version),
+      outcome: (version, copies) => outcomeOf(reply, version, reportsCopies ? copies : undefined),
     }
   }
 
@@ -207,6 +208,7 @@ function entryOf({ value, contentType, version, expiresAt, tags }: Entry): Opera
   return { value, valueBytes: value.length, contentType, version, expiresAt, tags }
 }
 
-function outcomeOf(reply: Uint8Array, version: Version): Outcome {
+function outcomeOf(reply: Uint8Array, version: Version, copies?: number): Outcome {
+  if (copies !== undefined) return { type: 'hit', value: reply, contentType: replyType, version, copies }
   return { type: 'hit', value: reply, contentType: replyType, version }
 }

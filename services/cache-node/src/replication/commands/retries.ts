@@ -15,7 +15,7 @@ import { ttlMsLeft } from '../hit-sink.ts'
 import type { NodeCommand } from '../node-command.ts'
 import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback } from './command-result.ts'
-import { isBlindWrite } from './derive.ts'
+import { isBlindWrite, isDerived, isTypedWrite } from './derive.ts'
 import { idempotencyKeyIn } from './hinted-handoff.ts'
 import { conflictOf, Write } from './in-flight-write.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
@@ -59,7 +59,7 @@ export class Retries {
     const type = this.#options.dedup.typeOf(number)
     if (type === 'in-flight' || type === 'watermark') return undefined
     const version = this.#options.dedup.versionOf(number)
-    if (type === 'unchanged') return conflictOf(command, version || undefined)
+    if (type === 'unchanged') return this.#unchanged(number, command, version)
     if (command.ack === 'none') return { type: 'accepted' }
     const reply =
       command.type === 'get-and-touch' ? this.#touched(command, version) : this.#options.dedup.savedReplyOf(number)
@@ -95,7 +95,7 @@ export class Retries {
     write.done = done
     write.epoch = ownership.epoch
     write.copiesMax = ownership.copiesMaxOf(token)
-    const hasSavedReply = command.type !== 'set' && command.type !== 'delete' && command.type !== 'get-and-touch'
+    const hasSavedReply = isDerived(command) && command.type !== 'get-and-touch'
     const savedReply = hasSavedReply ? firstOutcome : undefined
     if (idempotencyKeyIn(change, { version, idempotencyKey: { client, sequence, savedReply } }) !== undefined) {
       write.sequence = sequence
@@ -106,6 +106,14 @@ export class Retries {
     // A handover waits for this write like for any other, because the next coordinator would not confirm it.
     ownership.writeBegan(token)
     return undefined
+  }
+
+  /** Returns the outcome of a write that has changed nothing. That of a typed operation is its saved reply. */
+  #unchanged(number: number, command: NodeCommand, version: Version): Outcome {
+    const reply = isTypedWrite(command) ? this.#options.dedup.savedReplyOf(number) : undefined
+    if (reply !== undefined) return reply
+    if (!isTypedWrite(command) || command.condition !== undefined) return conflictOf(command, version || undefined)
+    throw this.#unknown('an earlier attempt has executed the operation, and its result is no longer available')
   }
 
   /**

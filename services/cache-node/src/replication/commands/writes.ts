@@ -34,7 +34,7 @@ import { isSameKey } from '../record.ts'
 import type { KeyVersion } from '../wire/messages.ts'
 import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
-import { type DerivedWrite, derive, isDeduplicated, isDerived, savedReplyOf } from './derive.ts'
+import { type DerivedWrite, derive, isDeduplicated, isDerived, isTypedWrite, savedReplyOf } from './derive.ts'
 import { GroupCommit, usesGroupCommit } from './group-commit.ts'
 import { type Applied, conditionHolds, needsEntry, Write } from './in-flight-write.ts'
 import { type KeyQueues, slotOf, slots } from './key-queues.ts'
@@ -177,10 +177,14 @@ export class Writes {
   /**
    * Returns the result of a write that has changed nothing, and records it for retries. The retry of a `take` that has
    * missed would otherwise take the value of the client's next `set`. A Redis connection sends one write of a key at a
-   * time, so its operations and guarded writes need no record.
+   * time, so its operations and guarded writes need no record. A typed operation does, so that a delayed attempt cannot
+   * take effect after another attempt has reported that nothing changed.
    */
   #unchanged(command: NodeCommand, outcome: Outcome): CommandResult {
-    if (isDeduplicated(command) && command.operation === undefined && command.guard === undefined) {
+    if (outcome.type === 'hit' && isTypedWrite(command)) {
+      const { client, sequence, token } = command
+      this.#options.dedup.add({ client, sequence, savedReply: outcome }, token, 0, 'unchanged')
+    } else if (isDeduplicated(command) && command.operation === undefined && command.guard === undefined) {
       const version = outcome.type === 'condition-failed' ? outcome.version : undefined
       this.#options.dedup.add(command, command.token, version ?? 0, 'unchanged')
     }

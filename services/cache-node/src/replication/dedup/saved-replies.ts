@@ -129,10 +129,10 @@ class ReplyBlock {
   }
 }
 
-/** Returns whether a reply fits into a slot of the typed arrays. */
+/** Returns whether a reply fits into a slot of the typed arrays. Its number of copies is not needed for a retry. */
 function isShort(reply: Outcome): boolean {
   if (reply.type !== 'hit') return reply.type === 'counted' || reply.type === 'replaced'
-  const hasOnlyValue = reply.contentType === replyType && reply.ttlMs === undefined && reply.copies === undefined
+  const hasOnlyValue = reply.contentType === replyType && reply.ttlMs === undefined
   return hasOnlyValue && reply.value.length <= slotBytes
 }
 

@@ -1,12 +1,13 @@
 /**
  * Encodes and decodes forwarded commands, each as a frame of the client protocol. Redis commands travel in an extra
  * frame (the program) before a get or set. Only peers may send that frame, because permissions are checked by the node
- * that the client is connected to.
+ * that the client is connected to. Its flag `reportCopies` marks a typed write, and version 0.4.0 ignores it.
  */
 import {
   type ByteCommand,
   FrameReader,
   type FrameWriter,
+  frameFlags,
   frameTypes,
   isCommand,
   Names,
@@ -20,7 +21,7 @@ import { messageBytesMax, programFrame } from './layout.ts'
 export function writeForwarded(writer: FrameWriter, command: ByteCommand, sending: Sending): void {
   const program = operationOf(command)
   if (program !== undefined) {
-    writer.begin(programFrame, 0, 0, program.length)
+    writer.begin(programFrame, 0, (command as NodeCommand).reportsCopies ? frameFlags.reportCopies : 0, program.length)
     writer.raw(program)
     writer.end()
   }
@@ -34,6 +35,8 @@ export function operationOf(command: ByteCommand): Uint8Array | undefined {
 
 export class ForwardedReader extends FrameReader {
   readonly #names = new Names()
+  /** Whether the current command has a program that asks for the number of copies. */
+  #reportsCopies = false
 
   constructor() {
     super({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_BAD_REQUEST' })
@@ -43,7 +46,7 @@ export class ForwardedReader extends FrameReader {
   nextCommand(view: NodeCommand): boolean {
     if (this.unread === 0) return false
     const operation = this.#toCommand()
-    view.read(this, this.#names).operation = operation
+    this.#readInto(view, operation)
     return true
   }
 
@@ -56,13 +59,20 @@ export class ForwardedReader extends FrameReader {
     const operation = this.#toCommand()
     if (this.unread > 0) throw this.bad('expected exactly one nested command')
     if (operation === undefined && client === 0) return readCommand(this, this.#names, new NodeCommand())
-    return Object.assign(new NodeCommand().read(this, this.#names), { operation, client })
+    return Object.assign(this.#readInto(new NodeCommand(), operation), { client })
+  }
+
+  #readInto(view: NodeCommand, operation: Uint8Array | undefined): NodeCommand {
+    view.read(this, this.#names).operation = operation
+    if (this.#reportsCopies) view.reportsCopies = true
+    return view
   }
 
   /** Advances to the next command's frame. Returns the encoded Redis commands (the program) that precede it, if any. */
   #toCommand(): Uint8Array | undefined {
     this.#advance()
     const program = this.type === programFrame ? this.rest() : undefined
+    this.#reportsCopies = program !== undefined && (this.flags & frameFlags.reportCopies) !== 0
     if (program !== undefined) this.#advance()
     if (!isCommand(this.type)) throw this.bad('the nested frame is not a command')
     if (program !== undefined && this.type !== frameTypes.get && this.type !== frameTypes.set)

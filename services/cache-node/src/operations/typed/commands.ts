@@ -1,0 +1,94 @@
+/**
+ * The side of a typed operation at the node that a client is connected to, for the binary protocol and for HTTP.
+ *
+ *      request ─► validate ─► add the cache's settings ─► program ─► coordinator (run.ts) ─► result or error
+ *
+ * The operation travels as a `get` if it only reads, and otherwise as a `set`, and needs that command's permission.
+ */
+import {
+  checkCacheName,
+  defaultContentType,
+  defaultLimits,
+  encodeOperation,
+  frameOverheadBytesMax,
+  type Hit,
+  isWriteOperation,
+  type Operation,
+  type OperationResults,
+  type OperationType,
+  type Outcome,
+  RingholdError,
+  readOperation,
+  readOperationResult,
+  ttlMsMax,
+} from '@ringhold/sdk/protocol'
+import type { CacheSettings, Caches } from '../../config/caches.ts'
+import { NodeCommand } from '../../replication/node-command.ts'
+import { encodeTypedProgram, operationBytes } from '../wire/program.ts'
+import { failureOf } from './results.ts'
+
+const requestBytesMax = operationBytes + frameOverheadBytesMax
+const noSettings: CacheSettings = {}
+
+/**
+ * Turns a command whose value is a client's request into one that carries the program for the coordinator. Throws a
+ * RingholdError if the request is invalid.
+ */
+export function attachOperation(command: NodeCommand, caches: Caches): void {
+  const { cache, isWrite, valueBuffer: bytes, valueAt: from, valueLength } = command
+  if (valueLength > requestBytesMax) {
+    const detail = `the operation has ${valueLength} bytes, but the limit is ${requestBytesMax}`
+    throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
+  }
+  checkCacheName(cache)
+  const { head, items } = readOperation(bytes, from, from + valueLength)
+  if (isWriteOperation(head) !== isWrite) {
+    const detail = `this ${head.type} operation must be sent as a ${isWrite ? 'read' : 'write'}`
+    throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
+  }
+  const { ttlMs: cacheTtlMs, valueBytesMax = defaultLimits.valueBytesMax } = caches.get(cache) ?? noSettings
+  const ttlMs = head.kind.role === 'changes' ? (head.ttlMs ?? cacheTtlMs) : undefined
+  if (head.renewTtl && ttlMs === undefined)
+    throw new RingholdError('RINGHOLD_BAD_TTL', { detail: '`renewTtl` needs a `ttlMs`, and the cache has no default' })
+  const defaultTtlMs = ttlMs === undefined ? undefined : Math.min(ttlMs, ttlMsMax)
+  const replyBytesMax = command.valueBytesMax ?? operationBytes
+  const settings = { cache, replyBytesMax, valueBytesMax, defaultTtlMs }
+  command.operation = encodeTypedProgram(settings, command, 1 + items)
+  command.operationType = head.type
+  command.reportsCopies = isWrite
+  command.contentType = defaultContentType
+  command.valueLength = 0
+}
+
+/** The key of an operation. A read that would return more than `valueBytesMax` bytes fails as too large. */
+export interface OperationTarget {
+  readonly cache: string
+  readonly key: Uint8Array
+  readonly valueBytesMax?: number | undefined
+}
+
+/** Returns the command that runs an operation on a key. Throws a RingholdError if the operation is invalid. */
+export function operationCommand(caches: Caches, target: OperationTarget, operation: Operation): NodeCommand {
+  const command = NodeCommand.of({ type: 'get', cache: target.cache, key: target.key })
+  command.valueBytesMax = target.valueBytesMax
+  try {
+    command.value = encodeOperation(operation)
+  } catch (error) {
+    // RINGHOLD_BAD_VALUE belongs to the SDK, and has no HTTP status.
+    const isBadValue = error instanceof RingholdError && error.code === 'RINGHOLD_BAD_VALUE'
+    throw isBadValue ? new RingholdError('RINGHOLD_BAD_REQUEST', error.facts) : error
+  }
+  if (isWriteOperation(operation)) command.type = 'set'
+  attachOperation(command, caches)
+  return command
+}
+
+/** Returns the result of an operation whose command had no condition. Throws a RingholdError if it has failed. */
+export function operationResultOf<Type extends OperationType>(
+  operation: Operation<Type> & { readonly type: Type },
+  outcome: Outcome,
+): OperationResults[Type] {
+  const failure = failureOf(outcome)
+  if (failure !== undefined) throw failure
+  return readOperationResult<Type>(operation, outcome as Hit)
+}

@@ -1,0 +1,67 @@
+/** Encodes the results of typed operations, whose format is in the SDK's operation-result.ts, and finds errors in them. */
+import {
+  type ErrorCode,
+  float64Bytes,
+  isErrorCode,
+  type Outcome,
+  putFloat64,
+  RingholdError,
+  resultTags,
+} from '@ringhold/sdk/protocol'
+
+export const absentResult = Uint8Array.of(resultTags.absent)
+export const presentResult = Uint8Array.of(resultTags.present)
+
+export function numbersResult(first: number, second?: number, third?: number): Uint8Array {
+  const bytes = new Uint8Array(1 + float64Bytes * (second === undefined ? 1 : third === undefined ? 2 : 3))
+  bytes[0] = resultTags.present
+  putFloat64(bytes, 1, first)
+  if (second !== undefined) putFloat64(bytes, 1 + float64Bytes, second)
+  if (third !== undefined) putFloat64(bytes, 1 + 2 * float64Bytes, third)
+  return bytes
+}
+
+/** Returns a result that consists of `head` and a copy of `stored`. */
+export function bytesResult(stored: Uint8Array, head: Uint8Array = presentResult): Uint8Array {
+  const bytes = new Uint8Array(head.length + stored.length)
+  bytes.set(head)
+  bytes.set(stored, head.length)
+  return bytes
+}
+
+export function failedResult({ code, facts: { detail } }: RingholdError): Uint8Array {
+  return bytesResult(Buffer.from(JSON.stringify({ code, detail })), Uint8Array.of(resultTags.failed))
+}
+
+/**
+ * Returns the error with which a typed operation has failed at the coordinator `node`, or undefined if it has not. A
+ * failed operation has changed nothing.
+ */
+export function failureOf(outcome: Outcome, node?: string): RingholdError | undefined {
+  if (outcome.type !== 'hit') return undefined
+  const { value } = outcome
+  if (value[0] === resultTags.present || value[0] === resultTags.absent) return undefined
+  // A coordinator of version 0.4.0 takes the operation for a Redis command, and replies that it is unknown.
+  const { code, detail } = value[0] === resultTags.failed ? factsIn(value) : tooOld
+  return new RingholdError(code, { ...(detail !== undefined && { detail }), ...(node !== undefined && { node }) })
+}
+
+interface Facts {
+  readonly code: ErrorCode
+  readonly detail?: string
+}
+
+const tooOld: Facts = {
+  code: 'RINGHOLD_UNSUPPORTED',
+  detail: "the key's coordinator runs a version without hashes, sets and rate limiters for the SDK and HTTP",
+}
+
+function factsIn(result: Uint8Array): Facts {
+  try {
+    const { code, detail } = JSON.parse(Buffer.from(result.subarray(1)).toString())
+    if (isErrorCode(code)) return typeof detail === 'string' ? { code, detail } : { code }
+  } catch {
+    // The error below covers malformed JSON too.
+  }
+  return { code: 'RINGHOLD_INTERNAL', detail: "the key's coordinator has returned an unknown error" }
+}
