@@ -23,7 +23,7 @@ export function addRestart(program: Command, shell: Shell): void {
     .command('restart')
     .summary('restart the local nodes one at a time, for example with more memory')
     .description(
-      'Restarts the running nodes of the local fleet one at a time, and keeps their entries. It checks the settings first, and waits after each node until the fleet is fully replicated. If the other nodes cannot hold the entries of a stopped node, it adds a temporary one. Exits with code 4 if a wait exceeds --timeout (default: 5m), or after Ctrl-C, which lets the current node finish.',
+      'Restarts the running nodes of the local fleet one at a time, and keeps their entries. It first checks that a node could start and join with the settings, and waits after each node until the fleet is fully replicated. It skips stopped nodes, and neither begins nor continues while a node has failed. If the other nodes cannot hold the entries of a stopped node, it adds a temporary one. Exits with code 4 if a wait exceeds --timeout (default: 5m), or after Ctrl-C, which lets the current node finish.',
     )
     .option(
       '--memory <size>',

@@ -17,7 +17,7 @@ export type ControlRequest =
   | { readonly action: 'start'; readonly node: string; readonly settings?: SettingsChange | undefined }
   | { readonly action: 'check' | 'configure'; readonly settings: SettingsChange }
   | { readonly action: 'remove'; readonly node: string }
-  | { readonly action: 'variables' }
+  | { readonly action: 'variables' | 'revert' }
   | { readonly action: 'kill'; readonly node: string; readonly signal: KillSignal }
 
 /** The result type of each control action. */
@@ -28,6 +28,7 @@ export interface ControlResult {
   readonly kill: Change
   readonly check: undefined
   readonly configure: undefined
+  readonly revert: undefined
   readonly remove: undefined
   readonly variables: NodeJS.ProcessEnv
 }

@@ -80,6 +80,8 @@ export class ControlServer {
         return supervisor.check(request.settings)
       case 'configure':
         return supervisor.configure(request.settings)
+      case 'revert':
+        return supervisor.revert()
     }
   }
 }
@@ -89,7 +91,7 @@ function parse(line: string): ControlRequest {
   const { action, node, signal, name } = request
   const isNode = typeof node === 'string'
   const settings = settingsOf(request.settings)
-  if (action === 'status' || action === 'variables') return { action }
+  if (action === 'status' || action === 'variables' || action === 'revert') return { action }
   if (action === 'add') return typeof name === 'string' ? { action, name, settings } : { action, settings }
   if (action === 'start' && isNode) return { action, node, settings }
   if (action === 'remove' && isNode) return { action, node }

@@ -4,7 +4,8 @@
  *      check the settings ─► [add a spare] ─► for each node: stop, start, wait until replicated ─► [remove the spare]
  *
  * A stopping node hands its entries to the others. If they have no memory for that, or if there is no other node, a
- * temporary spare node provides the memory.
+ * temporary spare node provides the memory. No node is stopped while another one has failed, and new settings stay in
+ * force only if a node has come back with them.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { bytesOf } from '@ringhold/cache-node/settings'
@@ -18,7 +19,8 @@ import { bytesText, secondsText } from '../output/format.ts'
 import { askSupervisor } from './control-client.ts'
 import { endsWithinMs, leaveMsOf, nodeFailure, type SettingsChange } from './node-process.ts'
 import { needsSpare, overfullNode } from './restart-capacity.ts'
-import type { StateFolder } from './state-folder.ts'
+import { refusalStart } from './settings-check.ts'
+import type { NodeRecord, StateFolder } from './state-folder.ts'
 
 const spareName = 'restart-spare'
 /** The spare takes twice the share of a node, so that even a full node stays below its limit while another is down. */
@@ -65,6 +67,7 @@ export class RollingRestart {
   #keysBefore = 0
   #evictions = 0
   #usesSpare = false
+  #isConfigured = false
 
   constructor(options: RollingRestartOptions) {
     this.#options = options
@@ -83,6 +86,9 @@ export class RollingRestart {
       if (!(error instanceof Halt)) throw error
       reason = error.message
     } finally {
+      // Ignore a failure, which would hide why the restart ended. The supervisor has stopped, or is too old to revert.
+      if (this.#isConfigured && this.#restarted.length === 0)
+        await askSupervisor(folder, { action: 'revert' }).catch(() => undefined)
       unlock()
     }
     return {
@@ -131,6 +137,7 @@ export class RollingRestart {
         detail: `${overfull.node} holds ${bytesText(overfull.bytes)}, which does not fit into ${settings.memory}; choose a larger size, or pass --allow-eviction`,
       })
     }
+    this.#isConfigured = true
     // A restart that was killed or timed out may have left its spare behind.
     this.#usesSpare = this.#stats.has(spareName)
     if (this.#usesSpare || !needsSpare(usage, this.#copies, newBytes)) return
@@ -145,6 +152,7 @@ export class RollingRestart {
 
   async #restart(node: string): Promise<void> {
     const { folder, onProgress } = this.#options
+    if (this.#restarted.length > 0 || this.#usesSpare) await this.#checkAgain()
     const startedAt = performance.now()
     onProgress(`Restarting ${node} …`)
     const loss = await this.#stop(node)
@@ -153,6 +161,16 @@ export class RollingRestart {
     const { memoryBytesMax } = this.#stats.get(node) as NodeStats
     this.#restarted.push({ node, memoryBytesMax, ms: Math.round(performance.now() - startedAt) })
     if (loss) throw loss
+  }
+
+  /** Halts if a node could no longer start, because one of its files has changed since the restart began. */
+  async #checkAgain(): Promise<void> {
+    try {
+      await askSupervisor(this.#options.folder, { action: 'check', settings: {} })
+    } catch (error) {
+      const detail = error instanceof RingholdError ? error.facts.detail : undefined
+      throw detail?.startsWith(refusalStart) ? new Halt(detail.slice(refusalStart.length)) : error
+    }
   }
 
   /** Stops a node gracefully. Returns a reason to halt if it had too little time to hand over its only copies. */
@@ -189,8 +207,8 @@ export class RollingRestart {
   async #poll(started: string | undefined): Promise<string | undefined> {
     const { folder, requestOptions } = this.#options
     const nodes = await askSupervisor(folder, { action: 'status' })
-    const failed = nodes.find(({ name, phase }) => name === started && phase === 'failed')
-    if (failed) throw nodeFailure(failed)
+    const failed = nodes.find(({ name, phase }) => phase === 'failed' && (name !== spareName || this.#usesSpare))
+    if (failed) throw failureOf(failed)
     const expected = nodes.filter(({ name, phase }) => name === started || phase === 'running' || phase === 'waiting')
     const urls = expected.map(({ url }) => url)
     const evidence = await gatherEvidence(urls, requestOptions).catch((error: unknown) => {
@@ -209,4 +227,11 @@ export class RollingRestart {
     this.#copies = viewsOf(evidence.survey)[0]?.copies ?? 1
     return undefined
   }
+}
+
+function failureOf(node: NodeRecord): RingholdError {
+  return new RingholdError('RINGHOLD_NODE_FAILED', {
+    ...nodeFailure(node).facts,
+    advice: `The restart stops no other node while one has failed. Remove the cause and run \`ringhold start ${node.name}\`, or leave the node out with \`ringhold stop ${node.name}\`. Then restart again.`,
+  })
 }

@@ -56,6 +56,8 @@ export interface SupervisedNodeOptions extends Pick<NodeProcessOptions, 'onHeldS
   readonly log: string
   /** Returns the node's environment. Called on every start, because the seeds depend on which nodes are running. */
   readonly env: (plan: NodePlan) => NodeJS.ProcessEnv
+  /** Called with the environment of each new process, just before it starts. */
+  readonly onSpawn: (env: NodeJS.ProcessEnv) => void
   /** Returns the node's port assignment, with its Redis (RESP) port replaced by a free one if necessary. */
   readonly withFreeRespPort: (plan: NodePlan) => Promise<NodePlan>
   readonly onEvent: (event: NodeEvent) => void
@@ -103,8 +105,10 @@ export class SupervisedNode {
 
   /** Spawns the node's process, for the first start or for a restart. */
   run(): void {
-    const { entry, log, env, onChange, onHeldSignal } = this.#options
-    const process = new NodeProcess({ entry, env: env(this.#plan), logPath: log, onHeldSignal })
+    const { entry, log, onSpawn, onChange, onHeldSignal } = this.#options
+    const env = this.#options.env(this.#plan)
+    onSpawn(env)
+    const process = new NodeProcess({ entry, env, logPath: log, onHeldSignal })
     this.#phase = 'running'
     this.#process = process
     this.#policy.started(performance.now())

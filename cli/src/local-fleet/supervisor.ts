@@ -2,11 +2,12 @@
  * The supervisor manages all node processes of a local fleet and chooses their seeds. It knows nothing about the ring
  * or membership: commands query the nodes over HTTP to find out whether the fleet has noticed a change.
  */
+import { groupingCachesIn } from '@ringhold/cache-node/settings'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type NodePlan, type PortRange, planNext, resolveName } from './node-plan.ts'
 import { envOf, type NodeSettings, plainVariablesOf, type SettingsChange, schemeOf } from './node-process.ts'
 import { isFree, withFreeRespPort } from './port-check.ts'
-import { checkSettings } from './settings-check.ts'
+import { checkGrouping, checkSettings } from './settings-check.ts'
 import type { SignalHold } from './signal-hold.ts'
 import type { NodeRecord } from './state-folder.ts'
 import { type Change, type KillSignal, type NodeEvent, SupervisedNode } from './supervised-node.ts'
@@ -36,6 +37,10 @@ export class Supervisor {
   #settings: NodeSettings
   /** The settings of single nodes, by node name. They take precedence over those of the fleet. */
   readonly #ownSettings = new Map<string, SettingsChange>()
+  /** The settings before the latest `configure`. */
+  #previous: { readonly settings: NodeSettings; readonly own: ReadonlyMap<string, SettingsChange> } | undefined
+  /** The caches with `groupByHashTag` when the first of the live processes started. Others can join only with the same. */
+  #grouping: readonly string[] | undefined
   #isClosed = false
 
   constructor(options: SupervisorOptions) {
@@ -60,6 +65,11 @@ export class Supervisor {
     return this.nodes.filter(({ phase }) => phase === 'running').map(({ name }) => name)
   }
 
+  /** Whether a new process would have other nodes to join. */
+  get #hasMembers(): boolean {
+    return this.nodes.some(({ pid, phase }) => pid !== undefined && phase !== 'stopped')
+  }
+
   /** Starts the planned nodes, each with all the others as its seeds. */
   startAll(plans: readonly NodePlan[]): void {
     const nodes = plans.map((plan) => this.#supervise(plan))
@@ -68,7 +78,7 @@ export class Supervisor {
 
   /** Starts an additional node on the next free pair of ports. */
   async add(name: string | undefined, settings?: SettingsChange): Promise<Change> {
-    if (settings) await this.check(settings)
+    await this.#checkStart(settings)
     for (let skip = 0; skip < portTriesMax; skip++) {
       const next = planNext(this.#plans, this.#options.range, name === undefined ? { skip } : { name, skip })
       if (!(await isFree(next.port)) || !(await isFree(next.peerPort))) continue
@@ -88,25 +98,35 @@ export class Supervisor {
   /** Restarts a node that is down, or resumes one that is frozen. `settings` apply only to a new process. */
   async start(name: string, settings?: SettingsChange): Promise<Change> {
     const node = this.#nodeOf(name)
-    if (settings && node.phase !== 'running' && node.phase !== 'frozen') {
-      await this.check(settings)
-      this.#ownSettings.set(node.plan.name, settings)
+    if (node.phase !== 'running' && node.phase !== 'frozen') {
+      await this.#checkStart(settings)
+      if (settings) this.#ownSettings.set(node.plan.name, settings)
     }
     return node.start()
   }
 
-  /** Rejects with RINGHOLD_BAD_OPTION if a node could not start with these settings. */
+  /** Rejects with RINGHOLD_BAD_OPTION if a node with these settings could not start, or could not join the others. */
   async check(settings: SettingsChange): Promise<void> {
     await checkSettings(this.#options.entry, this.#envWith(settings))
     // The fleet may have been stopped during the check, and must not get another process.
     if (this.#isClosed) throw new RingholdError('RINGHOLD_NO_LOCAL_FLEET', { detail: 'the local fleet is stopping' })
+    this.#checkGrouping(settings)
   }
 
   /** Checks the settings, and gives them to every node at its next start. */
   async configure(settings: SettingsChange): Promise<void> {
     await this.check(settings)
+    this.#previous = { settings: this.#settings, own: new Map(this.#ownSettings) }
     this.#settings = { ...this.#settings, ...settings }
     for (const [name, own] of this.#ownSettings) this.#ownSettings.set(name, { ...own, ...settings })
+  }
+
+  /** Undoes the latest `configure`. */
+  revert(): void {
+    if (this.#previous === undefined) return
+    this.#settings = this.#previous.settings
+    for (const [name, own] of this.#previous.own) if (this.#nodes.has(name)) this.#ownSettings.set(name, own)
+    this.#previous = undefined
   }
 
   /** Stops the node with this name, if there is one, and forgets it. */
@@ -133,6 +153,19 @@ export class Supervisor {
     for (const node of this.#nodes.values()) node.killForGood()
   }
 
+  /**
+   * Checks the start of one process. Unchanged settings are not validated, because that takes a process of its own, and
+   * the node reports them just as well. The caches file may have been edited, though.
+   */
+  async #checkStart(settings: SettingsChange | undefined): Promise<void> {
+    if (settings) await this.check(settings)
+    else this.#checkGrouping({})
+  }
+
+  #checkGrouping(settings: SettingsChange): void {
+    if (this.#grouping && this.#hasMembers) checkGrouping(this.#grouping, this.#envWith(settings))
+  }
+
   #envWith(settings: SettingsChange): NodeJS.ProcessEnv {
     return envOf({ name: 'check', port: 0, peerPort: 0 }, [], { ...this.#settings, ...settings })
   }
@@ -146,6 +179,9 @@ export class Supervisor {
       log: logPathOf(plan.name),
       env: (current) =>
         envOf(current, this.#seedsOf(current), { ...this.#settings, ...this.#ownSettings.get(plan.name) }),
+      onSpawn: (env) => {
+        if (!this.#hasMembers) this.#grouping = groupingCachesIn(env)
+      },
       withFreeRespPort: (current) => withFreeRespPort(current, this.#plans),
       onEvent,
       onChange: () => onChange(this.nodes),

@@ -1,10 +1,11 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'tap'
-import { askForConsole } from '#cli/local-fleet/control-client.js'
+import { askForConsole, askSupervisor } from '#cli/local-fleet/control-client.js'
 import { needsSpare, overfullNode } from '#cli/local-fleet/restart-capacity.js'
+import { RollingRestart, type RollingRestartOptions } from '#cli/local-fleet/rolling-restart.js'
 import { StateFolder } from '#cli/local-fleet/state-folder.js'
-import { until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
 import { called, startFleet } from '../ringhold.ts'
 
 const mebibyte = 2 ** 20
@@ -31,6 +32,9 @@ test('the settings of a local fleet change while it keeps its entries', async (t
     t.match(await call('restart --memory 64'), { code: 2, stderr: /nothing was changed.*64 is too small/ })
     t.match(await call('restart --memory 16mb'), { code: 2, stderr: /node-1 holds 17.* --allow-eviction/ })
     t.match(await call(`restart --seeds ${fleet.node('node-1').url}`), { code: 2, stderr: /only the local fleet/ })
+    const grouping = { code: 2, stderr: /nothing was changed.*default\.groupByHashTag.*databases 16 to 31/ }
+    t.match(await call('restart --caches {"default":{"groupByHashTag":true}}'), grouping)
+    t.notOk((await askSupervisor(folder, { action: 'variables' })).RINGHOLD_CACHES)
     const unlock = folder.lockRestart()
     t.match(await call('restart'), { code: 1, stderr: /another `ringhold restart` is running/ })
     unlock()
@@ -72,4 +76,40 @@ test('the settings of a local fleet change while it keeps its entries', async (t
       t.match(await call('start 1', env), { code: 0, stdout: /with 64\.0 MiB/ })
     },
   )
+
+  await fleet.json(['add'])
+  const second = fleet.node('node-2').pid
+  const restart = (options: Partial<RollingRestartOptions>) =>
+    new RollingRestart({
+      ...{ folder, requestOptions: { timeoutMs: patienceMs }, settings: {}, allowsEviction: false, stepMs: patienceMs },
+      ...{ signal: new AbortController().signal, onProgress: () => {}, ...options },
+    }).run()
+
+  await t.test('a node that does not come back ends the restart, and its new settings are withdrawn', async (t) => {
+    const other = join(fleet.folder, 'other.json')
+    writeFileSync(other, '{}')
+    // The file becomes invalid after it has been checked.
+    const failing = restart({ settings: { caches: other }, onProgress: () => writeFileSync(other, '{') })
+    await t.rejects(failing, { code: 'RINGHOLD_NODE_FAILED', message: /node-1 failed.*invalid JSON/ })
+    t.match(await call('restart'), { code: 1, stderr: /node-1 failed.*ringhold start node-1.*ringhold stop node-1/ })
+    t.strictSame(fleet.pids, [second])
+    t.match(await call('stop 1'), { code: 0 })
+    t.match(await call('restart --memory 64'), { code: 2, stderr: /too small/ }, 'a stopped node is no obstacle')
+    t.match(await call('start 1'), { code: 0 })
+  })
+
+  await t.test('a file that changes groupByHashTag stops no further node, and no new restart begins', async (t) => {
+    const first = fleet.node('node-1').pid
+    // The restart reads its signal before each node. The file changes once the first node is back.
+    const get = (): boolean => {
+      if (fleet.node('node-1').pid !== first) writeFileSync(file, '{"pages":{"groupByHashTag":true}}')
+      return false
+    }
+    const signal = Object.defineProperty(new AbortController().signal, 'aborted', { get })
+    const reason = /^a node could not join.*pages\.groupByHashTag$/
+    t.match(await restart({ signal }), { complete: false, reason, restarted: [{ node: 'node-1' }] })
+    const { pids } = fleet
+    for (const command of ['restart', 'add']) t.match(await call(command), { code: 2, stderr: /pages\.groupByHashTag/ })
+    t.strictSame(fleet.pids, [pids[0], second])
+  })
 })

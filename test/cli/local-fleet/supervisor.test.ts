@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -8,6 +8,7 @@ import { isAlive } from '#cli/local-fleet/state-folder.js'
 import type { NodeEvent } from '#cli/local-fleet/supervised-node.js'
 import { Supervisor } from '#cli/local-fleet/supervisor.js'
 import { until } from '#support/until.js'
+import { stateFolder } from '../ringhold.ts'
 
 const entry = fileURLToPath(new URL('./idle-node.js', import.meta.url))
 // The fake nodes never listen on these ports, so the ports do not have to be free.
@@ -97,4 +98,28 @@ test('an added node gets the next name, and duplicate or unknown names are rejec
   t.match(await supervisor.add(undefined), { node: { name: 'node-3', url: 'http://127.0.0.1:20003' } })
   await t.rejects(supervisor.add('node-1'), { code: 'RINGHOLD_BAD_OPTION' })
   await t.rejects(supervisor.kill('node-9', 'SIGKILL'), { code: 'RINGHOLD_NODE_UNKNOWN' })
+})
+
+test('no node starts with another groupByHashTag than the live ones, but it can change once all are down', async (t) => {
+  const file = join(stateFolder(t), 'caches.json')
+  const group = (...caches: string[]) =>
+    writeFileSync(file, JSON.stringify(Object.fromEntries(caches.map((name) => [name, { groupByHashTag: true }]))))
+  const refusal = (cache: string) => ({ code: 'RINGHOLD_BAD_OPTION', message: ` in ${cache}.groupByHashTag.` })
+  group('a', 'b')
+  const { supervisor } = superviseIdleNodes(t, { env: { RINGHOLD_CACHES: file } })
+  await supervisor.kill('2', 'SIGKILL')
+  await supervisor.kill('1', 'SIGSTOP')
+  group('a')
+  await t.rejects(supervisor.start('2'), refusal('b'))
+  await t.rejects(supervisor.add(undefined), refusal('b'))
+  t.match(await supervisor.start('1'), { changed: true }, 'a frozen node resumes with its own settings')
+  group('b', 'a')
+  t.match(await supervisor.start('2'), { changed: true })
+
+  for (const node of ['1', '2']) await supervisor.kill(node, 'SIGKILL')
+  group('c')
+  t.match(await supervisor.start('2'), { changed: true })
+  group()
+  await t.rejects(supervisor.start('1'), refusal('c'))
+  t.match(supervisor.nodes, [{ phase: 'stopped' }, { phase: 'running' }])
 })

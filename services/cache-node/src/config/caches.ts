@@ -154,7 +154,7 @@ export function checkSameGrouping(before: Caches, after: Caches): void {
   for (const name of [...before.keys(), ...after.keys()])
     if (groupsByHashTag(before, name) !== groupsByHashTag(after, name))
       throw invalidCaches(
-        `${name}.groupByHashTag cannot change while the fleet runs; undo the change, or stop all nodes and then start them`,
+        `${name}.groupByHashTag cannot change while the fleet runs; undo the change and use one of the Redis databases 16 to 31, which always group, or stop all nodes and then start them`,
       )
 }
 

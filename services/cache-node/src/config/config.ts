@@ -1,7 +1,7 @@
 /**
  * Reads a node's configuration from RINGHOLD_* environment variables. One schema validates them and generates `--help`.
  */
-import { existsSync, readFileSync, statSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { hostname, totalmem } from 'node:os'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { maxWeight } from '@ringhold/sdk/ring'
@@ -10,11 +10,10 @@ import * as Type from 'typebox'
 import { Errors } from 'typebox/schema'
 import { readSecrets } from '../peers/keyring.ts'
 import { bytesMaxMin } from '../store/byte-store.ts'
-import { type Caches, readCaches } from './caches.ts'
+import type { Caches } from './caches.ts'
+import { cachesOf } from './caches-variable.ts'
 import type { CertificateFiles } from './certificates.ts'
 import { autoMemoryBytes, containerLimit, isServiceVariable, withParentLimits } from './container.ts'
-import { readFailure } from './start-failures.ts'
-import { decodeText } from './text-file.ts'
 import { booleanOf, bytesOf, isAuto, listOf, unquotedEnvironment, withoutCredentials } from './values.ts'
 
 /** The default of RINGHOLD_SLOW_MS, which is also that of Redis. */
@@ -454,24 +453,6 @@ function memoryOf(text: string, limitBytes: number | undefined): number {
   throw badConfig(
     `RINGHOLD_MEMORY=${text} exceeds the ${mebibytes}MiB of memory available to this process; use a lower value, such as ${example}MiB`,
   )
-}
-
-function cachesOf(text: string): Pick<NodeConfig, 'caches' | 'cachesFile'> {
-  if (text === '') return { caches: new Map() }
-  // Inline JSON may come from a double-quoted value in an env file, so unescape its quotes if necessary.
-  if (/^[{[]/.test(text))
-    return { caches: readCaches(text.includes('{\\"') ? text.replaceAll('\\"', '"') : text, Date.now()) }
-  try {
-    const caches = readCaches(decodeText(readFileSync(text)), Date.now())
-    // A pipe can be read only once.
-    return statSync(text).isFile() ? { caches, cachesFile: text } : { caches }
-  } catch (error) {
-    if (error instanceof RingholdError) throw error
-    throw readFailure(
-      `RINGHOLD_CACHES=${text} is neither JSON nor a readable file (${(error as NodeJS.ErrnoException).code}); use a path, or JSON such as {"pages":{"ttlMs":60000}}`,
-      error,
-    )
-  }
 }
 
 function tlsOf(values: Static<typeof variables>): TlsConfig | undefined {

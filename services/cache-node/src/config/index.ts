@@ -4,6 +4,7 @@ export { longWaitMs } from '../memory/account.ts'
 export { type NoticeName, noticeNames, operationNotices } from '../operations/notices.ts'
 export { setV8Flag } from '../runtime/tuning/v8-flags.ts'
 export { allocatorEnv } from './allocator.ts'
+export { groupingCachesIn } from './caches-variable.ts'
 export { appendedLine, decodeText, encodingOf } from './text-file.ts'
 export {
   booleanOf,
