@@ -1,13 +1,16 @@
 /** Runs Redis' own tools, client libraries and cache libraries against real nodes, with nothing changed but the URL. */
-import { execFile } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { cp, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { createInterface } from 'node:readline'
+import { text } from 'node:stream/consumers'
 import { promisify } from 'node:util'
-import t, { test } from 'tap'
+import t, { type Test, test } from 'tap'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { lineOf } from '#node/auth/token-list.js'
 import { patienceMs } from '#support/until.js'
-import { stateFolder } from '../cli/ringhold.ts'
+import { startFleet, stateFolder } from '../cli/ringhold.ts'
+import { checkLimits, type Limiter, limit, type Outcome, tokenBucket } from './limiters.ts'
 import { type RespNode, replicated, startNodes, startRedis } from './servers.ts'
 
 const folder = stateFolder(t)
@@ -35,7 +38,7 @@ await Promise.all([
   makeCertificates(folder, [['node']]),
   writeFile(tokens, lineOf('shop', token, ['admin'])),
 ])
-const nodes = await startNodes(t, 3, { RINGHOLD_CACHES: '{"db9":{"groupByHashTag":true}}' })
+const nodes = await startNodes(t, 3)
 await replicated(nodes)
 const [first, second, third] = nodes.map(({ port }) => port)
 
@@ -94,13 +97,43 @@ test("Socket.IO's Redis adapter and BentoCache's Redis bus connect three process
   t.equal(await run(process.execPath, 'pubsub.js', ...urls), '@socket.io/redis-adapter\nBentoCache\n')
 })
 
+/** Starts a throttled NestJS application on database 16 of each port. Returns a function that sends a request to one. */
+async function startThrottlers(t: Test, ports: readonly (number | undefined)[]) {
+  const words = [process.execPath, 'nest-throttler.js', ...ports.map((port) => `redis://127.0.0.1:${port}/16`)]
+  const child = spawn('env', ['-u', 'NODE_OPTIONS', ...words], { cwd: folder })
+  t.teardown(() => void child.kill())
+  const errors = text(child.stderr)
+  const { value } = await createInterface({ input: child.stdout })[Symbol.asyncIterator]().next()
+  if (value === undefined) throw new Error(await errors)
+  const urls = JSON.parse(value) as string[]
+  return (user: string, at: number) =>
+    fetch(urls[at % urls.length] as string, { method: 'HEAD', headers: { 'x-user': user } })
+}
+
 test("NestJS' throttler on three nodes gives the same responses as on Redis", async (t) => {
   const { port } = await startRedis(t)
-  const responsesOn = async (...ports: (number | undefined)[]): Promise<string[]> =>
-    JSON.parse(await run(process.execPath, 'nest-throttler.js', ...ports.map((each) => `redis://127.0.0.1:${each}/9`)))
+  const responsesOn = async (...ports: (number | undefined)[]): Promise<string[]> => {
+    const request = await startThrottlers(t, ports)
+    const responses = await Promise.all(Array.from({ length: 60 }, (_, at) => request('ada', at)))
+    const described = responses.map(({ status, headers }) => {
+      const waits = Math.ceil(Number(headers.get('retry-after') ?? headers.get('x-ratelimit-reset')) / 600)
+      return `${status} with ${headers.get('x-ratelimit-remaining')} left for ${waits} windows`
+    })
+    return described.sort()
+  }
   const [found, wanted] = await Promise.all([responsesOn(first, second, third), responsesOn(port, port, port)])
-  t.equal(wanted.filter((response) => response.startsWith('200')).length, 25)
+  t.equal(wanted.filter((response) => response.startsWith('200')).length, limit)
   t.strictSame(found, wanted)
+})
+
+test("NestJS' throttler and a token bucket on two keys keep their limits through a rolling restart", async (t) => {
+  const fleet = await startFleet(t, ['--nodes', '3', '--no-console'])
+  const ports = fleet.nodes.map(({ respPort }) => respPort)
+  const request = await startThrottlers(t, ports)
+  const outcomes: Readonly<Record<number, Outcome>> = { 200: 'passed', 429: 'limited' }
+  const throttler: Limiter = async (user, at) => outcomes[(await request(user, at)).status] ?? 'failed'
+  const limiters = { throttler, bucket: tokenBucket(t, ports) }
+  await checkLimits(t, limiters, async () => t.match(await fleet.json(['restart']), { complete: true }))
 })
 
 test('no library has hidden a refused command, and their probes while connecting are not counted', async (t) => {
@@ -115,7 +148,7 @@ test('clients in Cluster or Sentinel mode report what to configure instead', asy
   const errors = Object.entries(JSON.parse(await run(process.execPath, 'topology.js', `${port}`)))
   t.equal(errors.length, 4)
   const advice = 'Configure the client for a standalone Redis'
-  for (const [client, text] of errors) t.match(text, advice, client)
+  for (const [client, message] of errors) t.match(message, advice, client)
   const python = (call: string) => run('venv/bin/python', '-c', `import redis; redis.${call}`)
   await t.rejects(python(`Sentinel([('127.0.0.1', ${port})]).master_for('cache').ping()`), new RegExp(advice))
   await t.rejects(python(`RedisCluster('127.0.0.1', ${port})`), /Cluster mode is not enabled on this node/)

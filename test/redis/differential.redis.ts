@@ -24,9 +24,8 @@ import { replicated, startNodes, startRedis } from './servers.ts'
 const runs = Number(process.env.RESP_RUNS ?? 25)
 const seed = Number(process.env.RESP_SEED ?? 1)
 const shrinkMs = 30_000
-const caches = JSON.stringify({ db2: { groupByHashTag: true } })
 
-const [redis, nodes] = await Promise.all([startRedis(t), startNodes(t, 3, { RINGHOLD_CACHES: caches })])
+const [redis, nodes] = await Promise.all([startRedis(t), startNodes(t, 3)])
 await replicated(nodes)
 
 /** Each step sends a batch of commands through one of the nodes, and may then scan through it. */
@@ -58,10 +57,17 @@ const sets: fc.Arbitrary<Step[]> = fc.array(
   { minLength: 1, maxLength: 3, size: 'max' },
 )
 
+/** Another application writes keys with braces to database 0 meanwhile. */
+const jsonWrites: Draft[] = [
+  ['SELECT', '0'],
+  ['INCR', 'page:{"id":1}:a'],
+  ['INCR', 'page:{"id":1}:b'],
+]
+
 const groups: fc.Arbitrary<Step[]> = fc.array(
   fc.record({
     node: fc.nat(nodes.length - 1),
-    drafts: groupBatch.map((drafts) => [['SELECT', '2'], ...drafts]),
+    drafts: groupBatch.map((drafts) => [...jsonWrites, ['SELECT', '16'], ...drafts]),
     expiring: fc.option(taggedKey, { nil: undefined }),
     scan: fc.constantFrom([], ['TYPE', 'string'], ['TYPE', 'set'], ['MATCH', '{t}?']),
   }),
@@ -82,7 +88,7 @@ async function compare(steps: readonly Step[], protocol: string, isPipelined: bo
   const comparisons = pairs.map(([node, other]) => new Comparison(node as Connection, other as Connection))
   const [first] = comparisons as [Comparison]
   try {
-    await first.check([['FLUSHALL']])
+    await first.check([['SELECT', '16'], ['FLUSHALL'], ['SELECT', '0']])
     let position = 0
     for (const { node, drafts, expiring, scan } of steps) {
       const comparison = comparisons[node] as Comparison
@@ -109,7 +115,7 @@ async function expire(connection: Connection, key: string): Promise<void> {
 
 /** Compares the keys, values and expiry times of all databases that the sequences use. */
 async function compareContents(comparison: Comparison): Promise<void> {
-  for (const database of ['0', '1', '2', '15']) {
+  for (const database of ['0', '1', '15', '16']) {
     const [, listed] = await comparison.check([['SELECT', database], ['KEYS', '*'], ['DBSIZE']])
     const keys = itemsOf(listed).map((key) => `${key}`.slice(1))
     await comparison.check(
@@ -151,7 +157,7 @@ for (const protocol of ['2', '3']) {
     await checkSequences(t, property, 2 * seed + Number(protocol))
   })
 
-  test(`commands on keys that are grouped by hash tag in RESP${protocol} get the replies of Redis`, async (t) => {
+  test(`commands on keys that database 16 groups by hash tag in RESP${protocol} get the replies of Redis`, async (t) => {
     const property = fc.asyncProperty(groups, (steps) => compare(steps, protocol, true))
     await checkSequences(t, property, 2 * seed + Number(protocol))
   })

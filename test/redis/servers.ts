@@ -17,7 +17,7 @@ export interface RedisProcess {
 /** Starts `redis-server`, or the program that `REDIS_SERVER` names, and resolves when it listens. */
 export async function startRedis(t: Test): Promise<RedisProcess> {
   const [port = 0] = await freePorts(1)
-  const flags = ['--port', `${port}`, '--bind', '127.0.0.1', '--save', '', '--dir', stateFolder(t)]
+  const flags = ['--port', `${port}`, '--bind', '127.0.0.1', '--save', '', '--databases', '32', '--dir', stateFolder(t)]
   const server = spawn(process.env.REDIS_SERVER ?? 'redis-server', flags, { stdio: ['ignore', 'pipe', 'inherit'] })
   t.teardown(() => void server.kill())
   await once(server, 'spawn')

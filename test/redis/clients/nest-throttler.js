@@ -1,6 +1,6 @@
 /**
- * Runs a NestJS application with its throttler and Redis storage for each URL, and exceeds their common limit. Usage:
- * node nest-throttler.js REDIS_URL... Prints the status and the remaining requests of each response, sorted, as JSON.
+ * Runs a NestJS application with its throttler and Redis storage for each URL. Together they allow 25 requests for each
+ * value of the header `x-user`. Usage: node nest-throttler.js REDIS_URL... Prints the applications' URLs as JSON.
  */
 import { ThrottlerStorageRedisService } from '@nest-lab/throttler-storage-redis'
 import { Controller, Get, Module } from '@nestjs/common'
@@ -14,7 +14,9 @@ Get()(Home.prototype, 'show', Object.getOwnPropertyDescriptor(Home.prototype, 's
 Controller()(Home)
 
 async function start(url) {
-  const throttlers = [{ limit: 25, ttl: 600_000, blockDuration: 1_200_000 }]
+  const throttlers = [
+    { limit: 25, ttl: 600_000, blockDuration: 1_200_000, getTracker: ({ headers }) => headers['x-user'] },
+  ]
   class Application {}
   Module({
     imports: [ThrottlerModule.forRoot({ throttlers, storage: new ThrottlerStorageRedisService(url) })],
@@ -27,12 +29,4 @@ async function start(url) {
 }
 
 const apps = await Promise.all(process.argv.slice(2).map(start))
-const results = await Promise.all(
-  Array.from({ length: 60 }, async (_, at) => {
-    const { status, headers } = await fetch(await apps[at % apps.length].getUrl(), { method: 'HEAD' })
-    const waits = Math.ceil((headers.get('retry-after') ?? headers.get('x-ratelimit-reset')) / 600)
-    return `${status} with ${headers.get('x-ratelimit-remaining')} left for ${waits} windows`
-  }),
-)
-console.log(JSON.stringify(results.sort()))
-await Promise.all(apps.map((app) => app.close()))
+console.log(JSON.stringify(await Promise.all(apps.map((app) => app.getUrl()))))
