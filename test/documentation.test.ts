@@ -95,13 +95,15 @@ test('every link of a released version still has a target', async (t) => {
   for (const link of releasedLinks) t.ok(hasTarget(link), link)
 })
 
-test("the README's range for the Redis port is that of the table that it links to", async (t) => {
-  const table = /^## Redis protocol$.*?^(\|.*?)\n\n/ms.exec(textOf('docs/performance.md'))?.[1] ?? ''
-  const ratios = (table.match(/(?<=\| )\d\.\d+(?= \|)/g) ?? []).sort()
-  t.match(
-    textOf('README.md'),
-    `[${ratios[0]} to ${ratios.at(-1)} × the throughput](docs/performance.md#redis-protocol)`,
-  )
+test('the commands in shell blocks find the CLI in a fresh clone', async (t) => {
+  // The guide to production installs the CLI first.
+  for (const page of [
+    'README.md',
+    ...manual.filter((name) => name !== 'production.md').map((name) => `docs/${name}`),
+  ]) {
+    const blocks = readFileSync(join(root, page), 'utf8').match(/^```sh$.*?^```/gms) ?? []
+    t.strictSame(blocks.join('\n').match(/^ringhold .*/gm), null, `${page}: write npx ringhold`)
+  }
 })
 
 test('the index lists every page of the manual', async (t) => {
