@@ -5,8 +5,8 @@ import { CommandError, syntaxError } from '../../operations/wire/errors.ts'
 import { Raw, Verbatim } from '../../operations/wire/reply.ts'
 import type { Work } from '../execution/steps.ts'
 import { BuiltReply, chunkBytes } from './built-reply.ts'
-import type { Call, ClientState, Database, RedisCommand } from './command.ts'
-import { databases, isSameDatabase } from './databases.ts'
+import { type Call, type ClientState, type Database, isSameDatabase, type RedisCommand } from './command.ts'
+import { databases } from './databases.ts'
 import { argumentsPerYield, type Sliced, sliced } from './sliced.ts'
 
 /** The client types of Redis that a node never has. */

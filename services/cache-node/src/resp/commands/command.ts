@@ -74,6 +74,10 @@ export interface Database {
   readonly alwaysGroups: boolean
 }
 
+export function isSameDatabase(one: Database, other: Database | undefined): boolean {
+  return one.cache === other?.cache && one.alwaysGroups === other.alwaysGroups
+}
+
 /** The state of a connection, which commands read and change. */
 export interface ClientState {
   /** The connection's entry in the client list, which has its id and its name. */

@@ -69,10 +69,6 @@ export function cachesOf({ command, cache, database }: Call): readonly string[] 
   return database.alwaysGroups ? [...flushedCaches, cache] : flushedCaches
 }
 
-export function isSameDatabase(one: Database, other: Database | undefined): boolean {
-  return one.cache === other?.cache && one.alwaysGroups === other.alwaysGroups
-}
-
 /** Returns the database that a `SELECT` names. Throws Redis' errors for anything else. */
 export function selectedDatabaseOf(request: Request): Database {
   const number = request.integer(1)

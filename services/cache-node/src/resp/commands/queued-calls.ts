@@ -9,8 +9,7 @@ import { type IntegerArray, pushed } from '../../operations/wire/integer-array.t
 import { readRequest, u32At, writeRequest } from '../../operations/wire/program.ts'
 import { largeRequestBytes, type Request } from '../../operations/wire/request.ts'
 import { allocateManual, free } from '../../runtime/tuning/free.ts'
-import { Call, type ClientState, type Database, type RedisCommand } from './command.ts'
-import { isSameDatabase } from './databases.ts'
+import { Call, type ClientState, type Database, isSameDatabase, type RedisCommand } from './command.ts'
 
 /** The sizes of the first and of the largest block. glibc returns the largest to the system (config/allocator.ts). */
 const firstBlockBytes = 256
