@@ -29,6 +29,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'the fields of a hash and of a command are limited': ['protocol/limits#hashFieldsMax'],
     'HSCAN refuses a long or slow pattern, and HMGET a huge reply': ['operations/lua/limits#scriptWorkMax'],
   },
+  'node/observability/oversized-writes': {
+    'beyond the limit, the keys of the latest oversized writes are kept': [
+      'observability/oversized-writes#oversizedKeysMax',
+    ],
+  },
   'node/observability/large-collections': {
     'beyond the limit, the fullest collections are kept': ['observability/large-collections#largeCollectionsMax'],
   },

@@ -39,7 +39,10 @@ export function addDoctor(program: Command, shell: Shell): void {
     .description(
       'Queries every node and reports ring disagreements, dead or unreachable members, under-replicated ring tokens, clock skew, unresolvable host names, nearly full memory, misses caused by evictions, CPU starvation, mixed versions, inconsistent cache settings, refused Redis commands and scripts, and empty access token files. Exits with code 4 if it finds a problem.',
     )
-    .option('--strict', 'count refused commands, scripts and sizes as problems, to check an application')
+    .option(
+      '--strict',
+      'count refused commands, scripts and sizes, and keyspace subscriptions, as problems, to check an application',
+    )
     .addHelpText(
       'before',
       examples('ringhold doctor', 'ringhold doctor --strict', "ringhold doctor --json | jq -r '.findings[].text'"),

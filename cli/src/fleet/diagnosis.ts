@@ -4,9 +4,11 @@ import type { Topology } from '@ringhold/sdk/protocol'
 import { bytesText, countText, percentText, plural, secondsText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 import { agreementOf } from './agreement.ts'
+import { keyspaceAdvice, keyspaceSubscriptionsOf } from './keyspace.ts'
 import { largeCollectionAdvice, largeCollectionsOf } from './large-collections.ts'
 import type { NodeHealth, NodeNotice, NodeStats } from './node-api.ts'
 import { fleetSettingsOf } from './node-settings.ts'
+import { oversizedKeysOf } from './oversized-keys.ts'
 import { refusedCommandsOf } from './refused-commands.ts'
 import { type Survey, shownStatus, splitsOf, viewsOf } from './survey.ts'
 
@@ -39,6 +41,7 @@ export type FindingCode =
   | 'commands-refused'
   | 'script-limit'
   | 'oversized-writes'
+  | 'keyspace-notifications'
   | (typeof operationNotices)[NoticeName]['code']
   | 'large-collections'
   | 'eviction-misses'
@@ -54,8 +57,13 @@ export const transientCodes: ReadonlySet<FindingCode> = new Set([
   'too-slow',
 ])
 
-/** The notices about requests that were refused. `doctor --strict` reports them as problems. */
-const refusalCodes: ReadonlySet<FindingCode> = new Set(['commands-refused', 'script-limit', 'oversized-writes'])
+/** The notices about requests that were refused or have no effect. `doctor --strict` reports them as problems. */
+const refusalCodes: ReadonlySet<FindingCode> = new Set([
+  'commands-refused',
+  'script-limit',
+  'oversized-writes',
+  'keyspace-notifications',
+])
 
 /**
  * The responses that the diagnosis is based on. The maps are keyed by node name, and omit nodes that did not respond.
@@ -76,8 +84,8 @@ const memoryShareMax = 0.9
 const warmUpMs = 30_000
 /** The name under which nodes count the scripts that exceeded a limit, among the refused commands. */
 const scriptLimit = 'script:limit'
-/** A finding names this many large collections, and counts the others. */
-const namedCollections = 3
+/** A finding names this many keys, and counts the others. */
+const namedKeysMax = 3
 
 /** Runs all checks and returns the findings, with problems before notices. */
 export function diagnose(evidence: Evidence): Finding[] {
@@ -96,6 +104,7 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...refusals(evidence),
     ...scriptLimits(evidence),
     ...oversizedWrites(evidence),
+    ...keyspaceNotifications(evidence),
     ...noticeNames.flatMap((name) => operationNotice(name, evidence)),
     ...largeCollections(evidence),
   ]
@@ -332,10 +341,23 @@ function oversizedWrites({ stats }: Evidence): Finding[] {
   const refusing = [...stats].filter(([, each]) => each.oversizedWrites)
   const total = refusing.reduce((sum, [, each]) => sum + (each.oversizedWrites ?? 0), 0)
   if (total === 0) return []
-  const text = `${plural(total, 'write was', 'writes were')} refused as too large since the nodes started`
+  const keys = oversizedKeysOf([...stats.values()]).map(
+    ({ cache, key, count }) =>
+      `${key === undefined ? '' : `${quoted(key)} in `}cache "${printable(cache)}" (${countText(count)})`,
+  )
+  const where = keys.length === 0 ? '' : `: ${firstKeysText(keys)}`
+  const text = `${plural(total, 'write was', 'writes were')} refused as too large since the nodes started${where}`
   const advice =
     'A library may hide these errors, and then never cache those values. Make them smaller, or raise valueBytesMax in RINGHOLD_CACHES. To find the client, search the logs of the nodes for "refused a write as too large".'
   return [notice('oversized-writes', namesOf(refusing), text, advice)]
+}
+
+function keyspaceNotifications({ stats }: Evidence): Finding[] {
+  const total = keyspaceSubscriptionsOf([...stats.values()])
+  if (total === 0) return []
+  const nodes = namesOf([...stats].filter(([, each]) => each.pubsub?.keyspaceSubscriptions))
+  const text = `clients have made ${plural(total, 'subscription')} to keyspace notifications since the nodes started`
+  return [notice('keyspace-notifications', nodes, text, keyspaceAdvice)]
 }
 
 function operationNotice(name: NoticeName, { stats }: Evidence): Finding[] {
@@ -350,14 +372,24 @@ function operationNotice(name: NoticeName, { stats }: Evidence): Finding[] {
 function largeCollections({ stats }: Evidence): Finding[] {
   const all = largeCollectionsOf([...stats.values()])
   if (all.length === 0) return []
-  const named = all.slice(0, namedCollections).map(({ cache, key, fullness, rewrittenBytesPerSecond: rate }) => {
+  const named = all.map(({ cache, key, fullness, rewrittenBytesPerSecond: rate }) => {
     const load = `${percentText(fullness)} full, rewritten at ${bytesText(rate)}/s`
-    return `"${printable(key)}" in cache "${printable(cache)}" (${load})`
+    return `${quoted(key)} in cache "${printable(cache)}" (${load})`
   })
-  const others = all.length > named.length ? ` and ${countText(all.length - named.length)} more` : ''
-  const text = `Redis hashes, sets or groups are more than half full, or are rewritten very often: ${named.join(', ')}${others}`
+  const text = `Redis hashes, sets or groups are more than half full, or are rewritten very often: ${firstKeysText(named)}`
   const nodes = namesOf([...stats].filter(([, each]) => each.largeCollections?.length))
   return [notice('large-collections', nodes, text, largeCollectionAdvice)]
+}
+
+/** Returns a key in quotes. `printable` adds them only to a key that it has to escape. */
+function quoted(key: string): string {
+  const text = printable(key)
+  return text === key ? `"${key}"` : text
+}
+
+function firstKeysText(keys: readonly string[]): string {
+  const others = keys.length > namedKeysMax ? ` and ${countText(keys.length - namedKeysMax)} more` : ''
+  return keys.slice(0, namedKeysMax).join(', ') + others
 }
 
 function nodesBy(stats: Evidence['stats'], keyOf: (stats: NodeStats) => string): Map<string, string[]> {

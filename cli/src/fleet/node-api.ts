@@ -7,6 +7,7 @@ import type { Status } from '@ringhold/sdk/membership'
 import { errorOf, isOtherFleet, RingholdError, readTopology, type Topology } from '@ringhold/sdk/protocol'
 import type { HotKey } from './hot-keys.ts'
 import type { LargeCollection } from './large-collections.ts'
+import type { OversizedKey } from './oversized-keys.ts'
 import type { PubSubStats } from './pubsub-activity.ts'
 import type { Survey } from './survey.ts'
 import { type AddressMap, checkSender, headersFor, otherFleetReason, type Target } from './target.ts'
@@ -48,6 +49,8 @@ export interface NodeStats extends NoticeCounts {
   readonly refusedCommands?: Readonly<Record<string, number>> | undefined
   /** Writes that were refused as too large. Absent up to version 0.3.0. */
   readonly oversizedWrites?: number
+  /** The latest keys of those writes. Absent up to version 0.4.0. */
+  readonly oversizedKeys?: readonly OversizedKey[]
   /** Redis hashes and sets that are more than half full or rewritten very often. Absent up to version 0.3.0. */
   readonly largeCollections?: readonly LargeCollection[]
   /** The memory accounts, by name. Absent up to version 0.4.0. */

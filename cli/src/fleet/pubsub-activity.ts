@@ -14,7 +14,10 @@ const titles = {
 const fields = Object.keys(titles) as (keyof typeof titles)[]
 
 /** The fields of `pubsub` in a node's statistics that the CLI uses. */
-export type PubSubStats = Readonly<Record<keyof typeof titles, number>>
+export type PubSubStats = Readonly<Record<keyof typeof titles, number>> & {
+  /** Absent up to version 0.4.0. */
+  readonly keyspaceSubscriptions?: number
+}
 
 /** Renders a table to append below another. Returns an empty string if no node has had a subscriber or a message. */
 export function pubSubText(

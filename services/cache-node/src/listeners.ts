@@ -48,6 +48,7 @@ import { commandLog, traceOf } from './net/traces.ts'
 import type { ClientList } from './observability/client-list.ts'
 import type { EventLog } from './observability/event-log.ts'
 import type { LargeCollections } from './observability/large-collections.ts'
+import type { WriteTarget } from './observability/oversized-writes.ts'
 import type { SlowLog } from './observability/slow-log.ts'
 import { operate } from './operations/operate.ts'
 import type { ScriptHost } from './operations/scripts/script-host.ts'
@@ -202,9 +203,11 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     else void detectHangUp(request.raw.socket).then(() => done())
   })
   httpClients.watch(app)
-  const onOversizedWrite = ({ socket }: IncomingMessage) => node.oversizedWrites.record(node.clients.of(socket, 'http'))
+  const onOversizedWrite = ({ socket }: IncomingMessage, target: WriteTarget) =>
+    node.oversizedWrites.record(node.clients.of(socket, 'http'), target)
   app.addHook('onSend', (request, reply, _payload, done) => {
-    if (reply.statusCode === 413 && !request.url.startsWith('/v1/channels/')) onOversizedWrite(request.raw)
+    if (reply.statusCode === 413 && !request.url.startsWith('/v1/channels/'))
+      onOversizedWrite(request.raw, request.params as WriteTarget)
     done()
   })
   upgradeTo(app.server, offers, self)
@@ -243,7 +246,12 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
       const isReadable = readableBy(authorizer.principalOf(request))
       const hotKeys = node.samples.hotKeys.top(performance.now(), isReadable)
       const largeCollections = largeCollectionsOf(node).filter((each) => isReadable(each.cache))
-      return { ...statsOf(node, cache, after), hotKeys, largeCollections }
+      return {
+        ...statsOf(node, cache, after),
+        hotKeys,
+        largeCollections,
+        oversizedKeys: node.oversizedWrites.list(isReadable),
+      }
     },
   })
   app.register(missesRoute, {
@@ -441,7 +449,7 @@ function sessionHandler(node: ClientPortParts, logger: FastifyBaseLogger): Sessi
     isServing: () => node.readiness(clock.now()) === 'yes',
     ringChecksum: () => node.ring.checksum,
     trace: commandLog(logger),
-    onOversizedWrite: (sender) => node.oversizedWrites.record(sender ?? { interface: 'sdk' }),
+    onOversizedWrite: (sender, target) => node.oversizedWrites.record(sender ?? { interface: 'sdk' }, target),
     onFault: (error) => logger.error({ err: error }, 'a command failed'),
   }
 }

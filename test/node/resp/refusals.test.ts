@@ -60,6 +60,7 @@ test('doctor --strict exits with code 4 after a refusal, which is otherwise a no
     'commands-refused': ['LPUSH', 'k', 'a'],
     'script-limit': ['EVAL', 'while true do end', '0'],
     'oversized-writes': ['SET', 'k', 'x'.repeat(2 ** 20 + 1)],
+    'keyspace-notifications': ['SUBSCRIBE', '__keyevent@0__:expired'],
   }
   for (const [code, command] of Object.entries(refusals)) {
     const node = await addNode(t, [], 'n1', { respPort: 0 })

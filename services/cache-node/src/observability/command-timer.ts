@@ -33,6 +33,11 @@ export class CommandTimer {
   #longestPeer: string | undefined = undefined
   #longestUs = 0
 
+  /** The key of the command that is timed. */
+  get key(): StableKey | undefined {
+    return this.#key
+  }
+
   /** Notes what the command waits for from now on. The first call may precede `startTimer`. */
   waitsFor(cause: WaitCause, key: StableKey, peer?: string): void {
     if (this.#log !== undefined && (cause !== this.#cause || peer !== this.#peer)) this.#endWait(this.#log)

@@ -21,6 +21,7 @@ import {
   type Progress,
 } from './exchange.ts'
 import { slotOf } from './interest.ts'
+import { awaitsKeyspaceNotifications } from './keyspace.ts'
 import {
   checkName,
   checkPublication,
@@ -69,6 +70,8 @@ export interface BrokerStats {
   readonly forwarded: number
   /** The times that a subscriber was told that it may have missed a message. */
   readonly gaps: number
+  /** The subscriptions that clients have made to keyspace notifications. */
+  readonly keyspaceSubscriptions: number
 }
 
 export class Broker {
@@ -89,6 +92,7 @@ export class Broker {
   #sequence = 0
   #delivered = 0
   #forwarded = 0
+  #keyspaceSubscriptions = 0
   #isStopping = false
 
   constructor(options: BrokerOptions) {
@@ -118,6 +122,7 @@ export class Broker {
       delivered: this.#delivered,
       forwarded: this.#forwarded,
       gaps: subscriptions.gaps,
+      keyspaceSubscriptions: this.#keyspaceSubscriptions,
     }
   }
 
@@ -158,6 +163,7 @@ export class Broker {
   ): void {
     this.#checkReady()
     this.#subscriptions.add(subscriber, kind, names, onEarly)
+    for (const name of names) if (awaitsKeyspaceNotifications(kind, name)) this.#keyspaceSubscriptions++
     this.#removed.delete(subscriber)
     const operation = new Operation(() => {
       if (this.#removed.has(subscriber)) return

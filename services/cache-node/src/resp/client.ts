@@ -15,9 +15,10 @@ import { asOneCall } from './commands/group-calls.ts'
 import { changesSubscriptions, checkChannels, checkMode } from './commands/pubsub.ts'
 import { distinctArguments, withoutRepeatedOptions } from './commands/repeated-options.ts'
 import { type Sliced, sliced } from './commands/sliced.ts'
-import { commandOf } from './commands/table.ts'
+import { commandOf, findCommand } from './commands/table.ts'
 import { abort, enqueue } from './commands/transactions.ts'
 import type { Backend } from './execution/backend.ts'
+import type { Key } from './execution/key.ts'
 import { errorReplyOf, type Work } from './execution/steps.ts'
 import { RequestBuffers } from './request-buffers.ts'
 import { HttpRequestError } from './wire/errors.ts'
@@ -91,6 +92,13 @@ export class Client implements ClientState {
       this.transaction = undefined
       return new CommandError(`EXECABORT Transaction discarded because of: ${reply.message.replace(/^ERR /, '')}`)
     }
+  }
+
+  /** Returns the key of a request that begins with `head`, if its command has exactly one. */
+  onlyKeyOf(head: Request): Key | undefined {
+    const command = findCommand(head)
+    if (command?.keys !== 'first') return undefined
+    return new Call(command, head, this, this.transaction?.database ?? this.database).key()
   }
 
   #start(given: Call): Work {

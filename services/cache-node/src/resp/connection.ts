@@ -232,10 +232,11 @@ export class Connection extends ClientReader<SocketTransport> implements Caller,
   }
 
   #countError(error: CommandError): void {
-    const { record, access } = this.#client
+    const { record, access, database } = this.#client
     const { name } = record
     this.#shared.counters.errors++
-    if (access.isAuthenticated) this.#shared.refusals.record(error, { name, address: this.#socket.remoteAddress })
+    if (access.isAuthenticated)
+      this.#shared.refusals.record(error, { name, address: this.#socket.remoteAddress, cache: database.cache })
   }
 
   /** Lets the commands in flight finish briefly, and then discards everything that the client has not received. */

@@ -12,6 +12,8 @@ import { type CommandError, oversizedWrite } from '../operations/wire/errors.ts'
 export interface RefusedClient {
   readonly name: string | undefined
   readonly address: string | undefined
+  /** The selected cache. */
+  readonly cache: string
 }
 
 export class Refusals {
@@ -30,10 +32,10 @@ export class Refusals {
   }
 
   /** Counts an error reply if it is a refusal, and logs the first of each code. Arguments are never logged. */
-  record({ refusal }: CommandError, { name, address }: RefusedClient): void {
+  record({ refusal, target }: CommandError, { name, address, cache }: RefusedClient): void {
     if (refusal === undefined) return
     if (refusal === oversizedWrite) {
-      this.#oversizedWrites.record({ interface: 'redis', name, address })
+      this.#oversizedWrites.record({ interface: 'redis', name, address }, target ?? { cache })
       return
     }
     const count = this.#counts.get(refusal) ?? 0

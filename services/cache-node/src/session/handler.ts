@@ -1,6 +1,7 @@
 import type { ByteCommand, Limits } from '@ringhold/sdk/protocol'
 import type { Accounts } from '../memory/accounts.ts'
 import type { ClientRecord, ClientSocket } from '../observability/client-list.ts'
+import type { WriteTarget } from '../observability/oversized-writes.ts'
 import type { DeferredResult } from '../replication/commands/command-result.ts'
 import type { CommandPrefetcher, CommandResult } from '../replication/executor.ts'
 import type { HitSink } from '../replication/hit-sink.ts'
@@ -48,7 +49,7 @@ export interface SessionHandler {
   /** Returns the checksum of the current ring. */
   readonly ringChecksum: () => string
   /** Called when a write is refused as too large. */
-  readonly onOversizedWrite?: (sender: ClientRecord | undefined) => void
+  readonly onOversizedWrite?: (sender: ClientRecord | undefined, target?: WriteTarget) => void
   /** Called with unexpected errors, which indicate a bug in the node. */
   readonly onFault: (error: unknown) => void
 }

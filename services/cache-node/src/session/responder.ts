@@ -22,7 +22,8 @@ import {
   writeOutcome,
 } from '@ringhold/sdk/protocol'
 import type { ClientRecord } from '../observability/client-list.ts'
-import { isOversizedWrite } from '../observability/oversized-writes.ts'
+import type { StableKey } from '../observability/command-timer.ts'
+import { isOversizedWrite, targetOf } from '../observability/oversized-writes.ts'
 import { type CommandResult, DeferredResult, type ResultReceiver } from '../replication/commands/command-result.ts'
 import { tooLarge } from '../replication/commands/derive.ts'
 import type { NodeCommand } from '../replication/node-command.ts'
@@ -235,7 +236,7 @@ export class Responder implements ResultReceiver {
       } else if (executed instanceof DeferredResult) this.#wait(command, executed, origin)
       else this.#reply(id, executed.outcome)
     } catch (error) {
-      this.#countIfOversized(command.type, error)
+      this.#countIfOversized(command.type, error, command)
       this.#refuse(id, error, command.type, isHedge ? noBucket : bucketOf(command))
     }
   }
@@ -262,7 +263,7 @@ export class Responder implements ResultReceiver {
 
   fail(error: RingholdError, deferred: DeferredResult): void {
     const { id, type, bucket } = deferred
-    this.#countIfOversized(type, error)
+    this.#countIfOversized(type, error, deferred.key)
     this.#refuse(id, error, type, bucket)
     this.#completed(deferred)
   }
@@ -274,8 +275,8 @@ export class Responder implements ResultReceiver {
     this.#onReply()
   }
 
-  #countIfOversized(type: NodeCommand['type'], error: unknown): void {
-    if (isOversizedWrite(type, error)) this.#handler.onOversizedWrite?.(this.#record)
+  #countIfOversized(type: NodeCommand['type'], error: unknown, key: StableKey | undefined): void {
+    if (isOversizedWrite(type, error)) this.#handler.onOversizedWrite?.(this.#record, key && targetOf(key))
   }
 
   #reply(id: number, outcome: Outcome): void {

@@ -3,6 +3,7 @@ import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebo
 import type { Static } from 'typebox'
 import * as Type from 'typebox'
 import { longWaitMs } from '../../memory/account.ts'
+import { oversizedKeysMax } from '../../observability/oversized-writes.ts'
 import { byNotice, operationNotices } from '../../operations/notices.ts'
 import { Count, strict } from '../schema.ts'
 
@@ -116,6 +117,9 @@ const PubSubStats = Type.Object(
     delivered: count('Messages delivered to the subscribers of this node, once for each matching subscription.'),
     forwarded: count('Messages sent to other nodes.'),
     gaps: count('Times that a subscriber was told or disconnected because it may have missed a message.'),
+    keyspaceSubscriptions: Type.Optional(
+      count('Subscriptions that clients have made to keyspace notifications, which Ringhold never sends.'),
+    ),
     closedSubscribers: count('Subscribers that were disconnected because they read too slowly.'),
     heldBytes: count('Memory of the messages that subscribers have not read yet.'),
   },
@@ -188,6 +192,11 @@ const NodeStats = Type.Object({
   ),
   oversizedWrites: Type.Optional(
     Type.Integer({ minimum: 0, description: 'Writes of clients that were refused as too large, on all interfaces.' }),
+  ),
+  oversizedKeys: Type.Optional(
+    Type.Array(Type.Object({ cache: Type.String(), key: Type.Optional(Type.String()), count: Count }), {
+      description: `The last ${oversizedKeysMax} keys of such writes, the latest first. "key" is absent if the caller may not read the cache, or if a whole batch was too large.`,
+    }),
   ),
   ...byNotice((name) =>
     Type.Optional(Type.Record(Type.String(), Count, { description: operationNotices[name].description })),

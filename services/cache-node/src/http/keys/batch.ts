@@ -24,6 +24,7 @@ import type { Static, TSchema } from 'typebox'
 import * as Type from 'typebox'
 import type { Accounts } from '../../memory/accounts.ts'
 import { quoted } from '../../net/validation-errors.ts'
+import type { WriteTarget } from '../../observability/oversized-writes.ts'
 import type { CommandResult } from '../../replication/executor.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
@@ -38,7 +39,7 @@ import { type CommandFields, Counter, commandOf, countedOf, counterFields } from
 
 export interface BatchRouteOptions {
   /** Called for each write of a batch that is refused as too large. */
-  readonly onOversizedWrite?: (request: IncomingMessage) => void
+  readonly onOversizedWrite?: (request: IncomingMessage, target: WriteTarget) => void
   /** The name of this node. */
   readonly self: string
   readonly execute: (
@@ -161,8 +162,8 @@ export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app,
     while (outcomes.length < commands.length) {
       outcomes.push(...(await batch.run(distinctFrom(commands, outcomes.length))))
     }
-    for (const [at, { type }] of commands.entries())
-      if (type === 'set' && outcomes[at]?.status === 413) onOversizedWrite?.(request.raw)
+    for (const [at, { type, key }] of commands.entries())
+      if (type === 'set' && outcomes[at]?.status === 413) onOversizedWrite?.(request.raw, { cache, key })
     reply.header('cache-control', 'no-store').type('application/json; charset=utf-8')
     reply.serializer(() => `{"outcomes":[${outcomes.map(outcomeTextOf).join(',')}]}`)
     return { outcomes }

@@ -6,6 +6,7 @@
  * including the commands that were executed.
  */
 import { errorTable, type RingholdError } from '@ringhold/sdk/protocol'
+import type { WriteTarget } from '../../observability/oversized-writes.ts'
 
 /** Thrown to answer a command with an error. The message is the reply's text, with one character per byte. */
 export class CommandError extends Error {
@@ -14,9 +15,12 @@ export class CommandError extends Error {
    * `lpush` or `script:limit`. The codes are a fixed set, whatever clients send.
    */
   readonly refusal: string | undefined
+  /** The cache and the key of a write that is too large. The client's node adds them. */
+  readonly target: WriteTarget | undefined
 
-  constructor(message: string, refusal?: string) {
+  constructor(message: string, refusal?: string, target?: WriteTarget) {
     super(message)
+    this.target = target
     this.refusal = refusal
   }
 }

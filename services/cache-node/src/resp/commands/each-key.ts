@@ -1,6 +1,8 @@
 /** Turns a command on keys into one step per key. The steps are independent, so only each of them is atomic. */
+import type { CommandError } from '../../operations/wire/errors.ts'
 import type { Key } from '../execution/key.ts'
 import { type KeyCommand, Operating } from '../execution/operating.ts'
+import { isOversized, withKey } from '../execution/oversized.ts'
 import {
   DeferredReply,
   errorReplyOf,
@@ -27,8 +29,18 @@ export function workOf(call: Call, foldOf?: FoldOf): Work {
       ? new Sequence(totalled(call, foldOf))
       : stepOf(call, 1, undefined, foldOf)
   } catch (error) {
-    return errorReplyOf(error, call.client.backend)
+    return refusalOf(call, error)
   }
+}
+
+/** Returns the reply to a call that has failed its checks. An `MSET` is reported under its first oversized value's key. */
+export function refusalOf(call: Call, error: unknown): CommandError {
+  const { command, request, client } = call
+  const reply = errorReplyOf(error, client.backend)
+  if (!isOversized(reply) || command.keys !== 'pairs') return reply
+  for (let index = 2; index < request.count; index += 2)
+    if (request.lengthOf(index) > call.valueBytesMax) return withKey(reply, call.key(index - 1))
+  return reply
 }
 
 /** Narrows a command to the key in argument `keyAt` and that key's own arguments, such as one pair of an `MSET`. */

@@ -14,9 +14,9 @@ import type { Key } from '../execution/key.ts'
 import { listElements } from '../execution/list-elements.ts'
 import { Operating } from '../execution/operating.ts'
 import { Publishing } from '../execution/publishing.ts'
-import { DeferredReply, errorReplyOf, type Part, Sequence, Stage, Step, Total, type Work } from '../execution/steps.ts'
+import { DeferredReply, type Part, Sequence, Stage, Step, Total, type Work } from '../execution/steps.ts'
 import type { Call } from './command.ts'
-import { keyCommandOf, workOf } from './each-key.ts'
+import { keyCommandOf, refusalOf, workOf } from './each-key.ts'
 import { Folds } from './folds.ts'
 import type { QueuedCalls } from './queued-calls.ts'
 import { fetchScripts, planScript } from './scripts.ts'
@@ -149,7 +149,7 @@ function addCall(step: Operating, call: Call, foldOf: (keyAt: number) => ReturnT
   try {
     command.check?.(call)
   } catch (error) {
-    step.addReply(errorReplyOf(error, call.client.backend))
+    step.addReply(refusalOf(call, error))
     return
   }
   if (command.isList) {

@@ -23,6 +23,7 @@ import type { NodeCommand } from '../../replication/node-command.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
 import type { Backend } from '../execution/backend.ts'
 import type { Key } from '../execution/key.ts'
+import { isOversized, withKey } from '../execution/oversized.ts'
 import { Barrier, errorReplyOf } from '../execution/steps.ts'
 import type { Call } from './command.ts'
 import { outcomeOnKey } from './group-access.ts'
@@ -44,7 +45,14 @@ export function startRename(call: Call): Barrier {
     // because the connections behind this one in the queue may hold what it needs.
     await workingMemory.grow(valueBytesMaxOf(backend.caches, source.cache), 'request')
     const rename = () => new Rename(step, source, destination).run((bytes) => workingMemory.shrink(bytes))
-    return queue.run([source, destination], rename).finally(() => workingMemory.shrink(0))
+    try {
+      return await queue.run([source, destination], rename)
+    } catch (error) {
+      const reply = errorReplyOf(error, backend)
+      throw isOversized(reply) ? withKey(reply, destination) : reply
+    } finally {
+      workingMemory.shrink(0)
+    }
   })
 }
 

@@ -84,6 +84,11 @@ export function commandOf(request: Request): RedisCommand {
   )
 }
 
+/** Returns the command that a request names, or undefined if there is none. It ignores subcommands. */
+export function findCommand(request: Request): RedisCommand | undefined {
+  return index.find(request)
+}
+
 /** Adds the parts of the Redis port to commands on data. */
 function served(listed: readonly Command[]): RedisCommand[] {
   return listed.map((command) => ({ ...command, plain: fastPaths[command.name], run: acrossEntries[command.name] }))

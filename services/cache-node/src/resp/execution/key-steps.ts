@@ -18,7 +18,8 @@ import type { HitSink } from '../../replication/hit-sink.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
 import { retryWindowMs } from './attempts.ts'
 import type { Key } from './key.ts'
-import { Step } from './steps.ts'
+import { isOversized, withKey } from './oversized.ts'
+import { errorReplyOf, Step } from './steps.ts'
 import { unexecutedOf } from './unexecuted.ts'
 
 /** The reply to a late write that would have overwritten a newer value (see presence.ts). */
@@ -178,6 +179,11 @@ export class PlainWrite extends GuardedStep {
 
   start(): void {
     this.send(this.command as NodeCommand)
+  }
+
+  override reject(error: unknown): void {
+    const reply = errorReplyOf(error, this.host.backend)
+    super.reject(isOversized(reply) ? withKey(reply, this.command as NodeCommand) : reply)
   }
 
   protected completed({ type }: Outcome): void {

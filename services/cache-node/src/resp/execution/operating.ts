@@ -28,6 +28,7 @@ import type { Publisher } from '../access.ts'
 import type { Key } from './key.ts'
 import { GuardedStep, overtaken } from './key-steps.ts'
 import { OperationMessages } from './operation-messages.ts'
+import { isOversized, withKey } from './oversized.ts'
 import { errorReplyOf, Total } from './steps.ts'
 
 /** The least size with which the commands of a batch count on average, because each takes time however short it is. */
@@ -262,7 +263,8 @@ export class Operating extends GuardedStep {
     const first = this.#answered
     let next = 0
     this.#release()
-    for (const result of results) {
+    for (const each of results) {
+      const result = isOversized(each) && this.#key !== undefined ? withKey(each, this.#key) : each
       this.#insert()
       const at = this.#answered++
       const { total, publisher } = this.#commands[at] as KeyCommand

@@ -229,7 +229,12 @@ export class Total {
     if (this.reply instanceof CommandError) return
     if (typeof this.reply === 'number' && typeof reply === 'number') this.reply += reply
     else if (!(reply instanceof CommandError && this.#isPartial)) this.reply = reply
-    else this.reply = new CommandError(`${reply.message} The other keys may have been changed.`, reply.refusal)
+    else
+      this.reply = new CommandError(
+        `${reply.message} The other keys may have been changed.`,
+        reply.refusal,
+        reply.target,
+      )
   }
 }
 

@@ -98,6 +98,12 @@ export class RequestParser {
     return this.#missing > singleKeyArguments
   }
 
+  /** The name and the first argument of the incomplete request, if they have arrived. It is valid until `clear`. */
+  get head(): Request | undefined {
+    const offsets = (this.#packed ?? this.#offsets).slice(0, 4)
+    return offsets.length === 4 ? new Request(this.#bytes, this.#start, offsets) : undefined
+  }
+
   /** Copies a chunk of input. */
   feed(chunk: Uint8Array): void {
     const isBehind = this.#backlogBytes > 0 || (!this.#isIncomplete && this.#end - this.#start >= blockBytes)

@@ -1,0 +1,20 @@
+/** Combines the keys of the oversized writes that the nodes report, for `doctor` and the console. */
+
+export interface OversizedKey {
+  readonly cache: string
+  /** Absent if the access token may not read the cache, or if a whole batch was too large. */
+  readonly key?: string
+  readonly count: number
+}
+
+/** Returns each key once with the sum of its counts, the most often refused first. */
+export function oversizedKeysOf(
+  nodes: readonly { readonly oversizedKeys?: readonly OversizedKey[] }[],
+): OversizedKey[] {
+  const sums = new Map<string, OversizedKey>()
+  for (const each of nodes.flatMap(({ oversizedKeys = [] }) => oversizedKeys)) {
+    const id = `${each.cache}/${each.key ?? ''}`
+    sums.set(id, { ...each, count: each.count + (sums.get(id)?.count ?? 0) })
+  }
+  return [...sums.values()].sort((one, other) => other.count - one.count)
+}
