@@ -58,6 +58,7 @@ async function ready({ stdout }) {
 /** Simulates visitors until aborted. The traffic varies over time, and some users are more popular than others. */
 async function use(node, signal) {
   const cache = await Ringhold.connect({ nodes: [node], connectTimeoutMs: 20_000, failOpen: true })
+  await cache.subscribe('visits', () => {})
   while (!signal.aborted) {
     const abreast = 20 + 30 * (1 + Math.sin(performance.now() / 15_000)) + 20 * Math.random()
     await Promise.all(Array.from({ length: abreast }, () => visit(cache, Math.floor(people * Math.random() ** 3))))
@@ -75,6 +76,7 @@ async function visit(cache, id) {
       { ttlMs: 3_600_000, tags: [`team:${id % 7}`] },
     )
   if (id % 10 === 0) await cache.cache('sessions').getOrSet(`session:${id}`, () => `signed in as ${key}`)
+  if (id % 10 === 2) await cache.publish('visits', key)
   // A mistyped cache name gives the diagnosis something to find.
   if (id % 100 === 20) await cache.cache('sesions').get(`session:${id}`)
   if (id % 10 === 1)

@@ -8,6 +8,17 @@ import type { FleetUnderTest } from '../cli/ringhold.ts'
 
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
 
+/** Runs in the page, and returns the words of column headings that span several lines. A hyphen ends a word. */
+const brokenHeadings = `[...document.querySelectorAll('thead th')].flatMap((cell) => {
+  const text = (cell.querySelector('button') ?? cell).firstChild
+  return [...(text?.data ?? '').matchAll(/[^ -]+/g)].flatMap(({ 0: word, index }) => {
+    const range = new Range()
+    range.setStart(text, index)
+    range.setEnd(text, index + word.length)
+    return range.getClientRects().length > 1 ? word : []
+  })
+})`
+
 export function consoleOf(fleet: FleetUnderTest): string {
   return String(fleet.events.find(({ event }) => event === 'ready')?.console)
 }
@@ -23,4 +34,10 @@ export async function checkView(t: Test, page: Page, view: string): Promise<void
   t.strictSame(found, [], `${view}: axe finds nothing`)
   const excess = await page.evaluate('document.documentElement.scrollWidth - innerWidth')
   t.ok(Number(excess) <= 0, `${view}: nothing is wider than the window`)
+  const size = page.viewportSize() as { width: number; height: number }
+  // Columns are narrowest just above the two widths at which the layout changes.
+  for (const width of [1009, 641, size.width].filter((each) => each <= size.width)) {
+    await page.setViewportSize({ ...size, width })
+    t.strictSame(await page.evaluate(brokenHeadings), [], `${view}: no heading breaks inside a word at ${width} px`)
+  }
 }

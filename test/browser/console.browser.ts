@@ -112,7 +112,7 @@ test('the console shows a live fleet', async (t) => {
         .getByRole('row', { name: /^shop 2 / })
         .getByRole('button')
         .click()
-      await page.getByRole('row', { name: /^binary \/wAN 3 B none a,b, two/ }).waitFor()
+      await page.getByRole('row', { name: /^binary string \/wAN 3 B none a,b, two/ }).waitFor()
       for (const [key, { value, contentType }] of Object.entries(entries)) {
         await open(key)
         await save(/^Already saved/)
@@ -179,23 +179,69 @@ test('the console shows a live fleet', async (t) => {
     await withPage(t, browser, { use })
   })
 
-  await t.test('the charts show measured latency and evictions with axes, and the ring has a legend', async (t) => {
-    const use = async (page: Page) => {
-      await page.goto(url)
-      const chart = page.locator('.chart', { hasText: 'Write latency' })
-      const hasPercentiles = async () => {
-        await fleet.call(['fill', '100'])
-        return /p50 [\d.]+ ms.*p95 [\d.]+ ms.*p99 [\d.]+ ms/.test(String(await chart.textContent()))
+  const publisher = new RedisClient(t, fleet.nodes[0]?.respPort)
+  await new RedisClient(t, fleet.nodes[0]?.respPort).one('SUBSCRIBE news')
+  const messages = setInterval(() => void publisher.one('PUBLISH news x'), 50)
+  t.teardown(() => clearInterval(messages))
+
+  await t.test(
+    'the charts show measured latency, messages and evictions with axes, and the ring has a legend',
+    async (t) => {
+      const use = async (page: Page) => {
+        await page.goto(url)
+        const chart = page.locator('.chart', { hasText: 'Write latency' })
+        const hasPercentiles = async () => {
+          await fleet.call(['fill', '100'])
+          return /p50 [\d.]+ ms.*p95 [\d.]+ ms.*p99 [\d.]+ ms/.test(String(await chart.textContent()))
+        }
+        await until(hasPercentiles, 'latency percentiles', { everyMs: 500 })
+        t.match(await chart.locator('.value-axis span').allTextContents(), [/ ms$/, / ms$/, /^0 ms$/])
+        t.match(await chart.locator('.time-axis').textContent(), /^(\d\d:\d\d:\d\d){3}$/)
+        await page.getByRole('img', { name: /^Evictions per second .* currently 0,/ }).waitFor()
+        await page.getByRole('img', { name: /^Messages per second .* published [1-9]\d*, delivered [1-9]/ }).waitFor()
+        await page.locator('.figures div', { hasText: /^Messages[1-9]\d* per second/ }).waitFor()
+        await openView(page, 'ring')
+        t.strictSame(await page.locator('.legend li').allTextContents(), ['node-1', 'node-2', 'node-3'])
       }
-      await until(hasPercentiles, 'latency percentiles', { everyMs: 500 })
-      t.match(await chart.locator('.value-axis span').allTextContents(), [/ ms$/, / ms$/, /^0 ms$/])
-      t.match(await chart.locator('.time-axis').textContent(), /^(\d\d:\d\d:\d\d){3}$/)
-      await page.getByRole('img', { name: /^Evictions per second .* currently 0,/ }).waitFor()
-      await openView(page, 'ring')
-      t.strictSame(await page.locator('.legend li').allTextContents(), ['node-1', 'node-2', 'node-3'])
-    }
-    await withPage(t, browser, { use })
-  })
+      await withPage(t, browser, { use })
+    },
+  )
+
+  await t.test(
+    'the keys inside a group, an oversized write and a keyspace subscription are shown as text',
+    async (t) => {
+      const redis = new RedisClient(t, fleet.nodes[0]?.respPort)
+      await redis.all(
+        'SELECT 16',
+        'SET {u}count 4',
+        ['HSET', '{u}seen', odd, '1'],
+        ['SET', odd, 'x'.repeat(2 ** 20 + 1)],
+      )
+      await redis.one('SUBSCRIBE __keyevent@0__:expired')
+      const use = async (page: Page) => {
+        await page.goto(url)
+        await page.getByRole('row', { name: `${odd} db16 1` }).waitFor()
+        await page.getByText('Subscriptions to keyspace notifications: 1.').waitFor()
+        await page.locator('#condition', { hasText: /Refused in the last.*more than half full/ }).waitFor()
+        await checkView(t, page, 'overview')
+        await openView(page, 'keys')
+        await page.getByLabel('Cache').fill('db16')
+        await page.getByRole('button', { name: 'Find' }).click()
+        await page.getByRole('row', { name: '{u}count = 4, {u}seen = {"<img' }).getByRole('button').click()
+        await page.getByText('The value is a group').waitFor()
+        const value = page.getByLabel('Value', { exact: true })
+        t.strictSame(JSON.parse(await value.inputValue()), [
+          { key: '{u}count', type: 'string', value: '4' },
+          { key: '{u}seen', type: 'hash', value: { [odd]: '1' } },
+        ])
+        t.notOk(await value.isEditable())
+        t.notOk(await page.getByRole('button', { name: 'Save' }).isVisible())
+        t.equal(await page.locator('main img').count(), 0)
+        await checkView(t, page, 'keys')
+      }
+      await withPage(t, browser, { use })
+    },
+  )
 
   await t.test(
     'a node can be killed and restarted with the keyboard alone, and is shown as dead within 3 s',
@@ -226,6 +272,9 @@ test('the console shows a live fleet', async (t) => {
         await tabTo('Start node-2')
         // For five minutes, a healthy fleet shows the notice about the refused command instead.
         await page.locator('#condition:is([data-level=good], [data-level=notice])').waitFor()
+        await page.getByText('Subscribers may have missed messages').waitFor()
+        await openView(page, 'overview')
+        await page.locator('.figures div', { hasText: /^Gaps[1-9]/ }).waitFor()
       }
       await withPage(t, browser, { use })
     },

@@ -8,6 +8,9 @@ export function installFakeFeed({ nodes, everyMs }: { readonly nodes: number; re
   const randomLatency = () => ({ reads: [randomBelow(9), 9 + randomBelow(9), 18 + randomBelow(9)] })
   const randomStatistics = () => ({
     latency: randomLatency(),
+    published: randomBelow(999),
+    delivered: randomBelow(999),
+    subscribers: randomBelow(99),
     evictions: randomBelow(9),
     hits: randomBelow(9_999),
     misses: randomBelow(99),
@@ -60,6 +63,8 @@ export function installFakeFeed({ nodes, everyMs }: { readonly nodes: number; re
           notices: [],
           refusedCommands: [],
           oversizedWrites: 0,
+          keyspaceSubscriptions: 0,
+          recentGaps: 0,
           condition,
         })
       }, everyMs)

@@ -18,12 +18,16 @@ import {
   unmarkedType,
 } from '@ringhold/sdk/protocol'
 import { keyTypeOf } from '../fleet/key-type.ts'
+import { type GroupedKey, groupedKeysOf, groupPreviewOf } from './groups.ts'
 
 /**
  * How a value is represented in the editor. Browsers turn every line break of a text field into LF, so `crlf` marks
- * text whose line breaks must be turned back into CRLF. `hash`, `set` and `zset` are Redis collections as JSON.
+ * text whose line breaks must be turned back into CRLF. `hash`, `set` and `zset` are Redis collections as JSON,
+ * and `group` is the keys of a group as JSON, which cannot be saved.
  */
-export type Encoding = 'text' | 'crlf' | 'base64' | CollectionType['name']
+export type Encoding = 'text' | 'crlf' | 'base64' | 'group' | CollectionType['name']
+
+type StoredEntry = NonNullable<Awaited<ReturnType<Cache['getBytes']>>>
 
 /** An entry as the page shows it. */
 export interface ShownEntry {
@@ -61,24 +65,39 @@ const concurrentReads = 8
 
 /** Returns an entry for the editor. Rejects with RINGHOLD_KEY_NOT_FOUND if the key does not exist. */
 export async function readEntry(cache: Cache, key: string): Promise<ShownEntry> {
+  return shownOf(key, await storedEntry(cache, key), (keys) => JSON.stringify(keys, null, 2))
+}
+
+async function storedEntry(cache: Cache, key: string): Promise<StoredEntry> {
   const entry = await cache.getBytes(key)
   if (entry === undefined) throw new RingholdError('RINGHOLD_KEY_NOT_FOUND', { detail: 'the key no longer exists' })
+  return entry
+}
+
+function shownOf(key: string, entry: StoredEntry, groupTextOf: (keys: GroupedKey[]) => string): ShownEntry {
   const { value, contentType, version, ttlMs, tags = [] } = entry
-  return { key, ...encode(value, contentType), bytes: value.length, contentType, version, ttlMs, tags }
+  const shown = { key, bytes: value.length, contentType, version, ttlMs, tags }
+  const keys = groupedKeysOf(entry)
+  if (keys === undefined) return { ...shown, ...encode(value, contentType) }
+  // A group whose keys expire only in part is stored with a TTL of 1,000 years.
+  const isLasting = keys.some((each) => each.ttlMs === undefined)
+  return { ...shown, value: groupTextOf(keys), encoding: 'group', ttlMs: isLasting ? undefined : ttlMs }
 }
 
 /** Returns the rows of the key list for the given keys, in the same order. */
 export async function listEntries(cache: Cache, keys: readonly string[]): Promise<ListedEntry[]> {
   const rowOf = (key: string): Promise<ListedEntry> =>
-    readEntry(cache, key).then(
-      // Copy the preview, because a slice of a string keeps the whole value in memory.
-      (entry) => ({
-        ...entry,
-        type: keyTypeOf(entry.contentType),
-        value: [...entry.value.slice(0, previewChars)].join(''),
-      }),
-      (error: RingholdError) => ({ key, problem: error.facts?.detail ?? error.message }),
-    )
+    storedEntry(cache, key)
+      .then((entry) => shownOf(key, entry, (keys) => groupPreviewOf(keys, previewChars)))
+      .then(
+        // Copy the preview, because a slice of a string keeps the whole value in memory.
+        (entry) => ({
+          ...entry,
+          type: keyTypeOf(entry.contentType),
+          value: [...entry.value.slice(0, previewChars)].join(''),
+        }),
+        (error: RingholdError) => ({ key, problem: error.facts?.detail ?? error.message }),
+      )
   const rows: ListedEntry[] = []
   while (rows.length < keys.length) {
     rows.push(...(await Promise.all(keys.slice(rows.length, rows.length + concurrentReads).map(rowOf))))
@@ -163,6 +182,7 @@ export function encode(value: Uint8Array, contentType: string): Pick<ShownEntry,
 /** Reverses `encode`. Throws RINGHOLD_BAD_REQUEST for invalid base64, which Node.js would silently skip. */
 export function decode({ value = '', encoding }: Pick<EntryEdit, 'value' | 'encoding'>): Buffer {
   if (typeof value !== 'string') throw badEdit('"value" must be a string')
+  if (encoding === 'group') throw badEdit('a group cannot be edited; change its keys with a Redis client')
   const collection = collectionTypeFor(encoding)
   if (collection !== undefined) return Buffer.from(collectionOf(collection, value))
   if (encoding !== 'base64') return Buffer.from(encoding === 'crlf' ? value.replaceAll('\n', '\r\n') : value)

@@ -21,6 +21,7 @@ import type { Survey } from '../fleet/survey.ts'
 import type { AddressMap, Target } from '../fleet/target.ts'
 import { EvictionWatch } from './eviction-watch.ts'
 import { type FleetSnapshot, metricsOf, type NodeMetrics, snapshotOf } from './fleet-snapshot.ts'
+import { GapWatch } from './gap-watch.ts'
 import { type Latency, latencyOf, recordedBetween } from './latency.ts'
 import { RefusalWatch } from './refusal-watch.ts'
 
@@ -62,7 +63,8 @@ export interface Sample {
   readonly latency: Latency
 }
 
-export interface NodeSample extends Omit<Rates, 'published' | 'delivered'>, Pick<NodeMetrics, 'entries' | 'bytes'> {
+export interface NodeSample extends Rates, Pick<NodeMetrics, 'entries' | 'bytes'> {
+  readonly subscribers: number
   readonly latency: Latency
 }
 
@@ -100,6 +102,7 @@ export class FleetFeed {
   readonly #samples: Sample[] = []
   readonly #follower = new FleetFollower()
   readonly #refusals = new RefusalWatch()
+  readonly #gaps = new GapWatch()
   /** Recent statistics by node name, oldest first. */
   #readings = new Map<string, readonly Reading[]>()
   #token: string | undefined
@@ -186,7 +189,9 @@ export class FleetFeed {
     this.#sample(measured)
     const figures = new Map([...measured].map(([name, { metrics }]) => [name, metrics]))
     const stats = [...measured.values()].map((each) => each.stats)
-    return snapshotOf(survey, figures, stats, this.#evictions.caches, this.#refusals.update(stats, performance.now()))
+    const now = performance.now()
+    const recent = { refusals: this.#refusals.update(stats, now), gaps: this.#gaps.update(stats, now) }
+    return snapshotOf(survey, figures, stats, this.#evictions.caches, recent)
   }
 
   #withRecentViews(survey: Survey): Survey {
@@ -238,11 +243,10 @@ export class FleetFeed {
     // Allow half a polling interval of slack, because polls are not exactly one second apart.
     if (at - (this.#samples.at(-1)?.at ?? 0) < sampleMs - roundMs / 2) return
     const nodes = [...measured].map(([name, { metrics, recent }]): [string, NodeSample] => {
-      const { hits, misses, sets, deletes, evictions, entries, bytes } = metrics
-      return [
-        name,
-        { hits, misses, sets, deletes, evictions, entries, bytes, latency: latencyOf(recent ? [recent] : []) },
-      ]
+      const { hits, misses, sets, deletes, evictions, published, delivered, entries, bytes, pubsub } = metrics
+      const rates = { hits, misses, sets, deletes, evictions, published, delivered }
+      const latency = latencyOf(recent ? [recent] : [])
+      return [name, { ...rates, entries, bytes, subscribers: pubsub?.subscribers ?? 0, latency }]
     })
     const latency = latencyOf([...measured.values()].flatMap(({ recent }) => recent ?? []))
     const sample: Sample = { at, nodes: Object.fromEntries(nodes), latency }

@@ -4,15 +4,17 @@ import { isOnRing, type Topology } from '@ringhold/sdk/protocol'
 import { agreementOf } from '../fleet/agreement.ts'
 import { type CacheTotals, cacheTotalsOf } from '../fleet/cache-totals.ts'
 import { type HotKey, hotKeysOf } from '../fleet/hot-keys.ts'
+import { keyspaceSubscriptionsOf } from '../fleet/keyspace.ts'
 import { type LargeCollection, largeCollectionsOf } from '../fleet/large-collections.ts'
 import type { NodeStats } from '../fleet/node-api.ts'
 import { type FleetSettings, fleetSettingsOf } from '../fleet/node-settings.ts'
+import { type OversizedKey, oversizedKeysOf } from '../fleet/oversized-keys.ts'
 import type { PubSubStats } from '../fleet/pubsub-activity.ts'
 import type { Rates } from '../fleet/rates.ts'
 import { type RefusedCommand, refusedCommandsOf } from '../fleet/refused-commands.ts'
 import { mergeMembers, type Survey, shownStatus, viewsOf } from '../fleet/survey.ts'
 import { plural } from '../output/format.ts'
-import { recentRefusalsMs } from './refusal-watch.ts'
+import { recentMs } from './refusal-watch.ts'
 
 /** The statistics of one node. Rates are per second. */
 export interface NodeMetrics extends Rates {
@@ -56,6 +58,12 @@ export interface FleetSnapshot {
   readonly refusedCommands: readonly RefusedCommand[]
   /** The number of writes that the nodes have refused as too large since they started. */
   readonly oversizedWrites: number
+  /** The latest keys of those writes. Absent whenever `contents` is. */
+  readonly oversizedKeys?: readonly OversizedKey[]
+  /** The number of subscriptions to keyspace notifications since the nodes started. */
+  readonly keyspaceSubscriptions: number
+  /** How often a subscriber may have missed messages in the last five minutes. */
+  readonly recentGaps: number
   /** The most requested keys of the fleet. Empty for a page that may not see the names of caches and keys. */
   readonly hotKeys: readonly HotKey[]
   /** The totals of each cache. Absent for a page that may not see the names of caches and keys. */
@@ -98,14 +106,14 @@ export function metricsOf(
 
 /**
  * Builds a fleet snapshot from the topology, the metrics and the latest statistics of each node, the names of the
- * caches that are short of memory, and the names of the recent refusals.
+ * caches that are short of memory, the names of the recent refusals, and the number of recent gaps.
  */
 export function snapshotOf(
   survey: Survey,
   figures: ReadonlyMap<string, NodeMetrics>,
   stats: readonly NodeStats[],
   shortOfMemory: readonly string[],
-  recentRefusals: readonly string[],
+  recent: { readonly refusals: readonly string[]; readonly gaps: number },
 ): FleetSnapshot {
   const views = viewsOf(survey)
   const { ringSeed, copies } = views[0] as Topology
@@ -134,12 +142,16 @@ export function snapshotOf(
     nodes,
     condition,
     notices: [
-      ...refusalNotices(recentRefusals),
+      ...refusalNotices(recent.refusals),
+      ...gapNotices(recent.gaps),
       ...collectionNotices(largeCollections),
       ...noticesOf(shortOfMemory, settings),
     ],
     refusedCommands,
     oversizedWrites: stats.reduce((sum, { oversizedWrites = 0 }) => sum + oversizedWrites, 0),
+    oversizedKeys: oversizedKeysOf(stats),
+    keyspaceSubscriptions: keyspaceSubscriptionsOf(stats),
+    recentGaps: recent.gaps,
     ...names,
   }
 }
@@ -149,6 +161,7 @@ export function withoutContents({
   contents: _contents,
   settings: _settings,
   largeCollections: _largeCollections,
+  oversizedKeys: _oversizedKeys,
   ...snapshot
 }: FleetSnapshot): FleetSnapshot {
   const nodes = snapshot.nodes.map((node) =>
@@ -170,7 +183,12 @@ export function noticesOf(shortOfMemory: readonly string[], { refusals }: FleetS
 
 function refusalNotices(names: readonly string[]): Notice[] {
   if (names.length === 0) return []
-  return [{ view: 'overview', text: `Refused in the last ${recentRefusalsMs / 60_000} minutes: ${listText(names)}.` }]
+  return [{ view: 'overview', text: `Refused in the last ${recentMs / 60_000} minutes: ${listText(names)}.` }]
+}
+
+function gapNotices(gaps: number): Notice[] {
+  if (gaps === 0) return []
+  return [{ view: 'overview', text: `Subscribers may have missed messages in the last ${recentMs / 60_000} minutes.` }]
 }
 
 function collectionNotices(collections: readonly LargeCollection[]): Notice[] {

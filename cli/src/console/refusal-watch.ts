@@ -1,7 +1,8 @@
 /** Tracks what the nodes have refused recently, for the console's headline. Nodes only count since their start. */
 import type { NodeStats } from '../fleet/node-api.ts'
 
-export const recentRefusalsMs = 5 * 60_000
+/** How long the console shows a refusal or a gap as recent. */
+export const recentMs = 5 * 60_000
 /** Stands for the writes that were too large, among the names of refused commands. */
 const oversized = 'writes that are too large'
 
@@ -24,7 +25,7 @@ export class RefusalWatch {
         if (count > (known?.get(name) ?? 0)) this.#refusedAt.set(name, Math.max(at, this.#refusedAt.get(name) ?? at))
     }
     this.#before = new Map(nodes.map((node) => [node.node, node]))
-    for (const [name, at] of this.#refusedAt) if (now - at >= recentRefusalsMs) this.#refusedAt.delete(name)
+    for (const [name, at] of this.#refusedAt) if (now - at >= recentMs) this.#refusedAt.delete(name)
     return [...this.#refusedAt.keys()].sort()
   }
 }

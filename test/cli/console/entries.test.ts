@@ -2,6 +2,8 @@ import { Ringhold } from '@ringhold/sdk'
 import fc from 'fast-check'
 import { test } from 'tap'
 import { decode, type EntryEdit, encode, listEntries, readEntry, saveEntry } from '#cli/console/entries.js'
+import { addNode } from '../../integration/in-process-fleet.ts'
+import { RedisClient } from '../../node/resp/redis-client.ts'
 import { holds } from '../../property.ts'
 import { startFleet } from '../ringhold.ts'
 
@@ -18,6 +20,29 @@ test('any value survives the editor, although text fields turn CR and CRLF into 
   holds(t, 'the bytes are identical', survives)
   t.equal(encode(Buffer.from('abc'), 'text/plain; charset=iso-8859-1').encoding, 'base64')
   t.throws(() => decode({ value: 'not base64!', encoding: 'base64' }), { code: 'RINGHOLD_BAD_REQUEST' })
+})
+
+test('a group is shown as its keys, each with its own type and TTL, and cannot be edited', async (t) => {
+  const node = await addNode(t, [], 'n1', { respPort: 0, caches: new Map([['default', { groupByHashTag: true }]]) })
+  const cache = await Ringhold.connect({ nodes: [node.clientUrl] })
+  t.teardown(() => cache.close())
+  const redis = new RedisClient(t, node.respPort)
+  await redis.all('SET {a}n 4 EX 3600', 'SET {a}\xff \xfe', 'SADD {a}s m', 'ZADD {a}z 1 m')
+  const key = '{ringhold:group}a'
+  const { value, encoding, ttlMs, version, contentType } = await readEntry(cache, key)
+  const minutes = (name: string, field: unknown) =>
+    name === 'ttlMs' ? Math.round(Number(field) / 600_000) * 10 : field
+  t.strictSame(JSON.parse(value, minutes), [
+    { key: '{a}n', type: 'string', ttlMs: 60, value: '4' },
+    { key: '{a}s', type: 'set', value: ['m'] },
+    { key: '{a}z', type: 'zset', value: [{ member: 'm', score: 1 }] },
+    { key: { base64: 'e2F9/w==' }, type: 'string', value: { base64: '/g==' } },
+  ])
+  t.equal(ttlMs, undefined, 'some of its keys never expire')
+  t.match(await listEntries(cache, [key]), [{ value: /^\{a\}n = 4, / }])
+  await t.rejects(saveEntry(cache, key, { version, value, encoding }), { code: 'RINGHOLD_BAD_REQUEST' })
+  await cache.set(key, Buffer.from([0xff]), { contentType })
+  t.match(await readEntry(cache, key), { encoding: 'base64' }, 'a damaged group is shown as it is')
 })
 
 test('saving an entry changes only the edited fields', async (t) => {

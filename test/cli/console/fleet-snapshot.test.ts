@@ -67,7 +67,19 @@ test('the headline names at most three caches, and none for a page that may not 
   t.match(notices, [{ text: /in caches “private”, “b”, “c” and 2 more\.$/ }, { text: /^a refused/ }])
   const rest = { fleet: 'f', ringSeed: 0, copies: 2, nodes: [], refusedCommands: [], oversizedWrites: 0, hotKeys: [] }
   const largeCollections = [{ cache: 'private', key: 'private', bytes: 1, fullness: 1, rewrittenBytesPerSecond: 0 }]
-  const shown = withoutContents({ ...rest, condition: conditionOf([], 2, []), notices, settings, largeCollections })
+  const counts = {
+    oversizedKeys: [{ cache: 'private', key: 'private', count: 1 }],
+    keyspaceSubscriptions: 0,
+    recentGaps: 0,
+  }
+  const shown = withoutContents({
+    ...rest,
+    ...counts,
+    condition: conditionOf([], 2, []),
+    notices,
+    settings,
+    largeCollections,
+  })
   t.match(shown.notices, [{ text: /in a cache\.$/ }, { text: /^a refused/ }])
   t.notMatch(JSON.stringify(shown), 'private')
   t.strictSame(noticesOf([], fleetSettingsOf([])), [])

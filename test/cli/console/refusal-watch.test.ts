@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { RefusalWatch, recentRefusalsMs } from '#cli/console/refusal-watch.js'
+import { RefusalWatch, recentMs } from '#cli/console/refusal-watch.js'
 
 const day = 86_400_000
 
@@ -9,8 +9,8 @@ test('a refusal is recent for five minutes after its count has risen', async (t)
     watch.update([{ node: 'a', uptimeMs: day + now, refusedCommands: { lpush, watch: 1 }, oversizedWrites }], now)
   t.strictSame(poll(0, 1), [], 'the first counts of an old node may be old')
   t.strictSame(poll(1, 2), ['lpush'])
-  t.strictSame(poll(recentRefusalsMs, 2, 1), ['lpush', 'writes that are too large'])
-  t.strictSame(poll(recentRefusalsMs + 1, 2, 1), ['writes that are too large'])
+  t.strictSame(poll(recentMs, 2, 1), ['lpush', 'writes that are too large'])
+  t.strictSame(poll(recentMs + 1, 2, 1), ['writes that are too large'])
 })
 
 test('the refusals of a node that has just started are recent, and outlast its restart', async (t) => {
@@ -19,5 +19,5 @@ test('the refusals of a node that has just started are recent, and outlast its r
     watch.update([{ node: 'a', uptimeMs, refusedCommands }], now)
   t.strictSame(poll(0, 60_000, { watch: 9, lpush: 1 }), ['lpush', 'watch'])
   t.strictSame(poll(120_000, 1_000, { watch: 1 }), ['lpush', 'watch'])
-  t.strictSame(poll(recentRefusalsMs, 181_000, { watch: 1 }), ['watch'])
+  t.strictSame(poll(recentMs, 181_000, { watch: 1 }), ['watch'])
 })

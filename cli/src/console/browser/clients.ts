@@ -16,19 +16,19 @@ export function clients(live: Live): QuestionView {
   const ranking: HTMLSelectElement = el('select', { id: 'ranking', change: () => view.ask() }, ...options)
   const table = new Table<FleetClients['clients'][number]>({
     label: 'Connections',
-    class: 'stacked small',
+    class: 'stacked small fitted',
     keyOf: (client) => `${client.node}/${client.interface}/${client.id}`,
     columns: [
       textColumn('Address', ({ address }) => address, 'medium'),
       textColumn('Name', ({ name }) => visibleText(name || '–')),
-      textColumn('Interface', (client) => interfaces[client.interface], 'slim'),
+      textColumn('Interface', (client) => interfaces[client.interface]),
       textColumn('Access token', ({ accessToken = '–' }) => accessToken),
-      textColumn('Node', ({ node }) => node, 'slim'),
+      textColumn('Node', ({ node }) => node),
       numberColumn('Commands/s', ({ commandsPerSecond }) => commandsPerSecond),
       numberColumn('Subscriptions', ({ subscriptions = 0 }) => subscriptions),
-      numberColumn('Unread', ({ unreadBytes }) => unreadBytes, bytesText, 'slim'),
-      numberColumn('Age', ({ ageMs }) => ageMs, timeText, 'slimmest'),
-      numberColumn('Idle', ({ idleMs }) => idleMs, timeText, 'slimmest'),
+      numberColumn('Unread', ({ unreadBytes }) => unreadBytes, bytesText),
+      numberColumn('Age', ({ ageMs }) => ageMs, timeText),
+      numberColumn('Idle', ({ idleMs }) => idleMs, timeText),
     ],
   })
   const view = questionView(live, {

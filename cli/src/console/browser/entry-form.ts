@@ -24,6 +24,7 @@ const encodingNotes: Partial<Record<ShownEntry['encoding'], string>> = {
   hash: ' The value is a Redis hash, whose fields are shown as JSON.',
   set: ' The value is a Redis set, whose members are shown as JSON.',
   zset: ' The value is a Redis sorted set, whose members and scores are shown as JSON.',
+  group: ' The value is a group, whose Redis keys are shown as JSON. Change them with a Redis client.',
 }
 
 const jsonNote = ' The JSON is indented here, and stored on one line.'
@@ -53,6 +54,7 @@ export class EntryForm {
   readonly #ttl = el('input', { id: 'entry-ttl', type: 'number', min: '0.001', step: 'any', placeholder: 'none' })
   readonly #tags = el('textarea', { id: 'entry-tags', rows: '2', placeholder: 'one per line', spellcheck: 'false' })
   readonly #status = new StatusLine()
+  readonly #save = el('button', { class: 'main' }, 'Save')
   readonly #delete = el(
     'button',
     { type: 'button', click: () => this.#status.run('Deleting …', () => this.#remove()) },
@@ -66,8 +68,7 @@ export class EntryForm {
   constructor(live: Live, onChange: () => void) {
     this.#live = live
     this.#onChange = onChange
-    const store = el('button', { class: 'main' }, 'Save')
-    if (!live.canChange) for (const button of [store, this.#delete]) button.disabled = true
+    if (!live.canChange) for (const button of [this.#save, this.#delete]) button.disabled = true
     this.element = el(
       'form',
       { class: 'entry', hidden: '', submit: (event) => this.#submit(event) },
@@ -84,7 +85,7 @@ export class EntryForm {
       el(
         'div',
         { class: 'row' },
-        store,
+        this.#save,
         this.#delete,
         el('button', { type: 'button', click: () => this.close() }, 'Close'),
       ),
@@ -130,6 +131,9 @@ export class EntryForm {
     this.#ttl.value = entry?.ttlMs === undefined ? '' : String(Math.ceil(entry.ttlMs / 1000))
     this.#tags.value = entry?.tags.map(tagText).join('\n') ?? ''
     this.#loaded = new Map([this.#value, this.#type, this.#ttl, this.#tags].map((field) => [field, field.value]))
+    // The TTLs of a group's keys depend on its own, so none of its fields can be edited.
+    this.#save.hidden = entry?.encoding === 'group'
+    for (const field of this.#loaded.keys()) field.readOnly = entry?.encoding === 'group'
   }
 
   #submit(event: Event): void {

@@ -6,7 +6,7 @@ type Line = Pick<Notice, 'text'> & Partial<Notice>
 
 const headline = document.querySelector('#condition') as HTMLElement
 const content = el('span')
-const lines = new KeyedList<Line>(content, ({ view = '' }) => view, lineOf)
+const lines = new KeyedList<Line>(content, ({ view, text }) => (view === undefined ? '' : text), lineOf)
 
 /** Shows a condition and the notices. A fleet with a notice is not called healthy. */
 export function showHeadline({ level, text }: Condition, notices: readonly Notice[]): void {

@@ -148,7 +148,7 @@ function entryTable(live: Live, form: EntryForm): Table<Row> {
         create: ({ cache, key }) => keyButton(key, () => form.open(cache, key)),
       },
       textColumn('Type', ({ type = '' }) => type, 'slimmest optional'),
-      textColumn('Value', ({ value = '', problem }) => problem ?? value, 'value wide'),
+      textColumn('Value', ({ value = '', problem }) => problem ?? value, 'value'),
       numberColumn('Size', ({ bytes }) => bytes, bytesText, 'slim'),
       numberColumn(
         'TTL',
@@ -156,7 +156,7 @@ function entryTable(live: Live, form: EntryForm): Table<Row> {
         timeText,
         'slim optional',
       ),
-      textColumn('Tags', ({ tags = [] }) => visibleText(tags.join(', ')), 'optional'),
+      textColumn('Tags', ({ tags = [] }) => visibleText(tags.join(', ')), 'slim optional'),
       {
         title: 'Owners',
         class: 'owners',

@@ -6,8 +6,8 @@ import { Chart, type ChartOptions, type Point } from './chart.ts'
 import { type Component, el, KeyedList, setText } from './elements.ts'
 import type { Live } from './live.ts'
 import { nodeName, showStatus } from './node-name.ts'
-import { latencyChart, ratioText } from './overview.ts'
-import { hitRatioOf, operationsOf, percentilePointsOf, pointsOf, presentOf, spanOf } from './sums.ts'
+import { latencyChart, messageChart, ratioText } from './overview.ts'
+import { hitRatioOf, messageRates, operationsOf, percentilePointsOf, pointsOf, presentOf, spanOf } from './sums.ts'
 
 const lines: readonly (readonly [title: string, of: (node: NodeSnapshot) => string])[] = [
   ['Keys', ({ figures }) => (figures ? countText(figures.entries) : '–')],
@@ -19,6 +19,7 @@ const lines: readonly (readonly [title: string, of: (node: NodeSnapshot) => stri
 
 const plots: readonly (readonly [ChartOptions, seriesOf: (samples: readonly Sample[], node: string) => Point[][]])[] = [
   [{ title: 'Operations per second', format: countText }, (samples, node) => [pointsOf(samples, node, operationsOf)]],
+  [messageChart, (samples, node) => messageRates.map((name) => pointsOf(samples, node, (sample) => sample[name]))],
   [
     { title: 'Read latency', ...latencyChart },
     (samples, node) => percentilePointsOf(samples, ({ nodes }) => nodes[node]?.latency.reads),

@@ -1,19 +1,23 @@
 /** The Overview view: fleet-wide statistics, the member list, hot keys, subscribers and refused Redis commands. */
 
 import type { HotKey } from '../../fleet/hot-keys.ts'
+import { keyspaceAdvice } from '../../fleet/keyspace.ts'
 import { type LargeCollection, largeCollectionAdvice } from '../../fleet/large-collections.ts'
+import type { OversizedKey } from '../../fleet/oversized-keys.ts'
 import type { RefusedCommand } from '../../fleet/refused-commands.ts'
 import { bytesText, countText, latencyText, percentText } from '../../output/format.ts'
 import type { Sample } from '../fleet-feed.ts'
 import type { FleetSnapshot, NodeSnapshot } from '../fleet-snapshot.ts'
+import { recentMs } from '../refusal-watch.ts'
 import { Chart, type ChartOptions, type Point } from './chart.ts'
 import { type Component, el, setText } from './elements.ts'
-import { keysLink } from './key-links.ts'
+import { keysLink, visibleText } from './key-links.ts'
 import type { Live } from './live.ts'
 import { nodeColumns } from './node-name.ts'
 import {
   hitRatioOf,
   hitRatioPointsOf,
+  messageRates,
   operationsOf,
   percentileNames,
   percentilePointsOf,
@@ -34,7 +38,9 @@ const figures: readonly (readonly [title: string, of: (fleet: FleetSnapshot) => 
     ({ ring }) =>
       ring === undefined ? ['inconsistent', 'the nodes disagree'] : ['consistent', `checksum ${ring.slice(0, 8)}`],
   ],
-  ['Operations', ({ nodes }) => [countText(sumOf(nodes, operationsOf)), 'per second']],
+  ['Operations', ({ nodes }) => [countText(sumOf(nodes, operationsOf)), 'per second, on keys']],
+  ['Messages', ({ nodes }) => [countText(sumOf(nodes, ({ published }) => published)), 'per second, published']],
+  ['Gaps', ({ recentGaps }) => [countText(recentGaps), `in the last ${recentMs / 60_000} minutes`]],
   [
     'Hit ratio',
     ({ nodes }) => {
@@ -56,10 +62,13 @@ const figures: readonly (readonly [title: string, of: (fleet: FleetSnapshot) => 
 
 /** The chart options that all latency charts share. */
 export const latencyChart = { format: latencyText, unit: 'ms', names: percentileNames } as const
+export const messageChart = { title: 'Messages per second', format: countText, names: messageRates } as const
 
 const plots: readonly (readonly [ChartOptions, seriesOf: (samples: readonly Sample[]) => Point[][]])[] = [
   [{ title: 'Operations per second', format: countText }, (samples) => [pointsOfAll(samples, operationsOf)]],
+  [messageChart, (samples) => messageRates.map((name) => pointsOfAll(samples, (sample) => sample[name]))],
   [{ title: 'Hit ratio', format: percentText, unit: 'ratio' }, (samples) => [hitRatioPointsOf(samples)]],
+  [{ title: 'Subscribers', format: countText }, (samples) => [pointsOfAll(samples, ({ subscribers }) => subscribers)]],
   [
     { title: 'Read latency', ...latencyChart },
     (samples) => percentilePointsOf(samples, ({ latency }) => latency.reads),
@@ -75,6 +84,9 @@ const plots: readonly (readonly [ChartOptions, seriesOf: (samples: readonly Samp
   ],
 ]
 
+const gapAdvice =
+  'A gap tells a subscriber that it may have missed messages, usually because a node has failed or restarted. Redis clients only see a closed connection, so their applications may keep stale data.'
+
 export function overview(live: Live): Component<FleetSnapshot> {
   const cells = figures.map(([title, of]) => {
     const [large, small] = [el('strong'), el('span')]
@@ -87,6 +99,9 @@ export function overview(live: Live): Component<FleetSnapshot> {
   const messages = pubSubTable()
   const refused = refusedTable()
   const collections = collectionTable(live)
+  const subscribed = el('p')
+  const keyspace = el('div', { class: 'part' }, el('h2', {}, 'Keyspace notifications'), subscribed)
+  const gaps = el('div', { class: 'part' }, el('h2', {}, 'Gaps'), el('p', {}, gapAdvice))
   let drawn: unknown
   return {
     element: el(
@@ -96,6 +111,8 @@ export function overview(live: Live): Component<FleetSnapshot> {
       el('dl', { class: 'figures' }, ...cells.map(({ element }) => element)),
       refused.element,
       collections.element,
+      keyspace,
+      gaps,
       el('div', { class: 'charts' }, ...charts.map(({ chart }) => chart.element)),
       nodes.element,
       hot,
@@ -113,6 +130,12 @@ export function overview(live: Live): Component<FleetSnapshot> {
       messages.update(presentOf(fleet))
       refused.update(fleet)
       collections.update(fleet)
+      setText(
+        subscribed,
+        `Subscriptions to keyspace notifications: ${countText(fleet.keyspaceSubscriptions)}. ${keyspaceAdvice}`,
+      )
+      keyspace.hidden = fleet.keyspaceSubscriptions === 0
+      gaps.hidden = fleet.recentGaps === 0
       if (drawn === live.samples) return
       drawn = live.samples
       const span = spanOf(live.samples)
@@ -177,6 +200,7 @@ function collectionTable(live: Live): Component<FleetSnapshot> {
   const title = 'Large hashes and sets'
   const list = new Table<LargeCollection>({
     label: title,
+    class: 'stacked',
     keyOf: ({ cache, key }) => `${cache}/${key}`,
     columns: [
       { title: 'Key', value: ({ key }) => key, create: (collection) => keysLink(live, collection) },
@@ -206,7 +230,22 @@ function refusedTable(): Component<FleetSnapshot> {
     {},
     'To allow scripts on keys with one hash tag (script:hash-tag), move the application to one of the Redis databases 16 to 31, for example with /16 at the end of its Redis URL.',
   )
-  const commands = el('div', {}, el('p', {}, 'These Redis commands and scripts were refused:'), list.element, remedy)
+  const commands = el(
+    'div',
+    { class: 'more' },
+    el('p', {}, 'These Redis commands and scripts were refused:'),
+    list.element,
+    remedy,
+  )
+  const keys = new Table<OversizedKey>({
+    label: 'Writes that were too large',
+    keyOf: ({ cache, key = '' }) => `${cache}/${key}`,
+    columns: [
+      textColumn('Key', ({ key = '–' }) => visibleText(key)),
+      textColumn('Cache', ({ cache }) => cache),
+      numberColumn('Refusals', ({ count }) => count),
+    ],
+  })
   const sizes = el('p')
   const element = el(
     'div',
@@ -214,11 +253,13 @@ function refusedTable(): Component<FleetSnapshot> {
     el('h2', {}, 'Refused since the nodes started'),
     el('p', {}, "A library may hide these errors. The nodes' logs name the client."),
     sizes,
+    keys.element,
     commands,
   )
   return {
     element,
-    update: ({ refusedCommands, oversizedWrites }) => {
+    update: ({ refusedCommands, oversizedWrites, oversizedKeys = [] }) => {
+      keys.update(oversizedKeys)
       list.update(refusedCommands)
       commands.hidden = refusedCommands.length === 0
       remedy.hidden = !refusedCommands.some(({ command }) => command === 'script:hash-tag')

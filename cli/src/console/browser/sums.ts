@@ -71,6 +71,8 @@ export function hitRatioPointsOf(samples: readonly Sample[]): Point[] {
   })
 }
 
+export const messageRates = ['published', 'delivered'] as const
+
 export const percentileNames = ['p50', 'p95', 'p99']
 
 /** Returns one series of chart points for each latency percentile. Samples without commands have no point. */
