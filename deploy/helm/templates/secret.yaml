@@ -1,0 +1,20 @@
+{{- if not .Values.secret.existingSecret }}
+{{- $name := include "ringhold.secretName" . }}
+{{- $secret := include "ringhold.stored" (list . $name "secret") }}
+{{- $nodes := include "ringhold.runningNodes" . | fromJsonArray }}
+{{- range $nodes }}
+  {{- /* If the nodes have used an existing Secret until now, the generated one takes over its contents. */ -}}
+  {{- $secret = $secret | default (include "ringhold.stored" (list $ .secretVolume "secret")) }}
+{{- end }}
+{{- if and $nodes (not $secret) }}
+  {{- fail (printf "This upgrade would split the fleet, because its nodes run with the Secret %s, which is missing. Restore it first; `helm get manifest` shows a generated Secret." (first $nodes).secretVolume) }}
+{{- end }}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}
+  {{- include "ringhold.metadata" . | nindent 2 }}
+data:
+  secret: {{ $secret | default (randAlphaNum 64) | b64enc | quote }}
+{{- include "ringhold.immutableIfOffline" . }}
+{{- end }}

@@ -1,0 +1,193 @@
+# The values of the Ringhold chart, with their defaults. A comment that begins with "Example:" shows another setting.
+#
+# `helm upgrade` replaces the pods one at a time, and only if they need it. It loses no entries. Some settings must be
+# the same on all nodes, so the chart refuses an upgrade that changes them while nodes are running. To change them
+# anyway, back up the fleet (docs/backup.md), upgrade to `nodes: 0`, upgrade to the new values, and restore the backup.
+# `helm rollback` skips this check, so do not roll back across such a change.
+#
+# Argo CD and `helm template` cannot read the cluster. With them, set `secret.existingSecret` and
+# `accessTokens.existingSecret`, because every rendering would generate new credentials. They skip the check too.
+
+image:
+  # There is no published image, so build the Dockerfile and push the result to your registry.
+  # Example: repository: registry.example/ringhold-node
+  repository: ringhold-node
+  # The default is the chart's appVersion.
+  # Example: tag: latest
+  tag: ''
+  # Example: pullPolicy: Always
+  pullPolicy: IfNotPresent
+  # The names of the Secrets with the registry's credentials.
+  # Example: pullSecrets: [registry]
+  pullSecrets: []
+
+# The number of nodes. A change restarts no other node. Nodes leave one at a time and hand over their entries, so you
+# can remove several in one upgrade if the rest have enough memory.
+# Example: nodes: 5
+nodes: 3
+
+# The memory request and limit of each node's container, at least 256Mi. A node derives its memory for entries from it:
+# 139 MiB from 416Mi, and 3,339 MiB from 4Gi. See docs/configuration.md#memory.
+# Example: memory: 4Gi
+memory: 416Mi
+
+# The CPU request of each node.
+# Example: cpu: 1
+cpu: 250m
+
+# The CPU limit of each node. Set it only if a quota requires one, because a throttled node delays its peers too.
+# Example: cpuLimit: 2
+cpuLimit: ''
+
+# The replication factor. It must be the same on all nodes.
+# Example: copies: 3
+copies: 2
+
+# The fleet's name in metrics and in the console. It must be the same on all nodes. The default is the Service's name.
+# Example: fleet: shop
+fleet: ''
+
+# Per-cache settings: ttlMs, valueBytesMax, memoryShare and groupByHashTag. See docs/configuration.md. Nodes reload them
+# within a minute or two, without a restart, and `ringhold doctor` reports the difference until all have done so.
+# groupByHashTag must be the same on all nodes.
+# Example: caches: { pages: { ttlMs: 3600000, valueBytesMax: 8388608 }, sessions: { memoryShare: 0.2 } }
+caches: {}
+
+# Other variables of the nodes, which docs/configuration.md describes: RINGHOLD_CONNECTIONS_PER_ADDRESS,
+# RINGHOLD_CONSOLE_URL, RINGHOLD_HEDGE_AFTER_MS, RINGHOLD_JOIN_TIMEOUT_MS, RINGHOLD_LOG_LEVEL, RINGHOLD_SCRIPTS,
+# RINGHOLD_SLOW_MS, and the two below.
+# Example: env: { RINGHOLD_LOG_LEVEL: warn, RINGHOLD_SCRIPTS: false, RINGHOLD_SLOW_MS: 50 }
+env:
+  # The memory for entries. `auto` leaves room for 400 client connections, or 200 with TLS. With more, set a size.
+  # Example: RINGHOLD_MEMORY: 64MiB
+  RINGHOLD_MEMORY: auto
+  # The longest time that a stopping node may take to hand over its entries. The pod's grace period follows from it.
+  # It is above the node's own default, because in a scale-down by several nodes, the later ones hold the only copies
+  # of many entries.
+  # Example: RINGHOLD_LEAVE_TIMEOUT_MS: 600000
+  RINGHOLD_LEAVE_TIMEOUT_MS: 120000
+
+# Host names that HTTP clients may use in addition to the names of the Services, such as the name of an Ingress.
+# Example: allowedHosts: [cache.example.com]
+allowedHosts: []
+
+# Nodes authenticate each other with a shared secret. The chart generates it once, and upgrades keep it.
+secret:
+  # The name of your own Secret, with the key `secret`. If a fleet is running, it must contain that fleet's secret. Use
+  # your own Secret if you want to rotate the secret (docs/access.md), because a rollback restores the generated one.
+  # Example: existingSecret: fleet-secret
+  existingSecret: ''
+
+# Clients authenticate with access tokens. See docs/access.md.
+accessTokens:
+  # If false, every client that the network policy admits may do everything.
+  # Example: enabled: false
+  enabled: true
+  # The permissions of each client. The chart generates an access token for each name, and stores it under that key in
+  # the Secret SERVICE-tokens. Upgrades keep the access tokens, and nodes reload changes within a minute or two. To
+  # revoke an access token, set its permissions to '', because `--reuse-values` ignores null. A rollback restores the
+  # access tokens of its revision, even revoked ones. The name `anonymous` applies to clients without an access token.
+  # Example: clients: { app: '', shop: 'shop:write publish=shop.* 5000/s', anonymous: read }
+  clients:
+    operator: admin
+    app: write
+  # The name of your own Secret, which replaces `clients`. Its key `tokens` holds the file that `ringhold token` writes.
+  # For `prometheus.podMonitor`, its key `prometheus` must hold an access token from that file.
+  # Example: existingSecret: fleet-tokens
+  existingSecret: ''
+
+tls:
+  # The name of a Secret with the keys tls.crt, tls.key and ca.crt, which turns on TLS. Nodes reload it when it changes.
+  # The certificate must allow server and client authentication, and have the names SERVICE.NAMESPACE.svc and
+  # *.SERVICE-peers.NAMESPACE.svc, and any others that clients use.
+  # Example: existingSecret: fleet-tls
+  existingSecret: ''
+  # Whether clients need a certificate from the same CA. The console and Prometheus then use the nodes' certificate.
+  # Example: mutual: true
+  mutual: false
+  # Whether nodes also accept plaintext. To turn TLS on or off in a running fleet, first upgrade with this setting, and
+  # switch the clients over. See docs/access.md#enable-tls-without-downtime.
+  # Example: optional: true
+  optional: false
+
+redis:
+  # Whether nodes serve Redis clients, on port 7201 of the fleet's Service.
+  # Example: enabled: false
+  enabled: true
+  # A second Service, SERVICE-redis, for Redis clients that need another port or are outside the cluster. Admit outside
+  # clients with `networkPolicy.extraClients`.
+  service:
+    # Example: enabled: true
+    enabled: false
+    # Example: type: LoadBalancer
+    type: ClusterIP
+    # Example: port: 7201
+    port: 6379
+    # Example: annotations: { networking.gke.io/load-balancer-type: Internal }
+    annotations: {}
+
+console:
+  # Whether to run the web console. Only `kubectl port-forward` can reach it, and it prompts for an access token.
+  # Example: enabled: true
+  enabled: false
+  # Example: resources: { limits: { cpu: 500m } }
+  resources:
+    requests: { cpu: 50m, memory: 128Mi }
+    limits: { memory: 256Mi }
+
+# How to spread the nodes evenly: `preferred`, `required` (a pod stays pending rather than upset the balance) or `none`.
+# From Kubernetes 1.35, nodes also learn their zone, and place the copies of a key in different zones.
+spread:
+  # Example: zones: none
+  zones: preferred
+  # Example: hosts: required
+  hosts: preferred
+
+disruptionBudget:
+  # Whether Kubernetes may evict only one node at a time, for example while it drains hosts.
+  # Example: enabled: false
+  enabled: true
+
+networkPolicy:
+  # Whether to admit only nodes to the peer port, and only these clients to the other ports: pods in this namespace or
+  # in one with the label ringhold-clients=true, and Prometheus in `monitoring` or in one with ringhold-metrics=true.
+  # Example: enabled: false
+  enabled: true
+  # More clients to admit, written like the entries of `from` in a NetworkPolicy.
+  # Example: extraClients: [{ ipBlock: { cidr: 10.0.0.0/8 } }]
+  extraClients: []
+
+# Resources for the Prometheus Operator, which must be installed first.
+prometheus:
+  # Whether to scrape every node. The chart generates an access token without permissions for this.
+  # Example: podMonitor: true
+  podMonitor: false
+  # Example: interval: 30s
+  interval: 15s
+  # Whether to install the alerts of docs/monitoring.md. They cover all fleets that Prometheus scrapes, so set this in
+  # only one release.
+  # Example: rules: true
+  rules: false
+  # The labels by which your Prometheus selects both resources.
+  # Example: labels: { release: kube-prometheus-stack }
+  labels: {}
+
+# The remaining values go into the pods of the nodes and of the console unchanged.
+# Example: podLabels: { team: shop }
+podLabels: {}
+# Example: podAnnotations: { example.com/owner: shop }
+podAnnotations: {}
+# Example: nodeSelector: { kubernetes.io/arch: arm64 }
+nodeSelector: {}
+# Example: tolerations: [{ key: dedicated, value: cache, effect: NoSchedule }]
+tolerations: []
+# Example: affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: { app: database } } }] } }
+affinity: {}
+# Example: priorityClassName: high
+priorityClassName: ''
+# OpenShift assigns the user itself, so remove `runAsUser` there.
+# Example: podSecurityContext: { runAsUser: null }
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  seccompProfile: { type: RuntimeDefault }
