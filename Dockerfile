@@ -8,7 +8,8 @@ COPY services/cache-node/package.json services/cache-node/
 COPY cli/package.json cli/
 # Skip the test and lint tools, which take longer to install than all other dependencies together.
 RUN npm pkg delete devDependencies.@biomejs/biome devDependencies.@seriousme/openapi-schema-validator devDependencies.@types/k6 \
-      devDependencies.axe-core devDependencies.fast-check devDependencies.playwright-core devDependencies.tap devDependencies.typescript && \
+      devDependencies.axe-core devDependencies.fast-check devDependencies.playwright-core devDependencies.tap devDependencies.typescript \
+      devDependencies.yaml && \
     npm ci --no-audit --no-fund --ignore-scripts
 COPY tsconfig.base.json ./
 COPY scripts/bundle.js scripts/http-document.js scripts/

@@ -110,6 +110,7 @@ export const schedule: Schedule = {
   exclusive: ['chaos/under-load', 'end-to-end/changes', 'redis/script-failover'],
   tolerant: [
     'contract',
+    'helm',
     'long/benchmarks',
     'long/endings',
     'long/interfaces',
@@ -137,7 +138,7 @@ export const schedule: Schedule = {
     'sdk/ring',
     'sim',
   ],
-  quiet: ['contract', 'docker', 'kubernetes', 'long', 'node/memory/planted-bugs', 'packages', 'redis'],
+  quiet: ['contract', 'docker', 'helm', 'kubernetes', 'long', 'node/memory/planted-bugs', 'packages', 'redis'],
   ownProcess: [
     // These measure time or change process-wide state.
     'end-to-end/get-or-set',

@@ -1,0 +1,73 @@
+/** Compares the chart with the other deployment files, so that a change to one of them reaches the others too. */
+import { readFileSync } from 'node:fs'
+import { test } from 'tap'
+import { parse } from 'yaml'
+import { root } from './helm.ts'
+import { Objects, render, type Yaml } from './render.ts'
+
+const read = (path: string) => readFileSync(`${root}${path}`, 'utf8')
+
+/** The values that ask for the fleet of deploy/kubernetes. */
+const plain = {
+  image: { tag: 'latest' },
+  env: { RINGHOLD_LEAVE_TIMEOUT_MS: 10_000 },
+  secret: { existingSecret: 'ringhold' },
+  accessTokens: { enabled: false },
+}
+
+function manifests(): Objects {
+  const files: string[] = parse(read('deploy/kubernetes/kustomization.yaml')).resources
+  return new Objects(files.map((file) => read(`deploy/kubernetes/${file}`)).join('\n---\n'))
+}
+
+/** Returns each object's spec by its kind and name. The lists whose order has no meaning become maps. */
+function specsOf({ all }: Objects): Yaml {
+  const byName = (key: string, value: Yaml[]) =>
+    ['env', 'volumes', 'volumeMounts'].includes(key) ? Object.fromEntries(value.map((one) => [one.name, one])) : value
+  const specs = all.map(({ apiVersion, kind, metadata, spec }) => [`${kind} ${metadata.name}`, { apiVersion, spec }])
+  return JSON.parse(JSON.stringify(Object.fromEntries(specs), byName))
+}
+
+/** Returns the chart's specs without the differences from the manifests that are intended. */
+function withoutAdditions(objects: Objects): Yaml {
+  const labels = { 'app.kubernetes.io/name': 'ringhold' }
+  const relabel = (_key: string, value: Yaml) =>
+    value?.['app.kubernetes.io/name'] === 'ringhold-node' ? labels : value
+  const specs = JSON.parse(JSON.stringify(specsOf(objects), relabel))
+  const { metadata, spec } = specs['StatefulSet ringhold'].spec.template
+  const [container] = spec.containers
+  container.image = container.image.replace(/:latest$/, '')
+  for (const name of ['FLEET', 'COPIES', 'CACHES', 'LEAVE_TIMEOUT_MS']) delete container.env[`RINGHOLD_${name}`]
+  delete specs['ConfigMap ringhold-caches']
+  delete container.volumeMounts.caches
+  delete spec.volumes.caches
+  delete spec.volumes.tokens?.secret.items
+  delete spec.enableServiceLinks
+  delete metadata.annotations
+  return specs
+}
+
+test('the chart renders the fleet of deploy/kubernetes', async (t) => {
+  t.strictSame(withoutAdditions(await render(plain)), specsOf(manifests()))
+})
+
+test('with TLS and access tokens, the chart renders the fleet of deploy/kubernetes-tls', async (t) => {
+  const patched = manifests()
+  for (const { op, path, value } of parse(read('deploy/kubernetes-tls/stateful-set-patch.yaml'))) {
+    t.match(`${op} ${path}`, /^add .*\/-$/, 'the patch only appends')
+    const steps: string[] = path.split('/').slice(1, -1)
+    steps.reduce((object, step) => object[step], patched.get('StatefulSet')).push(value)
+  }
+  const secrets = { accessTokens: { existingSecret: 'ringhold-tokens' }, tls: { existingSecret: 'ringhold-tls' } }
+  t.strictSame(withoutAdditions(await render({ ...plain, ...secrets })), specsOf(patched))
+})
+
+test('the chart installs the alerts of deploy/prometheus', async (t) => {
+  const { spec } = (await render({ prometheus: { rules: true } })).get('PrometheusRule')
+  t.strictSame(spec, parse(read('deploy/prometheus/alerts.yml')), 'cp deploy/prometheus/alerts.yml deploy/helm')
+})
+
+test('the chart has the version of the project', async (t) => {
+  const { version } = JSON.parse(read('package.json'))
+  t.has(parse(read('deploy/helm/Chart.yaml')), { version, appVersion: version })
+})
