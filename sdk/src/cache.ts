@@ -61,6 +61,12 @@ import {
 } from './loading/get-or-set.ts'
 import { type LockContext, type LockOptions, type LockResult, withLock } from './locking/with-lock.ts'
 import type { NearCache } from './near-cache/near-cache.ts'
+import type { CollectionOptions } from './operations/collection.ts'
+import type { FieldsOf, FieldTypes } from './operations/field-types.ts'
+import { Hash } from './operations/hash.ts'
+import { Limiter, type LimitPolicy } from './operations/limiter.ts'
+import { MemberSet } from './operations/member-set.ts'
+import { SortedSet, type SortedSetOptions } from './operations/sorted-set.ts'
 import { ownCopy } from './own-copy.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { ackOf, type Command, checkCacheName, type GetCommand, type RingholdError } from './protocol/index.ts'
@@ -360,6 +366,30 @@ export class Cache<Value = unknown> {
     options: LockOptions = noOptions,
   ): Promise<LockResult<T>> {
     return this.#engine.runWhole(() => withLock(this.#context, key, job, options))
+  }
+
+  /** Returns a handle for the hash at a key. `types` is one type for all fields (default: 'string'), or one for each. */
+  hash<const Types extends FieldTypes = 'string'>(
+    key: string,
+    types?: Types,
+    defaults?: CollectionOptions,
+  ): Hash<FieldsOf<Types>, FieldsOf<Types, 'input'>> {
+    return new Hash(this.#context, key, types, defaults)
+  }
+
+  /** Returns a handle for the set of strings at a key. */
+  memberSet(key: string, defaults?: CollectionOptions): MemberSet {
+    return new MemberSet(this.#context, key, defaults)
+  }
+
+  /** Returns a handle for the sorted set at a key. */
+  sortedSet(key: string, defaults?: SortedSetOptions): SortedSet {
+    return new SortedSet(this.#context, key, defaults)
+  }
+
+  /** Returns a rate limiter whose keys start with `name` and a colon. Throws RINGHOLD_BAD_OPTION for a bad policy. */
+  limiter(name: string, policy: LimitPolicy): Limiter {
+    return new Limiter(this.#context, name, policy)
   }
 
   /**

@@ -323,7 +323,7 @@ function integerOf(value: unknown, what: string): bigint {
   throw badOption(`${what} must be a signed 64-bit integer (use a BigInt above 2^53), not ${String(value)}`)
 }
 
-function minCopiesOf({ minCopies, ack }: SetOptions): number | undefined {
+export function minCopiesOf({ minCopies, ack }: SetOptions): number | undefined {
   if (minCopies === undefined) return undefined
   if (!Number.isInteger(minCopies) || minCopies < 1 || minCopies > copiesMax) {
     throw badOption(`\`minCopies\` must be an integer from 1 to ${copiesMax}`)

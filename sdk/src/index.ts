@@ -22,12 +22,28 @@ export type { KeysOptions, ListOptions } from './listing.ts'
 export type { LoadContext, LoadedValues, LoadOptions, WrapOptions } from './loading/get-or-set.ts'
 export type { LockContext, LockOptions, LockResult } from './locking/with-lock.ts'
 export type { NearCacheStats } from './near-cache/near-caches.ts'
+export type { ChangeOptions, ChangeResult, CollectionOptions } from './operations/collection.ts'
+export type { FieldsOf, FieldType, FieldTypes } from './operations/field-types.ts'
+export type { Hash } from './operations/hash.ts'
+export type { ConsumeOptions, Limiter, LimitPolicy, LimitResult } from './operations/limiter.ts'
+export { limitHeaders } from './operations/limiter.ts'
+export type { MemberSet } from './operations/member-set.ts'
+export type {
+  RangeOptions,
+  RankOptions,
+  ScoreOptions,
+  ScoreRangeOptions,
+  SortedSet,
+  SortedSetOptions,
+  TrimOptions,
+} from './operations/sorted-set.ts'
 export type { RingholdOptions } from './options.ts'
 export {
   type ErrorCode,
   type ErrorFacts,
   errorTable,
   isErrorCode,
+  type RankedMember,
   RingholdError,
   type Topology,
   type TopologyMember,

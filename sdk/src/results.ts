@@ -250,7 +250,7 @@ function setResultOf(outcome: OutcomeOf<SetCommand>, { minCopies }: CountedSet):
  * Throws RINGHOLD_TOO_FEW_COPIES if a write reached fewer than `minCopies` nodes. A result without a version means that
  * nothing was written, and passes the check.
  */
-function checkCopies({ version, copies }: Pick<Deleted | Hit, 'version' | 'copies'>, minCopies = 0): void {
+export function checkCopies({ version, copies }: Pick<Deleted | Hit, 'version' | 'copies'>, minCopies = 0): void {
   if (version === undefined || copies === undefined || copies >= minCopies) return
   const detail = `the write reached ${copies} of the ${minCopies} nodes that \`minCopies\` requires`
   throw new RingholdError('RINGHOLD_TOO_FEW_COPIES', { detail, version, copies })

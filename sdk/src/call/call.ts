@@ -15,7 +15,15 @@ import type { CallSettings } from '../call-options.ts'
 import type { Endpoint, Fleet } from '../fleet/fleet.ts'
 import { noAttempts, type RetryHistory, type Routes } from '../fleet/router.ts'
 import type { NearCaches } from '../near-cache/near-caches.ts'
-import { ackOf, type Command, type Outcome, type OutcomeOf, RingholdError, violated } from '../protocol/index.ts'
+import {
+  ackOf,
+  type Command,
+  type Outcome,
+  type OutcomeOf,
+  RingholdError,
+  sentBytesOf,
+  violated,
+} from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import type { Deadlines, Timed } from '../time/deadlines.ts'
 import { now, Waiters } from '../time/timers.ts'
@@ -142,7 +150,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   /** `read` converts the node's outcome to the call's result. If it throws, the call rejects with that error. */
   constructor(dependencies: CallDependencies, command: C, read: (outcome: OutcomeOf<C>, command: C) => R) {
     this.command = command
-    this.bytes = command.type === 'set' ? command.value.length : 0
+    this.bytes = sentBytesOf(command)
     this.#dependencies = dependencies
     this.#read = read
   }

@@ -148,8 +148,8 @@ export class Hedge implements Attempt {
 
   constructor(call: Call, endpoint: Endpoint, { isPaid, route, counters, budget }: HedgeOptions) {
     // Copy the get without its subscription to near cache invalidations, because only the coordinator sends those.
-    const { cache, key, isWhole } = call.command as GetCommand
-    this.command = { type: 'get', cache, key, isWhole, isDuplicate: route === undefined }
+    const { cache, key, isWhole, typed } = call.command as GetCommand
+    this.command = { type: 'get', cache, key, isWhole, typed, isDuplicate: route === undefined }
     this.endpoint = endpoint
     this.#call = call
     this.#route = route

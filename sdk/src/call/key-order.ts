@@ -6,6 +6,7 @@
  *
  *       plain sets and deletes        A is not retried, and counts as overwritten by B
  *       increments, equal touches     A is retried, because the two commute
+ *       typed operations that commute A is retried too
  */
 import {
   ackOf,
@@ -13,8 +14,10 @@ import {
   conditionOf,
   type Deleted,
   type IncrementCommand,
+  type OperationSettings,
   type Outcome,
   type TouchCommand,
+  typedOf,
   type Written,
 } from '../protocol/index.ts'
 
@@ -103,7 +106,8 @@ export function isWrite({ type }: { readonly type: string }): boolean {
 
 /** Returns whether a command leaves the same entry whatever the key held before: an unconditional set or delete. */
 export function isOverwrite(command: Command): boolean {
-  return (command.type === 'set' || command.type === 'delete') && command.condition === undefined
+  const isPlain = command.type === 'set' ? command.typed === undefined : command.type === 'delete'
+  return isPlain && conditionOf(command) === undefined
 }
 
 /**
@@ -114,6 +118,8 @@ export function canPipeline(first: Command, second: Command): boolean {
   if (conditionOf(first) !== undefined || conditionOf(second) !== undefined) return false
   // The reply to the second write may have to stand for both, so it must promise as much.
   if (isOverwrite(first)) return isOverwrite(second) && ackOf(first) === ackOf(second)
+  const [one, other] = [typedOf(first), typedOf(second)]
+  if (one !== undefined) return other !== undefined && operationsCommute(one.operation, other.operation)
   if (first.type === 'increment') return second.type === 'increment' && commute(first, second)
   return isTouch(first) && isTouch(second) && first.ttlMs === second.ttlMs
 }
@@ -142,6 +148,24 @@ function commute(first: IncrementCommand, second: IncrementCommand): boolean {
   // The increment that creates the counter decides whether it expires.
   if ((first.ttlMs === undefined) !== (second.ttlMs === undefined)) return false
   return (first.min === undefined && first.max === undefined) || first.by === second.by
+}
+
+/** Returns whether two typed writes leave the same elements, expiry and tags in either order, whatever they name. */
+function operationsCommute(first: OperationSettings, second: OperationSettings): boolean {
+  const { type, only, ifPresent, renewTtl, ttlMs } = first
+  if (type !== second.type) return false
+  if (type === 'limiter.consume') {
+    const { limit, periodMs, burst, cost } = first
+    return limit === second.limit && periodMs === second.periodMs && burst === second.burst && cost === second.cost
+  }
+  if (type === 'hash.set' || (type === 'sortedSet.set' && only === undefined) || trims(first) || trims(second))
+    return false
+  if (only !== second.only || !ifPresent !== !second.ifPresent || !renewTtl !== !second.renewTtl) return false
+  return renewTtl ? ttlMs === second.ttlMs : (ttlMs === undefined) === (second.ttlMs === undefined)
+}
+
+function trims({ keepHighest, removeBelow }: OperationSettings): boolean {
+  return keepHighest !== undefined || removeBelow !== undefined
 }
 
 function isTouch(command: Command): command is TouchCommand {

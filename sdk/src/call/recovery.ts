@@ -34,7 +34,7 @@ import {
   withUnknownOutcome,
 } from '../protocol/index.ts'
 import { now, soon } from '../time/timers.ts'
-import { retryChannel } from '../tracing/channels.ts'
+import { commandNameOf, retryChannel } from '../tracing/channels.ts'
 import type { AttemptFailure } from '../transport/attempt.ts'
 import { readLagAdvice } from '../transport/read-lag.ts'
 import type { Call, Counters } from './call.ts'
@@ -374,9 +374,11 @@ export class Recovery {
     }
   }
 
-  #countRetry({ command: { type, cache, key }, lastError }: Call): void {
+  #countRetry({ command, lastError }: Call): void {
     this.#options.counters.retries++
-    if (retryChannel.hasSubscribers) retryChannel.publish({ command: type, cache, key, code: lastError?.code })
+    if (!retryChannel.hasSubscribers) return
+    const { cache, key } = command
+    retryChannel.publish({ command: commandNameOf(command), cache, key, code: lastError?.code })
   }
 
   /** Waits for the first topology. If it cannot be fetched, rejects the call and returns false. */

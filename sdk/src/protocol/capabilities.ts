@@ -4,7 +4,7 @@
  * of the features that it supports beyond the original protocol, and is sent only frames that it understands. The
  * meaning of a bit never changes.
  */
-import { type Command, conditionOf, isWideIncrement } from './command.ts'
+import { type Command, conditionOf, isWideIncrement, typedOf } from './command.ts'
 
 export const capabilities = {
   /** Writes carry an idempotency key and a deadline. */
@@ -77,6 +77,8 @@ export const capabilities = {
    * they have recorded the writes of a ring token.
    */
   retryAges: 8_388_608,
+  /** A node accepts typed operations on hashes, sets, sorted sets and rate limiters from clients. */
+  typedOperations: 16_777_216,
 } as const
 
 /** Bit mask of all capabilities that this version supports. */
@@ -84,6 +86,7 @@ export const allCapabilities: number = Object.values(capabilities).reduce((all, 
 
 /** Returns the capability bits that a node needs to execute the command, or 0 if every version can execute it. */
 export function capabilityOf(command: Command<string | Uint8Array>): number {
+  if (typedOf(command) !== undefined) return capabilities.typedOperations
   const { type } = command
   const lease = type === 'lease' || conditionOf(command)?.type === 'lease' ? capabilities.leases : 0
   if (type === 'set') return lease | (command.tags === undefined ? 0 : capabilities.cuts)

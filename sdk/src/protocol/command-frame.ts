@@ -1,5 +1,5 @@
 /** Encodes commands as frames. Keys can be strings or bytes. See frame-layout.ts for the format. */
-import { type Command, type Condition, conditionOf, isWideIncrement } from './command.ts'
+import { type Command, type Condition, conditionOf, type GetCommand, isWideIncrement, typedOf } from './command.ts'
 import { contentTypeBytes, contentTypeNumber, writeContentType } from './frame-content-type.ts'
 import {
   commandHeadBytes,
@@ -20,6 +20,11 @@ const amountsBytes = 65
 /** Returns whether a frame of this type is a command. */
 export function isCommand(type: number): boolean {
   return type >= frameTypes.get && type <= frameTypes.lease
+}
+
+/** Returns whether a frame of this type is a typed operation, which only clients send. */
+export function isOperation(type: number): boolean {
+  return type === frameTypes.query || type === frameTypes.operate
 }
 
 /** The fields of a command frame that belong to one transmission rather than to the command itself. */
@@ -44,11 +49,12 @@ export interface Sending {
 export function writeCommand(writer: FrameWriter, command: Command<string | Uint8Array>, sending: Sending): void {
   const { id, isDirect, sequence = 0 } = sending
   const direct = isDirect ? frameFlags.direct : 0
-  if (command.type === 'get') {
+  const typed = typedOf(command)
+  if (typed !== undefined) writeOperation(writer, command, typed.request, sending)
+  else if (command.type === 'get') {
     const version = command.watch?.heardBy === undefined ? undefined : command.watch.version
     const watch = (version === undefined ? 0 : frameFlags.watch) | (version ? frameFlags.version : 0)
-    const hedge = (sending.isHedge ? frameFlags.hedge : 0) | (command.isDuplicate ? frameFlags.duplicate : 0)
-    const flags = direct | watch | hedge | (command.isWhole ? frameFlags.hitTags : 0)
+    const flags = direct | watch | hedgeFlags(command, sending) | (command.isWhole ? frameFlags.hitTags : 0)
     writeKey(writer, command, { type: frameTypes.get, id, flags, more: u53Bytes })
     if (version) writer.u53(version)
   } else {
@@ -65,6 +71,28 @@ export function writeCommand(writer: FrameWriter, command: Command<string | Uint
     } else writeDerivedCommand(writer, command, sending, { flags, more })
   }
   writer.end()
+}
+
+function hedgeFlags({ isDuplicate }: GetCommand<unknown>, { isHedge }: Sending): number {
+  return (isHedge ? frameFlags.hedge : 0) | (isDuplicate ? frameFlags.duplicate : 0)
+}
+
+function writeOperation(
+  writer: FrameWriter,
+  command: Command<string | Uint8Array>,
+  request: Uint8Array,
+  sending: Sending,
+): void {
+  const isRead = command.type === 'get'
+  const identity = isRead || !sending.sequence ? 0 : frameFlags.identity
+  writeKey(writer, command, {
+    type: isRead ? frameTypes.query : frameTypes.operate,
+    id: sending.id,
+    flags: (sending.isDirect ? frameFlags.direct : 0) | (isRead ? hedgeFlags(command, sending) : identity),
+    more: idempotencyKeyBytes + request.length,
+  })
+  if (identity !== 0) writeIdempotencyKey(writer, sending)
+  writer.raw(request)
 }
 
 /** Encodes the commands whose effect depends on the current entry: increment, touch, get-and-touch, take and lease. */

@@ -14,6 +14,8 @@ import type { Names } from './names.ts'
 const nothing = new Uint8Array(0)
 /** Offset of the content type code within the body of a command frame. */
 const contentTypeAt = 1
+/** The command of each frame type, from 1 on. A typed operation is a get or a set whose value is its request. */
+const typesOfFrames = [...commandTypes, 'get', 'set'] as const
 
 /** The location of a frame's body: `bytes` from offset `at` up to `end`. */
 interface Frame {
@@ -206,13 +208,13 @@ export class CommandView {
     this.from = 0
     this.to = 0
     this.token = -1
-    if (type < frameTypes.get || type > frameTypes.lease || body + commandHeadBytes > end) return
+    if (type < frameTypes.get || type > frameTypes.operate || body + commandHeadBytes > end) return
     const cacheChars = bytes[body] as number
     const keyBytes = (bytes[body + 2] as number) | ((bytes[body + 3] as number) << 8)
     const at = body + commandHeadBytes
     const from = at + cacheChars
     if (from + keyBytes > end) return
-    this.type = commandTypes[type - 1] as ByteCommand['type']
+    this.type = typesOfFrames[type - 1] as ByteCommand['type']
     this.cache = names.textOf(bytes, at, cacheChars)
     // Skip redundant assignments: storing a new array in a long-lived object triggers V8's write barrier.
     if (this.bytes !== bytes) this.bytes = bytes
@@ -251,10 +253,15 @@ export class CommandView {
       reader.done()
       return this
     }
-    if ((flags & frameFlags.identity) !== 0) {
+    if (type !== frameTypes.query && (flags & frameFlags.identity) !== 0) {
       this.sequence = reader.u32()
       this.sentMs = reader.u32()
       this.leftMs = reader.u32()
+    }
+    if (type > frameTypes.lease) {
+      this.isDuplicate = type === frameTypes.query && (flags & frameFlags.duplicate) !== 0
+      reader.valueInto(this, end - reader.at)
+      return this
     }
     this.ttlMs = (flags & frameFlags.ttl) === 0 ? undefined : reader.u53()
     this.condition = (flags & frameFlags.condition) === 0 ? undefined : readCondition(reader)

@@ -1,6 +1,7 @@
 /**
  * Commands and their outcomes as plain objects, independent of any encoding. A cache miss is an outcome, not an error.
  */
+import type { Operation } from './operation.ts'
 
 /**
  * A version orders the writes to a key. It is a hybrid logical clock value in one safe integer: (milliseconds since
@@ -54,6 +55,15 @@ export function listsTurn(condition: Condition | undefined): boolean {
  */
 export type Ack = 'all' | 'one' | 'none'
 
+/**
+ * A typed operation that a client runs instead of a get or a set, and its encoded form. Its outcome is always a hit,
+ * whose value is the result (see operation-result.ts).
+ */
+export interface TypedRequest {
+  readonly operation: Operation
+  readonly request: Uint8Array
+}
+
 export interface GetCommand<Key = string> {
   readonly type: 'get'
   readonly cache: string
@@ -64,6 +74,7 @@ export interface GetCommand<Key = string> {
   readonly isDuplicate?: boolean | undefined
   /** Set by a client with a near cache, to subscribe to changes of the key. */
   readonly watch?: Watching | undefined
+  readonly typed?: TypedRequest | undefined
 }
 
 /** The part of a get that subscribes to invalidation messages for its key. */
@@ -98,6 +109,8 @@ export interface SetCommand<Key = string> {
   readonly condition?: Condition | undefined
   /** Acknowledgement level. Default: `'all'`. */
   readonly ack?: Exclude<Ack, 'all'> | undefined
+  /** If it is present, `value` is its request, and the fields between them are not sent. */
+  readonly typed?: TypedRequest | undefined
 }
 
 export interface DeleteCommand<Key = string> {
@@ -205,6 +218,16 @@ export const commandTypes = ['get', 'set', 'delete', 'increment', 'touch', 'get-
 /** Returns the command's condition, or undefined if it has none. */
 export function conditionOf(command: Command<string | Uint8Array>): Condition | undefined {
   return 'condition' in command ? command.condition : undefined
+}
+
+/** Returns the typed operation that a command carries, or undefined if it is an ordinary command. */
+export function typedOf(command: Command<string | Uint8Array>): TypedRequest | undefined {
+  return (command as Pick<GetCommand, 'typed'>).typed
+}
+
+/** Returns the size of the value or the operation that a command sends. It is a lower bound for a string. */
+export function sentBytesOf(command: Command<string | Uint8Array>): number {
+  return command.type === 'set' ? command.value.length : (typedOf(command)?.request.length ?? 0)
 }
 
 /** Returns whether an operand of an increment needs more than 64 bits. HTTP accepts any number of up to 19 digits. */

@@ -16,6 +16,8 @@
  *       touch     ─►  prefix · [identity] · [ttl u53] · [condition] · [value limit u32]   (also get-and-touch, take)
  *       lease     ─►  prefix · [identity] · [ttl u53] · [condition] · lease u53 · wait u32 · [load u32] ·
  *                     [tags length u16 · tags]
+ *       query     ─►  prefix · request                        a typed operation that reads (operation-request.ts)
+ *       operate   ─►  prefix · [identity] · request           one that writes; a hit carries the result of both
  *       hit       ◄─  content type u8 · version u53 · [ttl u53] · [tags length u16 · tags] · [copies u16] ·
  *                     [content type] · value
  *                     (the value is omitted if the client already has this version)
@@ -66,6 +68,8 @@ export const frameTypes = {
   'get-and-touch': 6,
   take: 7,
   lease: 8,
+  query: 9,
+  operate: 10,
   hit: 16,
   miss: 17,
   created: 18,

@@ -66,14 +66,17 @@ export {
   type Outcome,
   type OutcomeOf,
   type SetCommand,
+  sentBytesOf,
   type TakeCommand,
   type TouchCommand,
+  type TypedRequest,
   turnVersion,
+  typedOf,
   type Version,
   type Watching,
   type Written,
 } from './command.ts'
-export { isCommand, type Sending, writeCommand } from './command-frame.ts'
+export { isCommand, isOperation, type Sending, writeCommand } from './command-frame.ts'
 export { CommandView, framesAheadMax, KeysAhead, readCommand } from './command-view.ts'
 export { FrameKey, type PlainSet, readPlainSet } from './compat.ts'
 export { addressAdviceOf, isOtherFleet, tlsAdviceOf } from './connection-advice.ts'
@@ -146,7 +149,6 @@ export { Names } from './names.ts'
 export {
   type BucketSettings,
   type ChangeSettings,
-  checkOperation,
   type ElementName,
   isWriteOperation,
   type Operation,
@@ -154,7 +156,9 @@ export {
   type OperationType,
   operationKinds,
 } from './operation.ts'
+export { checkOperation } from './operation-check.ts'
 export {
+  emptyRequestBytes,
   encodeOperation,
   float64At,
   float64Bytes,

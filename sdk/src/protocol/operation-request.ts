@@ -18,7 +18,6 @@ import { FrameWriter } from './frame-writer.ts'
 import { isWellFormed, utf8BytesPerUnit } from './key.ts'
 import { hashFieldsMax } from './limits.ts'
 import {
-  checkOperation,
   type ElementName,
   type Operation,
   type OperationKind,
@@ -27,6 +26,7 @@ import {
   operationKindOf,
   operationKinds,
 } from './operation.ts'
+import { checkOperation } from './operation-check.ts'
 import { tagsIn } from './tags.ts'
 
 const flagBits = { renewTtl: 1, ifPresent: 2, countsCopies: 4, descending: 8, higher: 16, lower: 32 } as const

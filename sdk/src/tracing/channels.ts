@@ -11,7 +11,7 @@
  *       ringhold:gap           a subscription reports a gap                                  { channel } or { pattern }
  */
 import { channel, tracingChannel } from 'node:diagnostics_channel'
-import type { Command } from '../protocol/index.ts'
+import { type Command, type OperationType, typedOf } from '../protocol/index.ts'
 import { parseTraceparent } from '../protocol/traceparent.ts'
 
 /** The cache and key that a diagnostics message refers to. */
@@ -25,7 +25,7 @@ export interface KeyTrace {
  * fails.
  */
 export interface CommandTrace {
-  readonly command: Command['type'] | 'keys' | 'count' | 'clear' | 'invalidateTag'
+  readonly command: Command['type'] | OperationType | 'keys' | 'count' | 'clear' | 'invalidateTag'
   readonly cache: string
   /** The call's key, or all keys of a multi-key call. It is empty for a call on a whole cache. */
   readonly keys: readonly string[]
@@ -42,8 +42,13 @@ export interface CommandTrace {
 
 /** The message that describes a retried command, with the error code that caused the retry. */
 export interface RetryTrace extends KeyTrace {
-  readonly command: Command['type']
+  readonly command: Command['type'] | OperationType
   readonly code: string | undefined
+}
+
+/** Returns the type of a command, or that of the typed operation which it carries, such as 'hash.increment'. */
+export function commandNameOf(command: Command<string | Uint8Array>): Command['type'] | OperationType {
+  return typedOf(command)?.operation.type ?? command.type
 }
 
 /** The `traceparent` of each traced command in flight. */
@@ -97,13 +102,16 @@ function hasSubscribers({ start, end, asyncStart, asyncEnd, error }: typeof comm
 export function traced<R>(list: readonly Command[], run: () => Promise<R>): Promise<R> {
   const [first] = list
   if (first === undefined) return run()
-  return published({ command: first.type, cache: first.cache, keys: list.map(({ key }) => key) }, (traceparent) => {
-    if (traceparent !== undefined) {
-      isInjected = true
-      for (const command of list) traceparents.set(command, traceparent)
-    }
-    return run()
-  })
+  return published(
+    { command: commandNameOf(first), cache: first.cache, keys: list.map(({ key }) => key) },
+    (traceparent) => {
+      if (traceparent !== undefined) {
+        isInjected = true
+        for (const command of list) traceparents.set(command, traceparent)
+      }
+      return run()
+    },
+  )
 }
 
 /**

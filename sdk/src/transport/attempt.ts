@@ -22,7 +22,7 @@ import {
   writeTrace,
 } from '../protocol/index.ts'
 import { now, soon } from '../time/timers.ts'
-import { traceparentOf } from '../tracing/channels.ts'
+import { commandNameOf, traceparentOf } from '../tracing/channels.ts'
 import type { Credentials } from './credentials.ts'
 import type { InvalidationListener } from './invalidation-stream.ts'
 import type { TlsOptions } from './upgrade.ts'
@@ -162,7 +162,7 @@ export function writeAttempt(writer: FrameWriter, attempt: Attempt, supported: n
 export function failIfUnsupported(attempt: Attempt, supported: number, node: string): boolean {
   const needed = capabilityOf(attempt.command)
   if ((needed & supported) === needed) return false
-  const detail = `the node does not support this ${attempt.command.type} command`
+  const detail = `the node does not support this ${commandNameOf(attempt.command)} command`
   const error = new RingholdError('RINGHOLD_UNSUPPORTED', { detail, node })
   soon(() => {
     if (!attempt.isCancelled) attempt.fail({ type: 'reply', error, ring: undefined })

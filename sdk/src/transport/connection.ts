@@ -22,6 +22,7 @@ import {
   RingholdError,
   readHello,
   readTopology,
+  sentBytesOf,
   type Topology,
 } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
@@ -311,18 +312,16 @@ class NodeConnection implements Connection {
    */
   #needsHandshake({ command }: Attempt): boolean {
     if (this.#isRefused && !this.#usesStreams) return true
-    if (command.type === 'get') return false
-    if (this.#usesStreams)
-      return !this.#hasHello && command.type === 'set' && command.value.length > this.#valueBytesMax
+    if (command.type === 'get' && command.typed === undefined) return false
+    if (this.#usesStreams) return !this.#hasHello && sentBytesOf(command) > this.#valueBytesMax
     // Without a persistent connection, the client does not notice that the node now runs a newer version. Repeat the
     // handshake if the command needs a capability that the node has not announced.
     return !this.#hasHello || (capabilityOf(command) & ~this.capabilities) !== 0
   }
 
   #send(attempt: Attempt): void {
-    const { command } = attempt
-    if (command.type === 'set' && command.value.length > this.#valueBytesMax)
-      this.#refuseLarge(attempt, command.value.length)
+    const bytes = sentBytesOf(attempt.command)
+    if (bytes > this.#valueBytesMax) this.#refuseLarge(attempt, bytes)
     else if (this.#usesStreams && this.#posts.isIdle) this.#streams.submit(attempt)
     else {
       this.#posts.submit(attempt)

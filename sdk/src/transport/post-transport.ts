@@ -19,6 +19,7 @@ import {
   framesContentType,
   type HttpReply,
   RingholdError,
+  sentBytesOf,
   violated,
   writeHello,
   writeResume,
@@ -225,7 +226,7 @@ function poolOf(options: PostTransportOptions): HttpPool {
 
 /** Returns a lower bound for the size of an attempt's frame. */
 function bytesOf({ command }: Attempt): number {
-  return command.key.length + (command.type === 'set' ? command.value.length : 0)
+  return command.key.length + sentBytesOf(command)
 }
 
 /** A request body that was, or may have been, too large for a proxy. */

@@ -20,7 +20,8 @@ export interface ValidatedCacheOptions<Value, Input = Value> extends CacheOption
 /**
  * A cache with a schema. It takes and stores the schema's `Input`, and returns its output `Value`. The two differ only
  * if the schema transforms values or has defaults. Methods that never decode a value ignore the schema: `getBytes`,
- * `exportEntry`, `importEntry`, `keys`, `count`, counters, locks, and the conditions of writes.
+ * `exportEntry`, `importEntry`, `keys`, `count`, counters, locks, limiters, the handles of collections, and the
+ * conditions of writes.
  */
 export interface ValidatedCache<Value, Input = Value>
   extends Omit<Cache<Value>, keyof ValidatedMethods<Value, Input>>,

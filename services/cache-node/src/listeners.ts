@@ -438,6 +438,7 @@ function sessionHandler(node: ClientPortParts, logger: FastifyBaseLogger): Sessi
     // A client keeps the limits of the handshake, so announce the highest ones if a reload can raise them. The executor
     // enforces each cache's current limit.
     limits: config.cachesFile === undefined ? limitsOf(config.caches) : highestLimits,
+    caches: config.caches,
     accounts: node.accounts,
     execute: (command, origin, sink, receivedAt, sender) =>
       executor.begin(command, origin, sink, clock.at(receivedAt), sender),

@@ -54,3 +54,32 @@ typeOf(client.cache('any')).is<Cache<unknown>>(true)
 typeOf(await plain.getOrSet('a', () => 7)).is<number>(true)
 typeOf(client.cache<User>('users', JSON.parse('{}'))).is<Cache<User>>(true)
 typeOf({} as ReturnType<Ringhold['cache']>).is<Cache<unknown>>(true)
+
+// The fields of a hash follow from their declared types, also on a cache with a schema.
+const cart = users.hash('cart', 'number', { ttlMs: 60_000 })
+typeOf(await cart.getAll()).is<Record<string, number>>(true)
+typeOf(await cart.get('lamp')).is<number | undefined>(true)
+typeOf(await client.hash('names').get('ada')).is<string | undefined>(true)
+typeOf(await client.hash('ark', type('string.date.parse')).get('a')).is<Date | undefined>(true)
+const profile = client.hash('user', { name: 'string', visits: 'number', born: z.string().transform(toDate) })
+typeOf(await profile.getAll()).is<{ name?: string; visits?: number; born?: Date }>(true)
+await profile.set({ name: undefined, born: '1815-12-10' })
+await profile.remove(['name', 'born'])
+const visits = await profile.increment('visits')
+if (visits.stored) typeOf(visits.value).is<number>(true)
+// @ts-expect-error A write that was not stored has no value.
+visits.value
+// @ts-expect-error
+await profile.increment('name')
+// @ts-expect-error
+await profile.get('nmae')
+// @ts-expect-error
+await profile.remove('nmae')
+// @ts-expect-error A write takes the schema's input.
+await profile.set({ born: new Date() })
+// @ts-expect-error
+await cart.set({ lamp: '1' })
+// @ts-expect-error Only sorted sets are trimmed.
+await users.memberSet('seen').add('ada', { keepHighest: 5 })
+await users.sortedSet('board', { descending: true }).set(new Map([['ada', 5]]), { only: 'higher' })
+typeOf((await users.limiter('api', { limit: 5, periodMs: 1_000 }).consume('ada')).remaining).is<number>(true)

@@ -40,7 +40,7 @@ export function requestLog(
 /** Returns a function that logs each traced command when it completes, or undefined if debug logging is off. */
 export function commandLog(logger: FastifyBaseLogger): SessionHandler['trace'] {
   if (!isDebugEnabled(logger)) return undefined
-  return (received, { type: command, cache }) => {
+  return (received, { type, cache, operationType: command = type }) => {
     const traceparent = parseTraceparent(received)
     const begunAt = performance.now()
     return () => {

@@ -142,8 +142,8 @@ export function keyTextOf({ bytes, from, to }: ByteRange): string {
   return decoder.decode(bytes.subarray(from, to))
 }
 
-function nameOf({ operation, type }: NodeCommand): string {
-  return operation === undefined ? type : 'operation'
+function nameOf({ operation, operationType, type }: NodeCommand): string {
+  return operation === undefined ? type : (operationType ?? 'operation')
 }
 
 function copyOfKey({ cache, key }: NodeCommand): StableKey {

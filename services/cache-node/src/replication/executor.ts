@@ -190,7 +190,7 @@ export class Executor implements CommandPrefetcher {
     const waitedFor = begunAt - arrivedAt > now - begunAt ? 'event-loop' : 'execution'
     if (deferred !== undefined) deferred.precededBy(waitedFor, arrivedAt, now)
     else if (durationMs >= log.thresholdMs && log.admits(waitedFor)) {
-      const { client, commandName = command.type } = sender
+      const { client, commandName = command.operationType ?? command.type } = sender
       const { cache } = command
       log.add({ durationMs, command: commandName, cache, key: keyTextOf(command), bytes, waitedFor, client })
     }

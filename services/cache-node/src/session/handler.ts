@@ -1,4 +1,5 @@
 import type { ByteCommand, Limits } from '@ringhold/sdk/protocol'
+import type { Caches } from '../config/caches.ts'
 import type { Accounts } from '../memory/accounts.ts'
 import type { ClientRecord, ClientSocket } from '../observability/client-list.ts'
 import type { WriteTarget } from '../observability/oversized-writes.ts'
@@ -13,6 +14,8 @@ export interface SessionHandler {
   /** The name of this node. */
   readonly self: string
   readonly limits: Limits
+  /** The settings that typed operations take to their coordinator. Default: no cache has any. */
+  readonly caches?: Caches
   readonly accounts: Accounts
   /**
    * Executes a command, whose bytes are valid only during the call. `receivedAt` is its arrival time in monotonic
@@ -41,7 +44,9 @@ export interface SessionHandler {
   /**
    * Records the start of a traced command and returns a function to call when it ends. Absent if debug logging is off.
    */
-  readonly trace?: ((traceparent: string, command: ByteCommand) => () => void) | undefined
+  readonly trace?:
+    | ((traceparent: string, command: ByteCommand & { readonly operationType?: string | undefined }) => () => void)
+    | undefined
   /** Tells failure detection that a client gets no response from the named node. */
   readonly reportSilent: (node: string) => void
   /** Returns whether this node may currently serve requests on behalf of the fleet. */

@@ -15,6 +15,7 @@ import {
   type FrameWriter,
   frameFlags,
   type Hello,
+  isOperation,
   type Names,
   type Outcome,
   RingholdError,
@@ -24,6 +25,8 @@ import {
 import type { ClientRecord } from '../observability/client-list.ts'
 import type { StableKey } from '../observability/command-timer.ts'
 import { isOversizedWrite, targetOf } from '../observability/oversized-writes.ts'
+import { attachOperation } from '../operations/typed/commands.ts'
+import { failureOf } from '../operations/typed/results.ts'
 import { type CommandResult, DeferredResult, type ResultReceiver } from '../replication/commands/command-result.ts'
 import { tooLarge } from '../replication/commands/derive.ts'
 import type { NodeCommand } from '../replication/node-command.ts'
@@ -162,7 +165,7 @@ export class Responder implements ResultReceiver {
     }
     this.#inDoubtSince = undefined
     const isHedge = command.type === 'get' && (this.#reader.flags & frameFlags.hedge) !== 0
-    this.#execute(command, receivedAt, isHedge)
+    this.#execute(command, receivedAt, isHedge, isOperation(this.#reader.type))
   }
 
   /** Logs the next command as part of the trace that `traceparent` identifies. */
@@ -219,7 +222,7 @@ export class Responder implements ResultReceiver {
     })
   }
 
-  #execute(command: NodeCommand, receivedAt: number, isHedge = false): void {
+  #execute(command: NodeCommand, receivedAt: number, isHedge = false, isTyped = false): void {
     const { id, isDirect } = command
     const origin = isHedge ? 'hedge' : isDirect ? 'direct' : 'plain'
     const refusal = isHedge ? undefined : this.#refusedKeys?.errorFor(command)
@@ -230,10 +233,12 @@ export class Responder implements ResultReceiver {
     this.#hit.command = command
     if (command.isWatching && this.#mayWait) this.#hit.watch ??= this.#openWatch()
     try {
+      if (isTyped) attachOperation(command, this.#handler.caches)
       const executed = this.#handler.execute(command, origin, this.#hit, receivedAt, this.#record)
       if (executed === undefined) {
         if (this.#hit.isDeferred) this.blocked = command.kept()
       } else if (executed instanceof DeferredResult) this.#wait(command, executed, origin)
+      else if (isTyped) this.#replyTyped(id, executed)
       else this.#reply(id, executed.outcome)
     } catch (error) {
       this.#countIfOversized(command.type, error, command)
@@ -249,16 +254,37 @@ export class Responder implements ResultReceiver {
     deferred.type = type
     deferred.bucket = origin === 'plain' ? bucketOf(command) : noBucket
     if (expectsValue(deferred)) this.#expectedValues++
-    deferred.deliverTo(this)
+    deferred.deliverTo(command.operation === undefined ? this : this.#typedReceiver)
   }
 
   succeed({ outcome }: CommandResult, deferred: DeferredResult): void {
-    if (expectsValue(deferred)) {
-      const bytes = outcome.type === 'hit' ? outcome.value.length : 0
-      this.#expectedBytes = Math.max(bytes, Math.floor(this.#expectedBytes * expectedBytesDecay))
-    }
+    if (expectsValue(deferred)) this.#expectLike(outcome)
     this.#reply(deferred.id, outcome)
     this.#completed(deferred)
+  }
+
+  /** Receives the results of typed operations, which may hold an error. */
+  readonly #typedReceiver: ResultReceiver = {
+    succeed: ({ outcome, by }, deferred) => {
+      const failure = failureOf(outcome, by)
+      if (failure !== undefined) return this.fail(failure, deferred)
+      if (expectsValue(deferred)) this.#expectLike(outcome)
+      if (!this.#isClosed) writeOutcome(this.#writer, deferred.id, outcome)
+      this.#completed(deferred)
+    },
+    fail: (error, deferred) => this.fail(error, deferred),
+  }
+
+  /** Writes the result of a typed operation, whose size the coordinator has checked. Throws if it is an error. */
+  #replyTyped(id: number, { outcome, by }: CommandResult): void {
+    const failure = failureOf(outcome, by)
+    if (failure !== undefined) throw failure
+    if (!this.#isClosed) writeOutcome(this.#writer, id, outcome)
+  }
+
+  #expectLike(outcome: Outcome): void {
+    const bytes = outcome.type === 'hit' ? outcome.value.length : 0
+    this.#expectedBytes = Math.max(bytes, Math.floor(this.#expectedBytes * expectedBytesDecay))
   }
 
   fail(error: RingholdError, deferred: DeferredResult): void {

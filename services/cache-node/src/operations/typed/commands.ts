@@ -34,7 +34,7 @@ const noSettings: CacheSettings = {}
  * Turns a command whose value is a client's request into one that carries the program for the coordinator. Throws a
  * RingholdError if the request is invalid.
  */
-export function attachOperation(command: NodeCommand, caches: Caches): void {
+export function attachOperation(command: NodeCommand, caches: Caches | undefined): void {
   const { cache, isWrite, valueBuffer: bytes, valueAt: from, valueLength } = command
   if (valueLength > requestBytesMax) {
     const detail = `the operation has ${valueLength} bytes, but the limit is ${requestBytesMax}`
@@ -46,7 +46,7 @@ export function attachOperation(command: NodeCommand, caches: Caches): void {
     const detail = `this ${head.type} operation must be sent as a ${isWrite ? 'read' : 'write'}`
     throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
   }
-  const { ttlMs: cacheTtlMs, valueBytesMax = defaultLimits.valueBytesMax } = caches.get(cache) ?? noSettings
+  const { ttlMs: cacheTtlMs, valueBytesMax = defaultLimits.valueBytesMax } = caches?.get(cache) ?? noSettings
   const ttlMs = head.kind.role === 'changes' ? (head.ttlMs ?? cacheTtlMs) : undefined
   if (head.renewTtl && ttlMs === undefined)
     throw new RingholdError('RINGHOLD_BAD_TTL', { detail: '`renewTtl` needs a `ttlMs`, and the cache has no default' })

@@ -1,0 +1,139 @@
+/**
+ * Converts the fields of a hash by their declared types. The stored form records no type, so that Redis clients see
+ * plain text and can increment numbers.
+ */
+import { copyOf } from '../codecs/codec.ts'
+import { jsonOf } from '../codecs/json.ts'
+import { badOption } from '../protocol/bad-option.ts'
+import { bufferOf, quoted } from '../protocol/element-names.ts'
+import { RingholdError } from '../protocol/index.ts'
+import { checkSchema, type StandardSchema, summaryOf } from '../validation/standard-schema.ts'
+
+/**
+ * How a field is stored: as UTF-8, as a decimal number, as bytes or as JSON. A Standard Schema, which must be
+ * synchronous, validates JSON on writes and reads.
+ */
+export type FieldType = 'string' | 'number' | 'bytes' | 'json' | StandardSchema
+
+/** One type for all fields of a hash, or the type of each field by its name. */
+export type FieldTypes = FieldType | { readonly [field: string]: FieldType }
+
+interface NamedTypes {
+  string: string
+  number: number
+  bytes: Uint8Array
+  json: unknown
+}
+
+type Side = 'input' | 'output'
+type ValueOf<Type, Of extends Side> = Type extends keyof NamedTypes
+  ? NamedTypes[Type]
+  : Type extends StandardSchema
+    ? NonNullable<Type['~standard']['types']>[Of]
+    : never
+
+/** The fields of a hash with the given types, as they are read ('output') or written ('input'). */
+export type FieldsOf<Types, Of extends Side = 'output'> = [Types] extends [FieldType]
+  ? Record<string, ValueOf<Types, Of>>
+  : { -readonly [Field in keyof Types]: ValueOf<Types[Field], Of> }
+
+const decimal = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i
+
+/** Throws RINGHOLD_BAD_OPTION unless the argument is a field type, or an object of them. */
+export function checkFieldTypes(types: unknown): asserts types is FieldTypes {
+  if (isOneType(types)) checkFieldType(types)
+  else for (const type of Object.values(types as object)) checkFieldType(type)
+}
+
+function isOneType(types: unknown): types is FieldType {
+  return typeof types !== 'object' || types === null || '~standard' in types
+}
+
+function checkFieldType(type: unknown): void {
+  if (type === 'string' || type === 'number' || type === 'bytes' || type === 'json') return
+  if (Object(type) === type && '~standard' in (type as object)) checkSchema(type)
+  else {
+    throw badOption(
+      "the type of a field must be 'string', 'number', 'bytes', 'json' or a Standard Schema; options are the third argument",
+    )
+  }
+}
+
+/** Returns the type of a field, or undefined if the handle does not declare the field. */
+export function typeOfField(types: FieldTypes, field: string): FieldType | undefined {
+  if (isOneType(types)) return types
+  return Object.hasOwn(types, field) ? types[field] : undefined
+}
+
+/** Returns the stored form of a field. Throws RINGHOLD_BAD_VALUE if the value does not have the type. */
+export function encodeField(type: FieldType, field: string, value: unknown): string | Uint8Array {
+  if (type === 'string' && typeof value === 'string') return value
+  if (type === 'number' && Number.isFinite(value)) return String(value)
+  if (type === 'bytes' && ArrayBuffer.isView(value)) return bufferOf(value)
+  if (typeof type === 'string' && type !== 'json') throw badField(field, mismatches[type])
+  const json = typeof value === 'string' ? JSON.stringify(value) : jsonOf(value)
+  // A schema sees the value as it would be read back.
+  const decoded = type === 'json' ? undefined : decodeField(type, json)
+  if (decoded !== undefined && 'fault' in decoded) throw badField(field, decoded)
+  return json
+}
+
+function badField(field: string, { fault, cause }: Mismatch): RingholdError {
+  return new RingholdError('RINGHOLD_BAD_VALUE', {
+    detail: `the field ${quoted(String(field))} ${fault}`,
+    advice: 'Nothing was stored. Correct the value, or the types that `hash` was given.',
+    cause,
+  })
+}
+
+/** The end of a sentence that says why a field does not have its type. */
+interface Mismatch {
+  readonly fault: string
+  readonly cause?: unknown
+}
+type Decoded = { readonly value: unknown } | Mismatch
+
+const mismatches: Readonly<Record<keyof NamedTypes, Mismatch>> = {
+  string: { fault: 'is not a string' },
+  number: { fault: 'is not a finite number that JavaScript can hold' },
+  bytes: { fault: 'is not bytes' },
+  json: { fault: 'is not JSON' },
+}
+
+/** Decodes a stored field, which is a string if it is UTF-8. */
+export function decodeField(type: FieldType, stored: string | Uint8Array): Decoded {
+  if (type === 'bytes') return { value: copyOf(typeof stored === 'string' ? Buffer.from(stored) : stored) }
+  if (typeof stored !== 'string') return mismatches[typeof type === 'string' ? type : 'json']
+  if (type === 'string') return { value: stored }
+  if (type === 'number') return isNumber(stored) ? { value: Number(stored) } : mismatches.number
+  let value: unknown
+  try {
+    value = JSON.parse(stored)
+  } catch {
+    return mismatches.json
+  }
+  return type === 'json' ? { value } : validated(type, value)
+}
+
+/** Returns whether a text is a finite number. A large integer that would lose digits, such as an ID, is not. */
+function isNumber(text: string): boolean {
+  const number = decimal.test(text) ? Number(text) : Number.NaN
+  if (Math.abs(number) <= Number.MAX_SAFE_INTEGER) return true
+  return Number.isFinite(number) && (String(number) === text || !/^[+-]?\d+$/.test(text))
+}
+
+function validated(schema: StandardSchema, value: unknown): Decoded {
+  let result: ReturnType<StandardSchema['~standard']['validate']>
+  try {
+    result = schema['~standard'].validate(value)
+  } catch (cause) {
+    return { fault: `does not match its schema: ${cause instanceof Error ? cause.message : String(cause)}`, cause }
+  }
+  if ('then' in result) {
+    result.then(undefined, () => {})
+    throw badOption("the schema of a hash's field must be synchronous")
+  }
+  const { issues } = result
+  if (issues) return { fault: `does not match its schema: ${summaryOf(issues)}`, cause: issues }
+  return { value: result.value }
+}

@@ -1,0 +1,119 @@
+/** The handle of a rate limiter, and the HTTP headers for its results. */
+import type { ResultDecoder } from '../call/result-decoder.ts'
+import { type CallOptions, type CallSettings, checkNames, givenSettings, noOptions } from '../call-options.ts'
+import { type CacheContext, type CountedSet, deleteCommand, minCopiesOf, storedKeyOf } from '../commands.ts'
+import { checkOperation, RingholdError } from '../protocol/index.ts'
+import { deleteDecoder } from '../results.ts'
+import { readNames, unchanged } from './collection.ts'
+import { sendRead, sendWrite, writeDecoder } from './send.ts'
+
+/** A token bucket. It starts full, so one period can allow up to `burst` + `limit` requests. */
+export interface LimitPolicy {
+  /** The number of tokens that the bucket gains in each period, at an even rate. */
+  readonly limit: number
+  readonly periodMs: number
+  /** The size of the bucket, which is the total that can be taken at once. Default: `limit`. */
+  readonly burst?: number | undefined
+}
+
+export interface ConsumeOptions extends CallOptions {
+  /**
+   * The number of tokens to take: an integer up to `burst`. With 0, the call takes nothing, and reports whether a cost
+   * of 1 would be allowed. Default: 1.
+   */
+  readonly cost?: number | undefined
+  /**
+   * The minimum number of nodes that must record an allowed request. With fewer, the call rejects with
+   * RINGHOLD_TOO_FEW_COPIES, but the tokens are taken. Default: no minimum.
+   */
+  readonly minCopies?: number | undefined
+}
+
+export interface LimitResult {
+  readonly allowed: boolean
+  /** The `limit` of the policy. */
+  readonly limit: number
+  /** The number of whole tokens that are left. */
+  readonly remaining: number
+  /** Milliseconds until the same request would be allowed, or 0 if it was. */
+  readonly retryAfterMs: number
+  /** Milliseconds until the bucket is full again. */
+  readonly resetAfterMs: number
+  /** Present if the request is allowed only because the call failed open. */
+  readonly reason?: 'unreachable'
+}
+
+const policyNames = new Set(['limit', 'periodMs', 'burst'])
+const consumeNames = new Set([...readNames, 'cost', 'minCopies'])
+
+/**
+ * A rate limiter with one token bucket for each ID, such as a user or an address. The bucket is stored under the key
+ * `name:id` until it is full again, so an eviction refills it. Retries and failovers take each token once.
+ */
+export class Limiter {
+  readonly #context: CacheContext
+  readonly #name: string
+  readonly #policy: { readonly limit: number; readonly periodMs: number; readonly burst: number }
+  readonly #decoder: ResultDecoder<CountedSet, LimitResult>
+
+  /** @internal Use `cache.limiter(name, policy)`. */
+  constructor(context: CacheContext, name: string, policy: LimitPolicy) {
+    checkPart(name, 'name')
+    checkNames(policy, policyNames, 'a limiter')
+    const { limit, periodMs, burst = limit } = policy
+    checkOperation({ type: 'limiter.consume', limit, periodMs, burst })
+    this.#context = context
+    this.#name = name
+    this.#policy = { limit, periodMs, burst }
+    const open = { allowed: true, limit, remaining: burst, retryAfterMs: 0, resetAfterMs: 0, reason: 'unreachable' }
+    this.#decoder = writeDecoder(Object.freeze(open) as LimitResult)
+  }
+
+  /**
+   * Takes tokens from an ID's bucket if it has enough. A denial is a result, and takes nothing. An outage rejects the
+   * call, or with `failOpen` allows the request.
+   */
+  async consume(id: string, options: ConsumeOptions = noOptions): Promise<LimitResult> {
+    const call = { context: this.#context, key: this.#keyOf(id), settings: this.#settingsOf(options, consumeNames) }
+    const { limit, periodMs, burst } = this.#policy
+    const { cost = 1 } = options
+    const operation = { type: 'limiter.consume', limit, periodMs, burst, cost } as const
+    const minCopies = minCopiesOf(options)
+    if (cost === 0) return await sendRead(call, operation, unchanged<LimitResult>, this.#decoder.whenUnreachable)
+    return await sendWrite(call, operation, this.#decoder, minCopies)
+  }
+
+  /** Refills an ID's bucket, and returns whether any tokens were missing. */
+  async reset(id: string, options: CallOptions = noOptions): Promise<boolean> {
+    const { engine, target } = this.#context
+    const settings = this.#settingsOf(options, readNames)
+    return await engine.run(deleteCommand(target, this.#keyOf(id), noOptions), settings, deleteDecoder)
+  }
+
+  #keyOf(id: string): string {
+    checkPart(id, 'ID')
+    return storedKeyOf(`${this.#name}:${id}`, this.#context.target.limits)
+  }
+
+  #settingsOf(options: CallOptions, names: ReadonlySet<string>): CallSettings {
+    if (options === noOptions) return this.#context.settings
+    checkNames(options, names, 'this call')
+    return givenSettings(options, this.#context.settings)
+  }
+}
+
+/** Refuses what is not a string, because all callers without an ID would otherwise share the bucket "undefined". */
+function checkPart(part: unknown, what: string): void {
+  if (typeof part === 'string' && part !== '') return
+  const detail = `a limiter's ${what} must be a string that is not empty, but it is ${part === '' ? 'empty' : typeof part}`
+  throw new RingholdError('RINGHOLD_BAD_KEY', { detail, advice: `Correct the ${what}.` })
+}
+
+/**
+ * Returns the headers for an application's reply: `X-RateLimit-Limit`, `X-RateLimit-Remaining`, and for a denial
+ * `Retry-After` in seconds, rounded up.
+ */
+export function limitHeaders({ allowed, limit, remaining, retryAfterMs }: LimitResult): Record<string, string> {
+  const headers = { 'X-RateLimit-Limit': String(limit), 'X-RateLimit-Remaining': String(remaining) }
+  return allowed ? headers : { ...headers, 'Retry-After': String(Math.ceil(retryAfterMs / 1_000)) }
+}
