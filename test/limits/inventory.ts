@@ -384,6 +384,14 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/commands/hinted-handoff#hintedReplyBytesMax',
     ],
   },
+  'node/replication/commands/drafts': {
+    'a write that finds a full draft, or replaces its value, waits for the next round trip': [
+      'replication/commands/draft#draftRecordBytesMax',
+    ],
+    'beyond the memory for indexes, the least recently used collection is read whole again': [
+      'replication/commands/large-values#indexBytesMax',
+    ],
+  },
   'node/replication/commands/derive': {
     'a retried take whose saved value was dropped fails, and does not take the new value': [
       'replication/settings#retainedBytesMax',

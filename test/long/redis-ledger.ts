@@ -19,11 +19,15 @@ interface Write {
 interface Kind {
   readonly roundsPerKey: number
   commandsOf(key: string, id: string): Command[]
+  /** Returns the command that reads the key's value. Default: `GET`. */
+  readOf?(key: string): Command
   /** Returns whether the writes of a key explain its value and its TTL. */
   isExplained(writes: readonly Write[], value: string, ttl: string): boolean
 }
 
 const idLength = 8
+/** Makes a collection so large that new nodes replicate its changes as patches, and keep an index of it. */
+const padding = '.'.repeat(17_000)
 
 const kinds: Record<string, Kind> = {
   INCR: { roundsPerKey: 20, commandsOf: (key) => [['INCR', key]], isExplained: isCounted },
@@ -35,6 +39,27 @@ const kinds: Record<string, Kind> = {
   EVAL: {
     roundsPerKey: 20,
     commandsOf: (key) => [['EVAL', "return redis.call('INCR', KEYS[1])", '1', key]],
+    isExplained: isCounted,
+  },
+  'HINCRBY in a large hash': {
+    roundsPerKey: 200,
+    commandsOf: (key, id) => [
+      ['MULTI'],
+      ['HINCRBY', key, 'count', '1'],
+      ['HSETNX', key, 'padding', padding],
+      ['HSET', key, id, id],
+      ['EXEC'],
+    ],
+    readOf: (key) => ['HGET', key, 'count'],
+    isExplained: isCounted,
+  },
+  'ZINCRBY in a large sorted set': {
+    roundsPerKey: 200,
+    commandsOf(key) {
+      const script = `redis.call('ZADD', KEYS[1], 300, ARGV[1]) return 0 + redis.call('ZINCRBY', KEYS[1], 1, 'count')`
+      return [['EVAL', script, '1', key, padding]]
+    },
+    readOf: (key) => ['ZSCORE', key, 'count'],
     isExplained: isCounted,
   },
   APPEND: {
@@ -90,7 +115,8 @@ export class RedisLedger {
   /** Reads every key, and describes those that its writes do not explain. No write may be in flight. */
   async audit(): Promise<string[]> {
     const [send] = this.#clients as [Send]
-    const replies = await send([...this.#keys.keys()].flatMap((key) => ['GET', 'TTL'].map((name) => [name, key])))
+    const reads = [...this.#keys].flatMap(([key, { kind }]) => [kind.readOf?.(key) ?? ['GET', key], ['TTL', key]])
+    const replies = await send(reads)
     return [...this.#keys].flatMap(([key, { kind, writes }], at) => {
       const [value = '', ttl = ''] = replies.slice(2 * at, 2 * at + 2).map(String)
       if (kind.isExplained(writes, value === 'null$' ? '' : value.slice(1), ttl)) return []

@@ -79,6 +79,8 @@ export const capabilities = {
   retryAges: 8_388_608,
   /** A node accepts typed operations on hashes, sets, sorted sets and rate limiters from clients. */
   typedOperations: 16_777_216,
+  /** A replica applies a patch to the value that it holds, so a change to a large value need not carry all of it. */
+  patches: 33_554_432,
 } as const
 
 /** Bit mask of all capabilities that this version supports. */

@@ -1,6 +1,6 @@
 /** Builds the operations that the Redis port would send, and decodes batches of forwarded commands. */
 import { FrameReader, type Outcome, type RingholdError, readAnswer } from '@ringhold/sdk/protocol'
-import { encodeProgram, type KeyArguments } from '#node/operations/wire/program.js'
+import { encodeProgram, groupFlag, type KeyArguments } from '#node/operations/wire/program.js'
 import { Request } from '#node/operations/wire/request.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { ForwardedReader } from '#node/replication/wire/forwarded.js'
@@ -12,8 +12,19 @@ export type RedisCommand = readonly [name: string, ...rest: (string | Uint8Array
 
 const bytesMax = 16_777_216
 
-export function operationOf(
-  { cache, key }: { readonly cache: string; readonly key: Uint8Array },
+interface Place {
+  readonly cache: string
+  readonly key: Uint8Array
+}
+
+export function operationOf(place: Place, commands: readonly RedisCommand[], isWrite = true): NodeCommand {
+  return groupOperationOf(place, undefined, commands, isWrite)
+}
+
+/** Returns an operation on one member of the group at `place`, or on the entry itself if no member is named. */
+export function groupOperationOf(
+  { cache, key }: Place,
+  member: string | undefined,
   commands: readonly RedisCommand[],
   isWrite = true,
 ): NodeCommand {
@@ -27,7 +38,8 @@ export function operationOf(
   } as const
   if (isWrite) command.type = 'set'
   command.contentType = 'application/octet-stream'
-  command.operation = encodeProgram(settings, commands.map(argumentsOf))
+  const calls = commands.map((each) => argumentsOf(each, member ?? ''))
+  command.operation = encodeProgram(settings, calls, member === undefined ? 0 : groupFlag)
   return command
 }
 
@@ -51,8 +63,8 @@ export function answersIn(frames: Uint8Array): Map<number, Outcome | RingholdErr
   return answers
 }
 
-function argumentsOf([name, ...rest]: RedisCommand): KeyArguments {
-  const parts = [name, '', ...rest].map((part) => Buffer.from(part))
+function argumentsOf([name, ...rest]: RedisCommand, key: string): KeyArguments {
+  const parts = [name, key, ...rest].map((part) => Buffer.from(part))
   let at = 0
   const offsets = parts.flatMap(({ length }) => {
     at += length

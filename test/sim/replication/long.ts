@@ -33,6 +33,8 @@ const sometimes = [
   'batch of several commands',
   'declined in a batch',
   'late write',
+  'read of a collection',
+  'patch without its base',
   'rest',
   'filled node',
   'repeated fill',

@@ -87,6 +87,10 @@ export interface Plan {
   readonly clears?: boolean
   /** Whether to run the workload that exercises leases, `take` and key scans. */
   readonly hasTickets?: boolean
+  /** Whether to run the workload that makes small changes to large collections. */
+  readonly hasCollections?: boolean
+  /** A node to which its peers send no patches, as if it were of version 0.4.0. */
+  readonly unpatchedNode?: number
   /**
    * Whether the last client acts as a plain HTTP client: it sends each request once to a random node, and disconnects
    * on timeout.
@@ -124,6 +128,11 @@ export const crowdedFrom = 1_000_000
  * these plans also has two or three times as many faults.
  */
 export const tinyFrom = 20_000_000
+
+/**
+ * The first seeds of each range have no collection workload. Planted bugs name them, so their plans must not change.
+ */
+const namedSeeds = 300
 
 /**
  * The time at which the long network partition ends. By then the two sides have declared each other dead. Each side has
@@ -203,6 +212,7 @@ export function planOf(seed: number): Plan {
     tombstoneGraceMs: oneOf(random, [24_000, 60_000, 180_000]),
     ...(streamOf(seed, 'clears')() < 0.3 && { clears: true }),
     ...(seed % 4 === 3 && { hasTickets: true }),
+    ...(seed % crowdedFrom > namedSeeds && { hasCollections: true, ...(seed % 7 === 3 && { unpatchedNode: 2 }) }),
     ...(streamOf(seed, 'redis')() < 0.5 && { hasRedisClient: true }),
     ...(seed % 10 === 5 && { hasOneAddress: true }),
     ...hedgingOf(streamOf(seed, 'hedging')),

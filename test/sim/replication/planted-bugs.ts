@@ -8,6 +8,7 @@ import {
   lostReplies,
   overflowingPartition,
   overflowingTags,
+  patchedFailover,
   retryDuringHandover,
   shortPauses,
   slowCleanup,
@@ -464,6 +465,28 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '/replication/commands/writes.js',
     find: 'if (write.pendingReplicas > 0)',
     replace: 'if (write.pendingReplicas > 0) this.#untrack(write); if (write.pendingReplicas > 0)',
+  },
+  {
+    name: 'a store that is changed in place keeps the bytes of a range that the patch has moved',
+    seed: patchedFailover,
+    file: '/replication/patch.js',
+    find: 'if (!isKept || from !== at)',
+    replace: 'if (!isKept)',
+  },
+  {
+    name: 'a write changes a draft that has been sent, so the coordinator stores other bytes than its replicas',
+    seed: patchedFailover,
+    file: '/replication/commands/large-values.js',
+    find: 'applySteps(steps, base, next.#buffer);',
+    replace:
+      "applySteps(steps, base, next.#buffer); if (old === 'kept') base.set(next.value.subarray(0, this.length));",
+  },
+  {
+    name: 'a draft is sent without the idempotency keys of its earlier writes',
+    seed: patchedFailover,
+    file: '/replication/commands/replica-logs.js',
+    find: 'earlier.idempotencyKey !== undefined',
+    replace: 'false',
   },
 ]
 

@@ -7,7 +7,15 @@
  */
 
 import { isGone, type Member } from '@ringhold/sdk/membership'
-import { assert, type ByteCommand, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import {
+  allCapabilities,
+  assert,
+  type ByteCommand,
+  capabilities,
+  defaultLimits,
+  type Outcome,
+  RingholdError,
+} from '@ringhold/sdk/protocol'
 import { type Ring, seedOfFleet } from '@ringhold/sdk/ring'
 import type { MembershipEffect, PeerMessage } from '#node/membership/membership.js'
 import { Membership } from '#node/membership/membership.js'
@@ -28,6 +36,7 @@ import type { ScanPage, ScanRequest } from '#node/scans/scan.js'
 import { HybridClock, nodeIdsMax } from '#node/store/hybrid-clock.js'
 import { answersIn, commandsIn } from '../../node/replication/operations.ts'
 import { recordsIn } from '../../node/replication/wire/apply.ts'
+import { collectionsCache } from './commands/collecting.ts'
 import { cacheName, fleetName, keysOf } from './keys.ts'
 import type { LocalClock } from './local-clock.ts'
 import { copyOfReply, copyOfRequest, PoisoningMemory, withBorrowedBuffers, withBorrowedCommand } from './messages.ts'
@@ -143,6 +152,9 @@ export class SimNode implements Server {
           oracle.changed(this, key, change, cause)
           world.joins.changed(this, oracle.history(key), change, cause)
         },
+        stored: (place) => {
+          if (place.cache === collectionsCache) world.collecting.stored(this, place)
+        },
         held: () => world.heldBy(this, index),
         isForgetful: plan.limits !== undefined,
         isSmall: plan.faults.some(({ type }) => type === 'squeeze'),
@@ -155,7 +167,13 @@ export class SimNode implements Server {
       },
     )
     this.engine = new ReplicationEngine({
-      operate,
+      operate: (program, entry, context) => {
+        const result = operate(program, entry, context)
+        world.collecting.operated(program, result)
+        return result
+      },
+      capabilitiesOf: (member) =>
+        allCapabilities & ~(member === `node-${plan.unpatchedNode}` ? capabilities.patches : 0),
       self: name,
       fleet: { seed: seedOfFleet(fleetName), copies: plan.copies },
       store: this.store,

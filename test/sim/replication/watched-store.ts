@@ -8,6 +8,8 @@ export type Cause = 'written' | 'evicted' | 'told' | 'dropped' | 'floored'
 export interface StoreEvents {
   /** Called when a key's entry or tombstone changes. `change` is undefined if the store no longer holds the key. */
   readonly changed: (key: string, change: Change | undefined, cause: Cause) => void
+  /** Called after any key's value has been written, whole or in parts. */
+  readonly stored: (place: KeyLocation) => void
   /** Returns the keys that the store is expected to hold, with their versions. */
   readonly held: () => Iterable<
     { readonly name: string; readonly place: KeyLocation } & Pick<Change, 'type' | 'version'>
@@ -28,14 +30,26 @@ export class WatchedStore extends ByteStore {
     this.#now = options.now
   }
 
-  override writeIfNewer(token: number, key: KeyRange, entry: Entry, now: number): WriteResult | 'stale' {
-    const written = super.writeIfNewer(token, key, entry, now)
+  override writeIfNewer(
+    token: number,
+    key: KeyRange,
+    entry: Entry,
+    now: number,
+    hasSlack?: boolean,
+  ): WriteResult | 'stale' {
+    const written = super.writeIfNewer(token, key, entry, now, hasSlack)
     if (written === 'created' || written === 'replaced') {
       const place = { token, cache: key.cache, key: key.bytes.slice(key.from, key.to) }
       const { value, contentType, version, expiresAt, tags } = entry
       this.#note(place, { type: 'entry', value, contentType, version, expiresAt, tags }, now)
     }
     return written
+  }
+
+  override overwriteRanges(place: KeyLocation, entry: Entry, ranges: readonly number[], now: number): boolean {
+    const isWritten = super.overwriteRanges(place, entry, ranges, now)
+    if (isWritten) this.#events.stored(place)
+    return isWritten
   }
 
   override apply(place: KeyLocation, change: Change, now: number): ApplyResult {
@@ -71,6 +85,7 @@ export class WatchedStore extends ByteStore {
   #note(place: KeyLocation, change: Change, now: number): void {
     this.#now = now
     this.#events.changed(nameOf(place.key), change, 'written')
+    this.#events.stored(place)
     if (change.type === 'tombstone' && this.#events.isForgetful) this.#look('floored', now)
     if (this.#events.isSmall) this.#look('evicted', now)
   }

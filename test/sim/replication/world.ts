@@ -12,6 +12,7 @@ import { commandsIn } from '../../node/replication/operations.ts'
 import { Schedule } from '../schedule.ts'
 import { Chaos, nameOf } from './chaos.ts'
 import { Clearing } from './commands/clearing.ts'
+import { Collecting } from './commands/collecting.ts'
 import { Counting } from './commands/counting.ts'
 import { Deleting } from './commands/deleting.ts'
 import { Tickets } from './commands/tickets.ts'
@@ -64,6 +65,7 @@ export class World {
   readonly clearing: Clearing
   readonly tickets: Tickets
   readonly deleting: Deleting
+  readonly collecting: Collecting
   readonly clients: readonly SimClient[]
   readonly keys: readonly SimKey[]
   readonly seedNames: readonly string[]
@@ -122,6 +124,7 @@ export class World {
     this.clearing = new Clearing(this)
     this.tickets = new Tickets(this)
     this.deleting = new Deleting(this)
+    this.collecting = new Collecting(this)
     this.clients = Array.from({ length: plan.clients }, (_, index) => new SimClient(this, `client-${index + 1}`))
   }
 
@@ -214,6 +217,7 @@ export class World {
     this.oracle.ended(node)
     this.counting.ended(node)
     this.tickets.ended(node)
+    this.collecting.ended(node)
   }
 
   ended(node: SimNode): void {
@@ -222,6 +226,7 @@ export class World {
     this.oracle.ended(node)
     this.counting.ended(node)
     this.tickets.ended(node)
+    this.collecting.ended(node)
     this.deleting.ended(node)
     this.coordination.gone(node)
     if (this.running.length === 0) this.oracle.outages.push(this.now)
@@ -277,6 +282,7 @@ export class World {
 
   replied(node: SimNode, reply: PeerReply): void {
     this.trace(`${node.name} answers ${reply.type}`, 0)
+    if (reply.type === 'applied' && reply.results.includes('no-base')) this.count('patch without its base')
     if (reply.type === 'other-ring' || reply.type === 'refused') this.count(reply.type)
   }
 

@@ -2,6 +2,7 @@
 import type { WriteEffect } from '../replication/commands/derive.ts'
 import type { OperationContext, OperationEntry } from '../replication/commands/operation.ts'
 import { ttlMsLeft } from '../replication/hit-sink.ts'
+import type { Patch } from '../replication/patch.ts'
 import type { NoticeName } from './notices.ts'
 import { checkSize, contentTypeOf } from './types/values.ts'
 import type { ProgramSettings } from './wire/program.ts'
@@ -17,21 +18,28 @@ const never: Expiry = { expiresAt: undefined, defaultedIn: undefined }
 
 /** An entry that a command has written. Its content type is inferred lazily, as a later command may replace it. */
 class WrittenEntry implements OperationEntry, Expiry {
-  readonly value: Uint8Array
   readonly valueBytes: number
+  readonly patch: Patch | undefined
   readonly effect: WriteEffect
   readonly expiresAt: number | undefined
   readonly defaultedIn: number | undefined
   tags: Uint8Array | undefined = undefined
   /** The explicit content type, or undefined to infer it from the value. */
   givenType: string | undefined = undefined
+  readonly #value: Uint8Array | undefined
 
-  constructor(value: Uint8Array, effect: WriteEffect, { expiresAt, defaultedIn }: Expiry) {
-    this.value = value
+  constructor(value: Uint8Array | Patch, effect: WriteEffect, { expiresAt, defaultedIn }: Expiry) {
+    const isBytes = value instanceof Uint8Array
+    this.#value = isBytes ? value : undefined
+    this.patch = isBytes ? undefined : value
     this.valueBytes = value.length
     this.effect = effect
     this.expiresAt = expiresAt
     this.defaultedIn = defaultedIn
+  }
+
+  get value(): Uint8Array {
+    return this.#value ?? (this.patch as Patch).value
   }
 
   get contentType(): string {
@@ -126,7 +134,7 @@ export class KeyState {
   }
 
   /** Changes the value, and keeps the entry's tags and TTL. */
-  modify(value: Uint8Array, effect: 'update' | 'overwrite', contentType?: string): void {
+  modify(value: Uint8Array | Patch, effect: 'update' | 'overwrite', contentType?: string): void {
     const { entry } = this
     this.checkGrowth(value.length)
     const combined = entry?.effect === 'overwrite' ? 'overwrite' : effect
@@ -164,7 +172,20 @@ export class KeyState {
     const { entry } = this
     if (entry === undefined) return
     if (ttlMs !== undefined && ttlMs <= 0) this.delete()
-    else this.#rewrite(new WrittenEntry(entry.value, entry.effect ?? 'touch', this.#expiryOf(ttlMs)), this.contentType)
+    else
+      this.#rewrite(
+        new WrittenEntry(entry.patch ?? entry.value, entry.effect ?? 'touch', this.#expiryOf(ttlMs)),
+        this.contentType,
+      )
+  }
+
+  /** Replaces the tags of an existing key. This is a write even if they stay the same. */
+  retag(tags: Uint8Array | undefined): void {
+    const { entry } = this
+    if (entry === undefined) return
+    const tagged = new WrittenEntry(entry.patch ?? entry.value, entry.effect ?? 'touch', entry)
+    this.#rewrite(tagged, this.contentType)
+    tagged.tags = tags
   }
 
   /**

@@ -9,6 +9,7 @@ import { BatchExecution } from './commands/batch-execution.ts'
 import { ForwardBatches } from './commands/forward-batches.ts'
 import { HintedHandoff } from './commands/hinted-handoff.ts'
 import { KeyQueues } from './commands/key-queues.ts'
+import { LargeValues } from './commands/large-values.ts'
 import { type Counters, LocalExecution } from './commands/local-execution.ts'
 import { type Operate, Operations } from './commands/operation.ts'
 import { heapMemory, type RecordMemory, ReplicaLogs } from './commands/replica-logs.ts'
@@ -70,13 +71,15 @@ export type EngineParts = Readonly<ReturnType<typeof engineParts>>
 export function engineParts(options: ReplicationEngineOptions, parts: PartsFactory, callbacks: EngineCallbacks) {
   const { isReady, execute, tryExecute, onFenceLifted } = callbacks
   const { self, fleet, store, clock, counters, random, readiness, limits, memory = heapMemory } = options
+  const { operate, largeCollections, capabilitiesOf = () => allCapabilities } = options
   const settings = { ...defaultReplicationSettings, ...options.settings }
   const base = sharedParts({ self, seed: fleet.seed, store, clock, settings, random, slowLog: options.slowLog })
   const { context } = base
   const ownership = new Ownership(base)
   const coverage = new Coverage({ ...base, ownership })
   const progress = new ReplicaProgress({ context, ownership })
-  const shared = { ...base, ownership, coverage, progress, counters, readiness }
+  const largeValues = new LargeValues({ context, memory })
+  const shared = { ...base, ownership, coverage, progress, counters, readiness, largeValues }
   const data = parts(shared, memory)
   const { sync, repair, evictions, followers } = data
   const waiting = new WaitingCommands(shared)
@@ -84,9 +87,9 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const claims = new Claims({ ...shared, sync, invalidator })
   const hints = new HintedHandoff({ ...shared, repair, onMissed: (replica) => permits.missed(replica) })
   const permits: Permits = new Permits({ ...shared, onFenceLifted })
-  const replicas = new ReplicaLogs({ ...shared, hints, memory })
+  const replicas = new ReplicaLogs({ ...shared, hints, memory, capabilitiesOf })
   const queues: KeyQueues = new KeyQueues({ ...shared, replicas, resume: (pending) => routing.resume(pending) })
-  const operations = new Operations({ ...shared, operate: options.operate, largeCollections: options.largeCollections })
+  const operations = new Operations({ ...shared, operate, largeCollections })
   const writes = new Writes({ ...shared, replicas, operations, evictions, sync, followers, permits, queues })
   const retries = new Retries({ ...shared, replicas, permits })
   const execution = new LocalExecution({ ...shared, writes, queues, operations, retries, waiting })
@@ -96,10 +99,9 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const scan = new Scan({ ...shared, isReady })
   const common = { ...shared, data, claims, invalidator, waiting, execution, failovers, permits, replicaReads, scan }
   const routing: Routing = new Routing({ ...common, sync, hedges, batch: (pending) => batches.addOrdered(pending) })
-  const { capabilitiesOf = () => allCapabilities } = options
   const batches = new ForwardBatches({ ...shared, replicas, waiting, hedges, routing, capabilitiesOf })
   const batchExecution = new BatchExecution({ context, tryExecute })
-  const replicaWrites = new ReplicaWrites({ ...shared, claims, fill: data.fill, limits })
+  const replicaWrites = new ReplicaWrites({ ...shared, claims, fill: data.fill, limits, memory })
   const requests = new RequestDispatcher({ ...common, batchExecution, replicaWrites, execute })
   return { ...common, hints, replicas, queues, routing, batches, requests, urgency: new Urgency(context, sync) }
 }

@@ -84,7 +84,8 @@ export class ReplicationEngine {
 
   /** The size of the commands that wait for other nodes, and of the writes that wait for replicas. */
   get awaitedBytes(): number {
-    return this.#parts.replicas.unreplicatedBytes + this.#parts.waiting.bytes
+    const { replicas, largeValues, waiting } = this.#parts
+    return replicas.unreplicatedBytes + largeValues.heldBytes + waiting.bytes
   }
 
   /** The bytes in the retained account. */

@@ -42,6 +42,7 @@ import {
   type TokenKeysRequest,
   type WriteResult,
 } from './store.ts'
+import type { ValueNote } from './value-notes.ts'
 import type { DeletionBudgets, VersionFloors } from './version-floors.ts'
 import { StoreWriter } from './writer.ts'
 
@@ -155,6 +156,29 @@ export class ByteStore {
     return this.#reader.readInto(token, key, target)
   }
 
+  /** Copies a range of an existing entry's value to the offset `at` of `target`. This does not count as an access. */
+  readRange(location: KeyLocation, from: number, to: number, target: Uint8Array, at: number, now: number): void {
+    this.#engine.observe(now)
+    this.#reader.readRange(location, from, to, target, at)
+  }
+
+  /** Allocates garbage-collected memory for a value, which is counted like the store's own copies. */
+  allocate(bytes: number): Uint8Array {
+    return this.#reader.allocate(bytes)
+  }
+
+  /** Returns the note of a key's current value, which starts empty. A small or missing value has none. */
+  noteOf(location: KeyLocation, now: number): ValueNote | undefined {
+    this.#engine.observe(now)
+    return this.#reader.noteOf(location)
+  }
+
+  /** Replaces the note of a key's value, if that has this version and is large enough to have one. */
+  setNote(location: KeyLocation, version: Version, note: ValueNote, now: number): void {
+    this.#engine.observe(now)
+    this.#reader.setNote(location, version, note)
+  }
+
   /**
    * Adds a key that is about to be read or written to the next prefetch batch, which holds up to 32 keys. The key gets
    * a ticket that lets `readInto` and `writeIfNewer` reuse the lookup. `prefetch` then loads the memory for the whole
@@ -208,10 +232,22 @@ export class ByteStore {
     return this.#engine.highestForgottenEvictionThreshold
   }
 
-  /** Stores a copy of an entry, or returns 'stale' if its version is not the key's newest (see `removedVersion`). */
-  writeIfNewer(token: number, key: KeyRange, entry: Entry, now: number): WriteResult | 'stale' {
+  /**
+   * Stores a copy of an entry, or returns 'stale' if its version is not the key's newest (see `removedVersion`). With
+   * slack, it takes up to 1/64 more memory, within which `overwriteRanges` can change the length of its value.
+   */
+  writeIfNewer(token: number, key: KeyRange, entry: Entry, now: number, hasSlack = false): WriteResult | 'stale' {
     this.#engine.observe(now)
-    return this.#writer.writeIfNewer(token, key, entry)
+    return this.#writer.writeIfNewer(token, key, entry, hasSlack)
+  }
+
+  /**
+   * Stores a newer entry whose value differs from the stored one only in some ranges, given as starts and ends. The rest
+   * of the value is not read. Returns false, and changes nothing, if the entry cannot be overwritten in place.
+   */
+  overwriteRanges(location: KeyLocation, entry: Entry, ranges: readonly number[], now: number): boolean {
+    this.#engine.observe(now)
+    return this.#writer.overwriteRanges(location, entry, ranges)
   }
 
   /**

@@ -31,6 +31,7 @@ import { SegmentCopier } from './memory/segment-copier.ts'
 import { Segments } from './memory/segments.ts'
 import { TimingWheel } from './memory/timing-wheel.ts'
 import type { AbsenceReason } from './store.ts'
+import { ValueNotes } from './value-notes.ts'
 
 /** The number of segments that a write leaves free for compaction and index growth. */
 const spareSegments = 4
@@ -65,6 +66,7 @@ export class EntryTable {
    */
   readonly tombstoneDigests = new Digests()
   readonly droppedTokens = new DroppedTokens()
+  readonly notes = new ValueNotes()
   readonly names: CacheNames
   readonly reservations: Reservations
   readonly counters = new StoreCounters()
@@ -136,9 +138,9 @@ export class EntryTable {
     return this.index.find(token, tagOf(token, hash), cache.id, key)
   }
 
-  sizeOf(keyLength: number, valueLength: number, expires: 'expires' | 'stays'): number {
+  sizeOf(keyLength: number, valueLength: number, expires: 'expires' | 'stays', hasSlack = false): number {
     const header = expires === 'expires' ? headerBytes.expiring : headerBytes.plain
-    return this.segments.aligned(header + keyLength + valueLength)
+    return this.fields.padded(header + keyLength + valueLength, hasSlack)
   }
 
   /** Returns whether this many bytes can be written without compaction. */
@@ -175,7 +177,7 @@ export class EntryTable {
     const { bytes: key, from, to } = draft.key
     const header = draft.expiresAt === undefined ? headerBytes.plain : headerBytes.expiring
     const front = header + to - from
-    const size = this.segments.aligned(front + draft.valueLength)
+    const size = fields.padded(front + draft.valueLength, draft.hasSlack)
     const log = this.logs[draft.log] as Log
     const address = log.append(size, front)
     fields.write(address, draft)
@@ -195,12 +197,15 @@ export class EntryTable {
   /**
    * Overwrites an entry in place with a new version of the same key. Both versions must have the same value length and
    * belong in the same log (eviction queue). Either both or neither must have a TTL. Otherwise this method returns
-   * false and changes nothing.
+   * false and changes nothing. If `ranges` lists starts and ends, only those parts of the value are copied, and
+   * its length may change within the entry's padding.
    */
-  overwrite(address: number, head: EntryHeader, draft: EntryDraft): boolean {
+  overwrite(address: number, head: EntryHeader, draft: EntryDraft, ranges?: readonly number[]): boolean {
     const { fields } = this
     const hasSameLayout = (head.deadline === undefined) === (draft.expiresAt === undefined) && head.log === draft.log
-    if (!hasSameLayout || head.valueLength !== draft.valueLength) return false
+    if (!hasSameLayout) return false
+    const isResized = head.valueLength !== draft.valueLength
+    if (isResized && (ranges === undefined || !this.#resize(address, draft))) return false
     const checksum = checksumOf(this.names.of(draft.cache), draft.key)
     this.digests.remove(draft.token, checksum, head.version)
     this.digests.add(draft.token, checksum, draft.version)
@@ -210,7 +215,23 @@ export class EntryTable {
       fields.setDeadline(address, draft.expiresAt)
       this.wheel.add(address)
     }
-    this.#copier.write(address, head.valueAt, draft.valueBuffer, draft.valueAt, draft.valueAt + draft.valueLength)
+    const { valueBuffer, valueAt, valueLength } = draft
+    this.notes.forget(head.hash, head.valueLength)
+    if (ranges === undefined) this.#copier.write(address, head.valueAt, valueBuffer, valueAt, valueAt + valueLength)
+    for (let at = 0; ranges !== undefined && at < ranges.length; at += 2) {
+      const [from, to] = [ranges[at] as number, ranges[at + 1] as number]
+      this.#copier.write(address, head.valueAt + from, valueBuffer, valueAt + from, valueAt + to)
+    }
+    return true
+  }
+
+  /** Changes the length of an entry's value, unless that would change the entry's size. */
+  #resize(address: number, { cache, valueLength }: EntryDraft): boolean {
+    const { fields } = this
+    if (fields.sizeWith(address, valueLength) !== fields.size(address)) return false
+    this.#updateCounters(address, this.names.of(cache), -1)
+    fields.setValueLength(address, valueLength)
+    this.#updateCounters(address, this.names.of(cache), 1)
     return true
   }
 
@@ -221,6 +242,7 @@ export class EntryTable {
     const cache = this.names.of(fields.cache(address))
     const checksum = this.checksumAt(address)
     if (fields.expires(address)) this.wheel.remove(address)
+    this.notes.forget(hash, fields.valueLength(address))
     this.index.remove(token, tagOf(token, hash), address)
     if (fields.isCurrent(address)) {
       this.digests.remove(token, checksum, fields.version(address))
@@ -280,6 +302,7 @@ export class EntryTable {
     for (const part of [this.index, this.wheel, this.digests, this.names, this.counters, this.droppedTokens])
       part.clear()
     this.tombstoneDigests.clear()
+    this.notes.clear()
     return dropped
   }
 

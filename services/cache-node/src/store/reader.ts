@@ -1,11 +1,12 @@
 /** Reader looks up entries and copies them out. Entries can move, so callers never keep a view of the store's memory. */
-import type { MissReason, Version } from '@ringhold/sdk/protocol'
+import { assert, type MissReason, type Version } from '@ringhold/sdk/protocol'
 import { absenceOf, freshOf, inlineType } from './content-types.ts'
 import type { StoreEngine } from './engine.ts'
 import type { ExpiredVersions } from './expired-versions.ts'
 import { EntryHeader, frequencyMax, tombstones } from './memory/entry.ts'
 import type { AbsenceReason, Change, Entry, KeyLocation, ReadTarget } from './store.ts'
 import { EntryView, type KeyRange, KeyView, nowhere, rangeOf } from './store.ts'
+import { notedBytesMin, ValueNote } from './value-notes.ts'
 
 /** Values up to this size are returned as views of a shared buffer, which is cheaper than a buffer for each. */
 const sharedValueBytesMax = 2_048
@@ -44,6 +45,34 @@ export class StoreReader {
     const fits = readTarget.at + readTarget.length <= readTarget.target.length
     if (fits) entryTable.readValue(address, head, readTarget.target, readTarget.at)
     return 'hit'
+  }
+
+  readRange(location: KeyLocation, from: number, to: number, target: Uint8Array, at: number): void {
+    const head = this.#head
+    const address = this.#engine.findAt(location, head)
+    assert(address !== 0, 'a range is read only from an entry that exists')
+    const value = afterPrefix(head, head.contentType < inlineType ? 0 : this.#engine.prefixAt(address).length)
+    assert(to <= value.valueLength, 'a range lies within its value')
+    this.#engine.entryTable.readValue(address, { valueAt: value.valueAt + from, valueLength: to - from }, target, at)
+  }
+
+  noteOf(location: KeyLocation): ValueNote | undefined {
+    if (!this.#isNoted(location)) return undefined
+    const { notes } = this.#engine.entryTable
+    const { hash, version } = this.#head
+    const note = notes.get(hash, version) ?? new ValueNote()
+    notes.set(hash, version, note)
+    return note
+  }
+
+  setNote(location: KeyLocation, version: Version, note: ValueNote): void {
+    if (this.#isNoted(location) && this.#head.version === version)
+      this.#engine.entryTable.notes.set(this.#head.hash, version, note)
+  }
+
+  /** Returns whether a key has a value that is large enough for a note, and reads its header into `#head`. */
+  #isNoted(location: KeyLocation): boolean {
+    return this.#engine.findAt(location, this.#head) !== 0 && this.#head.valueLength >= notedBytesMin
   }
 
   missReason(location: KeyLocation): MissReason | undefined {
@@ -179,7 +208,7 @@ export class StoreReader {
     entryTable.fields.readHead(address, head)
     const { contentType: number, version, deadline: expiresAt } = head
     const prefix = number < inlineType ? undefined : this.#engine.prefixAt(address)
-    const value = this.#allocate(head.valueLength - (prefix?.length ?? 0))
+    const value = this.allocate(head.valueLength - (prefix?.length ?? 0))
     entryTable.readValue(address, afterPrefix(head, prefix?.length), value, 0)
     if (prefix === undefined) return { value, contentType: types.of(number), version, expiresAt }
     return { value, contentType: prefix.contentType, version, expiresAt, tags: prefix.tags }
@@ -211,7 +240,7 @@ export class StoreReader {
     return 'hit'
   }
 
-  #allocate(length: number): Uint8Array {
+  allocate(length: number): Uint8Array {
     this.#onAllocate?.(length)
     if (length > sharedValueBytesMax) return new Uint8Array(length)
     if (this.#sharedUsed + length > sharedBytes) {

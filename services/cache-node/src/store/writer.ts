@@ -79,6 +79,7 @@ export class StoreWriter {
     contentType: 0,
     version: 0,
     expiresAt: undefined,
+    hasSlack: false,
   }
 
   /** The header of the existing entry for the key that is being written. */
@@ -92,13 +93,14 @@ export class StoreWriter {
   }
 
   /** Stores an entry. Returns 'stale' instead if the key has this version or a higher one, or has had a higher one. */
-  writeIfNewer(token: number, key: KeyRange, entry: Entry): WriteResult | 'stale' {
+  writeIfNewer(token: number, key: KeyRange, entry: Entry, hasSlack = false): WriteResult | 'stale' {
     const contentType = this.#engine.types.numberOf(entry.contentType)
     const isInline = (contentType & inlineType) === inlineType
     if (isInline && entry.contentType.length > inlineTypeCharsMax) return 'too-large'
     const { tags } = entry
     const draft = this.#draft
     draft.log = probation
+    draft.hasSlack = hasSlack
     draft.token = token
     if (entry instanceof EntryView && !isInline && tags === undefined)
       this.#draftValue(entry.valueBuffer, entry.valueAt, entry.valueLength)
@@ -114,6 +116,37 @@ export class StoreWriter {
     return this.#put(key, draft)
   }
 
+  overwriteRanges(location: KeyLocation, entry: Entry, ranges: readonly number[]): boolean {
+    const { entryTable, types, roles, tuner, now } = this.#engine
+    const { value, version, expiresAt, tags } = entry
+    const head = this.#head
+    const address = this.#engine.findAt(location, head)
+    if (address === 0 || head.log === tombstones || head.version >= version) return false
+    // Tags and unusual content types are stored before the value, so they must stay as they are.
+    const contentType = types.numberOf(entry.contentType) | (tags === undefined ? 0 : tagged)
+    if (contentType !== head.contentType || (contentType & inlineType) === inlineType) return false
+    const prefix = tags && this.#engine.prefixAt(address)
+    if (tags !== undefined && Buffer.compare(tags, prefix?.tags as Uint8Array) !== 0) return false
+    if (expiresAt !== undefined && expiresAt <= now) return false
+    const draft = this.#draft
+    const isOwn = roles.coordinates(location.token)
+    draft.log = replicas
+    if (isOwn) this.#inherit(draft)
+    draft.token = location.token
+    draft.cache = entryTable.fields.cache(address)
+    draft.key = rangeOf(location)
+    draft.contentType = contentType
+    draft.version = version
+    draft.expiresAt = expiresAt
+    // The stored value begins with the prefix, which no range covers.
+    const shift = prefix?.length ?? 0
+    this.#draftValue(value, -shift, shift + value.length)
+    const shifted = ranges.map((offset) => offset + shift)
+    if (!entryTable.overwrite(address, head, draft, shifted)) return false
+    if (isOwn && tuner.isSampled(head.hash)) this.#reportToTuner(head.hash, entryTable.fields.size(address))
+    return true
+  }
+
   /** Writes a tombstone if its version is higher than the stored one. It is never refused for lack of memory. */
   writeTombstone(location: KeyLocation, { version, keptUntil }: Tombstone): WriteResult | 'stale' {
     const { entryTable, evictionHistory, floors } = this.#engine
@@ -121,6 +154,7 @@ export class StoreWriter {
     const draft = this.#draft
     const key = rangeOf(location)
     draft.log = tombstones
+    draft.hasSlack = false
     draft.token = location.token
     this.#draftValue(noBytes)
     draft.contentType = 0
@@ -191,7 +225,12 @@ export class StoreWriter {
     const isEntry = draft.log !== tombstones
     const { token, valueLength, expiresAt } = draft
     const keyLength = key.to - key.from
-    const size = entryTable.sizeOf(keyLength, valueLength, expiresAt === undefined ? 'stays' : 'expires')
+    const size = entryTable.sizeOf(
+      keyLength,
+      valueLength,
+      expiresAt === undefined ? 'stays' : 'expires',
+      draft.hasSlack,
+    )
     const refusal = this.#refusal(keyLength, valueLength, size)
     if (refusal !== undefined) return this.#isStale(key, draft) ? 'stale' : refusal
     const cache = entryTable.names.findOrCreate(key.cache)

@@ -4,10 +4,11 @@
  */
 import { hashFieldsMax, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { OperationEntry } from '../../replication/commands/operation.ts'
+import { Patch } from '../../replication/patch.ts'
 import type { KeyState } from '../key-state.ts'
 import { scriptWorkMax } from '../lua/limits.ts'
 import { CommandError, oversizedWrite } from '../wire/errors.ts'
-import { groupType, isName, memberBytes, type NewMember, StoredGroup } from './stored-group.ts'
+import { groupType, isName, memberBytes, type NewMember, type Rewritten, StoredGroup } from './stored-group.ts'
 
 /** The estimated CPU cost of opening a member, and of passing one earlier write, in nanoseconds. */
 const openWork = 500
@@ -39,7 +40,7 @@ export class Group implements OperationEntry {
   readonly valueBytes: number
   readonly effect: 'update' | 'overwrite'
   readonly #writes: Write | undefined
-  #rewritten: Pick<OperationEntry, 'value' | 'expiresAt'> | undefined
+  #rewritten: Rewritten | undefined
 
   static open(entry: OperationEntry | undefined, now: number): Group {
     const stored = new StoredGroup(entry, now)
@@ -58,7 +59,13 @@ export class Group implements OperationEntry {
   }
 
   get value(): Uint8Array {
-    return this.#rewrite().value
+    const { value } = this.#rewrite()
+    return value instanceof Patch ? value.value : value
+  }
+
+  get patch(): Patch | undefined {
+    const { value } = this.#rewrite()
+    return value instanceof Patch ? value : undefined
   }
 
   get expiresAt(): number | undefined {
@@ -96,16 +103,19 @@ export class Group implements OperationEntry {
     return new Group(fields, { name, id, entry, before, count: (before?.count ?? 0) + 1 })
   }
 
-  #rewrite(): Pick<OperationEntry, 'value' | 'expiresAt'> {
+  #rewrite(): Rewritten {
     if (this.#rewritten !== undefined) return this.#rewritten
-    const written = new Set<number>()
+    const changed = new Map<number, OperationEntry | undefined>()
+    const addedIds = new Set<number>()
     const added: NewMember[] = []
     for (let write = this.#writes; write !== undefined; write = write.before) {
-      if (!written.has(write.id) && write.entry !== undefined) added.push(write as NewMember)
-      written.add(write.id)
+      const { id, entry } = write
+      if (changed.has(id) || addedIds.has(id)) continue
+      if (id >= 0) changed.set(id, entry)
+      else addedIds.add(id)
+      if (id < 0 && entry !== undefined) added.push(write as NewMember)
     }
-    const kept = this.stored.offsets.filter((at) => !written.has(at))
-    this.#rewritten = this.stored.rewrite(kept, added, this.valueBytes)
+    this.#rewritten = this.stored.rewrite(changed, added, this.valueBytes)
     return this.#rewritten
   }
 }

@@ -10,17 +10,16 @@
 import {
   collectionTypeOf,
   collectionTypes,
-  FrameWriter,
   hashFieldsMax,
   hashItemHeadBytes as headBytes,
   hashItemEnd as itemEnd,
 } from '@ringhold/sdk/protocol'
 import type { OperationEntry } from '../../replication/commands/operation.ts'
+import { Patch, u32At } from '../../replication/patch.ts'
 import type { KeyState } from '../key-state.ts'
 import { NameSet } from '../types/name-set.ts'
 import { compareRanges } from '../types/stored-members.ts'
-import { copy } from '../wire/copy.ts'
-import { u32At } from '../wire/program.ts'
+import { editorOf, type ValueEditor } from '../types/value-editor.ts'
 
 export const groupType = 'application/vnd.ringhold.group'
 /** The content types of members, by their number in the stored form. */
@@ -35,6 +34,8 @@ export const memberTypes: readonly string[] = [
 const fieldsBytes = 10
 /** The least TTL of an entry that has members with and without a TTL, because leads need an expiry: 1,000 years. */
 const lastingMs = 31_557_600_000_000
+/** The time by which the entry of a large group may outlive its last member. */
+const expirySlackMs = 1_000
 /** The estimated CPU cost of passing one member, in nanoseconds. */
 const passWork = 30
 /** The names are indexed after this many searches. */
@@ -45,6 +46,12 @@ const empty = new Uint8Array(0)
 export interface NewMember {
   readonly name: Uint8Array
   readonly entry: OperationEntry
+}
+
+/** The value and the expiry of a group's entry after an operation. */
+export interface Rewritten {
+  readonly value: Uint8Array | Patch
+  readonly expiresAt: number | undefined
 }
 
 /** Returns the number of a content type in the stored form. Anything but a collection is a string. */
@@ -63,6 +70,7 @@ export class StoredGroup {
   /** The total size of the members in `offsets`. */
   readonly liveBytes: number = 0
   readonly #bytes: Uint8Array
+  readonly #patch: Patch | undefined
   readonly #expiresAt: number
   readonly #now: number
   #searches = 0
@@ -72,6 +80,7 @@ export class StoredGroup {
   constructor(entry: OperationEntry | undefined, now: number) {
     const bytes = entry?.contentType === groupType ? entry.value : empty
     this.#bytes = bytes
+    this.#patch = bytes === empty ? undefined : entry?.patch
     this.#expiresAt = entry?.expiresAt ?? now
     this.#now = now
     let at = 0
@@ -118,53 +127,88 @@ export class StoredGroup {
   entryAt(at: number): OperationEntry {
     const bytes = this.#bytes
     const fieldsAt = itemEnd(bytes, at)
-    const value = bytes.subarray(fieldsAt + fieldsBytes + headBytes, itemEnd(bytes, fieldsAt + fieldsBytes))
+    const [from, to] = [fieldsAt + fieldsBytes + headBytes, itemEnd(bytes, fieldsAt + fieldsBytes)]
+    const value = bytes.subarray(from, to)
+    const patch = this.#patch && Patch.keeping(this.#patch.base, from, to)
     const contentType = memberTypes[this.typeAt(at)] as string
-    return { value, valueBytes: value.length, contentType, expiresAt: this.#expiryAt(fieldsAt) }
+    return { value, valueBytes: value.length, patch, contentType, expiresAt: this.#expiryAt(fieldsAt) }
   }
 
   /**
-   * Returns the value and the expiry of a group that has the members at the offsets `kept` and the members `added`, which
-   * take `bytes` bytes together. Expiry times are rounded down to milliseconds, so that rewrites do not shift them.
+   * Returns the group after some writes, which then has `bytes` bytes. `changed` has the new entries of stored members by
+   * their offsets, and undefined for deleted ones. Members keep their places, so that a patch has only what has changed.
+   * Expiry times are rounded down to milliseconds, so that rewrites do not shift them.
    */
   rewrite(
-    kept: readonly number[],
+    changed: ReadonlyMap<number, OperationEntry | undefined>,
     added: readonly NewMember[],
     bytes: number,
-  ): Pick<OperationEntry, 'value' | 'expiresAt'> {
+  ): Rewritten {
     const stored = this.#bytes
-    const expiries = kept.map((at) => this.#expiryAt(itemEnd(stored, at)))
-    for (const { entry } of added) expiries.push(entry.expiresAt)
-    const expiresAt = lastExpiryOf(expiries, this.#now)
-    const writer = new FrameWriter(bytes)
-    let nth = 0
-    const writeExpiry = (): void => {
-      const own = expiries[nth++]
-      writer.u8(own === undefined ? 0 : 1)
-      writer.u53(own === undefined ? 0 : (expiresAt as number) - Math.floor(own))
+    const expiries: (number | undefined)[] = added.map(({ entry }) => entry.expiresAt)
+    for (const at of this.offsets) if (!changed.has(at)) expiries.push(this.#expiryAt(itemEnd(stored, at)))
+    for (const entry of changed.values()) if (entry !== undefined) expiries.push(entry.expiresAt)
+    const expiresAt = this.#entryExpiryOf(expiries)
+    const leadOf = (own: number | undefined) =>
+      own === undefined ? undefined : (expiresAt as number) - Math.floor(own)
+    const editor = editorOf(stored, this.#patch, bytes)
+    const writeEntry = (entry: OperationEntry): void => {
+      editor.insert(1).u8(typeNumberOf(entry.contentType))
+      writeLead(editor, leadOf(entry.expiresAt))
+      editor.insert(headBytes).u32(entry.valueBytes)
+      editor.append(entry)
     }
-    for (const at of kept) {
+    for (const at of this.offsets) {
       const fieldsAt = itemEnd(stored, at)
-      copy(writer, stored, at, fieldsAt + 1)
-      writeExpiry()
-      copy(writer, stored, fieldsAt + fieldsBytes, itemEnd(stored, fieldsAt + fieldsBytes))
+      const end = itemEnd(stored, fieldsAt + fieldsBytes)
+      const lead = leadOf(this.#expiryAt(fieldsAt))
+      const entry = changed.get(at)
+      if (entry !== undefined) {
+        editor.keep(at, fieldsAt)
+        writeEntry(entry)
+      } else if (changed.has(at)) continue
+      else if (lead === this.#leadAt(fieldsAt)) editor.keep(at, end)
+      else {
+        editor.keep(at, fieldsAt + 1)
+        writeLead(editor, lead)
+        editor.keep(fieldsAt + fieldsBytes, end)
+      }
     }
     for (const { name, entry } of added) {
-      writer.u32(name.length)
-      writer.raw(name)
-      writer.u8(typeNumberOf(entry.contentType))
-      writeExpiry()
-      writer.u32(entry.valueBytes)
-      writer.raw(entry.value)
+      editor.insert(headBytes).u32(name.length)
+      editor.insert(name.length).raw(name)
+      writeEntry(entry)
     }
-    return { value: writer.bytes, expiresAt }
+    return { value: editor.finish(), expiresAt }
+  }
+
+  /**
+   * Returns the expiry of an entry whose members expire at the given times. A new expiry changes every lead, so a patched
+   * entry keeps its old one while that is close enough, and otherwise gets some slack.
+   */
+  #entryExpiryOf(expiries: readonly (number | undefined)[]): number | undefined {
+    const needed = lastExpiryOf(expiries, this.#now)
+    if (needed === undefined || this.#patch === undefined) return needed
+    const slackMs = needed - this.#now > lastingMs / 2 ? lastingMs / 2 : expirySlackMs
+    const old = Math.floor(this.#expiresAt)
+    return old >= needed && old <= needed + slackMs ? old : needed + slackMs
+  }
+
+  #leadAt(fieldsAt: number): number | undefined {
+    const bytes = this.#bytes
+    return bytes[fieldsAt + 1] === 0 ? undefined : u32At(bytes, fieldsAt + 2) + u32At(bytes, fieldsAt + 6) * 2 ** 32
   }
 
   #expiryAt(fieldsAt: number): number | undefined {
-    const bytes = this.#bytes
-    if (bytes[fieldsAt + 1] === 0) return undefined
-    return this.#expiresAt - (u32At(bytes, fieldsAt + 2) + u32At(bytes, fieldsAt + 6) * 2 ** 32)
+    const lead = this.#leadAt(fieldsAt)
+    return lead === undefined ? undefined : this.#expiresAt - lead
   }
+}
+
+function writeLead(editor: ValueEditor, lead: number | undefined): void {
+  const writer = editor.insert(fieldsBytes - 1)
+  writer.u8(lead === undefined ? 0 : 1)
+  writer.u53(lead ?? 0)
 }
 
 /** Returns whether a range of bytes equals a name. */

@@ -80,9 +80,7 @@ function applySettings(key: KeyState, { renewTtl, tags, countsCopies }: Operatio
   if (renewTtl) key.expire(key.settings.defaultTtlMs)
   const merged = tags === undefined ? entry.tags : mergedTags(entry.tags, tags)
   if (merged === entry.tags && (key.isWritten || !countsCopies)) return
-  const { value, valueBytes, contentType, expiresAt, effect = 'touch' } = key.entry as OperationEntry
-  key.entry = { value, valueBytes, contentType, expiresAt, tags: merged, effect }
-  key.isWritten = true
+  key.retag(merged)
 }
 
 /** Returns the union of two lists of tags, which is `own` itself if that has them all. Throws if it is too long. */

@@ -1,11 +1,5 @@
 /** The typed operations on a sorted set. */
-import {
-  collectionTypes,
-  float64At,
-  hashItemHeadBytes,
-  type OperationHead,
-  RingholdError,
-} from '@ringhold/sdk/protocol'
+import { collectionTypes, float64At, type OperationHead, RingholdError } from '@ringhold/sdk/protocol'
 import type { KeyState } from '../key-state.ts'
 import { inStoredOrder, type NamedMember } from '../types/member-order.ts'
 import { StoredMembers } from '../types/stored-members.ts'
@@ -31,12 +25,7 @@ export function getRange(key: KeyState, _: Request, head: OperationHead): Uint8A
   if (count <= 0) return absentResult
   const lowest = descending ? to - offset - count : from + offset
   const firstRank = descending ? set.size - to + offset : lowest
-  return bytesResult(set.bytes.subarray(offsetOf(set, lowest), offsetOf(set, lowest + count)), numbersResult(firstRank))
-}
-
-function offsetOf(set: StoredMembers, rank: number): number {
-  if (rank === set.size) return set.bytes.length
-  return set.memberOf(rank).byteOffset - set.bytes.byteOffset - hashItemHeadBytes
+  return bytesResult(set.elements(lowest, lowest + count), numbersResult(firstRank))
 }
 
 export function countRange(key: KeyState, _: Request, head: OperationHead): Uint8Array {

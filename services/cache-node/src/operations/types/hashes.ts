@@ -1,4 +1,4 @@
-/** The commands on hashes. A hash is one entry, so every change writes and replicates all of its fields. */
+/** The commands on hashes. A hash is one entry (stored-hash.ts). */
 import { collectionTypes, hashFieldsMax } from '@ringhold/sdk/protocol'
 import { incremented } from '../../replication/commands/counter.ts'
 import type { Arguments, Command } from '../command.ts'
@@ -17,9 +17,10 @@ const type = collectionTypes.hash
 const ofPairs = { arity: -4, isVariadic: true, check: checkPairs } as const
 
 const scan = scanOf(read, (hash, matches) => {
-  const page = new Slices(hash.bytes, 2 * hash.size)
+  const { bytes } = hash
+  const page = new Slices(bytes, 2 * hash.size)
   hash.each((nameFrom, nameTo, valueFrom, valueTo) => {
-    if (!matches(hash.bytes.subarray(nameFrom, nameTo))) return
+    if (!matches(bytes.subarray(nameFrom, nameTo))) return
     page.add(nameFrom, nameTo)
     page.add(valueFrom, valueTo)
   })

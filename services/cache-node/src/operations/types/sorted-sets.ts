@@ -1,4 +1,4 @@
-/** The commands on sorted sets. A sorted set is one entry, so every change writes and replicates all of its members. */
+/** The commands on sorted sets. A sorted set is one entry (stored-members.ts). */
 import { collectionTypes } from '@ringhold/sdk/protocol'
 import type { Arguments, Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'

@@ -1,6 +1,7 @@
 /**
  * The parts that hashes, sets and sorted sets share (their formats are in the SDK's collection-format.ts). A collection
- * is one entry, so a command passes over its bytes, and a change builds a new value.
+ * is one entry, so a command passes over its bytes, and a change builds a new value. A large one has an index instead
+ * (element-index.ts), and a change to it is a patch.
  */
 import {
   type CollectionType,
@@ -10,16 +11,26 @@ import {
   hashItemEnd,
   hashItemHeadBytes as headBytes,
 } from '@ringhold/sdk/protocol'
+import type { Patch, PatchBase } from '../../replication/patch.ts'
 import type { KeyState } from '../key-state.ts'
 import { CommandError, oversizedWrite, wrongType } from '../wire/errors.ts'
 import { type IntegerArray, integerArray } from '../wire/integer-array.ts'
 import type { Request } from '../wire/request.ts'
+import { ElementIndex } from './element-index.ts'
 import { NameSet } from './name-set.ts'
+import { editorOf, type ValueEditor } from './value-editor.ts'
 
 /** The estimated CPU cost per element, in nanoseconds: for skipping it, and for looking it up or listing it. */
 const passWork = 20
 export const namedWork = 300
+/** Up to this many names are looked up in an index one by one. More are found in one pass over the collection. */
+const indexedNames = 16
 const empty = new Uint8Array(0)
+/**
+ * The offsets of the elements of a collection without an index. All instances share it, so an instance must not be used
+ * after the next one was created. That holds because a command has one key, and runs to its end before the next.
+ */
+const sharedStarts = new Int32Array(hashFieldsMax + 1)
 
 /**
  * The elements that a command names, numbered from 0 in the order of their first appearance. They are kept in parallel
@@ -42,26 +53,54 @@ export interface Found {
 export class StoredCollection {
   /** The number of elements, which is 0 if the key does not exist. */
   readonly size: number
-  readonly bytes: Uint8Array
   readonly type: CollectionType
+  /** The buffer of `bytes`. It is certain to have only the elements that `find` has found or `load` has loaded. */
+  protected readonly sparse: Uint8Array
   protected readonly key: KeyState
+  /** The offset of each element, followed by the end of the value. */
+  readonly #starts: Int32Array
+  readonly #patch: Patch | undefined
+  /** The value from which the elements are loaded, and its index, if it has one. */
+  readonly #source: PatchBase | undefined
+  readonly #index: ElementIndex | undefined
 
-  /** Throws if the key holds another type or a corrupt value. `starts` receives the offset of each element. */
-  constructor(key: KeyState, type: CollectionType, starts?: Int32Array) {
+  /** Throws if the key holds another type or a corrupt value. */
+  constructor(key: KeyState, type: CollectionType) {
     const { entry } = key
     if (entry !== undefined && key.contentType !== type.contentType) throw wrongType
     this.key = key
     this.type = type
-    this.bytes = entry?.value ?? empty
-    const size = entry === undefined ? 0 : countElements(type, this.bytes, starts)
+    const patch = entry?.patch
+    const source = patch?.isUnchanged && patch.base.keepsIndex ? patch.base : undefined
+    this.#patch = patch
+    this.#source = source
+    this.#index = source && indexOf(source, type)
+    this.#starts = this.#index?.starts ?? sharedStarts
+    this.sparse = source?.sparse ?? entry?.value ?? empty
+    let size = this.#index?.size
+    if (source === undefined) size = entry === undefined ? 0 : countElements(type, this.sparse, sharedStarts)
+    // An index is charged like a pass, so that the limits of a script do not depend on whether it had to be built.
     key.work += passWork * (size ?? hashFieldsMax)
     if (size === undefined) throw corrupt(type)
     this.size = size
+    this.#starts[size] = this.sparse.length
+  }
+
+  /** The whole value. */
+  get bytes(): Uint8Array {
+    return this.elements(0, this.size)
+  }
+
+  /** Returns the stored form of the elements from one rank up to another, which is exclusive. */
+  elements(from: number, to: number): Uint8Array {
+    const [start, end] = [this.startOf(from), this.startOf(to)]
+    this.#source?.load(start, end)
+    return end - start === this.sparse.length ? this.sparse : this.sparse.subarray(start, end)
   }
 
   /** Looks up the names in every `step`th argument of a request, starting with the argument `first`. */
   find(request: Request, step: number, first = 2): Found {
-    const { bytes, type } = this
+    const { sparse: bytes, type } = this
     const capacity = Math.ceil((request.count - first) / step)
     const names = new NameSet(request.bytes, capacity, this.key.keyHash)
     const named = integerArray(capacity)
@@ -79,7 +118,9 @@ export class StoredCollection {
     // Most commands have one name, whose last byte rules out most elements without a call.
     const lastByte =
       capacity === 1 && request.lengthOf(first) > 0 ? (request.bytes[request.to(first) - 1] as number) : -1
-    for (let at = 0; at < bytes.length; ) {
+    const ranks = this.#candidates(request, step, first, capacity)
+    for (let nth = 0, count = ranks?.length ?? this.size; nth < count; nth++) {
+      const at = ranks === undefined ? this.startOf(nth) : this.load(ranks[nth] as number)
       const nameEnd = hashItemEnd(bytes, at)
       const mayMatch = lastByte < 0 || bytes[nameEnd - 1] === lastByte
       const element = mayMatch ? names.numberOf(bytes, at + headBytes, nameEnd) : -1
@@ -88,11 +129,36 @@ export class StoredCollection {
         offsets[element] = at
         present[presentCount++] = element
       }
-      at = elementEnd(type, bytes, nameEnd)
     }
     this.key.work += names.work + namedWork * capacity
     if (isRepeated) throw corrupt(type)
     return { count: names.size, presentCount, named, present, indexes, offsets }
+  }
+
+  /** Returns the ascending ranks of the elements that may have a request's names, or undefined after loading all. */
+  #candidates(request: Request, step: number, first: number, names: number): number[] | undefined {
+    const index = this.#index
+    if (index === undefined || names > indexedNames) return void this.#source?.load(0, this.sparse.length)
+    const ranks = new Set<number>()
+    for (let at = first; at < request.count; at += step)
+      index.addCandidates(ranks, request.bytes, request.from(at), request.to(at))
+    return [...ranks].sort((one, other) => one - other)
+  }
+
+  /** Returns the offset of the element with a rank, or the end of the value for the rank `size`. */
+  protected startOf(rank: number): number {
+    return this.#starts[rank] as number
+  }
+
+  /** Makes sure that `sparse` has the element with a rank, and returns its offset. */
+  protected load(rank: number): number {
+    this.#source?.load(this.startOf(rank), this.startOf(rank + 1))
+    return this.startOf(rank)
+  }
+
+  /** Returns an editor for the next value, which has `length` bytes. */
+  protected edit(length: number): ValueEditor {
+    return editorOf(this.sparse, this.#patch, length)
   }
 
   /** Throws unless the collection may have this many elements and bytes. */
@@ -100,11 +166,12 @@ export class StoredCollection {
     const { key, type } = this
     if (size > hashFieldsMax) throw tooManyElements(type, `the ${type.noun} would have ${size}`)
     key.checkGrowth(length)
-    if (length > this.bytes.length) key.checkGroupGrowth?.(length)
+    if (length > this.sparse.length) key.checkGroupGrowth?.(length)
   }
 
   /** Stores the new value, which has `size` elements, or deletes the key if no element is left. */
-  protected write(bytes: Uint8Array, size: number, effect: 'update' | 'overwrite'): void {
+  protected write(editor: ValueEditor, size: number, effect: 'update' | 'overwrite'): void {
+    const bytes = editor.finish()
     this.key.work += bytes.length
     this.key.fullness = Math.max(size / hashFieldsMax, bytes.length / this.key.settings.valueBytesMax)
     if (bytes.length === 0) this.key.delete()
@@ -113,8 +180,17 @@ export class StoredCollection {
 
   /** Returns the end of the element that starts at an offset. */
   protected endOf(at: number): number {
-    return elementEnd(this.type, this.bytes, hashItemEnd(this.bytes, at))
+    return elementEnd(this.type, this.sparse, hashItemEnd(this.sparse, at))
   }
+}
+
+/** Returns the index of a large value, which is built unless it has been kept. Returns undefined for a corrupt value. */
+function indexOf(source: PatchBase, type: CollectionType): ElementIndex | undefined {
+  const kept = source.index
+  const index = kept instanceof ElementIndex && kept.type === type ? kept : ElementIndex.of(type, source.value)
+  // Setting the index also counts as its use.
+  source.index = index
+  return index
 }
 
 /** Returns the error for exceeding `hashFieldsMax`. `subject` is the start of the message, up to the number. */

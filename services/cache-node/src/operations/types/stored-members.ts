@@ -2,14 +2,7 @@
  * Reads and changes the members of a set or a sorted set. Both are stored in order, so a member is addressed by its
  * rank, and found by binary search. A plain set behaves like a sorted set in which every score is 0.
  */
-import {
-  type CollectionType,
-  FrameWriter,
-  hashFieldsMax,
-  hashItemEnd,
-  hashItemHeadBytes as headBytes,
-} from '@ringhold/sdk/protocol'
-import type { KeyState } from '../key-state.ts'
+import { hashItemEnd, hashItemHeadBytes as headBytes } from '@ringhold/sdk/protocol'
 import { copy } from '../wire/copy.ts'
 import type { Request } from '../wire/request.ts'
 import { Slices } from '../wire/slices.ts'
@@ -22,20 +15,10 @@ const compareWork = 60
 const searchedNames = 8_192
 /** Beyond this many bytes, Node's native comparison is faster than a loop. */
 const nativeCompareBytes = 64
-/**
- * The offset of each member, followed by the end of the value. All instances share it, so an instance must not be used
- * after the next one was created. That holds because a command has one key, and runs to its end before the next.
- */
-const starts = new Int32Array(hashFieldsMax + 1)
 const scoreBytes = new Uint8Array(8)
 const scoreView = new DataView(scoreBytes.buffer)
 
 export class StoredMembers extends StoredCollection {
-  constructor(key: KeyState, type: CollectionType) {
-    super(key, type, starts)
-    starts[this.size] = this.bytes.length
-  }
-
   /** Returns the first rank from `low` up to `high` for which `isBefore` is false, or else `high`. */
   search(isBefore: (rank: number) => boolean, low = 0, high = this.size): number {
     while (low < high) {
@@ -48,7 +31,7 @@ export class StoredMembers extends StoredCollection {
 
   /** Returns the rank of the member that starts at an offset, which `find` has returned. */
   rankAt(offset: number): number {
-    return this.search((rank) => startOf(rank) < offset)
+    return this.search((rank) => this.startOf(rank) < offset)
   }
 
   /** Returns the rank of each member that a command on a plain set names, or -1 if the set does not have it. */
@@ -70,24 +53,24 @@ export class StoredMembers extends StoredCollection {
 
   /** Compares the bytes of a member with a range of a buffer. The result is negative if the member comes first. */
   compare(rank: number, other: Uint8Array, from: number, to: number): number {
-    const at = startOf(rank)
+    const at = this.load(rank)
     this.key.work += compareWork + ((to - from) >>> 3)
-    return compareRanges(this.bytes, at + headBytes, hashItemEnd(this.bytes, at), other, from, to)
+    return compareRanges(this.sparse, at + headBytes, hashItemEnd(this.sparse, at), other, from, to)
   }
 
   memberOf(rank: number): Uint8Array {
-    const at = startOf(rank)
-    return this.bytes.subarray(at + headBytes, hashItemEnd(this.bytes, at))
+    const at = this.load(rank)
+    return this.sparse.subarray(at + headBytes, hashItemEnd(this.sparse, at))
   }
 
   scoreOf(rank: number): number {
-    return this.type.name === 'set' ? 0 : this.scoreAt(startOf(rank))
+    return this.type.name === 'set' ? 0 : this.scoreAt(this.load(rank))
   }
 
-  /** Returns the score of the member of a sorted set that starts at an offset. */
+  /** Returns the score of the member of a sorted set that starts at an offset, which `find` has returned. */
   scoreAt(offset: number): number {
-    const from = hashItemEnd(this.bytes, offset)
-    for (let at = 0; at < scoreBytes.length; at++) scoreBytes[at] = this.bytes[from + at] as number
+    const from = hashItemEnd(this.sparse, offset)
+    for (let at = 0; at < scoreBytes.length; at++) scoreBytes[at] = this.sparse[from + at] as number
     const score = scoreView.getFloat64(0, true)
     if (Number.isNaN(score)) throw corrupt(this.type)
     return score
@@ -95,10 +78,10 @@ export class StoredMembers extends StoredCollection {
 
   /** Returns the members with the given ranks as a reply. */
   list(ranks: readonly number[], shape: Slices['shape'] = 'array'): Slices {
-    const reply = new Slices(this.bytes, ranks.length, shape)
+    const reply = new Slices(this.sparse, ranks.length, shape)
     for (const rank of ranks) {
-      const at = startOf(rank)
-      reply.add(at + headBytes, hashItemEnd(this.bytes, at))
+      const at = this.load(rank)
+      reply.add(at + headBytes, hashItemEnd(this.sparse, at))
     }
     this.key.work += namedWork * ranks.length
     return reply
@@ -106,7 +89,7 @@ export class StoredMembers extends StoredCollection {
 
   /** Removes the members with the given ranks, which must be distinct, and returns their number. */
   remove(ranks: readonly number[]): number {
-    if (ranks.length > 0) this.#rewrite(ranks, [], this.bytes, 'update')
+    if (ranks.length > 0) this.#rewrite(ranks, [], this.sparse, 'update')
     return ranks.length
   }
 
@@ -154,9 +137,9 @@ export class StoredMembers extends StoredCollection {
     source: Uint8Array,
     effect: 'update' | 'overwrite',
   ): void {
-    const { bytes, size, type } = this
+    const { sparse: bytes, size, type } = this
     let length = bytes.length
-    for (const rank of removed) length -= startOf(rank + 1) - startOf(rank)
+    for (const rank of removed) length -= this.startOf(rank + 1) - this.startOf(rank)
     for (const { from, to } of added) length += headBytes + to - from + type.tailBytes
     const newSize = size - removed.length + added.length
     this.key.work += namedWork * (removed.length + added.length)
@@ -166,17 +149,18 @@ export class StoredMembers extends StoredCollection {
     const sorted = inStoredOrder(source, added)
     if (added.length > 1) this.key.work += 2 * compareWork * (added.length - 1)
     const places = this.#placesOf(source, sorted)
-    const writer = new FrameWriter(length)
+    const editor = this.edit(length)
     let [next, gap] = [0, 0]
     const copyUpTo = (end: number): void => {
       for (; gap < gaps.length && (gaps[gap] as number) < end; next = (gaps[gap++] as number) + 1)
-        copy(writer, bytes, startOf(next), startOf(gaps[gap] as number))
-      copy(writer, bytes, startOf(next), startOf(end))
+        editor.keep(this.startOf(next), this.startOf(gaps[gap] as number))
+      editor.keep(this.startOf(next), this.startOf(end))
       next = end
     }
     for (let at = 0; at < sorted.length; at++) {
       const { from, to, score } = sorted[at] as NamedMember
       copyUpTo(places[at] as number)
+      const writer = editor.insert(headBytes + to - from + type.tailBytes)
       writer.u32(to - from)
       copy(writer, source, from, to)
       // Adding 0 turns -0 into 0, as Redis does in a small sorted set.
@@ -184,12 +168,8 @@ export class StoredMembers extends StoredCollection {
       copy(writer, scoreBytes, 0, type.tailBytes)
     }
     copyUpTo(size)
-    this.write(writer.buffer, newSize, effect)
+    this.write(editor, newSize, effect)
   }
-}
-
-function startOf(rank: number): number {
-  return starts[rank] as number
 }
 
 /** Returns the ranks from `from` up to `to`, which is exclusive. */

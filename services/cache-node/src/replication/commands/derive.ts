@@ -7,6 +7,7 @@ import { freshOf } from '../../store/content-types.ts'
 import type { Entry } from '../../store/store.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
 import type { NodeCommand } from '../node-command.ts'
+import type { Patch } from '../patch.ts'
 import { counterType, incremented } from './counter.ts'
 
 /**
@@ -22,6 +23,8 @@ export type WriteEffect = 'touch' | 'update' | 'overwrite'
 export interface DerivedWrite {
   /** The entry to store, or undefined to delete the key. */
   readonly entry: Omit<Entry, 'version'> | undefined
+  /** The new value as a change to the large value with this version. If it is present, `entry.value` is empty. */
+  readonly patched?: { readonly patch: Patch; readonly baseVersion: Version } | undefined
   readonly effect: WriteEffect
   /** Whether the deduplication table saves the reply, to answer retries. */
   readonly isReplySaved: boolean

@@ -7,22 +7,30 @@
  *
  * A later value includes the earlier commands. If it could reach a replica without their records, that replica could
  * not recognize their retries after a failover, and would apply them twice.
+ *
+ * The deferred writes of a large value share one draft (draft.ts), which is sent with the last of them.
  */
 
 import type { Entry } from '../../store/store.ts'
 import { reduced } from '../counts.ts'
 import type { NodeCommand } from '../node-command.ts'
 import { isSameKey } from '../record.ts'
+import type { Draft } from './draft.ts'
 import type { Write } from './in-flight-write.ts'
 import { slotOf } from './key-queues.ts'
 import { mapWithout } from './map-without.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 
 /**
- * The largest unreplicated value that the next update of its key may use as input. This bounds the memory of the writes
- * that wait for the next group commit.
+ * The largest value of which each write in a group commit may have its own copy. The next update of a larger value can
+ * build on it before it is replicated only if both are patches.
  */
 export const groupCommitBytesMax = 1_024
+
+/** The entry that a key will have after its in-flight writes. If it has a draft, that owns the value. */
+export interface PendingEntry extends Entry {
+  readonly draft?: Draft
+}
 
 /** The in-flight read-modify-writes of one key. */
 interface Run {
@@ -59,12 +67,13 @@ export class GroupCommit {
    * Returns the entry that a key will have after its in-flight writes, as input for the next update of the key. Returns
    * undefined if it is unknown or too large. `inFlight` counts all in-flight writes with the key hash `slot`.
    */
-  pendingEntry(command: NodeCommand, slot: number, inFlight: number): Entry | undefined {
+  pendingEntry(command: NodeCommand, slot: number, inFlight: number): PendingEntry | undefined {
     const run = this.#runs.get(slot)
     if (run === undefined || run.sent + run.deferred.length !== inFlight) return undefined
-    const { location, change } = run.last
-    const isSmall = change.type === 'entry' && change.value.length <= groupCommitBytesMax
-    return isSmall && isSameKey(location, command) ? change : undefined
+    const { location, change, draft } = run.last
+    if (change.type !== 'entry' || !isSameKey(location, command)) return undefined
+    if (draft === undefined) return change.value.length <= groupCommitBytesMax ? change : undefined
+    return command.operation === undefined || draft.isFull ? undefined : { ...change, draft }
   }
 
   /**
@@ -74,7 +83,7 @@ export class GroupCommit {
   add(write: Write): boolean {
     const { requests } = this.#replicas
     const run = this.#runs.get(write.slot)
-    if (run !== undefined && (run.deferred.length > 0 || run.requests !== requests)) {
+    if (run !== undefined && (run.deferred.length > 0 || run.requests !== requests || write.draft !== undefined)) {
       write.location.detach()
       run.deferred.push(write)
     } else if (!this.#send(write)) return false
@@ -94,6 +103,11 @@ export class GroupCommit {
       this.#runs = mapWithout(this.#runs, slot)
       return
     }
+    if (run.last.draft !== undefined) {
+      run.sent = deferred.splice(0).length
+      if (!this.#send(run.last)) run.last.onReplicaResult(run.last, false)
+      return
+    }
     // The writes must leave in one request, so stop if a replica's buffer fills up and is flushed.
     run.requests = this.#replicas.requests
     const unsent: Write[] = []
@@ -107,6 +121,7 @@ export class GroupCommit {
 
   /** Appends a write to its replicas' send buffers, and returns whether it must wait for any replica. */
   #send(write: Write): boolean {
+    write.draft?.close()
     this.#replicas.send(write, this.#replicas.of(write.location.token))
     return write.pendingReplicas > 0
   }

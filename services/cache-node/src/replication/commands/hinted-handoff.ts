@@ -4,7 +4,7 @@
  *
  * A hint stores a key rather than a value, so it is small and never outdated. It also carries the write's idempotency
  * key, so that the replica can deduplicate a retry. Hints are limited in size and age; anti-entropy repair covers the
- * ones that are dropped.
+ * ones that are dropped. A large value with many missed patches is sent once, and its other hints become receipts.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 import type { Change, KeyLocation } from '../../store/store.ts'
@@ -13,13 +13,13 @@ import type { ReplicationContext } from '../context.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
 import type { FloorExchange } from '../floor-exchange.ts'
 import type { PeerStates } from '../peer-states.ts'
-import { recordOf } from '../record.ts'
+import { keyReferenceText, recordOf } from '../record.ts'
 import type { ReplicaProgress } from '../replica-progress.ts'
 import type { RetainedAccount } from '../retained-account.ts'
 import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { ReplicatedRecord, RpcResult } from '../wire/messages.ts'
-import { encodeRecords } from '../wire/records.ts'
+import { encodeRecords, receipt } from '../wire/records.ts'
 import type { Write } from './in-flight-write.ts'
 
 /** The estimated memory of a hint, not counting its key and its saved reply's value. */
@@ -35,14 +35,22 @@ const batchMax = 256
  * resending a batch that is merely slow would add to the load that delays it.
  */
 const slowestBytesPerMs = 2_048
+const confirmedKeysKept = 1_024
 
 interface Hint {
   readonly location: KeyLocation
   readonly version: Version
   readonly idempotencyKey: IdempotencyKey | undefined
+  readonly isPatch: boolean
   readonly at: number
   /** The estimated memory of the hint. */
   readonly bytes: number
+}
+
+/** A hint that is being replayed, with the version of its record. */
+interface SentHint {
+  readonly hint: Hint
+  readonly version: Version
 }
 
 interface HintBacklog {
@@ -50,6 +58,8 @@ interface HintBacklog {
   bytes: number
   /** How many hints at the front of the backlog are being replayed. */
   inFlight: number
+  /** For the keys with missed patches, the version that the owner has confirmed during this replay. */
+  readonly confirmed: Map<string, Version>
 }
 
 export interface HintedHandoffOptions {
@@ -88,6 +98,11 @@ function hintedReplyOf({ savedReply }: Write): Outcome | undefined {
   if (savedReply?.type !== 'hit') return savedReply
   const { value } = savedReply
   return value.length > hintedReplyBytesMax ? undefined : { ...savedReply, value: new Uint8Array(value) }
+}
+
+/** Returns the receipt for a write that the replica's value includes, or undefined if it has no idempotency key. */
+function receiptFor({ location: { cache, key }, idempotencyKey }: Hint): ReplicatedRecord | undefined {
+  return idempotencyKey && { ...receipt, cache, key, idempotencyKey }
 }
 
 export class HintedHandoff {
@@ -130,9 +145,11 @@ export class HintedHandoff {
     const location = { token, cache, key: new Uint8Array(key) }
     const { client, sequence } = write
     const idempotencyKey = sequence === 0 ? undefined : { client, sequence, savedReply }
-    const backlog = this.#backlogs.get(owner) ?? { hints: [], bytes: 0, inFlight: 0 }
+    const backlog: HintBacklog = this.#backlogs.get(owner) ?? { hints: [], bytes: 0, inFlight: 0, confirmed: new Map() }
     this.#backlogs.set(owner, backlog)
-    backlog.hints.push({ location, version: write.change.version, idempotencyKey, at: this.#context.now, bytes })
+    const { version } = write.change
+    const isPatch = write.derived?.patched !== undefined
+    backlog.hints.push({ location, version, idempotencyKey, isPatch, at: this.#context.now, bytes })
     backlog.bytes += bytes
     this.#options.retained.add('hints', bytes)
     this.#size++
@@ -155,16 +172,17 @@ export class HintedHandoff {
   /** This is separate from `replay`, because V8 would allocate the closure's context after every replicated write. */
   #replayBatch(owner: string, backlog: HintBacklog): void {
     const records: ReplicatedRecord[] = []
-    const locations: KeyLocation[] = []
+    const sent: SentHint[] = []
     let bytes = 0
     while (records.length + 1 < batchMax && bytes < this.#context.settings.pageBytesMax) {
       const hint = backlog.hints[backlog.inFlight]
       if (hint === undefined) break
       backlog.inFlight++
-      const record = this.#recordFor(hint)
+      const isConfirmed = hint.isPatch && hint.version <= (backlog.confirmed.get(keyReferenceText(hint.location)) ?? 0)
+      const record = isConfirmed ? receiptFor(hint) : this.#recordFor(hint)
       if (record === undefined) continue
       records.push(record)
-      locations.push(hint.location)
+      sent.push({ hint, version: record.version })
       bytes += record.type === 'entry' ? record.value.length : 0
     }
     if (records.length === 0) {
@@ -172,7 +190,7 @@ export class HintedHandoff {
       return
     }
     const timeoutMs = this.#context.settings.replicaTimeoutMs + Math.floor(bytes / slowestBytesPerMs)
-    const onResult = (outcome: RpcResult) => this.#replayCompleted(owner, backlog, { locations, outcome })
+    const onResult = (outcome: RpcResult) => this.#replayCompleted(owner, backlog, { sent, outcome })
     this.#options.rpc.request(owner, { type: 'apply', records: encodeRecords(records) }, onResult, timeoutMs)
   }
 
@@ -221,7 +239,7 @@ export class HintedHandoff {
   #replayCompleted(
     owner: string,
     backlog: HintBacklog,
-    { locations, outcome }: { locations: KeyLocation[]; outcome: RpcResult },
+    { sent, outcome }: { sent: readonly SentHint[]; outcome: RpcResult },
   ): void {
     if (this.#backlogs.get(owner) !== backlog) return
     if (outcome.type !== 'reply' || outcome.reply.type !== 'applied') {
@@ -229,8 +247,17 @@ export class HintedHandoff {
       return
     }
     const { results } = outcome.reply
-    for (const [at, location] of locations.entries()) if (results[at] !== 'stored') this.leaveToRepair(owner, location)
+    for (const [at, { hint, version }] of sent.entries()) {
+      if (results[at] !== 'stored') this.leaveToRepair(owner, hint.location)
+      else if (hint.isPatch && version > 0) this.#confirm(backlog, hint.location, version)
+    }
     this.#delivered(owner, backlog)
+  }
+
+  #confirm({ confirmed }: HintBacklog, location: KeyLocation, version: Version): void {
+    // The hints of one key are usually close together, so forgetting only costs another copy of a few values.
+    if (confirmed.size >= confirmedKeysKept) confirmed.clear()
+    confirmed.set(keyReferenceText(location), version)
   }
 
   #delivered(owner: string, backlog: HintBacklog): void {

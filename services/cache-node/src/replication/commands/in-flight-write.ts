@@ -6,12 +6,15 @@ import type { NodeCommand } from '../node-command.ts'
 import type { Pooled } from '../object-pool.ts'
 import type { CommandCallback } from './command-result.ts'
 import type { DerivedWrite } from './derive.ts'
+import type { Draft } from './draft.ts'
 
 /** Called once per replica, when it replies to a write or times out. `isStored` says whether it stored the write. */
 export type ReplicaCallback = (write: Write, isStored: boolean) => void
 
 /** The result of applying a write to the local store. */
 export type Applied = 'created' | 'replaced' | 'deleted' | 'absent'
+
+const none: readonly Write[] = []
 
 /**
  * An in-flight write: the change that it makes, and the progress of its replication. Its key and value first point into
@@ -42,6 +45,10 @@ export class Write implements IdempotencyKey, Pooled {
    * The new entry and the reply that a read-modify-write, such as an increment, computed. Undefined for plain writes.
    */
   derived: DerivedWrite | undefined = undefined
+  /** The large value that the write has changed. It passes to the next write that changes it before it is sent. */
+  draft: Draft | undefined = undefined
+  /** Whether `ModifyBudget` counts the write. */
+  isLarge = false
   /** Whether the write may be replicated together with other updates of its key (group-commit.ts). */
   usesGroupCommit = false
   /** The 16-bit hash of the key, by which key-queues.ts orders writes to the same key. */
@@ -94,6 +101,11 @@ export class Write implements IdempotencyKey, Pooled {
 
   get parts(): object[] {
     return [this.location, this.entry]
+  }
+
+  /** The earlier writes that are replicated and applied as a part of this one. */
+  get included(): readonly Write[] {
+    return this.draft === undefined ? none : this.draft.earlier
   }
 
   /** The write's idempotency key, or undefined if it has none. */

@@ -14,7 +14,9 @@ import { reduced } from '../counts.ts'
 import type { NodeCommand } from '../node-command.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { isDerived } from './derive.ts'
+import type { Draft } from './draft.ts'
 import type { Write } from './in-flight-write.ts'
+import type { LargeValues } from './large-values.ts'
 import { mapWithout } from './map-without.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 import type { PendingCommand } from './waiting.ts'
@@ -27,6 +29,7 @@ export interface KeyQueuesOptions {
   readonly context: ReplicationContext
   readonly ownership: Ownership
   readonly replicas: ReplicaLogs
+  readonly largeValues: LargeValues
   /** Called when a queued command can continue. */
   readonly resume: (pending: PendingCommand) => void
 }
@@ -46,7 +49,7 @@ export class KeyQueues {
 
   constructor(options: KeyQueuesOptions) {
     this.#options = options
-    this.budget = new ModifyBudget(options.context, options.replicas)
+    this.budget = new ModifyBudget(options)
   }
 
   /** The number of queues that hold commands. */
@@ -156,7 +159,7 @@ export class KeyQueues {
 
 /**
  * Makes read-modify-writes on large values wait while the replication account is full. Backpressure on input bounds
- * plain writes, but a touch or an `APPEND` of a few bytes copies and replicates the whole value. One of them may always
+ * plain writes, but a touch or an `HSET` of a few bytes holds the whole value until it ends. One of them may always
  * be in flight, so that plain writes cannot starve them. Commands on small values, such as counters, never wait.
  */
 class ModifyBudget {
@@ -164,18 +167,31 @@ class ModifyBudget {
   readonly waiting = new Set<number>()
   readonly #context: ReplicationContext
   readonly #replicas: ReplicaLogs
+  readonly #largeValues: LargeValues
   readonly #head = new EntryHead({ isPeek: true })
   /** The number of large read-modify-writes in flight. */
   inFlight = 0
 
-  constructor(context: ReplicationContext, replicas: ReplicaLogs) {
+  constructor({ context, replicas, largeValues }: KeyQueuesOptions) {
     this.#context = context
     this.#replicas = replicas
+    this.#largeValues = largeValues
   }
 
   /** Whether another large read-modify-write would have to wait. */
   get isFull(): boolean {
-    return this.inFlight > 0 && this.#replicas.unreplicatedBytes >= this.#context.settings.replicationBytesMax
+    return this.inFlight > 0 && this.#isFullBeside(0)
+  }
+
+  /** Returns whether a write may build on a draft. That takes a second buffer if the draft has been sent. */
+  admitsAfter({ isOpen, value }: Draft): boolean {
+    const { largeModifiedBytes } = this.#context.settings
+    return isOpen || value.length < largeModifiedBytes || !this.#isFullBeside(value.heldBytes)
+  }
+
+  #isFullBeside(ownBytes: number): boolean {
+    const bytes = this.#replicas.unreplicatedBytes + this.#largeValues.heldBytes - ownBytes
+    return bytes >= this.#context.settings.replicationBytesMax
   }
 
   /** Returns whether a command would modify a large value while the account is full. */
@@ -187,11 +203,14 @@ class ModifyBudget {
   }
 
   /** Counts a write that begins (1) or ends (-1), if it is a read-modify-write with a large new value or reply. */
-  count({ change, derived }: Write, step: 1 | -1): void {
+  count(write: Write, step: 1 | -1): void {
+    const { change, derived } = write
     if (derived === undefined) return
-    const bytes = (change.type === 'entry' ? change.value.length : 0) + (derived.returnedBytes ?? 0)
-    if (bytes < this.#context.settings.largeModifiedBytes) return
-    this.inFlight = reduced(this.inFlight, -step, 'large read-modify-writes')
+    if (step === 1) {
+      const bytes = (change.type === 'entry' ? change.value.length : 0) + (derived.returnedBytes ?? 0)
+      write.isLarge = bytes >= this.#context.settings.largeModifiedBytes
+    }
+    if (write.isLarge) this.inFlight = reduced(this.inFlight, -step, 'large read-modify-writes')
   }
 }
 

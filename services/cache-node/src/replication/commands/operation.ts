@@ -4,21 +4,25 @@
  *      (entry, time) ─► (entry, reply)
  *
  * The Redis port sends its commands to the data in this form. The replication engine treats the program and the reply
- * as opaque bytes, and replicates the resulting entry as an ordinary write. An operation travels as a `get` command if
- * it only reads, and otherwise as a `set` command. Its reply comes back as the value of a hit.
+ * as opaque bytes, and replicates the resulting entry as an ordinary write, or as a patch if the operation returns one.
+ * An operation travels as a `get` command if it only reads, and otherwise as a `set` command. Its reply comes back as the
+ * value of a hit.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 import type { LargeCollections } from '../../observability/large-collections.ts'
 import { absenceOf, freshOf } from '../../store/content-types.ts'
 import { EntryHead } from '../../store/entry-head.ts'
 import type { KeyHash } from '../../store/key-hash.ts'
-import type { AbsenceReason, Entry } from '../../store/store.ts'
+import { type AbsenceReason, type Entry, nowhere } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import { replyType } from '../dedup/saved-replies.ts'
 import type { OpenRounds } from '../invalidation/open-rounds.ts'
 import type { NodeCommand } from '../node-command.ts'
 import type { Ownership } from '../ownership/ownership.ts'
+import { Patch } from '../patch.ts'
 import type { DerivedWrite, WriteEffect } from './derive.ts'
+import { groupCommitBytesMax, type PendingEntry } from './group-commit.ts'
+import { LargeValue, type LargeValues } from './large-values.ts'
 import type { Counters } from './local-execution.ts'
 
 /**
@@ -26,6 +30,11 @@ import type { Counters } from './local-execution.ts'
  */
 export interface OperationEntry extends Omit<Entry, 'version'> {
   readonly valueBytes: number
+  /**
+   * The value as a patch to the operation's input. A large input has one, and so has each entry that commands derive from
+   * it by a patch. Only that part of the value is then replicated, and `value` costs a copy.
+   */
+  readonly patch?: Patch | undefined
   /** For an entry that the commands have not written: its version. */
   readonly version?: Version
   /** For an entry that the commands have written: their combined effect on the stored value. */
@@ -79,6 +88,7 @@ export interface OperationsOptions {
   readonly openRounds: OpenRounds
   readonly counters: Counters
   readonly operate: Operate
+  readonly largeValues: LargeValues
   readonly largeCollections?: LargeCollections | undefined
 }
 
@@ -90,6 +100,8 @@ export class Operations {
   readonly #peekedHead = new EntryHead({ isPeek: true })
   /** The reason for the misses of the running operation. If the key was present, the operation has deleted it. */
   #absence: AbsenceReason = 'never'
+  /** The stored value on which the last operation ran, if it is large and has not been released. */
+  #large: LargeValue | undefined
 
   constructor(options: OperationsOptions) {
     this.#options = options
@@ -99,7 +111,12 @@ export class Operations {
   /** Runs an operation that only reads. Its outcome has the version that it has read, or 0 for a missing key. */
   read(command: NodeCommand): Outcome {
     const entry = this.#stored(command, this.#peekedHead)
-    const result = this.#run(command, entry)
+    let result: OperationResult
+    try {
+      result = this.#run(command, entry)
+    } finally {
+      this.release()
+    }
     // Only the result shows whether the commands have used the entry, so a second lookup counts the access.
     if (!result.isPeek) this.#context.store.readInto(command.token, command, this.#context.now, this.#head)
     this.#count(command, result)
@@ -109,15 +126,18 @@ export class Operations {
   /**
    * Runs Redis commands that may change a key. Returns the write to replicate, or just the reply if nothing changed.
    * `pending` is the entry that the key's in-flight writes will leave. If the commands only read that entry, returns
-   * 'must-wait', because a client must not see a value before it is replicated.
+   * 'must-wait', because a client must not see a value before it is replicated. So it does if they replace a
+   * draft as a whole. The caller must call `release` when it has made a draft of the write's patch, or dropped the write.
    */
-  derive(command: NodeCommand, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
+  derive(command: NodeCommand, pending: PendingEntry | undefined): DerivedWrite | Outcome | 'must-wait' {
     const fresh = pending && freshOf(pending, this.#context.now)
     if (pending !== undefined) this.#absence = fresh === undefined ? absenceOf(pending) : 'deleted'
     const before = pending === undefined ? this.#stored(command, this.#head) : fresh && entryOf(fresh)
     const result = this.#run(command, before)
     const { isWritten, entry, reply } = result
     if (!isWritten && pending !== undefined) return 'must-wait'
+    const patch = entry?.patch
+    if (patch === undefined && pending?.draft !== undefined) return 'must-wait'
     this.#count(command, result)
     if (!isWritten) return outcomeOf(reply, 0)
     const { reportsCopies } = command
@@ -125,16 +145,31 @@ export class Operations {
       this.#options.largeCollections?.record(command, entry.valueBytes, result.fullness, this.#context.now)
     return {
       entry: entry && {
-        value: entry.value,
+        value: patch === undefined ? this.#lasting(entry.value) : nowhere,
         contentType: entry.contentType,
         expiresAt: entry.expiresAt,
         tags: entry.tags,
       },
+      patched: patch && { patch, baseVersion: before?.version as Version },
       effect: entry?.effect ?? 'update',
       isReplySaved: reply.length <= savedReplyBytesMax,
       returnedBytes: reply.length,
       outcome: (version, copies) => outcomeOf(reply, version, reportsCopies ? copies : undefined),
     }
+  }
+
+  /** Returns the buffer of the large value that the last operation has read, unless a draft has taken it over. */
+  release(): void {
+    this.#large?.release()
+    this.#large = undefined
+  }
+
+  /** Returns a new value in memory that outlasts `release`. */
+  #lasting(value: Uint8Array): Uint8Array {
+    if (this.#large?.mayHold(value) !== true) return value
+    const copy = this.#context.store.allocate(value.length)
+    copy.set(value)
+    return copy
   }
 
   #run(command: NodeCommand, entry: OperationEntry | undefined): OperationResult {
@@ -151,7 +186,8 @@ export class Operations {
     const found = store.readInto(command.token, command, now, head)
     this.#absence = found === 'hit' ? 'deleted' : found
     if (found !== 'hit') return undefined
-    const entry = new StoredEntry(head, command, this.#context)
+    if (head.length > groupCommitBytesMax) this.#large = new LargeValue(this.#options.largeValues, head.length, command)
+    const entry = new StoredEntry(head, command, this.#context, this.#large)
     const inheritedUpTo = ownership.inheritedUpTo(command.token)
     if (command.isWrite && openRounds.coversInherited(command.cache, entry, inheritedUpTo)) return undefined
     if (entry.isFresh) return entry
@@ -182,11 +218,12 @@ class StoredEntry implements OperationEntry {
   readonly version: Version
   readonly expiresAt: number | undefined
   readonly tags: Uint8Array | undefined
+  readonly patch: Patch | undefined
   readonly #command: NodeCommand
   readonly #context: ReplicationContext
   #value: Uint8Array | undefined
 
-  constructor(head: EntryHead, command: NodeCommand, context: ReplicationContext) {
+  constructor(head: EntryHead, command: NodeCommand, context: ReplicationContext, large: LargeValue | undefined) {
     const fresh = freshOf(head, context.now)
     this.isFresh = fresh !== undefined
     this.valueBytes = head.length
@@ -194,18 +231,20 @@ class StoredEntry implements OperationEntry {
     this.version = head.version
     this.expiresAt = (fresh ?? head).expiresAt
     this.tags = head.foundTags
+    this.patch = large && Patch.keeping(large)
     this.#command = command
     this.#context = context
   }
 
   get value(): Uint8Array {
-    this.#value ??= (this.#context.store.change(this.#command, this.#context.now) as Entry).value
+    this.#value ??= this.patch?.value ?? (this.#context.store.change(this.#command, this.#context.now) as Entry).value
     return this.#value
   }
 }
 
-function entryOf({ value, contentType, version, expiresAt, tags }: Entry): OperationEntry {
-  return { value, valueBytes: value.length, contentType, version, expiresAt, tags }
+function entryOf({ value, contentType, version, expiresAt, tags, draft }: PendingEntry): OperationEntry {
+  const patch = draft && Patch.keeping(draft.value)
+  return { value, valueBytes: value.length, patch, contentType, version, expiresAt, tags }
 }
 
 function outcomeOf(reply: Uint8Array, version: Version, copies?: number): Outcome {

@@ -9,14 +9,16 @@
  * and are garbage-collected with the last write that refers to them. A large record is sent on its own, from a pooled
  * buffer.
  *
+ * A draft (draft.ts) is sent as a patch. A replica that lacks the patch's base gets the whole value in a second request.
+ *
  * A replica that does not reply is skipped (see `PeerStates.admitsWrite`), and gets hints for the writes that it
  * misses.
  */
 
-import { FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
+import { capabilities, FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { keysAheadMax } from '../../store/prefetcher.ts'
-import { nowhere, valueLengthOf } from '../../store/store.ts'
+import { type Change, nowhere, valueLengthOf } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import { reduced } from '../counts.ts'
 import { ObjectPool, type Pooled } from '../object-pool.ts'
@@ -24,8 +26,10 @@ import type { Peer, PeerStates } from '../peer-states.ts'
 import { ttlMsOf } from '../record.ts'
 import type { PeerRpc, RpcCall } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
+import { recordFlags } from '../wire/layout.ts'
 import type { PeerRequest, RpcResult } from '../wire/messages.ts'
-import { encodedBytes, writeRecord } from '../wire/records.ts'
+import { encodedBytes, receipt, writeRecord } from '../wire/records.ts'
+import type { Draft } from './draft.ts'
 import type { HintedHandoff } from './hinted-handoff.ts'
 import type { Write } from './in-flight-write.ts'
 
@@ -100,9 +104,11 @@ export class Replica {
 class Batch implements RpcCall, Pooled {
   isPooled = false
   replica: Replica | undefined = undefined
-  /** The first `count` items are the writes, in the order of their records. */
+  /** The first `count` items are the writes, in the order of their records. A receipt has none. */
   readonly writes: (Write | undefined)[] = []
   count = 0
+  /** The pooled buffer of the request, if the batch owns one. */
+  buffer: Uint8Array | undefined = undefined
   to = ''
   request = noRecords
   timeoutMs = 0
@@ -125,6 +131,8 @@ export interface ReplicasOptions {
   readonly peers: PeerStates
   readonly hints: HintedHandoff
   readonly memory: RecordMemory
+  /** Returns the capabilities that a peer is known to have. */
+  readonly capabilitiesOf: (member: string) => number
 }
 
 export class ReplicaLogs {
@@ -192,10 +200,14 @@ export class ReplicaLogs {
     const bytes = encodedBytes(location, change, idempotencyKey)
     for (const replica of replicas) {
       if (!this.#options.peers.admitsWrite(replica.peer)) {
-        this.#options.hints.add(replica.name, write)
+        this.#hint(replica, write)
         continue
       }
       write.pendingReplicas++
+      if (write.draft !== undefined) {
+        this.#sendDraft(replica, write, write.draft, 'patch')
+        continue
+      }
       this.bytesSent += location.to - location.from + (change.type === 'entry' ? valueLengthOf(change) : 0)
       if (bytes < largeRecordBytes) this.#append(replica, write, bytes, ttlMs)
       else this.#sendLarge(replica, write, bytes, ttlMs)
@@ -236,12 +248,18 @@ export class ReplicaLogs {
     const { log } = replica
     location.moveTo(log.buffer, writeRecord(log, location, change, ttlMs, idempotencyKey))
     moveValue(write, log)
+    this.#addToBatch(replica, write, 0)
+  }
+
+  /** Registers the record of a write, and the receipts after it, that were just appended to a replica's log. */
+  #addToBatch(replica: Replica, write: Write, receipts: number): void {
     if (replica.batch === undefined) {
       replica.batch = this.#batches.take()
       this.#pending[this.#pendingCount++] = replica
     }
     const { batch } = replica
     batch.writes[batch.count++] = write
+    for (let left = receipts; left > 0; left--) batch.writes[batch.count++] = undefined
     this.buffered++
     const isFull = batch.count >= batchMax || replica.unsentBytes >= this.#context.settings.pageBytesMax
     if (isFull) this.#flush(replica)
@@ -257,11 +275,49 @@ export class ReplicaLogs {
       // Copy the key, because it may be needed after the record's buffer has returned to the pool.
       write.location.detach()
     }
+    this.#sendAlone(replica, write, write.largeRecord.bytes, undefined)
+  }
+
+  /** Sends a write in a request of its own. `buffer` returns to the pool when the request ends. */
+  #sendAlone(replica: Replica, write: Write, records: Uint8Array, buffer: Uint8Array | undefined): void {
     // Send the earlier writes first, to keep the order.
     this.#flush(replica)
     const batch = this.#batches.take()
     batch.writes[batch.count++] = write
-    this.#request(replica, write.largeRecord.bytes, batch)
+    batch.buffer = buffer
+    this.#request(replica, records, batch)
+  }
+
+  /** Sends a draft in one request with the receipts of its earlier writes. It goes whole if that is necessary or shorter. */
+  #sendDraft(replica: Replica, write: Write, draft: Draft, wanted: 'patch' | 'whole'): void {
+    const { location, idempotencyKey } = write
+    const change = write.change as Change & { type: 'entry' }
+    const patch = draft.sentPatch as Uint8Array
+    const takesPatches = (this.#options.capabilitiesOf(replica.name) & capabilities.patches) !== 0
+    const isPatch = wanted === 'patch' && takesPatches && patch.length < change.value.length
+    if (takesPatches && !isPatch) draft.restartChecksum()
+    const content = isPatch ? { ...change, value: patch } : change
+    const keys = draft.earlier.filter((earlier) => earlier.idempotencyKey !== undefined)
+    let bytes = encodedBytes(location, content, idempotencyKey)
+    for (const key of keys) bytes += encodedBytes(location, receipt, key)
+    this.bytesSent += location.to - location.from + content.value.length
+    const isLarge = bytes >= largeRecordBytes
+    if (isLarge) this.#largeWriter.reserve(bytes)
+    else replica.reserve(bytes)
+    const writer = isLarge ? this.#largeWriter : replica.log
+    const flagsAt = writer.length
+    writeRecord(writer, location, content, ttlMsOf(change, this.#context.now), idempotencyKey)
+    if (isPatch) writer.buffer[flagsAt] = (writer.buffer[flagsAt] as number) | recordFlags.patch
+    for (const key of keys) writeRecord(writer, location, receipt, receipt.ttlMs, key)
+    if (!isLarge) return void this.#addToBatch(replica, write, keys.length)
+    const { bytes: records, buffer } = writer.handOver()
+    this.#sendAlone(replica, write, records, buffer)
+  }
+
+  #hint({ name }: Replica, write: Write): void {
+    const { hints } = this.#options
+    for (const earlier of write.included) hints.add(name, earlier)
+    hints.add(name, write)
   }
 
   #flush(replica: Replica): void {
@@ -288,12 +344,19 @@ export class ReplicaLogs {
     this.#context.slowLog.replicaReplied(replica.name, batch.sentAt)
     const results = outcome.type === 'reply' && outcome.reply.type === 'applied' ? outcome.reply.results : undefined
     if (outcome.type !== 'reply') this.#options.peers.writeFailed(replica.peer)
+    if (batch.buffer !== undefined) this.#options.memory.give(batch.buffer)
+    batch.buffer = undefined
     for (let at = 0; at < count; at++) {
       if (at % keysAheadMax === 0) this.#prefetch(batch, at)
-      const write = writes[at] as Write
+      const write = writes[at]
+      if (write === undefined) continue
       writes[at] = undefined
+      if (write.draft !== undefined && results?.[at] === 'no-base') {
+        this.#sendDraft(replica, write, write.draft, 'whole')
+        continue
+      }
       const isStored = results?.[at] === 'stored'
-      if (results === undefined) this.#options.hints.add(replica.name, write)
+      if (results === undefined) this.#hint(replica, write)
       else if (!isStored) this.#options.hints.leaveToRepair(replica.name, write.location)
       if (isStored && write.copies < write.copiesMax) write.copies++
       write.pendingReplicas = reduced(write.pendingReplicas, 1, "a write's pending replicas")
@@ -313,8 +376,8 @@ export class ReplicaLogs {
     const to = Math.min(count, from + keysAheadMax)
     if (to - from < 2) return
     for (let at = from; at < to; at++) {
-      const { location } = writes[at] as Write
-      store.queuePrefetch(location.token, location, true)
+      const location = writes[at]?.location
+      if (location !== undefined) store.queuePrefetch(location.token, location, true)
     }
     store.prefetch()
   }

@@ -5,7 +5,7 @@
  * A node that coordinates a record's ring token stores the record but does not confirm it, because the token then has
  * two coordinators. A handover is not affected: the next coordinator begins only after the last write of the previous one.
  */
-import type { Limits } from '@ringhold/sdk/protocol'
+import type { Limits, Version } from '@ringhold/sdk/protocol'
 import type { Leases } from '../../leases/leases.ts'
 import { keysAheadMax } from '../../store/prefetcher.ts'
 import { type ApplyResult, EntryView, type WriteResult } from '../../store/store.ts'
@@ -18,7 +18,9 @@ import type { Ownership } from '../ownership/ownership.ts'
 import { changeOf } from '../record.ts'
 import { TokenSet } from '../token-set.ts'
 import type { applyResults } from '../wire/layout.ts'
-import { RecordReader, RecordView } from '../wire/records.ts'
+import { RecordReader, RecordView, receipt } from '../wire/records.ts'
+import type { RecordMemory } from './replica-logs.ts'
+import { ReplicaPatches } from './replica-patches.ts'
 
 type RecordResult = (typeof applyResults)[number]
 
@@ -35,12 +37,14 @@ export interface ReplicaWritesOptions {
   readonly claims: Pick<Claims, 'handleAnnouncement'>
   readonly fill: { readonly hasRequestedWrites: boolean }
   readonly limits: Limits
+  readonly memory: RecordMemory
 }
 
 export class ReplicaWrites {
   readonly #options: ReplicaWritesOptions
   readonly #context: ReplicationContext
   readonly #reader: RecordReader
+  readonly #patches: ReplicaPatches
   readonly #views = Array.from({ length: keysAheadMax }, () => new RecordView())
   readonly #entry = new EntryView()
   /** The ring tokens that this node coordinates, and for which the current request has brought newer records. */
@@ -50,6 +54,7 @@ export class ReplicaWrites {
     this.#options = options
     this.#context = options.context
     this.#reader = new RecordReader(options.limits, 'RINGHOLD_BAD_REQUEST')
+    this.#patches = new ReplicaPatches(options)
   }
 
   /**
@@ -97,24 +102,27 @@ export class ReplicaWrites {
     const context = this.#context
     const { location, version } = record
     const { token } = location
+    if (version === receipt.version && record.savedReply?.type === 'hit')
+      return this.#applyReceipt(record, record.savedReply.version)
     context.observeVersion(version)
     // This write arrived so late that a tombstone for it may have been dropped, so refuse it. If the entry still
     // exists, anti-entropy repair will deliver it later.
     if (this.#options.floorExchange.isTooLate(location, record)) return unconfirmed
     let type: OutcomeType = 'replaced'
-    let applied: ApplyResult | WriteResult
+    let applied: ApplyResult | WriteResult | 'no-base'
     if (record.type === 'entry') {
       const entry = this.#entry
       entry.pointAt(record)
       entry.version = version
       entry.expiresAt = record.ttlMs === undefined ? undefined : context.now + record.ttlMs
-      applied = context.store.writeIfNewer(token, location, entry, context.now)
+      if (record.isPatch) applied = this.#patches.apply(location, entry)
+      else applied = context.store.writeIfNewer(token, location, entry, context.now)
       if (applied === 'created') type = applied
     } else {
       type = context.currentVersion(location) === undefined ? 'absent' : 'deleted'
       applied = context.store.apply(location, changeOf(record, context.now), context.now)
     }
-    if (applied === 'too-large' || applied === 'full') return applied
+    if (applied === 'too-large' || applied === 'full' || applied === 'no-base') return applied
     // This node has reached its limit on caches. The coordinator accepted the cache name, so report this replica as
     // full.
     if (applied === 'caches') return 'full'
@@ -129,5 +137,15 @@ export class ReplicaWrites {
       this.#contested.add(token)
     }
     return unconfirmed
+  }
+
+  /** Records the write with this version for its retries, unless this node has no value that includes or replaces it. */
+  #applyReceipt(record: RecordView, version: Version): RecordResult {
+    const { store, now } = this.#context
+    const { dedup } = this.#options
+    const { location } = record
+    if (Math.max(store.version(location, now) ?? 0, store.removedVersion(location, now)) < version) return unconfirmed
+    if (record.hasIdempotencyKey && !dedup.hasExecuted(record)) dedup.add(record, location.token, version, 'replaced')
+    return 'stored'
   }
 }

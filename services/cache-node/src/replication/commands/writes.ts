@@ -21,11 +21,12 @@ import {
 } from '@ringhold/sdk/protocol'
 import type { Leases } from '../../leases/leases.ts'
 import { absenceOf, freshOf } from '../../store/content-types.ts'
-import type { Change, Entry, EntryView, KeyLocation, KeyRange, WriteRefusal, WriteResult } from '../../store/store.ts'
+import type { Change, Entry, EntryView, KeyLocation, WriteRefusal, WriteResult } from '../../store/store.ts'
 import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
-import type { DedupTable, IdempotencyKey } from '../dedup/dedup-table.ts'
+import type { DedupTable } from '../dedup/dedup-table.ts'
 import type { OpenRounds } from '../invalidation/open-rounds.ts'
+import type { Followers } from '../joining/followers.ts'
 import type { NodeCommand } from '../node-command.ts'
 import { ObjectPool } from '../object-pool.ts'
 import type { EvictionNotices } from '../rebalance/evictions.ts'
@@ -35,7 +36,8 @@ import type { KeyVersion } from '../wire/messages.ts'
 import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
 import { type DerivedWrite, derive, isDeduplicated, isDerived, isTypedWrite, savedReplyOf } from './derive.ts'
-import { GroupCommit, usesGroupCommit } from './group-commit.ts'
+import { Draft } from './draft.ts'
+import { GroupCommit, type PendingEntry, usesGroupCommit } from './group-commit.ts'
 import { type Applied, conditionHolds, needsEntry, Write } from './in-flight-write.ts'
 import { type KeyQueues, slotOf, slots } from './key-queues.ts'
 import { LateWrites, late, unlessOverwriting } from './late-writes.ts'
@@ -58,7 +60,7 @@ export interface WritesOptions extends AcknowledgeOptions {
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite'>
   readonly sync: Pick<TokenSync, 'written'>
   /** Streams applied writes to joining nodes (joining/followers.ts). */
-  readonly followers: { written(location: KeyLocation & KeyRange, change: Change, key?: IdempotencyKey): void }
+  readonly followers: Pick<Followers, 'written'>
   readonly counters: Counters
   readonly queues: KeyQueues
 }
@@ -107,7 +109,7 @@ export class Writes {
     assert(this.#options.ownership.holds(command.token), 'only the coordinator of a key begins a write')
     const failed = command.condition === undefined ? undefined : this.checkCondition(command)
     if (failed !== undefined) return this.#unchanged(command, failed)
-    const write = this.#prepare(command)
+    const write = command.operation === undefined ? this.#prepare(command) : this.#prepareOperation(command)
     if (!(write instanceof Write)) return write
     if (!this.#sendToReplicas(write, command)) return this.#completeAlone(write, command)
     this.#track(write)
@@ -116,6 +118,14 @@ export class Writes {
     write.done = done
     done.waitsFor?.('replica', write.location)
     return undefined
+  }
+
+  #prepareOperation(command: NodeCommand): Write | CommandResult | 'must-wait' {
+    try {
+      return this.#prepare(command)
+    } finally {
+      this.#options.operations.release()
+    }
   }
 
   /** Computes a command's change and assigns its version. Returns the result instead if there is nothing to write. */
@@ -130,7 +140,7 @@ export class Writes {
     if (newer !== undefined && (derived === undefined ? command.type === 'set' : derived.effect === 'overwrite'))
       return this.#resultOf(late(newer))
     this.#admit(command)
-    return this.#newWrite(command, derived, reserved)
+    return this.#newWrite(command, derived, reserved, pendingEntry)
   }
 
   /** Returns whether the write has to wait for any replica. */
@@ -146,6 +156,8 @@ export class Writes {
   /** Applies and acknowledges a write that waits for no replica. */
   #completeAlone(write: Write, { ack, token }: NodeCommand): CommandResult {
     const { evictions, replicas } = this.#options
+    this.#apply(write)
+    write.draft?.value.release()
     const outcome = this.#applyNow(write)
     evictions.notifyOverwrite(write.location, write.change, replicas.of(token).length > 0)
     this.#release(write)
@@ -156,7 +168,7 @@ export class Writes {
    * Returns the entry that a key will have after its in-flight increments and Redis writes, as input for the next such
    * command. Returns undefined if the command must use the stored entry.
    */
-  #pendingEntry(command: NodeCommand): Entry | undefined {
+  #pendingEntry(command: NodeCommand): PendingEntry | undefined {
     if (this.#queues.writes === 0 || !usesGroupCommit(command)) return undefined
     if (command.condition !== undefined || this.#late.isLate(command)) return undefined
     const slot = slotOf(command)
@@ -166,6 +178,7 @@ export class Writes {
     // The store may hold a newer version than the last write in flight. A write that does not wait for replicas is
     // applied immediately, so it can overtake that one.
     if (last === undefined || last.version < (store.version(command, now) ?? 0)) return undefined
+    if (last.draft !== undefined && !this.#queues.budget.admitsAfter(last.draft)) return undefined
     // Such a newer value may already have expired, or been invalidated or evicted.
     if (last.version < (this.#applied.get(slot)?.version ?? 0)) return undefined
     // Ignore the in-flight value if its key may have been deleted, cleared or invalidated since its write began.
@@ -191,7 +204,7 @@ export class Writes {
     return this.#resultOf(outcome)
   }
 
-  #derive(command: NodeCommand, pending: Entry | undefined): DerivedWrite | Outcome | 'must-wait' {
+  #derive(command: NodeCommand, pending: PendingEntry | undefined): DerivedWrite | Outcome | 'must-wait' {
     if (command.operation !== undefined) return this.#options.operations.derive(command, pending)
     const { store, now } = this.#context
     const entry = pending ?? this.#entryToModify(command)
@@ -257,10 +270,15 @@ export class Writes {
     return { type: 'condition-failed', version: present }
   }
 
-  #newWrite(command: NodeCommand, derived: DerivedWrite | undefined, reserved: Version): Write {
+  #newWrite(command: NodeCommand, derived: DerivedWrite | undefined, reserved: Version, pending?: PendingEntry): Write {
     const write = this.#pool.take()
-    const change = this.#change(command, derived, reserved, write.entry)
+    let change = this.#change(command, derived, reserved, write.entry)
+    if (derived?.patched !== undefined && change.type === 'entry') {
+      write.draft = Draft.with(write, derived.patched.patch, derived.patched.baseVersion, pending?.draft)
+      change = { ...change, value: write.draft.value.value }
+    }
     write.start(command, change)
+    if (write.draft !== undefined) write.location.detach()
     write.epoch = this.#options.ownership.epoch
     write.copiesMax = this.#options.ownership.copiesMaxOf(command.token)
     write.slot = slotOf(command)
@@ -326,6 +344,7 @@ export class Writes {
   readonly #onReplicaResult = (write: Write, isStored: boolean): void => {
     if (isStored || write.pendingReplicas === 0) this.#apply(write)
     if (write.pendingReplicas > 0) return
+    if (write.draft !== undefined) this.#endEarlier(write)
     if (write.done !== undefined) acknowledge(this.#options, write, write.error ?? this.#resultOf(outcomeOf(write)))
     if (write.error === undefined)
       this.#options.evictions.notifyOverwrite(write.location, write.change, write.copies < 2)
@@ -333,8 +352,17 @@ export class Writes {
     this.#release(write)
   }
 
+  /** Acknowledges the earlier writes of a draft, with the result of its last write. */
+  #endEarlier({ included, copies }: Write): void {
+    for (const earlier of included) {
+      earlier.copies = Math.min(copies, earlier.copiesMax)
+      earlier.onReplicaResult(earlier, false)
+    }
+  }
+
   #untrack(write: Write): void {
     const { slot, location } = write
+    write.draft?.value.release()
     this.#queues.writeEnded(write)
     if (write.usesGroupCommit) this.#groupCommit.ended(write)
     this.#options.ownership.writeEnded(location.token)
@@ -357,18 +385,33 @@ export class Writes {
     try {
       if (change.type === 'tombstone') write.applied = this.#writeTombstone(location, change)
       else if (this.#isSuperseded(write) || this.#isInvalidated(write)) write.applied = this.#stored('stale')
+      else if (write.draft !== undefined) write.applied = this.#stored(write.draft.store(this.#context, change))
       else write.applied = this.#stored(store.writeIfNewer(location.token, location, change, now))
     } catch (error) {
       // A replica may have applied a write that was sent to it, so the outcome of such a write is unknown.
       write.error =
         write.isTracked && error instanceof RingholdError ? withUnknownOutcome(error) : (error as RingholdError)
     }
+    // This comes before any waiting command resumes, because the next write may change a draft in place.
+    if (write.error === undefined) this.#options.followers.written(write)
+    if (write.draft !== undefined) this.#shareResult(write)
     this.#options.dedup.complete(write.dedupNumber, write.applied)
     if (write.isTracked) this.#queues.writeApplied(write)
     if (write.error !== undefined) return
     this.#keyChanged(location)
-    this.#options.followers.written(location, change, write.idempotencyKey)
     this.#noteApplied(write)
+  }
+
+  /** Gives the earlier writes of a draft the result of applying its last write, unless they have been applied before. */
+  #shareResult({ included, applied, error }: Write): void {
+    const unapplied = included.filter((earlier) => earlier.applied === undefined && earlier.error === undefined)
+    for (const earlier of unapplied) {
+      earlier.applied = applied
+      earlier.error = error
+      if (error === undefined) this.#options.counters.sets++
+      this.#options.dedup.complete(earlier.dedupNumber, applied)
+    }
+    for (const earlier of unapplied) this.#queues.writeApplied(earlier)
   }
 
   #noteApplied(write: Write): void {

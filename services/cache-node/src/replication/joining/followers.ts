@@ -6,11 +6,10 @@
  * lists the tokens that remain.
  */
 import { FrameWriter, type Version } from '@ringhold/sdk/protocol'
-import type { Change, KeyLocation, KeyRange } from '../../store/store.ts'
+import type { Write } from '../commands/in-flight-write.ts'
 import type { RecordMemory } from '../commands/replica-logs.ts'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
-import type { IdempotencyKey } from '../dedup/dedup-table.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { PeerStates } from '../peer-states.ts'
 import { ttlMsOf } from '../record.ts'
@@ -18,7 +17,7 @@ import type { RetainedAccount } from '../retained-account.ts'
 import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest } from '../wire/messages.ts'
-import { encodedBytes, writeRecord } from '../wire/records.ts'
+import { encodedBytes, receipt, writeRecord } from '../wire/records.ts'
 
 /** Both sides end a stream that the follower has not confirmed for this long. */
 export const followLeaseMs = 5_000
@@ -39,6 +38,8 @@ interface Follower {
   loggedTokens: number[]
   unconfirmedBytes: number
 }
+
+export type AppliedWrite = Pick<Write, 'location' | 'change' | 'idempotencyKey' | 'included'>
 
 export interface FollowersOptions {
   readonly context: ReplicationContext
@@ -82,8 +83,8 @@ export class Followers {
     return { type: 'followed', isKnown: true, isEmpty, entries, tokens: follower.tokens.copy() }
   }
 
-  /** Streams a write that this node has just applied. */
-  written(location: KeyLocation & KeyRange, change: Change, idempotencyKey?: IdempotencyKey): void {
+  /** Streams a write that this node has just applied, with receipts for the earlier writes that it includes. */
+  written({ location, change, idempotencyKey, included }: AppliedWrite): void {
     if (this.#followers.length === 0) return
     // The followers have equal parts of the share, so that a slow one cannot break the streams of the others.
     const bytesMax = this.#options.retained.shareBytes / this.#followers.length
@@ -97,6 +98,12 @@ export class Followers {
       log.reserve(encodedBytes(location, change, idempotencyKey))
       writeRecord(log, location, change, ttlMsOf(change, this.#context.now), idempotencyKey)
       follower.loggedTokens.push(location.token)
+      for (const { idempotencyKey: key } of included) {
+        if (key === undefined) continue
+        log.reserve(encodedBytes(location, receipt, key))
+        writeRecord(log, location, receipt, receipt.ttlMs, key)
+        follower.loggedTokens.push(location.token)
+      }
       if (log.length >= batchBytes || Number.isFinite(lastVersion)) this.#flush(follower)
     }
   }

@@ -42,6 +42,7 @@
  *      record        flags u8 · cache chars u8 · content type chars u8 · key bytes u16 · value bytes u32 ·
  *                    version u53 · [ttl u53] · [client u53 · sequence u32] · [saved reply] ·
  *                    [tags bytes u16 · tags] · cache · key · content type · value
+ *      patch         base version u53 · base checksum u32 · step …      the value of a record with the flag `patch`
  *      dedup entry   client u53 · sequence u32 · version u53 · token u16 · type u8 · [saved reply, if type > 127]
  *      saved reply   bytes u32 · the frame of an outcome
  *      key version   cache chars u8 · key bytes u16 · version u53 · cache · key
@@ -126,7 +127,7 @@ export const frameFlags = {
 } as const
 
 /** The flag bits of an encoded record. */
-export const recordFlags = { tombstone: 1, ttl: 2, idempotencyKey: 4, savedReply: 8, tags: 16 } as const
+export const recordFlags = { tombstone: 1, ttl: 2, idempotencyKey: 4, savedReply: 8, tags: 16, patch: 32 } as const
 
 /** The flag bits of an encoded invalidation. */
 export const invalidationFlags = { tag: 1, firstPhase: 2, delivered: 4 } as const
@@ -137,8 +138,8 @@ export const invalidationFlags = { tag: 1, firstPhase: 2, delivered: 4 } as cons
  */
 export const tombstoneBit = 0x8000
 
-/** The results of applying a replicated record, indexed by their number on the wire. */
-export const applyResults = ['stored', 'too-large', 'full'] as const
+/** The results of applying a replicated record, indexed by their number on the wire. Only a patch can get 'no-base'. */
+export const applyResults = ['stored', 'too-large', 'full', 'no-base'] as const
 
 /** The sizes in bytes of the fixed-length parts of peer messages. */
 export const invalidationBytes = 22

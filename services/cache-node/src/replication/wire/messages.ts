@@ -229,7 +229,7 @@ export type PeerReply =
    * The reply to 'apply', with one result per record, in order. 'stored' means that the receiver now has that version
    * or a newer one.
    */
-  | { readonly type: 'applied'; readonly results: readonly ('stored' | 'too-large' | 'full')[] }
+  | { readonly type: 'applied'; readonly results: readonly ('stored' | 'too-large' | 'full' | 'no-base')[] }
   /**
    * The reply to 'claim' if both nodes have the same ring. `held` lists the tokens that the replying node coordinated
    * and has now released. `digests` covers the claimed tokens in which it has data. `invalidations` lists the cache

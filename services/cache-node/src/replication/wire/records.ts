@@ -16,6 +16,7 @@ import {
 import { copyBytes } from '../../store/memory/copy-bytes.ts'
 import { type Entry, EntryView, type KeyRange, KeyView, rangeOf, valueLengthOf } from '../../store/store.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
+import { u32At } from '../patch.ts'
 import { FieldReader, savedReplyBytes, writeIdempotencyKey, writeSavedReply } from './fields.ts'
 import { idempotencyKeyBytes, messageBytesMax, peerFrames, recordFlags, recordHeadBytes, u53Bytes } from './layout.ts'
 import type { ReplicatedRecord } from './messages.ts'
@@ -28,6 +29,42 @@ type Content =
 const noBytes = new Uint8Array(0)
 /** The offset of the value's length within a record. */
 const valueLengthAt = 5
+
+/** The offset of the steps within an encoded patch. */
+const stepsAt = u53Bytes + 4
+
+/**
+ * The content of a receipt, which is a record that carries only the idempotency key and the reply of a write that a
+ * later value includes. A node of version 0.4.0 takes it for an outdated entry with a TTL of 0, and also keeps only those.
+ */
+export const receipt = {
+  type: 'entry',
+  version: 0,
+  value: noBytes,
+  contentType: 'application/octet-stream',
+  ttlMs: 0,
+} as const
+
+/** The steps of a patch (../patch.ts), with the version and the checksum of its base. */
+export interface SentPatch {
+  readonly version: Version
+  readonly checksum: number
+  readonly steps: Uint8Array
+}
+
+export function encodePatch({ version, checksum, steps }: SentPatch): Uint8Array {
+  const writer = new FrameWriter(stepsAt + steps.length)
+  writer.u53(version)
+  writer.u32(checksum)
+  writer.raw(steps)
+  return writer.buffer
+}
+
+export function decodePatch(bytes: Uint8Array): SentPatch | undefined {
+  if (bytes.length < stepsAt) return undefined
+  const version = u32At(bytes, 0) + u32At(bytes, 4) * 2 ** 32
+  return { version, checksum: u32At(bytes, u53Bytes), steps: bytes.subarray(stepsAt) }
+}
 
 /** Returns an upper bound on the encoded size of a record. */
 export function encodedBytes(key: KeyRange, content: Content, idempotencyKey: IdempotencyKey | undefined): number {
@@ -118,6 +155,8 @@ export class RecordView implements IdempotencyKey {
   valueLength = 0
   contentType = ''
   tags: Uint8Array | undefined = undefined
+  /** Whether the value is an encoded patch. */
+  isPatch = false
   /** Whether the record has an idempotency key. If not, the next three fields are left over from an earlier record. */
   hasIdempotencyKey = false
   client = 0
@@ -177,6 +216,7 @@ export class RecordReader {
     if (valueBytes > this.#limits.valueBytesMax)
       throw reader.bad(`a value has ${valueBytes} bytes, but the limit is ${this.#limits.valueBytesMax}`)
     view.type = (flags & recordFlags.tombstone) === 0 ? 'entry' : 'tombstone'
+    view.isPatch = (flags & recordFlags.patch) !== 0
     view.version = fields.number()
     view.ttlMs = (flags & recordFlags.ttl) === 0 ? undefined : fields.number()
     if (view.type === 'tombstone' && view.ttlMs === undefined) throw reader.bad('a tombstone has no TTL')

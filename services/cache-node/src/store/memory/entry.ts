@@ -1,7 +1,7 @@
 /**
  * The memory layout of an entry: a header of 32-bit words, followed by the key and the value.
  *
- *       0  value length 24 · flags 8          flags: frequency 2 · log 2 · expires 1 · freed 1
+ *       0  value length 24 · flags 8          flags: frequency 2 · log 2 · expires 1 · freed 1 · has slack 1
  *       1  generation 8 · token 14 · key length 10      (generation: see dropped-tokens.ts)
  *       2  cache id 16 · content type id 16             (see content-types.ts)
  *       3  version, lower 32 bits
@@ -12,6 +12,7 @@
  *       8  previous entry            ┘ (see timing-wheel.ts)
  *          key bytes, value bytes, up to 3 bytes of padding
  *
+ * An entry with slack is padded by up to 1/64 of its size, so that its value can grow and shrink in place.
  * A value may continue at the start of the log's next segment. The header and the key are never split.
  */
 import type { ValueRange } from '@ringhold/sdk/protocol'
@@ -36,6 +37,9 @@ const logShift = 2
 const logMask = 0b1100
 const expiresFlag = 0b1_0000
 const freedFlag = 0b10_0000
+const slackFlag = 0b100_0000
+/** The size of an entry with slack is a multiple of its highest power of two, shifted right by this many bits. */
+const slackShift = 6
 const keyLengthMask = 0x3ff
 const tokenShift = 10
 const tokenMask = 0x3fff
@@ -72,6 +76,7 @@ export interface EntryDraft extends ValueRange {
   contentType: number
   version: number
   expiresAt: number | undefined
+  hasSlack: boolean
 }
 
 /** Reads and writes the header fields of entries, given their addresses. */
@@ -91,7 +96,8 @@ export class EntryFields {
     const at = this.#segments.wordIn(address)
     const { expiresAt } = draft
     const expires = expiresAt === undefined ? 0 : expiresFlag
-    words[at] = (draft.valueLength << lengthShift) | draft.frequency | (draft.log << logShift) | expires
+    const slack = draft.hasSlack ? slackFlag : 0
+    words[at] = (draft.valueLength << lengthShift) | draft.frequency | (draft.log << logShift) | expires | slack
     const generation = this.#droppedTokens.generations[draft.token] as number
     words[at + 1] = (generation << generationShift) | (draft.token << tokenShift) | (draft.key.to - draft.key.from)
     words[at + 2] = (draft.cache << 16) | draft.contentType
@@ -121,6 +127,10 @@ export class EntryFields {
 
   valueLength(address: number): number {
     return this.#word(address, 0) >>> lengthShift
+  }
+
+  setValueLength(address: number, length: number): void {
+    this.#setWord(address, 0, (length << lengthShift) | (this.#word(address, 0) & 0xff))
   }
 
   log(address: number): number {
@@ -226,9 +236,22 @@ export class EntryFields {
     return this.expires(address) ? headerBytes.expiring : headerBytes.plain
   }
 
-  /** Returns the total size of an entry in bytes, including its header and alignment padding. */
+  /** Returns the total size of an entry in bytes, including its header and its padding. */
   size(address: number): number {
-    return this.#segments.aligned(this.headerLength(address) + this.keyLength(address) + this.valueLength(address))
+    return this.sizeWith(address, this.valueLength(address))
+  }
+
+  /** Returns the size that an entry would have with a value of another length. */
+  sizeWith(address: number, valueLength: number): number {
+    const hasSlack = (this.#word(address, 0) & slackFlag) !== 0
+    return this.padded(this.headerLength(address) + this.keyLength(address) + valueLength, hasSlack)
+  }
+
+  /** Returns the size of an entry whose header, key and value take this many bytes. */
+  padded(bytes: number, hasSlack: boolean): number {
+    if (!hasSlack) return this.#segments.aligned(bytes)
+    const unit = 1 << Math.max(0, 31 - Math.clz32(bytes) - slackShift)
+    return this.#segments.aligned((bytes + unit - 1) & -unit)
   }
 
   hasKey(address: number, cache: number, { bytes: key, from: keyAt, to }: ByteRange): boolean {
