@@ -222,6 +222,7 @@ function pageOf({ info, paths, components }) {
       .map(([method, operation]) => operationOf(method.toUpperCase(), path, operation)),
   )
   const headers = Object.entries(components.headers).map(([name, { description }]) => [name, description])
+  const segments = Object.entries(pathParameters).map(([name, { description }]) => [name, description])
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -242,6 +243,8 @@ td, th { text-align: left; vertical-align: top; padding: .2rem 1rem .2rem 0 }
 <p>${textOf(info.description)} Machine-readable version: <a href="/openapi.json">openapi.json</a>, OpenAPI 3.1.</p>
 <p>Every route accepts the headers traceparent and ringhold-fleet-id, and HEAD works wherever GET does, except for the event streams. Replies have a cache-control header.</p>
 ${operations.join('\n')}
+<h2>Path parameters</h2>
+${tableOf(['parameter', ''], segments)}
 <h2>Response headers</h2>
 ${tableOf(['header', ''], headers)}
 <h2>Errors</h2>
@@ -253,7 +256,7 @@ ${bodyOf('Body', { 'application/problem+json': { schema: components.schemas.Prob
 
 function operationOf(method, path, { summary, description = '', parameters = [], requestBody, responses }) {
   const inputs = parameters
-    .filter(({ name }) => name !== 'traceparent' && name !== 'ringhold-fleet-id')
+    .filter(({ name, in: place }) => place !== 'path' && name !== 'traceparent' && name !== 'ringhold-fleet-id')
     .map(({ name, in: place, required, schema = {}, description = schema.description ?? '' }) => [
       name,
       place + (required ? ', required' : ''),
@@ -280,14 +283,30 @@ function bodyOf(title, content = {}) {
   return `<p>${title}</p><pre>${textOf(text)}</pre>`
 }
 
-/** Formats a schema as indented JSON without quotes around names, with each innermost object and array on one line. */
-function schemaTextOf(schema) {
-  const text = JSON.stringify(schema, withoutFormat, 1).replace(/^( *)"(\w+)":/gm, '$1$2:')
-  return text.replace(/\{[^{}]*\}|\[[^[\]{}]*\]/g, (leaf) => leaf.replace(/,\n */g, ', ').replace(/\n */g, ''))
+/** Formats a schema like a TypeScript type, with one line for each field, and its description as a comment. */
+function schemaTextOf(schema, indent = '') {
+  const { type, anyOf, enum: values, items, minimum, maximum, maxItems, pattern } = schema
+  if (anyOf !== undefined) return anyOf.map((each) => schemaTextOf(each, indent)).join(' | ')
+  if (values !== undefined || 'const' in schema)
+    return (values ?? [schema.const]).map((value) => JSON.stringify(value)).join(' | ')
+  if (type === 'object') return objectTextOf(schema, indent)
+  const rules = Object.entries({ min: minimum, max: maximum ?? maxItems, pattern })
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => `${name} ${value}`)
+  const name = type === 'array' ? `[${schemaTextOf(items, indent)}, …]` : (type ?? 'any')
+  return rules.length === 0 ? name : `${name} (${rules.join(', ')})`
 }
 
-function withoutFormat(name, value) {
-  return name === 'format' ? undefined : value
+function objectTextOf({ properties = {}, required = [], patternProperties = {}, additionalProperties }, indent) {
+  const others = [...Object.values(patternProperties), additionalProperties].filter((each) => typeof each === 'object')
+  const lines = [
+    ...Object.entries(properties).map(([name, field]) => [required.includes(name) ? name : `${name}?`, field]),
+    ...others.map((field) => ['[name]', field]),
+  ].map(([name, field]) => {
+    const comment = field.description === undefined ? '' : `  // ${field.description}`
+    return `${indent}  ${name}: ${schemaTextOf(field, `${indent}  `)}${comment}\n`
+  })
+  return lines.length === 0 ? 'object' : `{\n${lines.join('')}${indent}}`
 }
 
 function tableOf(titles, rows) {
