@@ -5,9 +5,9 @@ from io import BytesIO
 from ringhold_client import AuthenticatedClient
 from ringhold_client.api.caches import batch, count_keys, invalidate_tags, list_keys
 from ringhold_client.api.channels import publish
-from ringhold_client.api.keys import delete_key, get_value, head_value, increment, put_value, take, touch
+from ringhold_client.api.keys import delete_key, get_value, head_value, increment, limit, operate, put_value, take, touch
 from ringhold_client.api.node import get_stats, get_topology
-from ringhold_client.models import BatchBody, IncrementBody, PutValueAck, TouchBody
+from ringhold_client.models import BatchBody, IncrementBody, LimitBody, OperateBody, PutValueAck, TouchBody
 from ringhold_client.types import File
 
 url, token = sys.argv[1:]
@@ -59,6 +59,10 @@ expect(call(increment, "visits").parsed.to_dict(), {"value": 1, "created": True}
 expect(call(increment, "visits", body=IncrementBody(by=5)).parsed.value, 6)
 expect(call(increment, "visits", body=IncrementBody(by=str(2**60))).parsed.value, str(2**60 + 6))
 expect(call(increment, "text").parsed.code, "RINGHOLD_NOT_A_NUMBER")
+added = call(operate, "cart", body=OperateBody.from_dict({"type": "hash.set", "fields": {"lamp": 2}})).parsed
+expect((added.added, added.size), (1, 1))
+expect(call(operate, "cart", body=OperateBody.from_dict({"type": "hash.getAll"})).parsed.fields.to_dict(), {"lamp": "2"})
+expect([call(limit, "ada:api", body=LimitBody(limit=1, period_ms=600_000)).parsed.allowed for _ in range(2)], [True, False])
 print("increment")
 
 commands = [

@@ -103,7 +103,7 @@ export {
 } from './frame-layout.ts'
 export { FrameReader, type FrameReaderOptions, type FrameRoom, type ValueRange, valueIn } from './frame-reader.ts'
 export { FrameWriter, type HandedOver, type WriterMemory } from './frame-writer.ts'
-export { hashJsonOf, readHashFields, storedHashOf } from './hash-fields.ts'
+export { type HashFields, hashJsonOf, readHashFields, storedHashOf } from './hash-fields.ts'
 export { HedgeBudget } from './hedge-budget.ts'
 export {
   defaultContentType,
@@ -152,8 +152,10 @@ export {
   type ElementName,
   isWriteOperation,
   type Operation,
+  type OperationKind,
   type OperationSettings,
   type OperationType,
+  operationKindOf,
   operationKinds,
 } from './operation.ts'
 export { checkOperation } from './operation-check.ts'

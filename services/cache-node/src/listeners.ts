@@ -30,6 +30,7 @@ import { keyChanges } from './http/keys/changes.ts'
 import { collectionRoutes } from './http/keys/collections.ts'
 import { KeyOrder, type RestExecute } from './http/keys/exchange.ts'
 import { keysRoutes } from './http/keys/list.ts'
+import { operationRoutes } from './http/keys/operation-routes.ts'
 import { KeyReads } from './http/keys/read.ts'
 import { keyRoutes } from './http/keys/routes.ts'
 import { countLargeReplies } from './http/keys/unsent-replies.ts'
@@ -134,7 +135,8 @@ interface PeerPortParts extends PortParts, HealthParts {
 }
 
 /** The routes whose replies can be megabytes and do not come from the buffer pool. */
-const largeReplyRoute = /^GET .*\/(keys|slowlog|clients|key-sizes|fields|members)$|^POST .*\/(batch|get-and-touch)$/
+const largeReplyRoute =
+  /^GET .*\/(keys|slowlog|clients|key-sizes|fields|members)$|^POST .*\/(batch|get-and-touch|operations)$/
 
 /** Creates the listener for clients, with the HTTP API and the upgrade to the binary protocol. */
 export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger): ClientListener {
@@ -221,6 +223,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     valueBytesMaxOf: (cache) => valueBytesMaxOf(config.caches, cache),
   })
   app.register(keyChanges, { writes, accounts })
+  app.register(operationRoutes, { writes, accounts, caches: config.caches })
   app.register(keysRoutes, {
     enter: (request, action) => {
       authorizer.authorize(request, action)
@@ -235,7 +238,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     authorizer.authorize(request, command)
     return executor.execute(command, origin, undefined, httpClients.countCommand(request))
   }
-  app.register(batchRoute, { self, execute: executeAuthorized, accounts, onOversizedWrite })
+  app.register(batchRoute, { self, execute: executeAuthorized, accounts, caches: config.caches, onOversizedWrite })
   app.register(collectionRoutes, { execute: executeAuthorized, order: keys.order })
   const channels = { pubsub: node.pubsub, authorizer, httpClients }
   app.register(publishRoute, { ...channels, accounts })

@@ -269,6 +269,12 @@ const routes: Readonly<Record<string, Row>> = {
   [`PATCH ${keyRoute}`]: http(`PATCH ${key}`, ttl),
   [`POST ${keyRoute}/get-and-touch`]: http(`POST ${key}/get-and-touch`, ttl),
   [`POST ${keyRoute}/increment`]: http('POST /v1/caches/:cache/keys/number/increment'),
+  [`POST ${keyRoute}/operations`]: http('POST /v1/caches/:cache/keys/hash/operations', {
+    json: { type: 'hash.getAll' },
+  }),
+  [`POST ${keyRoute}/limit`]: http('POST /v1/caches/:cache/keys/bucket/limit', {
+    json: { limit: 1, periodMs: 3_600_000 },
+  }),
   [`POST ${keyRoute}/take`]: http(`POST ${key}/take`),
   [`PUT ${keyRoute}`]: http(`PUT ${key}`, { json: 1 }),
   [`DELETE ${keyRoute}`]: http(`DELETE ${key}`),

@@ -47,6 +47,8 @@ const needs: Readonly<Record<string, RequiredScope>> = {
   [`POST ${key}/increment`]: { scope: 'write', body: {} },
   [`POST ${key}/get-and-touch`]: { scope: 'write', body: { ttlMs: 60_000 } },
   [`POST ${key}/take`]: { scope: 'write' },
+  [`POST ${key}/operations`]: { scope: 'write', body: { type: 'memberSet.add', members: ['a'] } },
+  [`POST ${key}/limit`]: { scope: 'write', body: { limit: 1, periodMs: 60_000 } },
   'GET /v1/caches/:cache/keys': { scope: 'read' },
   'GET /v1/keys': { scope: 'read' },
   'GET /v1/misses': any,

@@ -40,7 +40,25 @@ const key = `${cache}/keys/k`
 const never = { 'if-match': '"1"' }
 const ttl = { ttlMs: 60_000 }
 const stored: Row = [`PUT ${key}`, 201, { 'ttl-ms': '60000', 'cache-tags': 'a', 'content-type': 'text/html' }, '1']
+const policy = { limit: 1, periodMs: 60_000, burst: 1, cost: 1 }
+const operations = [
+  { type: 'hash.set', fields: { a: 'x', b: 2, c: { base64: '/w==' } }, tags: ['t'], renewTtl: true, ...ttl },
+  { type: 'hash.increment', field: 'b', by: 0.5 },
+  { type: 'hash.get', field: 'c' },
+  { type: 'hash.getAll' },
+  { type: 'hash.remove', fields: ['a', 'b', 'c'] },
+  { type: 'memberSet.add', members: ['a'] },
+  { type: 'memberSet.getAll' },
+  { type: 'memberSet.count' },
+  { type: 'memberSet.remove', members: ['a'], ifPresent: true },
+  { type: 'sortedSet.set', scores: { a: 'inf' }, only: 'higher', keepHighest: 5, removeBelow: 0 },
+  { type: 'sortedSet.get', member: 'a' },
+  { type: 'sortedSet.range', min: 0.5, max: 'inf', descending: true, offset: 0, limit: 5 },
+  { type: 'sortedSet.remove', members: ['a'] },
+]
 const commands = [
+  ...operations.map((operation) => ({ ...operation, key: 'typed' })),
+  { type: 'limit', key: 'bucket', ...policy },
   { type: 'set', key: 'a', value: { id: 1 }, tags: ['t'], ...ttl },
   { type: 'set', key: 'b', base64: '/w==' },
   ...['a', 'b', 'absent'].map((key) => ({ type: 'get', key })),
@@ -91,6 +109,15 @@ const rows: readonly Row[] = [
   [`PUT ${key}-zset`, 201, { 'content-type': 'application/vnd.ringhold.zset', 'ttl-ms': '60000' }, '\0'.repeat(12)],
   ...reads('GET'),
   ...reads('HEAD'),
+  ...operations.map((operation): Row => [`POST ${key}-typed/operations`, 200, { 'min-copies': '1' }, operation]),
+  [`POST ${key}-typed/operations`, 412, {}, { type: 'memberSet.add', members: ['a'], ifPresent: true }],
+  [`POST ${key}-typed/operations`, 413, {}, { type: 'memberSet.add', members: ['a'.repeat(2 ** 20)] }],
+  [`POST ${key}-typed/operations`, 503, { 'min-copies': '3' }, { type: 'memberSet.add', members: ['a'] }],
+  [`POST ${key}-typed/operations?ack=none`, 202, { ttl: '5' }, { type: 'memberSet.add', members: ['b'] }],
+  [`POST ${key}/operations`, 409, {}, { type: 'hash.getAll' }],
+  [`POST ${key}-limit/limit`, 200, { 'min-copies': '1' }, policy],
+  [`POST ${key}-unconfirmed/limit?ack=none`, 202, {}, policy],
+  [`POST ${key}/limit`, 409, {}, policy],
   [`PUT ${key}`, 412, { 'if-none-match': '*' }, '1'],
   [`PUT ${key}`, 412, { 'ringhold-lease': '1' }, '1'],
   [`PUT ${key}`, 503, { 'min-copies': '3', 'ttl-ms': '60000' }, '1'],
@@ -186,13 +213,13 @@ test('the OpenAPI document describes what the routes take and answer', async (t)
   t.ok(seen.has('getValue 429'))
   t.strictSame(mismatches, [], 'nothing is undocumented')
 
-  const operations = Object.values(document.paths).flatMap((methods) => Object.values(methods))
+  const documented = Object.values(document.paths).flatMap((methods) => Object.values(methods))
   t.equal(
-    new Set(operations.map(({ operationId }) => operationId ?? '')).add('').size - 1,
-    operations.length,
+    new Set(documented.map(({ operationId }) => operationId ?? '')).add('').size - 1,
+    documented.length,
     'all have IDs',
   )
-  const successes = operations.flatMap(({ operationId, responses }) =>
+  const successes = documented.flatMap(({ operationId, responses }) =>
     Object.keys(responses).flatMap((status) => (Number(status) < 400 ? `${operationId} ${status}` : [])),
   )
   t.strictSame(

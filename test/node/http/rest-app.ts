@@ -99,6 +99,7 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
     self: 'n1',
     execute: (_request, command, origin) => executor.execute(command, origin),
     accounts,
+    caches: new Map(),
   })
   t.teardown(async () => {
     await app.close()

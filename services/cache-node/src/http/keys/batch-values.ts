@@ -141,7 +141,7 @@ function isJson(text: string): boolean {
 }
 
 /** Decodes base64 strictly, because Node.js silently skips invalid characters. */
-function bytesOf(base64: string): Uint8Array {
+export function bytesOf(base64: string): Uint8Array {
   if (!/^[A-Za-z0-9+/]*={0,2}$/.test(base64) || base64.length % 4 !== 0)
     throw bad(`field "base64" must be standard base64 with padding, but is ${quoted(base64)}`)
   return Buffer.from(base64, 'base64')

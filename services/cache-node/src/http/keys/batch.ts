@@ -6,36 +6,39 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import {
-  type Ack,
   type ByteCommand,
   batchBytesMax,
-  batchCommandsMax,
   checkCacheName,
   checkKey,
   freshOf,
-  headerNames,
   type Outcome,
+  operationKindOf,
   packTags,
   problemOf,
   RingholdError,
   unpackTags,
 } from '@ringhold/sdk/protocol'
-import type { Static, TSchema } from 'typebox'
-import * as Type from 'typebox'
+import type { Caches } from '../../config/caches.ts'
 import type { Accounts } from '../../memory/accounts.ts'
 import { quoted } from '../../net/validation-errors.ts'
 import type { WriteTarget } from '../../observability/oversized-writes.ts'
 import type { CommandResult } from '../../replication/executor.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
-import { minCopiesField } from '../header-schemas.ts'
-import { problemFields } from '../problem-schema.ts'
-import { strict, validTtlMs, WriteQuery } from '../schema.ts'
+import {
+  type BatchCommand,
+  type BatchOutcome,
+  batchSchema,
+  isOperation,
+  type OperationCommand,
+  type PlainCommand,
+} from './batch-schema.ts'
 import { batchValueOf, keepValueTexts, outcomeTextOf, storedOf } from './batch-values.ts'
 import { acceptOnlyJson } from './body.ts'
 import { includesTags, metadataOf, minCopiesIn, resultOf } from './exchange.ts'
+import { HttpOperation, type RequestSettings } from './operation-json.ts'
 import { conditionOf, executeWithAnyCondition } from './preconditions.ts'
-import { type CommandFields, Counter, commandOf, countedOf, counterFields } from './write.ts'
+import { type CommandFields, commandOf, countedOf } from './write.ts'
 
 export interface BatchRouteOptions {
   /** Called for each write of a batch that is refused as too large. */
@@ -48,102 +51,23 @@ export interface BatchRouteOptions {
     origin: Origin,
   ) => CommandResult | Promise<CommandResult>
   readonly accounts: Accounts
-}
-
-const BatchCommand = Type.Object(
-  {
-    type: Type.Enum(['get', 'set', 'delete', 'increment', 'touch', 'get-and-touch', 'take']),
-    key: Type.String(),
-    value: Type.Optional(
-      Type.Unknown({
-        description:
-          'Any JSON value. A string is stored as plain text, and anything else as JSON, exactly as it is written.',
-      }),
-    ),
-    base64: Type.Optional(Type.String({ description: 'A binary value in base64, instead of "value".' })),
-    contentType: Type.Optional(Type.String({ description: 'The media type to store with the value.' })),
-    ttlMs: Type.Optional(Type.Union([Type.Number(), Type.Null()])),
-    tags: Type.Optional(Type.Array(Type.String())),
-    ...counterFields,
-    ifMatch: Type.Optional(Type.String({ description: 'Same as the If-Match header.' })),
-    ifNoneMatch: Type.Optional(Type.String({ description: 'Same as the If-None-Match header.' })),
-  },
-  strict,
-)
-type BatchCommand = Static<typeof BatchCommand>
-
-/** The result of one command in a batch: what a separate request would have returned, or its problem details. */
-const BatchOutcome = Type.Object(
-  {
-    ...Type.Partial(Type.Object(problemFields)).properties,
-    status: Type.Integer({ description: 'The status that the command would get as a separate request.' }),
-    etag: Type.Optional(Type.String({ description: 'The version of the entry.' })),
-    copies: Type.Optional(Type.Integer({ description: 'The number of nodes that hold the write.' })),
-    ttlMs: Type.Optional(Type.Integer({ description: 'The remaining TTL in milliseconds.' })),
-    created: Type.Optional(Counter.properties.created),
-    contentType: Type.Optional(Type.String()),
-    tags: Type.Optional(Type.Array(Type.String(), { description: 'The tags of the entry, if they were requested.' })),
-    value: Type.Optional(
-      Type.Unknown({
-        description:
-          'The new value of a counter, or a value that is UTF-8 text or JSON. JSON is embedded exactly as it is stored.',
-      }),
-    ),
-    base64: Type.Optional(Type.String({ description: 'The value in base64, if it is neither UTF-8 text nor JSON.' })),
-  },
-  { additionalProperties: true },
-)
-type BatchOutcome = Static<typeof BatchOutcome>
-
-const commandTtlMs = Type.Union([validTtlMs('The TTL in milliseconds.'), Type.Null()], {
-  description: 'The TTL in milliseconds, or null for no expiry. It is required for touch and get-and-touch.',
-})
-const batchOf = <Command extends TSchema>(command: Command) =>
-  Type.Object({ commands: Type.Array(command, { maxItems: batchCommandsMax }) }, strict)
-
-const schema = {
-  operationId: 'batch',
-  summary: 'Execute several commands in one request',
-  description: 'A batch is not a transaction. Each command is authorized, and succeeds or fails, by itself.',
-  params: Type.Object({ cache: Type.String() }),
-  querystring: WriteQuery,
-  fields: {
-    [headerNames.include]: Type.Enum(['tags'], {
-      description: 'With "tags", the outcome of each get lists the tags of the entry.',
-    }),
-    ...minCopiesField,
-  },
-  body: batchOf(BatchCommand),
-  takes: {
-    required: true,
-    content: {
-      'application/json': batchOf(
-        Type.Object({ ...BatchCommand.properties, ttlMs: Type.Optional(commandTtlMs) }, strict),
-      ),
-    },
-  },
-  // The handler serializes the reply itself, so this schema only documents it.
-  replies: {
-    200: {
-      description: 'One outcome per command, in order. A failed command has the fields of a problem.',
-      content: { 'application/json': Type.Object({ outcomes: Type.Array(BatchOutcome) }) },
-    },
-  },
-  errors: [413],
+  readonly caches: Caches
 }
 
 /** The most commands of a batch that run concurrently. Each may fetch a value of the maximum size from another node. */
 const concurrencyMax = 32
 
 export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app, options, done) => {
-  const { self, execute, accounts, onOversizedWrite } = options
+  const { self, execute, accounts, caches, onOversizedWrite } = options
   acceptOnlyJson(app, { accounts, bytesMax: batchBytesMax, onParsed: keepValueTexts })
 
-  app.post('/v1/caches/:cache/batch', { schema }, async (request, reply) => {
+  app.post('/v1/caches/:cache/batch', { schema: batchSchema }, async (request, reply) => {
     const { cache } = request.params
     checkCacheName(cache)
     const batch = new BatchExecution({
       cache,
+      caches,
+      onOversizedWrite: (key) => onOversizedWrite?.(request.raw, { cache, key }),
       ack: request.query.ack,
       minCopies: minCopiesIn(request.headers, request.query),
       includesTags: includesTags(request.headers),
@@ -162,8 +86,6 @@ export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app,
     while (outcomes.length < commands.length) {
       outcomes.push(...(await batch.run(distinctFrom(commands, outcomes.length))))
     }
-    for (const [at, { type, key }] of commands.entries())
-      if (type === 'set' && outcomes[at]?.status === 413) onOversizedWrite?.(request.raw, { cache, key })
     reply.header('cache-control', 'no-store').type('application/json; charset=utf-8')
     reply.serializer(() => `{"outcomes":[${outcomes.map(outcomeTextOf).join(',')}]}`)
     return { outcomes }
@@ -171,18 +93,17 @@ export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app,
   done()
 }
 
-interface BatchOptions {
+interface BatchOptions extends RequestSettings {
   readonly cache: string
-  readonly ack: Ack | undefined
-  readonly minCopies: number | undefined
+  readonly onOversizedWrite: (key: string) => void
   /** Whether the outcome of a get lists the entry's tags. */
   readonly includesTags: boolean
   readonly execute: (command: NodeCommand) => CommandResult | Promise<CommandResult>
   readonly problemOf: (error: unknown) => BatchOutcome
 }
 
-/** The outcome of one command, or the error that it raised. */
-type Result = Outcome | { readonly type: 'error'; readonly error: unknown }
+/** The outcome of one command, or the error that it raised. The outcome of a typed operation is still encoded. */
+type Result = (Outcome & { readonly operation?: HttpOperation }) | { readonly type: 'error'; readonly error: unknown }
 
 /**
  * Executes the commands of one batch request, and keeps the values in the reply within `batchBytesMax`. A take or
@@ -211,9 +132,12 @@ class BatchExecution {
     const outcomes: BatchOutcome[] = []
     for (const [at, command] of commands.entries()) {
       let result = results[at] as Result
-      if (command.type === 'get') result = this.#admitRead(result)
+      const isRead = isCollectionRead(command) || command.type === 'get'
+      if (isRead) result = this.#admitRead(result)
       else if (isReadAndWrite(command) && isTooLarge(result)) result = await this.#executeAlone(command)
-      outcomes.push(this.#outcomeOf(result))
+      const outcome = this.#outcomeOf(result)
+      if (outcome.status === 413 && !isRead && !isReadAndWrite(command)) this.#options.onOversizedWrite(command.key)
+      outcomes.push(outcome)
     }
     return outcomes
   }
@@ -235,6 +159,7 @@ class BatchExecution {
   async #execute(command: BatchCommand, valueBytesMax: number): Promise<Result> {
     const { cache, ack, includesTags, execute } = this.#options
     try {
+      if (isOperation(command)) return await this.#operate(command)
       const view = commandOf({ cache, key: Buffer.from(command.key) }, fieldsOf(command), ack)
       view.valueBytesMax = valueBytesMax
       view.isWhole = includesTags && command.type === 'get'
@@ -246,9 +171,25 @@ class BatchExecution {
     }
   }
 
+  async #operate({ key, ...json }: OperationCommand): Promise<Result> {
+    const { cache, execute } = this.#options
+    checkKey(key)
+    const operation = new HttpOperation(json, this.#options)
+    const { outcome } = await execute(operation.commandFor(cache, Buffer.from(key)))
+    return { ...outcome, operation }
+  }
+
   #outcomeOf(result: Result): BatchOutcome {
     const { minCopies, problemOf } = this.#options
     if (result.type === 'error') return problemOf(result.error)
+    if (result.operation !== undefined) {
+      try {
+        const { body, ...metadata } = result.operation.resultOf(result)
+        return { ...metadata, ...body }
+      } catch (error) {
+        return problemOf(error)
+      }
+    }
     const status = resultOf(result, minCopies)
     if (status instanceof RingholdError) return problemOf(status)
     if (result.type === 'counted') return { status, ...metadataOf(result), ...countedOf(result) }
@@ -260,6 +201,10 @@ class BatchExecution {
 
 function isReadAndWrite({ type }: BatchCommand): boolean {
   return type === 'take' || type === 'get-and-touch'
+}
+
+function isCollectionRead(command: BatchCommand): boolean {
+  return isOperation(command) && command.type !== 'limit' && operationKindOf(command.type).role === 'reads'
 }
 
 function valueBytesOf(result: Result): number {
@@ -288,7 +233,7 @@ function distinctFrom(commands: readonly BatchCommand[], from: number): readonly
 }
 
 /** The fields that each command type allows besides `type` and `key`. */
-const fields: Readonly<Record<BatchCommand['type'], readonly string[]>> = {
+const fields: Readonly<Record<PlainCommand['type'], readonly string[]>> = {
   get: [],
   set: ['value', 'base64', 'contentType', 'ttlMs', 'tags', 'ifMatch', 'ifNoneMatch'],
   delete: ['ifMatch', 'ifNoneMatch'],
@@ -299,7 +244,7 @@ const fields: Readonly<Record<BatchCommand['type'], readonly string[]>> = {
 }
 
 /** Validates one command of a batch, and parses its value, tags and condition. */
-function fieldsOf(command: BatchCommand): CommandFields {
+function fieldsOf(command: PlainCommand): CommandFields {
   const { type, ttlMs, tags } = command
   const unexpected = Object.keys(command).find(
     (name) => name !== 'type' && name !== 'key' && !fields[type].includes(name),

@@ -14,10 +14,9 @@ import { quoted } from '../../net/validation-errors.ts'
 import { strict } from '../schema.ts'
 import type { BatchRouteOptions } from './batch.ts'
 import { type KeyOrder, keyNotFound, keyPathOf, keyUrl } from './exchange.ts'
+import { FieldValue, Score } from './operation-schemas.ts'
 import { commandOf } from './write.ts'
 
-const FieldValue = Type.Union([Type.String(), Type.Object({ base64: Type.String() })])
-const Score = Type.Union([Type.Number(), Type.Literal('inf'), Type.Literal('-inf')])
 const Member = Type.Union([Type.String(), Type.Object({ member: Type.String(), score: Score })])
 
 /** Each route is named after the elements that it returns. */

@@ -31,7 +31,7 @@ export const keyUrl = '/v1/caches/:cache/keys/:key'
 
 /** Matches the request target of a key, which may include a scheme and host (RFC 9112 §3.2.2). */
 const keyTarget =
-  /^(?:https?:\/\/[^/]*)?\/v1\/caches\/([^/?]*)\/keys\/([^/?]*)(\/increment|\/get-and-touch|\/take|\/fields|\/members)?(?:\?(.*))?$/
+  /^(?:https?:\/\/[^/]*)?\/v1\/caches\/([^/?]*)\/keys\/([^/?]*)(\/increment|\/get-and-touch|\/take|\/fields|\/members|\/operations|\/limit)?(?:\?(.*))?$/
 
 /** The parsed request target of a key route. */
 export interface KeyPath {
@@ -168,10 +168,30 @@ export function minCopiesIn(headers: IncomingHttpHeaders, { ack = 'all' }: { rea
   return typeof field === 'string' && /^[1-9]\d?$/.test(field) && ack === 'all' ? Number(field) : undefined
 }
 
+/**
+ * Throws if the `min-copies` header is malformed or is used without ack=all. Writes with another `ack` level do not
+ * wait for all replicas.
+ */
+export function checkMinCopies(headers: IncomingHttpHeaders, query: { readonly ack?: Ack }): void {
+  if (headers[headerNames.minCopies] === undefined || minCopiesIn(headers, query) !== undefined) return
+  const detail = `the ${headerNames.minCopies} header must be an integer from 1 to 99 and requires ack=all, but is ${quoted(headers[headerNames.minCopies])} with ack=${query.ack ?? 'all'}`
+  throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
+}
+
 /** Returns the number in the `ttl-ms` header, or undefined if it has none. The range is not checked. */
 export function ttlMsIn(headers: IncomingHttpHeaders): number | undefined {
   const field = headers[headerNames.ttl]
   return typeof field === 'string' && /^\d{1,16}$/.test(field) ? Number(field) : undefined
+}
+
+/** Parses the TTL header, and throws RINGHOLD_BAD_TTL unless it is an integer. */
+export function ttlMsOf(headers: IncomingHttpHeaders): number | undefined {
+  const field = headers[headerNames.ttl]
+  const ttlMs = ttlMsIn(headers)
+  if (field === undefined || ttlMs !== undefined) return ttlMs
+  throw new RingholdError('RINGHOLD_BAD_TTL', {
+    detail: `the ${headerNames.ttl} header must be a positive integer of milliseconds, but is ${quoted(field)}`,
+  })
 }
 
 /** Returns whether a read requests the entry's tags. Throws RINGHOLD_BAD_REQUEST if it requests anything else. */
@@ -197,10 +217,7 @@ export function tagsFieldOf(packed: Uint8Array): string {
 /** Maps a command's outcome to an HTTP status or an error. A write with fewer than `minCopies` copies is an error. */
 export function resultOf(outcome: Outcome, minCopies = 0): number | RingholdError {
   const { copies } = outcome as Partial<Written>
-  if (copies !== undefined && copies < minCopies) {
-    const detail = `the write has only ${copies} of the ${minCopies} copies required by the ${headerNames.minCopies} header`
-    return new RingholdError('RINGHOLD_TOO_FEW_COPIES', { detail, copies })
-  }
+  if (copies !== undefined && copies < minCopies) return tooFewCopies(copies, minCopies)
   switch (outcome.type) {
     case 'miss':
       return keyNotFound(outcome.reason)
@@ -213,6 +230,12 @@ export function resultOf(outcome: Outcome, minCopies = 0): number | RingholdErro
     default:
       return statuses[outcome.type]
   }
+}
+
+/** Returns the error for a write that has taken effect on fewer nodes than the `min-copies` header requires. */
+export function tooFewCopies(copies: number, minCopies: number): RingholdError {
+  const detail = `the write has only ${copies} of the ${minCopies} copies required by the ${headerNames.minCopies} header`
+  return new RingholdError('RINGHOLD_TOO_FEW_COPIES', { detail, copies })
 }
 
 /** Returns the metadata of an outcome for the reply: the ETag, the number of copies and the TTL. */

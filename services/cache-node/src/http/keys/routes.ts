@@ -2,25 +2,15 @@
  * PUT and DELETE of a key. The raw body is the value, and all options are headers. Reads are in read.ts, and
  * read-modify-write commands in changes.ts.
  */
-import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import {
-  type Ack,
-  defaultContentType,
-  headerNames,
-  isUtf8,
-  packTags,
-  parseTags,
-  RingholdError,
-} from '@ringhold/sdk/protocol'
+import { defaultContentType, headerNames, isUtf8, packTags, parseTags, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
 import type { Accounts } from '../../memory/accounts.ts'
-import { quoted } from '../../net/validation-errors.ts'
 import { tagsField, writeFields } from '../header-schemas.ts'
 import { anyValue, validTtlMs, WriteQuery } from '../schema.ts'
 import { type Body, bodyReaderOf } from './body.ts'
-import { keyUrl, minCopiesIn, ttlMsIn } from './exchange.ts'
+import { checkMinCopies, keyUrl, ttlMsOf } from './exchange.ts'
 import { leaseConditionOf } from './leases.ts'
 import { conditionOf } from './preconditions.ts'
 import { accepted, writeErrors, written } from './replies.ts'
@@ -128,16 +118,6 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
 }
 
 /**
- * Throws if the `min-copies` header is malformed or is used without ack=all. Writes with another `ack` level do not
- * wait for all replicas.
- */
-function checkMinCopies(headers: IncomingHttpHeaders, query: { readonly ack?: Ack }): void {
-  if (headers[headerNames.minCopies] === undefined || minCopiesIn(headers, query) !== undefined) return
-  const detail = `the ${headerNames.minCopies} header must be an integer from 1 to 99 and requires ack=all, but is ${quoted(headers[headerNames.minCopies])} with ack=${query.ack ?? 'all'}`
-  throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
-}
-
-/**
  * Parses the tags header as UTF-8. Node.js decodes all headers as Latin-1, so the original bytes are recovered first.
  * If the bytes are not valid UTF-8, the header is read as Latin-1. `fetch` and Python's HTTP clients send a tag such as
  * `café` in Latin-1.
@@ -146,14 +126,4 @@ function tagsOf(field: string | string[] | undefined): Uint8Array | undefined {
   if (field === undefined) return undefined
   const bytes = Buffer.from(String(field), 'latin1')
   return packTags(parseTags(isUtf8(bytes) ? bytes.toString() : String(field)))
-}
-
-/** Parses the TTL header, and throws RINGHOLD_BAD_TTL unless it is an integer. */
-function ttlMsOf(headers: IncomingHttpHeaders): number | undefined {
-  const field = headers[headerNames.ttl]
-  const ttlMs = ttlMsIn(headers)
-  if (field === undefined || ttlMs !== undefined) return ttlMs
-  throw new RingholdError('RINGHOLD_BAD_TTL', {
-    detail: `the ${headerNames.ttl} header must be a positive integer of milliseconds, but is ${quoted(field)}`,
-  })
 }

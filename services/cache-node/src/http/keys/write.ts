@@ -31,6 +31,7 @@ import {
   replyHeaders,
   resultOf,
 } from './exchange.ts'
+import type { HttpOperation } from './operation-json.ts'
 
 export interface KeyWritesOptions extends ReplyingNode {
   readonly execute: RestExecute
@@ -144,11 +145,25 @@ export class KeyWrites {
    * Executes a write once the earlier requests for its key have completed. Calls `sent` as soon as the request's body
    * is no longer needed, so that its buffer can be released.
    */
-  async run(request: FastifyRequest, fieldsOf: () => CommandFields, sent = () => {}): Promise<CommandResult> {
+  run(request: FastifyRequest, fieldsOf: () => CommandFields, sent?: () => void): Promise<CommandResult> {
+    const { ack } = request.query as Static<typeof WriteQuery>
+    return this.#run(request, (target) => commandOf(target, fieldsOf(), ack), sent)
+  }
+
+  /** Executes a typed operation once the earlier requests for its key have completed, and sends its result. */
+  async operate(request: FastifyRequest, reply: FastifyReply, operation: HttpOperation): Promise<FastifyReply> {
+    const { outcome, by } = await this.#run(request, ({ cache, key }) => operation.commandFor(cache, key))
+    reply.headers(replyHeaders(this.#options, by))
+    const { status, copies, body } = operation.resultOf(outcome)
+    if (copies !== undefined) reply.header(headerNames.copies, String(copies))
+    return reply.code(status).send(body)
+  }
+
+  async #run(request: FastifyRequest, build: (target: Target) => NodeCommand, sent = () => {}): Promise<CommandResult> {
     const queued = this.#queued.get(request) as QueuedWrite
     if (queued.before !== undefined) await queued.before
     try {
-      const command = commandOf(queued, fieldsOf(), (request.query as Static<typeof WriteQuery>).ack)
+      const command = build(queued)
       command.isBorrowed = true
       command.caller = request.raw.socket
       const executed = this.#options.execute(request.raw, command, originOf(request.headers))

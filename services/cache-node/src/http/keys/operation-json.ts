@@ -1,0 +1,205 @@
+/**
+ * Converts typed operations and their results from and to JSON, for the routes of one key and for batches. An operation
+ * has the arguments of the SDK's method of the same name, and the SDK's code validates their values.
+ */
+import {
+  type Ack,
+  checkTtlMs,
+  type HashFields,
+  type Hit,
+  isWriteOperation,
+  type Operation,
+  type OperationKind,
+  type OperationResults,
+  type OperationType,
+  type Outcome,
+  operationKindOf,
+  packTags,
+  type RankedMember,
+  RingholdError,
+} from '@ringhold/sdk/protocol'
+import type { Caches } from '../../config/caches.ts'
+import { quoted } from '../../net/validation-errors.ts'
+import { operationCommand, operationResultOf } from '../../operations/typed/commands.ts'
+import type { NodeCommand } from '../../replication/node-command.ts'
+import { ackOf } from '../schema.ts'
+import { bytesOf } from './batch-values.ts'
+import { conditionFailed, tooFewCopies } from './exchange.ts'
+import type { JsonOperation, Score } from './operation-schemas.ts'
+
+type Argument = Exclude<keyof JsonOperation, 'type'>
+
+const change = ['ttlMs', 'renewTtl', 'tags', 'ifPresent'] as const
+const trim = ['keepHighest', 'removeBelow'] as const
+/** The required and the optional arguments of each operation. */
+const argumentsOf: Readonly<Record<OperationType, readonly [readonly Argument[], readonly Argument[]]>> = {
+  'hash.get': [['field'], []],
+  'hash.getAll': [[], []],
+  'hash.set': [['fields'], change],
+  'hash.increment': [['field'], ['by', ...change]],
+  'hash.remove': [['fields'], change],
+  'memberSet.has': [['member'], []],
+  'memberSet.getAll': [[], []],
+  'memberSet.count': [[], []],
+  'memberSet.add': [['members'], change],
+  'memberSet.remove': [['members'], change],
+  'sortedSet.get': [['member'], ['descending']],
+  'sortedSet.range': [[], ['min', 'max', 'descending', 'offset', 'limit']],
+  'sortedSet.count': [[], ['min', 'max']],
+  'sortedSet.set': [['scores'], ['only', ...trim, ...change]],
+  'sortedSet.increment': [['member'], ['by', ...trim, ...change]],
+  'sortedSet.remove': [['members'], change],
+  'limiter.consume': [
+    ['limit', 'periodMs'],
+    ['burst', 'cost'],
+  ],
+}
+
+/** The settings that a request has outside its body. */
+export interface RequestSettings {
+  readonly caches: Caches
+  readonly ack: Ack | undefined
+  readonly minCopies: number | undefined
+  /** The TTL of a write whose body has none. */
+  readonly ttlMs?: number | undefined
+}
+
+/** The reply to an operation. `copies` is absent unless it has changed the key, and `body` is absent with ack=none. */
+export interface JsonResult {
+  readonly status: number
+  readonly copies?: number
+  readonly body?: object
+}
+
+/** One operation of an HTTP request. */
+export class HttpOperation {
+  readonly #operation: Operation
+  readonly #settings: RequestSettings
+
+  /** Throws a RingholdError if an argument is missing, or does not belong to the operation. */
+  constructor(json: JsonOperation, settings: RequestSettings) {
+    const kind = operationKindOf(json.type === 'limit' ? 'limiter.consume' : json.type)
+    checkArguments(json, kind)
+    const ttlMs = kind.role === 'changes' ? (json.ttlMs ?? settings.ttlMs) : undefined
+    if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
+    this.#settings = settings
+    this.#operation = {
+      ...json,
+      ...elementsOf(json, kind),
+      type: kind.type,
+      by: numberOf(json.by),
+      min: numberOf(json.min),
+      max: numberOf(json.max),
+      removeBelow: numberOf(json.removeBelow),
+      ttlMs,
+      tags: json.tags && packTags(json.tags),
+      countsCopies: kind.role === 'changes' && (settings.minCopies ?? 1) > 1,
+    } as Operation
+  }
+
+  /** Returns the command that runs the operation on a key. Throws a RingholdError if an argument is invalid. */
+  commandFor(cache: string, key: Uint8Array): NodeCommand {
+    const command = operationCommand(this.#settings.caches, { cache, key }, this.#operation)
+    if (command.isWrite) command.ack = ackOf(this.#settings.ack)
+    return command
+  }
+
+  /** Converts the outcome of the command to the reply. Throws a RingholdError if the operation has failed. */
+  resultOf(outcome: Outcome): JsonResult {
+    if (outcome.type === 'accepted') return { status: 202 }
+    const body = bodyOf(this.#operation.type, operationResultOf(this.#operation, outcome))
+    const { version, copies = 1 } = outcome as Hit
+    if (version === 0 || !isWriteOperation(this.#operation)) return { status: 200, body }
+    const { minCopies = 0 } = this.#settings
+    if (copies < minCopies) throw tooFewCopies(copies, minCopies)
+    return { status: 200, copies, body }
+  }
+}
+
+function checkArguments(json: JsonOperation, kind: OperationKind): void {
+  const [required, optional] = argumentsOf[kind.type]
+  const allowed: readonly string[] = ['type', ...required, ...optional]
+  const unexpected = Object.keys(json).find((name) => !allowed.includes(name))
+  if (unexpected !== undefined)
+    throw bad(`field ${quoted(unexpected)} does not apply to ${json.type}, which takes ${allowed.join(', ')}`)
+  const missing = required.find((name) => json[name] === undefined)
+  if (missing !== undefined) throw bad(`field "${missing}" is missing; ${json.type} needs ${required.join(' and ')}`)
+  if (json.fields !== undefined && Array.isArray(json.fields) !== (kind.elements === 'names')) {
+    const expected = kind.elements === 'names' ? 'an array of names' : 'an object'
+    throw bad(`field "fields" must be ${expected} for ${json.type}, but is ${quoted(json.fields)}`)
+  }
+}
+
+function elementsOf({ field, fields = {}, member, members, scores = {} }: JsonOperation, { elements }: OperationKind) {
+  switch (elements) {
+    case 'none':
+      return {}
+    case 'name':
+      return { name: field ?? member }
+    case 'names':
+      return { names: members ?? fields }
+    case 'values':
+      return { names: Object.keys(fields), values: (Object.values(fields) as JsonValue[]).map(storedValueOf) }
+    case 'scores':
+      return { names: Object.keys(scores), scores: (Object.values(scores) as Score[]).map(numberOf) }
+  }
+}
+
+type JsonValue = string | number | { readonly base64: string }
+
+function storedValueOf(value: JsonValue): string | Uint8Array {
+  return typeof value === 'object' ? bytesOf(value.base64) : String(value)
+}
+
+function bodyOf(type: OperationType, result: OperationResults[OperationType]): object {
+  if (result === undefined) return { found: false }
+  switch (type) {
+    case 'hash.get':
+      return { found: true, value: jsonValueOf(result as string | Uint8Array) }
+    case 'hash.getAll':
+      return {
+        fields: Object.fromEntries([...(result as HashFields)].map(([name, value]) => [name, jsonValueOf(value)])),
+      }
+    case 'memberSet.has':
+      return { found: result }
+    case 'memberSet.getAll':
+      return { members: [...(result as Set<string>)] }
+    case 'memberSet.count':
+    case 'sortedSet.count':
+      return { count: result }
+    case 'sortedSet.get':
+      return { found: true, ...withJsonScore(result as RankedMember) }
+    case 'sortedSet.range':
+      return { members: (result as RankedMember[]).map(withJsonScore) }
+    case 'limiter.consume':
+      return result as object
+    default:
+      return changeBodyOf(result as OperationResults[typeof type])
+  }
+}
+
+function changeBodyOf(result: OperationResults['hash.set' | 'hash.increment' | 'hash.remove']): object {
+  if (!result.stored) throw conditionFailed(undefined)
+  const { stored: _stored, copies: _copies, ...body } = result
+  return 'value' in body ? { ...body, value: scoreOf(body.value) } : body
+}
+
+function jsonValueOf(value: string | Uint8Array): JsonValue {
+  return typeof value === 'string' ? value : { base64: Buffer.from(value).toString('base64') }
+}
+
+function withJsonScore(ranked: RankedMember): object {
+  return { ...ranked, score: scoreOf(ranked.score) }
+}
+
+function scoreOf(number: number): Score {
+  return Number.isFinite(number) ? number : number > 0 ? 'inf' : '-inf'
+}
+
+function numberOf(score: Score | undefined): number | undefined {
+  return score === 'inf' ? Number.POSITIVE_INFINITY : score === '-inf' ? Number.NEGATIVE_INFINITY : score
+}
+
+function bad(detail: string): RingholdError {
+  return new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
+}

@@ -1,0 +1,117 @@
+/** The routes that run a typed operation on one key: a call on a hash, a set or a sorted set, and the rate limiter. */
+import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
+import { type Ack, batchBytesMax, headerNames, RingholdError } from '@ringhold/sdk/protocol'
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import * as Type from 'typebox'
+import type { Caches } from '../../config/caches.ts'
+import { minCopiesField, routeField } from '../header-schemas.ts'
+import { type Reply, strict, validTtlMs, WriteQuery } from '../schema.ts'
+import { acceptOnlyJson } from './body.ts'
+import type { KeyChangesOptions } from './changes.ts'
+import { checkMinCopies, keyUrl, minCopiesIn, ttlMsOf } from './exchange.ts'
+import { HttpOperation } from './operation-json.ts'
+import {
+  CollectionResult,
+  collectionArguments,
+  collectionOperationTypes,
+  creationTtlMs,
+  type JsonOperation,
+  LimitResult,
+  limitArguments,
+} from './operation-schemas.ts'
+import { accepted, nodeHeaders, writeErrors } from './replies.ts'
+
+const common = {
+  // The handler ignores these parameters. It parses the cache and key from the raw request line; see exchange.ts.
+  params: Type.Object({ cache: Type.String(), key: Type.String() }),
+  querystring: WriteQuery,
+  errors: [413],
+}
+
+const resultHeaders = [...nodeHeaders, headerNames.copies] as const
+const tooFewCopies: Reply = { ...(writeErrors[503] as Reply), headers: ['cache-status'] }
+
+const Operation = Type.Object({ type: Type.Enum(collectionOperationTypes), ...collectionArguments }, strict)
+const operate = {
+  ...common,
+  operationId: 'operate',
+  summary: 'Atomically read or change a hash, a set or a sorted set',
+  description:
+    'Requires the read permission to read, and the write permission to change. A missing key reads as empty, and removing the last element deletes the key.',
+  body: Operation,
+  takes: {
+    required: true,
+    content: { 'application/json': Type.Object({ ...Operation.properties, ttlMs: creationTtlMs }, strict) },
+  },
+  fields: { [headerNames.ttl]: validTtlMs('The default for "ttlMs" in the body.'), ...minCopiesField, ...routeField },
+  replies: {
+    200: {
+      description: 'The result, whose fields depend on the operation.',
+      content: { 'application/json': CollectionResult },
+      headers: resultHeaders,
+    },
+    202: accepted,
+    409: { description: 'The key has another type, or a field cannot be incremented.', headers: nodeHeaders },
+    412: { description: 'The operation has "ifPresent", and the key is absent.', headers: nodeHeaders },
+    413: { description: 'The request or the collection would be too large.', headers: nodeHeaders },
+    503: tooFewCopies,
+  },
+} as const
+
+const Policy = Type.Object(limitArguments, strict)
+const limit = {
+  ...common,
+  operationId: 'limit',
+  summary: 'Take tokens from the bucket of a rate limiter',
+  description:
+    'Requires the write permission, or the read permission if "cost" is 0. Deleting the key refills the bucket.',
+  body: Policy,
+  takes: { required: true, content: { 'application/json': Policy } },
+  fields: { ...minCopiesField, ...routeField },
+  replies: {
+    200: {
+      description: 'The request is allowed or denied. A denial changes nothing.',
+      content: { 'application/json': LimitResult },
+      headers: resultHeaders,
+    },
+    202: accepted,
+    409: { description: 'The key holds something other than a rate limiter.', headers: nodeHeaders },
+    503: tooFewCopies,
+  },
+}
+
+/** Operations have no conditions. Ignoring one of these headers would turn a conditional write into a plain one. */
+const conditionHeaders = ['if-match', 'if-none-match', headerNames.lease]
+
+export const operationRoutes: FastifyPluginCallbackTypebox<KeyChangesOptions & { readonly caches: Caches }> = (
+  app,
+  { writes, accounts, caches },
+  done,
+) => {
+  acceptOnlyJson(app, { accounts, bytesMax: batchBytesMax })
+  app.addHook('onRequest', (request, reply, next) => {
+    writes.begin(request, reply)
+    next()
+  })
+  const run = (request: FastifyRequest, reply: FastifyReply, json: JsonOperation): Promise<FastifyReply> => {
+    const { headers } = request
+    const query = request.query as { readonly ack?: Ack }
+    const condition = conditionHeaders.find((name) => headers[name] !== undefined)
+    if (condition !== undefined) {
+      const detail = `this route does not accept the ${condition} header; to change only an existing key, set "ifPresent"`
+      throw new RingholdError('RINGHOLD_BAD_CONDITION', { detail })
+    }
+    checkMinCopies(headers, query)
+    const settings = { caches, ack: query.ack, minCopies: minCopiesIn(headers, query), ttlMs: ttlMsOf(headers) }
+    return writes.operate(request, reply, new HttpOperation(json, settings))
+  }
+
+  app.post(`${keyUrl}/operations`, { schema: operate }, async (request, reply) => {
+    writes.warnOfMisspelledTtl(request, reply)
+    return run(request, reply, request.body)
+  })
+  app.post(`${keyUrl}/limit`, { schema: limit }, async (request, reply) =>
+    run(request, reply, { type: 'limit', ...request.body }),
+  )
+  done()
+}
