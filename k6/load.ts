@@ -19,8 +19,8 @@ import { zipf } from './zipf.ts'
 export const rate = positiveInteger('RATE', 500)
 const keys = positiveInteger('KEYS', 10_000)
 const valueBytes = positiveInteger('VALUE_BYTES', 100)
-const p99Ms = positiveInteger('P99_MS', 100)
-const mode = oneOf('MODE', ['owner', 'any'])
+export const p99Ms = positiveInteger('P99_MS', 100)
+export const mode = oneOf('MODE', ['owner', 'any'])
 
 const readShare = 0.8
 
@@ -28,7 +28,7 @@ const getMs = new Trend('ringhold_get_ms', true)
 const setMs = new Trend('ringhold_set_ms', true)
 const hits = new Rate('ringhold_hits')
 const writes = new Counter('ringhold_writes')
-const failures = new Counter('ringhold_failures')
+export const failures = new Counter('ringhold_failures')
 
 http.setResponseCallback(http.expectedStatuses(200, 201, 204, 304, 404))
 
@@ -81,6 +81,9 @@ const sendOnce: Send = (route, call) => route.send(call, mode)
 const value = 'v'.repeat(valueBytes)
 const rankOf = zipf(keys)
 
+/** Draws the popularity rank of a key from the Zipf distribution. */
+export const randomRank = (): number => rankOf(Math.random())
+
 export interface FillOptions {
   readonly send?: Send
   /** The longest TTL. The TTLs are spread evenly up to it, so that keys expire from the start. Default: no expiry. */
@@ -101,7 +104,7 @@ export function fill({ send = (route, call) => route.send(call, 'owner'), ttlMs 
 let route: Route | undefined
 
 /** Reads or writes one key. The default key is drawn from the Zipf distribution. */
-export function readOrWrite(plan: Plan, key = keyOf(rankOf(Math.random())), send: Send = sendOnce): void {
+export function readOrWrite(plan: Plan, key = keyOf(randomRank()), send: Send = sendOnce): void {
   route ??= new Route(plan)
   if (Math.random() < readShare) get(route, key, send)
   else set(route, key, send)
@@ -110,7 +113,7 @@ export function readOrWrite(plan: Plan, key = keyOf(rankOf(Math.random())), send
 /** Cache-aside access: reads a key and, on a miss, writes it with the given TTL. */
 export function cacheAside(plan: Plan, ttlMs: number): void {
   route ??= new Route(plan)
-  const key = keyOf(rankOf(Math.random()))
+  const key = keyOf(randomRank())
   if (get(route, key, sendOnce) === 404) set(route, key, sendOnce, { 'ttl-ms': String(ttlMs) })
 }
 
@@ -135,9 +138,13 @@ export function keyOf(rank: number): string {
 }
 
 /** Returns the end-of-run summary in the form that k6 writes to the terminal and to a JSON file. */
-export function summarize(name: string, data: SummaryData): Record<string, string> {
+export function summarize(
+  name: string,
+  data: SummaryData,
+  load = `values of ${valueBytes} bytes`,
+): Record<string, string> {
   const way = mode === 'owner' ? 'straight to the owner' : 'through any node'
-  const title = `${name}: ${rate} requests per second, ${keys} keys, values of ${valueBytes} bytes, ${way}`
+  const title = `${name}: ${rate} requests per second, ${keys} keys, ${load}, ${way}`
   return {
     stdout: summaryText(title, data),
     [text('SUMMARY', `k6-${name}.json`)]: JSON.stringify(data, null, 2),

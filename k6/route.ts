@@ -21,13 +21,15 @@ export type Reply = RefinedResponse<ResponseType>
 
 /** A request for one key. */
 export interface Call {
-  readonly method: 'GET' | 'PUT' | 'DELETE'
+  readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST'
   readonly key: string
+  /** The path segment after the key, such as `limit`. */
+  readonly action?: string
   /** Cache name. Default: `default`. */
   readonly cache?: string
   readonly body?: string | ArrayBuffer
   readonly headers?: Record<string, string>
-  /** The `op` tag that groups requests in k6's metrics. Default: `get`, `set` or `delete`, depending on the method. */
+  /** The `op` tag that groups requests in k6's metrics. Default: the action, or `get`, `set` or `delete`. */
   readonly op?: string
   /** `none` makes k6 discard the response body. Default: `text`. */
   readonly responseType?: ResponseType
@@ -50,7 +52,7 @@ export function planOf(topology: Topology): Plan {
   return { seed: topology.ringSeed, urls: members.map(({ url }) => url), coordinators }
 }
 
-const opOf = { GET: 'get', PUT: 'set', DELETE: 'delete' } as const
+const opOf = { GET: 'get', PUT: 'set', DELETE: 'delete', POST: 'post' } as const
 
 /** Routes and sends the requests of one virtual user. */
 export class Route {
@@ -80,11 +82,12 @@ export class Route {
 }
 
 function request(url: string, call: Call, headers?: Record<string, string>): Reply {
-  const { method, key, cache = 'default', body = null, op = opOf[method] } = call
-  return http.request(method, `${url}/v1/caches/${cache}/keys/${encodeURIComponent(key)}`, body, {
+  const { method, key, action, cache = 'default', body = null, op = action ?? opOf[method] } = call
+  const suffix = action === undefined ? '' : `/${action}`
+  return http.request(method, `${url}/v1/caches/${cache}/keys/${encodeURIComponent(key)}${suffix}`, body, {
     headers: { ...call.headers, ...headers },
     // Set the `name` tag, or k6 would create a separate time series for every key's URL.
-    tags: { name: `${method} key`, op },
+    tags: { name: `${method} key${suffix}`, op },
     responseType: call.responseType ?? 'text',
   })
 }

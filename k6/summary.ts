@@ -17,13 +17,15 @@ export function summaryText(title: string, { metrics }: SummaryData): string {
     const parts = ['avg', 'med', 'p(90)', 'p(99)', 'max'].map((stat) => `${stat} ${ms(figure(metric, stat))}`)
     return `  ${label.padEnd(12)}${parts.join('   ')}`
   }
+  const share = (label: string, metric: string): string =>
+    `  ${label.padEnd(12)}${(100 * figure(metric, 'rate')).toFixed(2)} %`
   const lines = [
     `${title}`,
     '',
     `  requests    ${figure('iterations', 'count')}, and ${figure('dropped_iterations', 'count')} dropped because no virtual user was free`,
-    latency('get', 'ringhold_get_ms'),
-    latency('set', 'ringhold_set_ms'),
-    `  hits        ${(100 * figure('ringhold_hits', 'rate')).toFixed(2)} %`,
+    ...(metrics.ringhold_limit_ms === undefined
+      ? [latency('get', 'ringhold_get_ms'), latency('set', 'ringhold_set_ms'), share('hits', 'ringhold_hits')]
+      : [latency('limit', 'ringhold_limit_ms'), share('allowed', 'ringhold_allowed')]),
     `  failures    ${figure('ringhold_failures', 'count')}`,
     `  421         ${figure('ringhold_wrong_owner', 'count')}`,
     '',

@@ -12,7 +12,7 @@ import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { startFleet } from './local-fleet.js'
 
-const scripts = ['smoke', 'steady', 'spike', 'hot-key', 'failover', 'soak']
+const scripts = ['smoke', 'steady', 'spike', 'hot-key', 'limiter', 'failover', 'soak']
 /** Faults to inject while a script runs, as pairs of a delay in milliseconds and a `ringhold` command. */
 const events = {
   failover: [

@@ -24,14 +24,15 @@ test('all k6 scripts pass against a fleet, including failover with a killed node
   const fleet = await Fleet.start({ size: 3, spare: 0 })
   t.teardown(() => fleet.end())
   const load = { KEYS: '50', RATE: '50', DURATION: '1s', P99_MS: '5000', FACTOR: '2', HOLD_SECONDS: '1' }
-  const env = { ...process.env, NODES: fleet.urls.join(','), TTL_MS: '50', ...load }
-  for (const name of ['smoke', 'steady', 'spike', 'hot-key', 'soak', 'failover']) {
+  const env = { ...process.env, NODES: fleet.urls.join(','), TTL_MS: '50', LIMIT: '1', PERIOD_MS: '600000', ...load }
+  for (const name of ['smoke', 'steady', 'spike', 'hot-key', 'limiter', 'soak', 'failover']) {
     // Kill the last node, so that the first URL in NODES stays reachable.
     if (name === 'failover') setTimeout(() => fleet.kill(2), 500)
     // The runner exits with a non-zero code if a threshold fails, which rejects this promise.
     const { stdout } = await run('env', [...plainNode, join(import.meta.dirname, 'run.js'), name], { env })
     t.match(stdout, '✓ dropped_iterations', name)
     if (name === 'soak') t.match(stdout, '✓ ringhold_writes: count>0')
+    if (name === 'limiter') t.match(stdout, /allowed +\d\d?\.\d\d %/, 'some requests are denied')
     t.notMatch(stdout, '✗', name)
   }
 })

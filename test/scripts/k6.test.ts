@@ -11,7 +11,7 @@ test('npm run k6 lists the scripts when no valid name is given', async (t) => {
   for (const args of [[], ['stady'], ['--vus', '3']]) {
     const { status, stderr } = run(args)
     t.equal(status, 2)
-    t.match(stderr, /^k6: specify a script: npm run k6 -- smoke\|steady\|spike\|hot-key\|failover\|soak/)
+    t.match(stderr, /^k6: specify a script: npm run k6 -- smoke\|steady\|spike\|hot-key\|limiter\|failover\|soak/)
   }
 })
 
