@@ -111,7 +111,7 @@ export async function listKeys(context: Context, search: Search): Promise<Report
   await withCache(context, cache, async (target) => {
     const print = (listed: ListedKey) => {
       isEmpty = false
-      const type = listed.type === undefined ? '' : `${listed.type.padEnd(6)} `
+      const type = listed.type === undefined ? '' : `${listed.type.padEnd(7)} `
       return writeTo(stdout, context.format === 'json' ? jsonLine(listed) : `${type}${printable(listed.key)}\n`)
     }
     const keys = matchingKeys(target, search)

@@ -2,8 +2,8 @@
 
 /**
  * Returns `hash`, `set` or `zset` for a collection, as Redis' `TYPE` does, `group` for the entry that holds the keys of
- * one hash tag, and `string` for any other value.
+ * one hash tag, `limiter` for a rate limiter's bucket, and `string` for any other value.
  */
 export function keyTypeOf(contentType: string): string {
-  return /^application\/vnd\.ringhold\.(hash|set|zset|group)$/.exec(contentType)?.[1] ?? 'string'
+  return /^application\/vnd\.ringhold\.(hash|set|zset|group|limiter)$/.exec(contentType)?.[1] ?? 'string'
 }

@@ -142,7 +142,7 @@ test('commands work against a running fleet', async (t) => {
     await client.set('online', new Set(['ada']), { contentType: 'application/vnd.ringhold.set' })
     await client.set('scores', new Map([['ada', 1]]), { contentType: 'application/vnd.ringhold.zset' })
     const { stdout } = await fleet.call(['keys', '--cache', 'typed', '--types'])
-    const expected = ['', 'hash   cart', 'set    online', 'zset   scores', ...words.map((key) => `string ${key}`)]
+    const expected = ['', 'hash    cart', 'set     online', 'zset    scores', ...words.map((key) => `string  ${key}`)]
     t.same(stdout.split('\n').sort(), expected.sort())
     t.same(await fleet.json(['keys', 'cart', '--cache', 'typed', '--types']), {
       key: 'cart',
