@@ -74,10 +74,14 @@ async function storedEntry(cache: Cache, key: string): Promise<StoredEntry> {
   return entry
 }
 
-function shownOf(key: string, entry: StoredEntry, groupTextOf: (keys: GroupedKey[]) => string): ShownEntry {
+async function shownOf(
+  key: string,
+  entry: StoredEntry,
+  groupTextOf: (keys: GroupedKey[]) => string,
+): Promise<ShownEntry> {
   const { value, contentType, version, ttlMs, tags = [] } = entry
   const shown = { key, bytes: value.length, contentType, version, ttlMs, tags }
-  const keys = groupedKeysOf(entry)
+  const keys = await groupedKeysOf(entry)
   if (keys === undefined) return { ...shown, ...encode(value, contentType) }
   // A group whose keys expire only in part is stored with a TTL of 1,000 years.
   const isLasting = keys.some((each) => each.ttlMs === undefined)

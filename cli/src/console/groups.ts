@@ -1,7 +1,7 @@
 /** Shows the Redis keys inside a group, which is the entry that holds all keys of one hash tag. */
 import { isUtf8 } from 'node:buffer'
-import { groupType, StoredGroup } from '@ringhold/cache-node/groups'
 import { collectionJsonOf, collectionTypeOf } from '@ringhold/sdk/protocol'
+import { keyTypeOf } from '../fleet/key-type.ts'
 
 export interface GroupedKey {
   readonly key: Text
@@ -21,8 +21,10 @@ interface Entry {
 }
 
 /** Returns the keys of a group that have not expired, sorted by name, or undefined if the entry is not a valid group. */
-export function groupedKeysOf({ value, contentType, ttlMs }: Entry): GroupedKey[] | undefined {
-  if (contentType !== groupType) return undefined
+export async function groupedKeysOf({ value, contentType, ttlMs }: Entry): Promise<GroupedKey[] | undefined> {
+  if (keyTypeOf(contentType) !== 'group') return undefined
+  // The import is lazy, because it would slow down the start of every command.
+  const { StoredGroup } = await import('@ringhold/cache-node/groups')
   // With a clock at 0, expiry times are TTLs.
   const group = new StoredGroup({ value, valueBytes: value.length, contentType, expiresAt: ttlMs }, 0)
   if (group.offsets.length === 0) return undefined

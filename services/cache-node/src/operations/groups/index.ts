@@ -1,2 +1,2 @@
 /** The `@ringhold/cache-node/groups` entry point, with which the console reads a stored group. It is unstable. */
-export { groupType, StoredGroup } from './stored-group.ts'
+export { StoredGroup } from './stored-group.ts'
