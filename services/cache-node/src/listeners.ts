@@ -205,8 +205,11 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
     else void detectHangUp(request.raw.socket).then(() => done())
   })
   httpClients.watch(app)
-  const onOversizedWrite = ({ socket }: IncomingMessage, target: WriteTarget) =>
-    node.oversizedWrites.record(node.clients.of(socket, 'http'), target)
+  const onOversizedWrite = (request: IncomingMessage, target: WriteTarget) => {
+    // A body is refused before permissions are checked, and a client must not add keys to another's report.
+    const mayWrite = authorizer.allows(request, { type: 'set', cache: target.cache })
+    node.oversizedWrites.record(node.clients.of(request.socket, 'http'), mayWrite ? target : undefined)
+  }
   app.addHook('onSend', (request, reply, _payload, done) => {
     if (reply.statusCode === 413 && !request.url.startsWith('/v1/channels/'))
       onOversizedWrite(request.raw, request.params as WriteTarget)

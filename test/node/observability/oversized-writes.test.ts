@@ -86,6 +86,14 @@ test('an oversized write is reported with its cache, and with its key if the cal
   t.match(shown, /nodes started: .*"secret.+\[2J" in cache "db1" \(1\)/)
   t.notOk(shown.includes('\x1b[2J'), 'a key cannot control the terminal')
   t.match(await doctor('other-token'), 'nodes started: cache "db1" (3)\n')
+
+  const headers = { authorization: 'Bearer other-token' }
+  await fetch(`${node.clientUrl}/v1/caches/db1/keys/forbidden`, { method: 'PUT', headers, body: large })
+  const redis = new RedisClient(t, node.respPort)
+  await redis.all('AUTH other-token', 'SELECT 1')
+  await redis.one(['SET', 'forbidden', 'x'.repeat(highestLimits.valueBytesMax + 1)])
+  t.equal(node.oversizedWrites.count, 5)
+  t.strictSame(await keysFor('other-token'), [{ cache: 'db1', count: 3 }], 'a write without permission names no cache')
 })
 
 test('beyond the limit, the keys of the latest oversized writes are kept', async (t) => {

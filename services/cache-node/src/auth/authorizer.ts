@@ -148,6 +148,13 @@ export class Authorizer {
     return principal
   }
 
+  /** Returns whether a request has a permission. It has none if its access token was revoked meanwhile. */
+  allows(request: Credentials, access: AccessRequest): boolean {
+    const list = this.#list
+    const principal = list === undefined ? unrestricted : authenticate(list, request.headers.authorization)
+    return principal !== undefined && allowed(principal, access)
+  }
+
   /**
    * Authorizes a command of an HTTP request, and writes clears and invalidations to the audit log. Throws like `principalOf`
    * and `check`.

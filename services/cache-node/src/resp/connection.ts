@@ -235,8 +235,8 @@ export class Connection extends ClientReader<SocketTransport> implements Caller,
     const { record, access, database } = this.#client
     const { name } = record
     this.#shared.counters.errors++
-    if (access.isAuthenticated)
-      this.#shared.refusals.record(error, { name, address: this.#socket.remoteAddress, cache: database.cache })
+    if (!access.isAuthenticated) return
+    this.#shared.refusals.record(error, { name, address: this.#socket.remoteAddress, cache: database.cache, access })
   }
 
   /** Lets the commands in flight finish briefly, and then discards everything that the client has not received. */

@@ -7,6 +7,7 @@
 import type { FastifyBaseLogger } from 'fastify'
 import type { OversizedWrites } from '../observability/oversized-writes.ts'
 import { type CommandError, oversizedWrite } from '../operations/wire/errors.ts'
+import type { Access } from './access.ts'
 
 /** The client that gets an error reply. */
 export interface RefusedClient {
@@ -14,6 +15,7 @@ export interface RefusedClient {
   readonly address: string | undefined
   /** The selected cache. */
   readonly cache: string
+  readonly access: Pick<Access, 'allows'>
 }
 
 export class Refusals {
@@ -32,10 +34,13 @@ export class Refusals {
   }
 
   /** Counts an error reply if it is a refusal, and logs the first of each code. Arguments are never logged. */
-  record({ refusal, target }: CommandError, { name, address, cache }: RefusedClient): void {
+  record({ refusal, target }: CommandError, { name, address, cache, access }: RefusedClient): void {
     if (refusal === undefined) return
     if (refusal === oversizedWrite) {
-      this.#oversizedWrites.record({ interface: 'redis', name, address }, target ?? { cache })
+      // The parser refuses a size before permissions are checked, and a client must not add keys to another's report.
+      const written = target ?? { cache }
+      const mayWrite = access.allows({ type: 'set', cache: written.cache })
+      this.#oversizedWrites.record({ interface: 'redis', name, address }, mayWrite ? written : undefined)
       return
     }
     const count = this.#counts.get(refusal) ?? 0
