@@ -482,11 +482,11 @@ export const plantedBugs: readonly PlantedBug[] = [
       "applySteps(steps, base, next.#buffer); if (old === 'kept') base.set(next.value.subarray(0, this.length));",
   },
   {
-    name: 'a draft is sent without the idempotency keys of its earlier writes',
+    name: 'the patch of a draft has only the change of its last write',
     seed: patchedFailover,
-    file: '/replication/commands/replica-logs.js',
-    find: 'earlier.idempotencyKey !== undefined',
-    replace: 'false',
+    file: '/replication/commands/draft.js',
+    find: 'this.#steps = writer.finish();',
+    replace: 'this.#steps = patch.steps;',
   },
 ]
 

@@ -226,6 +226,19 @@ test('the writes that arrive while a patch is in flight share one patch, and a r
   for (const [at, { answer }] of retries.entries()) t.match(answer, { ...first[at]?.answer, by: 'b' })
 })
 
+test('a collection that is written without a pause alternates between two buffers', async (t) => {
+  const { net, a, write, areEqual, borrowed, stored } = fleet()
+  const buffers = new Set<Uint8Array>()
+  const before = stored(a).value.length
+  for (const at of range(40)) {
+    a.execute(write(['HSET', `new-${at + 10}`, 'x']))
+    for (const buffer of borrowed) buffers.add(buffer)
+    net.run(1)
+  }
+  net.run(5)
+  t.strictSame([buffers.size, borrowed.size, stored(a).value.length, areEqual()], [2, 0, before + 40 * 15, true])
+})
+
 test('a replica without the base gets the whole value and all receipts before the writes are acknowledged', async (t) => {
   const { net, link, a, b, place, write, run, stored, requests, areEqual } = fleet({ copies: 3 })
   link.fate = 10

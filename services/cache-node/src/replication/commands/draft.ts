@@ -6,6 +6,9 @@
  *
  * Later writes change an open draft in place, so its earlier values are gone. Only its last write is replicated and
  * applied, and the earlier ones share that write's result. Their idempotency keys travel in the same request.
+ *
+ * A hot value alternates between two buffers. A draft that ends leaves its buffer to the next one, whose patch brings it
+ * up to date for the draft after that.
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import type { Entry, WriteResult } from '../../store/store.ts'
@@ -28,23 +31,34 @@ export class Draft {
   #last: Write
   #steps: Uint8Array
   #receiptBytes = 0
+  /** The draft that builds on this one. */
+  #next: Draft | undefined
+  /** The base, after its own draft has ended, until the next draft takes its buffer. */
+  #spare: LargeValue | undefined
   readonly #base: { readonly version: Version; readonly note: ValueNote }
 
   /** Applies a write's patch to the stored value, or to the `pending` draft. Returns the draft that has the write. */
   static with(write: Write, patch: Patch, baseVersion: Version, pending: Draft | undefined): Draft {
-    if (pending === undefined || !pending.isOpen) return new Draft(write, patch, baseVersion, pending !== undefined)
+    if (pending === undefined || !pending.isOpen) return new Draft(write, patch, baseVersion, pending)
     pending.#add(write, patch)
     return pending
   }
 
-  private constructor(write: Write, patch: Patch, version: Version, isBaseInFlight: boolean) {
+  private constructor(write: Write, patch: Patch, version: Version, sent: Draft | undefined) {
     const base = patch.base as LargeValue
     const { note } = base
     note.checksum ??= checksumOf(base.value)
     this.#base = { version, note }
     this.#last = write
     this.#steps = patch.steps
-    this.value = base.patched(patch, isBaseInFlight ? 'kept' : 'replaced')
+    const own = sent === undefined ? base : sent.#handOn(this)
+    this.value = own === undefined ? base.patched(patch, 'kept') : own.patched(patch, 'replaced')
+    this.value.inheritIndex(patch)
+  }
+
+  /** Whether the next write would need another buffer of the value's size. */
+  get needsCopy(): boolean {
+    return !this.isOpen && this.#spare === undefined
   }
 
   get isOpen(): boolean {
@@ -83,12 +97,28 @@ export class Draft {
     return written
   }
 
+  /** Ends the draft, and returns its buffers unless the next draft can use one. */
+  release(): void {
+    this.#spare?.release()
+    if (this.#next === undefined) this.value.release()
+    else this.#next.#spare = this.value
+  }
+
+  /** Registers the draft that builds on this one. Returns a second copy of the value, if the spare buffer provides one. */
+  #handOn(next: Draft): LargeValue | undefined {
+    const spare = this.#spare
+    this.#next = next
+    this.#spare = undefined
+    return spare?.patched({ steps: this.#steps, length: this.value.length }, 'replaced')
+  }
+
   #add(write: Write, patch: Patch): void {
     const last = this.#last
     const writer = new PatchWriter(this.#steps)
     writer.add(patch.steps)
     this.#steps = writer.finish()
     this.value = this.value.patched(patch, 'replaced')
+    this.value.inheritIndex(patch)
     this.#receiptBytes += encodedBytes(last.location, receipt, last.idempotencyKey)
     last.draft = undefined
     this.earlier.push(last)

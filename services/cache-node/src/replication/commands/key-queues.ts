@@ -183,10 +183,10 @@ class ModifyBudget {
     return this.inFlight > 0 && this.#isFullBeside(0)
   }
 
-  /** Returns whether a write may build on a draft. That takes a second buffer if the draft has been sent. */
-  admitsAfter({ isOpen, value }: Draft): boolean {
+  /** Returns whether a write may build on a draft. A hot value may have two buffers while it alone fills the account. */
+  admitsAfter({ needsCopy, value }: Draft): boolean {
     const { largeModifiedBytes } = this.#context.settings
-    return isOpen || value.length < largeModifiedBytes || !this.#isFullBeside(value.heldBytes)
+    return !needsCopy || value.length < largeModifiedBytes || !this.#isFullBeside(value.heldBytes)
   }
 
   #isFullBeside(ownBytes: number): boolean {

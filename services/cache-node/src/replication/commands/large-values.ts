@@ -11,8 +11,6 @@ import { applySteps, type Patch, type PatchBase } from '../patch.ts'
 
 /** The most memory for the indexes of values. Beyond it, the least recently used index is dropped. */
 export const indexBytesMax = 4_194_304
-/** The space by which a value can grow within its buffer. */
-const spareBytes = 4_096
 /** After this many loads of parts, the whole value is loaded, because each load looks the key up again. */
 const partialLoads = 64
 
@@ -82,7 +80,7 @@ export class LargeValue implements PatchBase {
 
   get sparse(): Uint8Array {
     assert(!this.#isReleased, 'a large value is not used after its buffer has returned')
-    this.#buffer ??= this.#values.take(this.length + spareBytes)
+    this.#buffer ??= this.#values.take(capacityFor(this.length))
     this.#sparse ??= this.#buffer.subarray(0, this.length)
     return this.#sparse
   }
@@ -133,23 +131,27 @@ export class LargeValue implements PatchBase {
   }
 
   /**
-   * Returns the value that a patch makes of this one, and passes the index on to it. Unless this value is 'kept', the
-   * new one takes its place, in the same buffer if it fits.
+   * Returns the value that a patch makes of this one. Unless this value is 'kept', the new one takes its place, in the
+   * same buffer if it fits.
    */
-  patched({ steps, length }: Patch, old: 'kept' | 'replaced'): LargeValue {
-    const { index } = this
+  patched({ steps, length }: Pick<Patch, 'steps' | 'length'>, old: 'kept' | 'replaced'): LargeValue {
     this.load(0, this.length)
     const base = this.#buffer as Uint8Array
     const next = new LargeValue(this.#values, length)
     const isInPlace = old === 'replaced' && length <= base.length
-    next.#buffer = isInPlace ? base : this.#values.take(length + spareBytes)
+    next.#buffer = isInPlace ? base : this.#values.take(capacityFor(length))
     applySteps(steps, base, next.#buffer)
     if (isInPlace) this.#buffer = undefined
     if (old === 'replaced') this.release()
-    if (index === undefined) return next
-    this.index = undefined
-    if (next.keepsIndex && index.update(steps, next.value)) next.index = index
     return next
+  }
+
+  /** Takes over the index of the value of which a patch has made this one. */
+  inheritIndex({ base, steps }: Patch): void {
+    const { index } = base
+    if (index === undefined) return
+    base.index = undefined
+    if (this.keepsIndex && index.update(steps, this.value)) this.index = index
   }
 
   /** Returns the buffer, unless that has been done already. */
@@ -158,4 +160,9 @@ export class LargeValue implements PatchBase {
     this.#buffer = undefined
     this.#isReleased = true
   }
+}
+
+/** Returns the size of a value's buffer, which leaves space for the value to grow. */
+function capacityFor(length: number): number {
+  return length + (length >>> 6) + 1_024
 }

@@ -157,7 +157,7 @@ export class Writes {
   #completeAlone(write: Write, { ack, token }: NodeCommand): CommandResult {
     const { evictions, replicas } = this.#options
     this.#apply(write)
-    write.draft?.value.release()
+    write.draft?.release()
     const outcome = this.#applyNow(write)
     evictions.notifyOverwrite(write.location, write.change, replicas.of(token).length > 0)
     this.#release(write)
@@ -362,7 +362,7 @@ export class Writes {
 
   #untrack(write: Write): void {
     const { slot, location } = write
-    write.draft?.value.release()
+    write.draft?.release()
     this.#queues.writeEnded(write)
     if (write.usesGroupCommit) this.#groupCommit.ended(write)
     this.#options.ownership.writeEnded(location.token)
