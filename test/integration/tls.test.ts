@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import tap, { test } from 'tap'
 import { makeCertificates } from '#cli/fleet/certificates.js'
+import { configOf } from '#node/config/config.js'
 import { gossipProtocol } from '#node/peers/gossip-protocol.js'
 import { Ringhold } from '#sdk/index.js'
 import { upgrade } from '#sdk/transport/upgrade.js'
@@ -49,6 +50,17 @@ test('during a TLS migration, a node with optional TLS works with both plaintext
   await plain.stop()
   const second = await addNode(t, [first], 'n2', tlsOf('n2'))
   await agree([first, second])
+})
+
+test('a node with optional TLS joins through a seed without a scheme, whether that has no TLS or requires it', async (t) => {
+  const optional = tlsOf('n2', { isOptional: true })
+  const env = { RINGHOLD_TLS_CERT: optional.tls.cert, RINGHOLD_TLS_KEY: optional.tls.key, RINGHOLD_TLS_OPTIONAL: '1' }
+  for (const config of [{}, tlsOf('n1')]) {
+    const first = await addNode(t, [], 'n1', config)
+    const { seeds } = configOf({ ...env, RINGHOLD_SEEDS: new URL(first.peerUrl).host })
+    const second = await addNode(t, [], 'n2', { ...optional, seeds })
+    t.strictSame([...second.view.keys()].sort(), ['n1', 'n2'], first.peerUrl)
+  }
 })
 
 /** Returns the contents of a certificate's files, as options for a TLS connection. */

@@ -290,7 +290,7 @@ export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = contai
     runsScripts: values.RINGHOLD_SCRIPTS === '1',
     url: baseUrl('RINGHOLD_URL', values.RINGHOLD_URL),
     peerUrl: baseUrl('RINGHOLD_PEER_URL', values.RINGHOLD_PEER_URL),
-    seeds: seedsOf(values.RINGHOLD_SEEDS, tls?.isOptional === false ? 'https' : 'http'),
+    seeds: seedsOf(values.RINGHOLD_SEEDS, tls),
     copies: values.RINGHOLD_COPIES,
     memoryBytesMax: memoryOf(values.RINGHOLD_MEMORY, limitBytes),
     ...cachesOf(values.RINGHOLD_CACHES),
@@ -411,10 +411,15 @@ function logLevelOf(word: string): string {
   return word === 'warning' ? 'warn' : word
 }
 
-function seedsOf(text: string, scheme: 'http' | 'https'): string[] {
-  return listOf(text).map(
-    (address) => baseUrl('RINGHOLD_SEEDS', address.includes('://') ? address : `${scheme}://${address}`) as string,
-  )
+/**
+ * Returns the URLs of the seeds. While TLS is optional, an address without a scheme gets both, because the other nodes
+ * may have no TLS yet or may require it.
+ */
+function seedsOf(text: string, tls: NodeConfig['tls']): string[] {
+  const schemes = tls?.isOptional ? ['http', 'https'] : [tls ? 'https' : 'http']
+  return listOf(text)
+    .flatMap((address) => (address.includes('://') ? address : schemes.map((scheme) => `${scheme}://${address}`)))
+    .map((url) => baseUrl('RINGHOLD_SEEDS', url) as string)
 }
 
 function baseUrl(variable: string, text: string | undefined): string | undefined {
