@@ -1,8 +1,11 @@
 # The values of the Ringhold chart, with their defaults. A comment that begins with "Example:" shows another setting.
 #
-# `helm upgrade` replaces the pods one at a time, and only if they need it. It loses no entries. Some settings must be
-# the same on all nodes, so the chart refuses an upgrade that changes them while nodes are running. To change them
-# anyway, back up the fleet (docs/backup.md), upgrade to `nodes: 0`, upgrade to the new values, and restore the backup.
+# `helm upgrade` replaces the pods one at a time, and only if they need it. It loses no entries if there are at least two
+# nodes, and the others have enough memory for the entries of the one that is down.
+#
+# Some settings must be the same on all nodes, so the chart refuses an upgrade that changes them while nodes are running.
+# To change them anyway, back up the fleet (docs/backup.md), upgrade to `nodes: 0`, upgrade to the new values, and
+# restore the backup.
 # `helm rollback` skips this check, so do not roll back across such a change.
 #
 # Argo CD and `helm template` cannot read the cluster. With them, set `secret.existingSecret` and
@@ -99,7 +102,8 @@ accessTokens:
 tls:
   # The name of a Secret with the keys tls.crt, tls.key and ca.crt, which turns on TLS. Nodes reload it when it changes.
   # The certificate must allow server and client authentication, and have the names SERVICE.NAMESPACE.svc and
-  # *.SERVICE-peers.NAMESPACE.svc, and any others that clients use.
+  # *.SERVICE-peers.NAMESPACE.svc, and any others that clients use. To switch a running fleet to another Secret, first
+  # give both Secrets the same CAs in ca.crt. See docs/access.md#replace-the-ca.
   # Example: existingSecret: fleet-tls
   existingSecret: ''
   # Whether clients need a certificate from the same CA. The console and Prometheus then use the nodes' certificate.

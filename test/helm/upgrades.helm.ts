@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type Test, test } from 'tap'
+import { chart, helm } from './helm.ts'
 import { type Objects, render, type Yaml } from './render.ts'
 
 interface Cluster {
@@ -10,6 +11,8 @@ interface Cluster {
   pods: Yaml[]
   secrets: Yaml[]
   upgrade(values: Yaml): Promise<Objects>
+  /** Returns what Helm prints after it has installed these values. */
+  notes(values: Yaml): Promise<string>
 }
 
 /** Installs a release, with one running pod. `own` has the data of the operator's own Secrets, by name. */
@@ -32,6 +35,11 @@ async function install(t: Test, values: Yaml, own: Record<string, Record<string,
   const args = ['--dry-run=server', '--is-upgrade', '--disable-openapi-validation']
   const env = { KUBECONFIG: `${folder}/kubeconfig`, KUBECACHEDIR: folder }
   const upgrade = (values: Yaml) => render(values, { args, env })
+  const notes = async (values: Yaml) => {
+    const command = ['install', 'ringhold', chart, '--namespace', 'cache', '--values', '-', '--output', 'json']
+    const flags = args.filter((flag) => flag !== '--is-upgrade')
+    return JSON.parse(await helm([...command, ...flags], JSON.stringify(values), env)).info.notes
+  }
 
   const installed = await upgrade(values)
   const { metadata, spec } = installed.pod
@@ -41,7 +49,7 @@ async function install(t: Test, values: Yaml, own: Record<string, Record<string,
     const data = Object.fromEntries(Object.entries(plain).map(([key, value]) => [key, btoa(value)]))
     state.secrets.push({ apiVersion: 'v1', kind: 'Secret', metadata: { name }, data })
   }
-  return Object.assign(state, { installed, upgrade })
+  return Object.assign(state, { installed, upgrade, notes })
 }
 
 /** The kinds that the stub offers, by API version. Helm refuses to render any other kind. */
@@ -121,18 +129,25 @@ test('TLS is turned on and off only by way of tls.optional', async (t) => {
   })
 })
 
-test('another TLS Secret must have a CA in common with the running nodes', async (t) => {
-  const { upgrade } = await install(
-    t,
-    { tls: { existingSecret: 'old' } },
-    {
-      old: { 'ca.crt': certificate('AAAA') },
-      both: { 'ca.crt': certificate('BBBB') + certificate('AA\r\nAA') },
-      other: { 'ca.crt': certificate('BBBB') },
-    },
-  )
-  await t.resolves(upgrade({ tls: { existingSecret: 'both' } }))
-  await t.rejects(upgrade({ tls: { existingSecret: 'other' } }), /no CA certificate in common/)
+test('another TLS Secret must have the same CAs as that of the running nodes', async (t) => {
+  const using = (existingSecret: string) => ({ tls: { existingSecret } })
+  const [x, y] = [certificate('XXXX'), certificate('YYYY')]
+  const own = {
+    old: { 'ca.crt': x },
+    new: { 'ca.crt': y },
+    both: { 'ca.crt': x + y },
+    reordered: { 'ca.crt': y + certificate('XX\r\nXX') + y },
+  }
+  const refusal = /is missing or has other CA certificates\. First put the old and the new CA into .* both Secrets/
+  await t.test('the running nodes would reject a certificate from an added CA', async (t) => {
+    const { upgrade } = await install(t, using('old'), own)
+    for (const name of ['both', 'new', 'missing']) await t.rejects(upgrade(using(name)), refusal, name)
+  })
+  await t.test('a new node would reject a certificate from a removed CA', async (t) => {
+    const { upgrade } = await install(t, using('both'), own)
+    await t.rejects(upgrade(using('new')), refusal)
+    await t.resolves(upgrade(using('reordered')))
+  })
 })
 
 test('another Secret must contain the secret of the running nodes', async (t) => {
@@ -153,4 +168,10 @@ test('an upgrade neither deletes the generated secret nor replaces a lost one', 
   await t.rejects(cluster.upgrade({ secret: { existingSecret: 'ringhold-secret' } }), /the upgrade would delete/)
   cluster.secrets = []
   await t.rejects(cluster.upgrade({}), /ringhold-secret, which is missing/)
+})
+
+test('the notes warn that a single node loses its entries in an upgrade', async (t) => {
+  const { notes } = Object.assign(await install(t, {}), { pods: [], secrets: [] })
+  t.match(await notes({ nodes: 1 }), /^WARNING: .*loses all entries/m)
+  t.notMatch(await notes({ nodes: 2 }), /WARNING/)
 })

@@ -33,6 +33,18 @@
 {{- lookup "v1" "Secret" (first .).Release.Namespace (index . 1) | dig "data" (last .) "" | b64dec -}}
 {{- end }}
 
+{{/* Takes a list of the root context and a Secret's name. Prints the fleet secrets in it, as a JSON list. */}}
+{{- define "ringhold.secretsIn" -}}
+{{- $text := regexReplaceAll "(?m)(^|\\s)#.*" (include "ringhold.stored" (append . "secret")) "" -}}
+{{- regexFindAll "[^\\s,]+" $text -1 | default list | toJson -}}
+{{- end }}
+
+{{/* Takes the same list. Prints the Secret's CA certificates, regardless of their order and their line breaks. */}}
+{{- define "ringhold.authoritiesIn" -}}
+{{- $text := regexReplaceAll "\\s" (include "ringhold.stored" (append . "ca.crt")) "" -}}
+{{- regexFindAll "BEGINCERTIFICATE-+[^-]+" $text -1 | uniq | sortAlpha | join "," -}}
+{{- end }}
+
 {{/*
 Makes a generated Secret immutable if the chart cannot read the cluster. The next rendering has other random values.
 Kubernetes then rejects them, which is better than replacing the credentials of a running fleet.

@@ -41,20 +41,24 @@
     {{- fail (printf "%s TLS %s, and the new values have TLS %s. First upgrade with tls.existingSecret and tls.optional=true, and wait until all pods are replaced." $split $node.tls $wanted.tls) }}
   {{- end }}
 
-  {{- /* A Secret may replace another if both have a secret in common, or a CA certificate in the case of TLS. */ -}}
-  {{- range list
-    (dict "value" "secret.existingSecret" "old" $node.secretVolume "new" $.Values.secret.existingSecret "key" "secret" "ignored" "(?m)(^|\\s)#.*" "item" "[^\\s,]+" "noun" "secret")
-    (dict "value" "tls.existingSecret" "old" $node.tlsVolume "new" $.Values.tls.existingSecret "key" "ca.crt" "ignored" "\\s" "item" "BEGINCERTIFICATE-+[^-]+" "noun" "CA certificate")
-  }}
-    {{- if and .old .new (ne .old .new) }}
-      {{- $old := regexFindAll .item (regexReplaceAll .ignored (include "ringhold.stored" (list $ .old .key)) "") -1 }}
-      {{- $new := regexFindAll .item (regexReplaceAll .ignored (include "ringhold.stored" (list $ .new .key)) "") -1 }}
-      {{- $isShared := false }}
-      {{- range $old }}{{ $isShared = or $isShared (has . $new) }}{{ end }}
-      {{- /* The old Secret is gone if an earlier upgrade, whose rollout has not finished, deleted it. */ -}}
-      {{- if and $old (not $isShared) }}
-        {{- fail (printf "%s the Secret %s, and %s is %s, which is missing or has no %s in common with it. Add the running fleet's %s to the key %s of %s." $split .old .value .new .noun .noun .key .new) }}
-      {{- end }}
+  {{- /* In both checks, the old Secret is gone if an earlier upgrade, whose rollout has not finished, deleted it. */ -}}
+  {{- $name := $.Values.secret.existingSecret }}
+  {{- if and $node.secretVolume $name (ne $node.secretVolume $name) }}
+    {{- $old := include "ringhold.secretsIn" (list $ $node.secretVolume) | fromJsonArray }}
+    {{- $new := include "ringhold.secretsIn" (list $ $name) | fromJsonArray }}
+    {{- $isShared := false }}
+    {{- range $old }}{{ $isShared = or $isShared (has . $new) }}{{ end }}
+    {{- if and $old (not $isShared) }}
+      {{- fail (printf "%s the Secret %s, and secret.existingSecret is %s, which is missing or has no secret in common with it. Add the running fleet's secret to the key secret of %s." $split $node.secretVolume $name $name) }}
+    {{- end }}
+  {{- end }}
+
+  {{- /* Old and new pods verify each other, and a template cannot tell which CA has signed a certificate. */ -}}
+  {{- $name = $.Values.tls.existingSecret }}
+  {{- if and $node.tlsVolume $name (ne $node.tlsVolume $name) }}
+    {{- $old := include "ringhold.authoritiesIn" (list $ $node.tlsVolume) }}
+    {{- if and $old (ne $old (include "ringhold.authoritiesIn" (list $ $name))) }}
+      {{- fail (printf "%s the Secret %s, and tls.existingSecret is %s, which is missing or has other CA certificates. First put the old and the new CA into the key ca.crt of both Secrets, and wait two minutes until the nodes have reloaded it. Then upgrade, and remove the old CA only when all pods are replaced. See \"Replace the CA\" in docs/access.md." $split $node.tlsVolume $name) }}
     {{- end }}
   {{- end }}
 {{- end }}
