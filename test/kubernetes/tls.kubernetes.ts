@@ -87,7 +87,8 @@ test('a fleet with TLS and access tokens serves a client in another namespace', 
   await t.test('the documented backup carries the entries through a restart of all pods', async (t) => {
     await shell.run('kubectl() { command kubectl --namespace "$NS" "$@"; }')
     await shell.run(backupPod.replace(/registry\.example\S+/, 'ringhold-node --image-pull-policy IfNotPresent'))
-    await shell.run(backupTls)
-    t.match(await shell.run(backupRestart), /Restored 3,000 of 3,000 entries/)
+    await shell.run('export RINGHOLD_TOKEN=$(cat operator-token)')
+    // The shell does not keep an array from one run to the next.
+    t.match(await shell.run(`${backupTls}${backupRestart}`), /Restored 3,000 of 3,000 entries/)
   })
 })
