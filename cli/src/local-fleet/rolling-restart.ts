@@ -5,7 +5,7 @@
  *
  * A stopping node hands its entries to the others. If they have no memory for that, or if there is no other node, a
  * temporary spare node provides the memory. No node is stopped while another one has failed, and new settings stay in
- * force only if a node has come back with them.
+ * force only if a node runs with them.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { bytesOf } from '@ringhold/cache-node/settings'
@@ -68,6 +68,8 @@ export class RollingRestart {
   #evictions = 0
   #usesSpare = false
   #isConfigured = false
+  /** The node that was last started with the new settings. */
+  #started: string | undefined
 
   constructor(options: RollingRestartOptions) {
     this.#options = options
@@ -87,8 +89,7 @@ export class RollingRestart {
       reason = error.message
     } finally {
       // Ignore a failure, which would hide why the restart ended. The supervisor has stopped, or is too old to revert.
-      if (this.#isConfigured && this.#restarted.length === 0)
-        await askSupervisor(folder, { action: 'revert' }).catch(() => undefined)
+      await this.#withdrawUnusedSettings().catch(() => undefined)
       unlock()
     }
     return {
@@ -105,6 +106,15 @@ export class RollingRestart {
 
   get #keys(): number {
     return [...this.#stats.values()].reduce((sum, { entries }) => sum + entries, 0)
+  }
+
+  /** Restores the previous settings, unless a node runs with the new ones, even if it is not yet fully replicated. */
+  async #withdrawUnusedSettings(): Promise<void> {
+    if (!this.#isConfigured || this.#restarted.length > 0) return
+    const { folder } = this.#options
+    const nodes = await askSupervisor(folder, { action: 'status' })
+    const { phase } = nodes.find(({ name }) => name === this.#started) ?? {}
+    if (phase !== 'running' && phase !== 'frozen') await askSupervisor(folder, { action: 'revert' })
   }
 
   async #roll(names: readonly string[]): Promise<void> {
@@ -157,6 +167,7 @@ export class RollingRestart {
     onProgress(`Restarting ${node} …`)
     const loss = await this.#stop(node)
     await askSupervisor(folder, { action: 'start', node })
+    this.#started = node
     await this.#replicated(node)
     const { memoryBytesMax } = this.#stats.get(node) as NodeStats
     this.#restarted.push({ node, memoryBytesMax, ms: Math.round(performance.now() - startedAt) })

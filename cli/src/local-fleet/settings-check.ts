@@ -29,13 +29,20 @@ export async function checkSettings(entry: string, env: NodeJS.ProcessEnv): Prom
  * files of the latter.
  */
 export function checkGrouping(inUse: readonly string[], env: NodeJS.ProcessEnv): void {
-  const wanted = groupingCachesIn(env) ?? inUse
-  const changed = [...inUse, ...wanted].filter((cache) => inUse.includes(cache) !== wanted.includes(cache))
-  if (changed.length === 0) return
-  const names = changed.map((cache) => `${cache}.groupByHashTag`).join(', ')
+  const conflict = groupingConflict(inUse, env)
+  if (conflict === undefined) return
   throw new RingholdError('RINGHOLD_BAD_OPTION', {
-    detail: `${refusalStart}a node could not join: its per-cache settings differ from those of the running nodes in ${names}`,
+    detail: `${refusalStart}a node could not join: ${conflict}`,
     advice:
       'Undo that change. The Redis databases 16 to 31 group by hash tag without the setting. To change it anyway, end `ringhold up` and start it with the new settings.',
   })
+}
+
+/** Returns the reason for which `checkGrouping` refuses a node, or undefined if it does not. */
+export function groupingConflict(inUse: readonly string[], env: NodeJS.ProcessEnv): string | undefined {
+  const wanted = groupingCachesIn(env) ?? inUse
+  const changed = [...inUse, ...wanted].filter((cache) => inUse.includes(cache) !== wanted.includes(cache))
+  if (changed.length === 0) return undefined
+  const names = changed.map((cache) => `${cache}.groupByHashTag`).join(', ')
+  return `its per-cache settings differ from those of the running nodes in ${names}`
 }

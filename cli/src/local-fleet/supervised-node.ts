@@ -21,7 +21,7 @@ import {
   NodeProcess,
   type NodeProcessOptions,
 } from './node-process.ts'
-import { RestartPolicy } from './restart-policy.ts'
+import { type RestartDecision, RestartPolicy } from './restart-policy.ts'
 import type { NodeRecord, Phase } from './state-folder.ts'
 
 /** Number of log lines included in the event for a failed node. */
@@ -58,6 +58,8 @@ export interface SupervisedNodeOptions extends Pick<NodeProcessOptions, 'onHeldS
   readonly env: (plan: NodePlan) => NodeJS.ProcessEnv
   /** Called with the environment of each new process, just before it starts. */
   readonly onSpawn: (env: NodeJS.ProcessEnv) => void
+  /** Returns why the caches file keeps a process with this environment from joining the running nodes, if it does. */
+  readonly conflictOf: (env: NodeJS.ProcessEnv) => string | undefined
   /** Returns the node's port assignment, with its Redis (RESP) port replaced by a free one if necessary. */
   readonly withFreeRespPort: (plan: NodePlan) => Promise<NodePlan>
   readonly onEvent: (event: NodeEvent) => void
@@ -190,7 +192,7 @@ export class SupervisedNode {
   #onDeath(exit: Exit): void {
     const { onEvent, log } = this.#options
     const node = this.plan.name
-    const decision = this.#policy.died(performance.now(), exit.code)
+    const decision = this.#decide(exit)
     if (decision.type === 'give-up') {
       this.#phase = 'failed'
       onEvent({ event: 'failed', node, exit, reason: decision.reason, log: lastLines(log, logLinesShown) })
@@ -202,6 +204,15 @@ export class SupervisedNode {
       this.run()
       onEvent({ event: 'restarted', node, pid: this.#process?.pid })
     }, decision.delayMs)
+  }
+
+  /** A node that the others have refused exits with code 1, and would do so after every restart. */
+  #decide({ code }: Exit): RestartDecision {
+    const { env, conflictOf } = this.#options
+    const conflict = code === 1 ? conflictOf(env(this.#plan)) : undefined
+    if (conflict === undefined) return this.#policy.died(performance.now(), code)
+    const advice = `undo that change in the caches file, and run \`ringhold start ${this.#plan.name}\``
+    return { type: 'give-up', reason: `${conflict}; ${advice}` }
   }
 
   async #ended(process: NodeProcess): Promise<void> {

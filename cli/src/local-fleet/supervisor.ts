@@ -7,7 +7,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import { type NodePlan, type PortRange, planNext, resolveName } from './node-plan.ts'
 import { envOf, type NodeSettings, plainVariablesOf, type SettingsChange, schemeOf } from './node-process.ts'
 import { isFree, withFreeRespPort } from './port-check.ts'
-import { checkGrouping, checkSettings } from './settings-check.ts'
+import { checkGrouping, checkSettings, groupingConflict } from './settings-check.ts'
 import type { SignalHold } from './signal-hold.ts'
 import type { NodeRecord } from './state-folder.ts'
 import { type Change, type KillSignal, type NodeEvent, SupervisedNode } from './supervised-node.ts'
@@ -182,6 +182,7 @@ export class Supervisor {
       onSpawn: (env) => {
         if (!this.#hasMembers) this.#grouping = groupingCachesIn(env)
       },
+      conflictOf: (env) => (this.#grouping && this.#hasMembers ? groupingConflict(this.#grouping, env) : undefined),
       withFreeRespPort: (current) => withFreeRespPort(current, this.#plans),
       onEvent,
       onChange: () => onChange(this.nodes),

@@ -79,11 +79,11 @@ test('the settings of a local fleet change while it keeps its entries', async (t
 
   await fleet.json(['add'])
   const second = fleet.node('node-2').pid
-  const restart = (options: Partial<RollingRestartOptions>) =>
-    new RollingRestart({
-      ...{ folder, requestOptions: { timeoutMs: patienceMs }, settings: {}, allowsEviction: false, stepMs: patienceMs },
-      ...{ signal: new AbortController().signal, onProgress: () => {}, ...options },
-    }).run()
+  const optionsWith = (options: Partial<RollingRestartOptions>) => ({
+    ...{ folder, requestOptions: { timeoutMs: patienceMs }, settings: {}, allowsEviction: false, stepMs: patienceMs },
+    ...{ signal: new AbortController().signal, onProgress: () => {}, ...options },
+  })
+  const restart = (options: Partial<RollingRestartOptions>) => new RollingRestart(optionsWith(options)).run()
 
   await t.test('a node that does not come back ends the restart, and its new settings are withdrawn', async (t) => {
     const other = join(fleet.folder, 'other.json')
@@ -96,6 +96,17 @@ test('the settings of a local fleet change while it keeps its entries', async (t
     t.match(await call('stop 1'), { code: 0 })
     t.match(await call('restart --memory 64'), { code: 2, stderr: /too small/ }, 'a stopped node is no obstacle')
     t.match(await call('start 1'), { code: 0 })
+  })
+
+  await t.test('new settings stay if a node runs with them, although the wait for replication times out', async (t) => {
+    // Only the wait after the first node's start has no time.
+    const onProgress = (message: string): void => {
+      if (message.startsWith('Restarting')) options.stepMs = 0
+    }
+    const options = optionsWith({ settings: { memory: '48mb' }, onProgress })
+    t.hasStrict(await new RollingRestart(options).run(), { complete: false, usedSpare: false })
+    t.equal((await askSupervisor(folder, { action: 'variables' })).RINGHOLD_MEMORY, '48mb')
+    t.equal(fleet.node('node-2').pid, second)
   })
 
   await t.test('a file that changes groupByHashTag stops no further node, and no new restart begins', async (t) => {
@@ -111,5 +122,16 @@ test('the settings of a local fleet change while it keeps its entries', async (t
     const { pids } = fleet
     for (const command of ['restart', 'add']) t.match(await call(command), { code: 2, stderr: /pages\.groupByHashTag/ })
     t.strictSame(fleet.pids, [pids[0], second])
+  })
+
+  await t.test('a node that crashes with such a file says how to bring it back', async (t) => {
+    process.kill(second as number, 'SIGKILL')
+    const failure = () => fleet.events.find(({ event, node }) => event === 'failed' && node === 'node-2')
+    await until(() => failure() !== undefined, 'the node has failed')
+    const reason = /pages\.groupByHashTag; undo that change in the caches file, and run `ringhold start node-2`/
+    t.match(failure(), { reason })
+    t.match(await call('restart'), { code: 1, stderr: /node-2 failed.*groupByHashTag.*undo that change/ })
+    writeFileSync(file, '{}')
+    t.match(await call('start 2'), { code: 0 })
   })
 })

@@ -13,5 +13,5 @@ export function groupingOf(caches: readonly string[]): number | undefined {
 /** Returns why a node must refuse a request, or undefined if the sender has the same setting. */
 export function groupingMismatch(own: number | undefined, { grouping }: GossipEnvelope): string | undefined {
   if (grouping === own) return undefined
-  return 'The nodes differ in the caches that have groupByHashTag in RINGHOLD_CACHES; to change that setting, stop all nodes and then start them'
+  return 'The nodes differ in the caches that have groupByHashTag in RINGHOLD_CACHES; undo that change and start this node again, or stop all nodes and then start them'
 }
