@@ -43,6 +43,20 @@ test("commands on a group and on the group's own entry do not run as one operati
   t.strictSame((await client.all('MULTI', ...commands, 'EXEC')).at(-1), ['+OK', 1, '+OK', 1, '+OK', 2])
 })
 
+test("no command on a group's own entry changes the TTLs of its keys", async (t) => {
+  const client = connect(t)
+  const group = '{ringhold:group}a'
+  await client.all('SELECT 30', 'SET {a}1 v EX 1000', 'SET {a}2 v', 'SET {b}1 v', 'SELECT db30')
+  const script = ['EVAL', "return redis.call('PERSIST', KEYS[1])", '1', group]
+  for (const command of [`PERSIST ${group}`, `EXPIRE ${group} 5000`, `GETEX ${group} PERSIST`, script])
+    t.match(await client.one(command), /^-ERR this entry holds a group of keys/, `${command}`)
+  t.strictSame(await client.all('SELECT 30', 'MGET {a}1 {a}2', 'PERSIST {a}1'), ['+OK', ['v', 'v'], 1])
+  await client.all('EXPIRE {a}1 1000', 'SELECT db30')
+  const harmless = await client.all('EXPIRE {ringhold:group}b 1000', `EXPIRE ${group} 0`)
+  t.strictSame(harmless, [1, 1], 'a group without TTLs can expire, and any group can be deleted')
+  await client.one('FLUSHDB')
+})
+
 test('listings, RENAME and commands on several keys see the keys inside groups', async (t) => {
   const client = connect(t, 1)
   await client.all('SELECT 19', 'MSET {a}1 v {a}2 v plain v', 'RENAME {a}2 {b}2')

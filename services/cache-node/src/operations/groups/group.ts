@@ -7,8 +7,9 @@ import type { OperationEntry } from '../../replication/commands/operation.ts'
 import { Patch } from '../../replication/patch.ts'
 import type { KeyState } from '../key-state.ts'
 import { scriptWorkMax } from '../lua/limits.ts'
+import { groupType } from '../types/values.ts'
 import { CommandError, oversizedWrite } from '../wire/errors.ts'
-import { groupType, isName, memberBytes, type NewMember, type Rewritten, StoredGroup } from './stored-group.ts'
+import { isName, memberBytes, type NewMember, type Rewritten, StoredGroup } from './stored-group.ts'
 
 /** The estimated CPU cost of opening a member, and of passing one earlier write, in nanoseconds. */
 const openWork = 500

@@ -20,8 +20,8 @@ import type { KeyState } from '../key-state.ts'
 import { NameSet } from '../types/name-set.ts'
 import { compareRanges } from '../types/stored-members.ts'
 import { editorOf, type ValueEditor } from '../types/value-editor.ts'
+import { groupType } from '../types/values.ts'
 
-export const groupType = 'application/vnd.ringhold.group'
 /** The content types of members, by their number in the stored form. */
 export const memberTypes: readonly string[] = [
   'application/octet-stream',

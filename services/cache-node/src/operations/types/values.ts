@@ -4,6 +4,9 @@ import { collectionTypeOf, isUtf8, RingholdError } from '@ringhold/sdk/protocol'
 import { wrongType } from '../wire/errors.ts'
 import type { ProgramSettings } from '../wire/program.ts'
 
+/** The content type of the entry that holds the keys of one hash tag. */
+export const groupType = 'application/vnd.ringhold.group'
+
 /**
  * Values of at least this size are checked for UTF-8 by Node's native function. For smaller ones, JavaScript is faster.
  */
