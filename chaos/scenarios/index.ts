@@ -12,6 +12,7 @@ import { messagesThroughFaults, messagesThroughRestarts } from './messages.ts'
 import { killMidSync } from './mid-sync.ts'
 import { overload, redisOverload, sdkOverload, unboundedOverload } from './overload.ts'
 import { join, rollingRestart } from './planned.ts'
+import { sharedKeys } from './shared-keys.ts'
 import { split } from './split.ts'
 
 /** All scenarios, in the order in which they run. */
@@ -33,6 +34,7 @@ export const scenarios: readonly Scenario[] = [
     syncRate,
     messagesThroughRestarts,
     messagesThroughFaults,
+    sharedKeys,
   ],
 ]
 
