@@ -2,6 +2,8 @@
  * Compares three nodes with a real Redis on random command sequences. `RESP_RUNS` sets the number of sequences for each
  * mode, `RESP_SEED` their seed, and `REDIS_SERVER` the program to compare with.
  */
+import { deepStrictEqual } from 'node:assert'
+import { Ringhold } from '@ringhold/sdk'
 import fc from 'fast-check'
 import t, { type Test, test } from 'tap'
 import { type Command, Connection, itemsOf } from '#support/resp-connection.js'
@@ -19,7 +21,8 @@ import {
   setBatch,
   taggedKey,
 } from './random-commands.ts'
-import { replicated, startNodes, startRedis } from './servers.ts'
+import { type RespNode, replicated, startNodes, startRedis } from './servers.ts'
+import { byCommands, byHttp, bySdk, keyedCall } from './typed-calls.ts'
 
 const runs = Number(process.env.RESP_RUNS ?? 25)
 const seed = Number(process.env.RESP_SEED ?? 1)
@@ -128,7 +131,7 @@ async function compareContents(comparison: Comparison): Promise<void> {
 }
 
 /** Compares `runs` sequences, and shrinks the first one that differs. */
-async function checkSequences(t: Test, property: fc.IAsyncProperty<[Step[]]>, seed: number): Promise<void> {
+async function checkSequences<T>(t: Test, property: fc.IAsyncProperty<[T[]]>, seed: number): Promise<void> {
   const draw = { seed, numRuns: runs, unbiased: true }
   const found = await fc.check(property, { ...draw, endOnFailure: true })
   if (!found.failed) return void t.pass(`${runs} sequences`)
@@ -167,6 +170,30 @@ for (const protocol of ['2', '3']) {
     await checkSequences(t, property, 2 * seed + Number(protocol))
   })
 }
+
+test('calls through the SDK, HTTP and the Redis port on the same keys have the results of Redis', async (t) => {
+  await using client = await Ringhold.connect({ nodes: nodes.map(({ url }) => url), timeoutMs: 30_000 })
+  const [reference, ...ports] = await Promise.all([redis, ...nodes].map(({ port }) => Connection.open(port)))
+  t.teardown(() => {
+    for (const connection of [reference, ...ports]) connection?.close()
+  })
+  const comparison = new Comparison(ports[0] as Connection, reference as Connection)
+  const step = fc.tuple(keyedCall, fc.constantFrom('SDK', 'HTTP', 'batch', 'Redis port'), fc.nat(nodes.length - 1))
+  const property = fc.asyncProperty(fc.array(step, { maxLength: 120, size: 'max' }), async (steps) => {
+    await comparison.check([['SELECT', '0'], ['FLUSHALL']])
+    for (const [{ key, call }, via, node] of steps) {
+      const run = () => {
+        if (via === 'SDK') return bySdk(client, key, call)
+        if (via === 'Redis port') return byCommands(ports[node] as Connection, key, call)
+        return byHttp((nodes[node] as RespNode).url, key, call, via === 'batch')
+      }
+      const [found, wanted] = await Promise.all([run(), byCommands(reference as Connection, key, call)])
+      deepStrictEqual(found, wanted)
+    }
+    await compareContents(comparison)
+  })
+  await checkSequences(t, property, seed)
+})
 
 const longKey = 'k'.repeat(513)
 /** The last reply to each list of commands differs on purpose, as docs/redis-protocol.md describes. */
