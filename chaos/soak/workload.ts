@@ -11,7 +11,7 @@
  * everything but deletes and tags are low, so that the clients and three nodes fit on two cores; `load` raises them.
  *
  * A third of the load goes through the Redis port, on the same keys as the rest. Some of it uses scripts. Only
- * the hashes, sets and sorted sets have keys of their own, in `sessions`.
+ * the hashes, sets and sorted sets have keys of their own, in `sessions`, and so have the calls in typed-calls.ts.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Ringhold } from '@ringhold/sdk'
@@ -26,6 +26,7 @@ import { RedisCache, withoutErrors } from './redis-cache.ts'
 import { RedisClient, type RedisNode, type Send } from './redis-client.ts'
 import { collectionTypes, RedisCollections } from './redis-collections.ts'
 import { scriptLoads } from './redis-scripts.ts'
+import { TypedCalls } from './typed-calls.ts'
 import { valueBytesMax } from './values.ts'
 
 export interface WorkloadOptions {
@@ -111,6 +112,7 @@ export class Workload {
   readonly #sessions: CheckedCache
   readonly #collections: CheckedCache
   readonly #collectionCallers: readonly AnyCaller[]
+  readonly #typedCalls: TypedCalls
   readonly #callers = new Map<CheckedCache, Callers>()
   readonly #pageCount: number
   readonly #sessionCount: number
@@ -156,6 +158,11 @@ export class Workload {
       cache: new RedisCollections({ send: this.#lastingRedisClient('sessions').send, random, findings }),
       lagMs: 0,
     }))
+    this.#typedCalls = new TypedCalls(
+      clients.plain.map((client) => client.cache('sessions')),
+      random,
+      findings,
+    )
   }
 
   /** Loads the scripts, and writes every collection and session once, and then enough pages to fill the memory. */
@@ -163,6 +170,7 @@ export class Workload {
     const loader = this.#redisClient('sessions')
     withoutErrors(await loader.send(scriptLoads))
     loader.close()
+    await this.#typedCalls.fill()
     const collections = times(collectionCount, (index) => this.#collection(index))
     for (const batch of batchesOf(collections, 50)) await this.#collections.set(this.#collectionCaller(), batch)
     const sessions = times(this.#sessionCount, (index) => this.#session(index))
@@ -173,6 +181,7 @@ export class Workload {
 
   /** Reads every key that was ever written. */
   async verify(): Promise<void> {
+    await this.#typedCalls.verify()
     await this.#collections.get(this.#collectionCaller(), this.#collections.keys())
     for (const cache of this.#callers.keys()) {
       for (const keys of batchesOf(cache.keys(), cache === this.#files ? 1 : undefined)) {
@@ -184,6 +193,7 @@ export class Workload {
   activities(): Activity[] {
     const scaled = [this.#writes(), this.#reads(), this.#counting(), this.#collecting(), this.#unruly(), this.#others()]
       .flat()
+      .concat(this.#typedCalls.activities())
       .map((activity) => ({
         ...activity,
         perSecond: activity.perSecond * this.#options.load,
