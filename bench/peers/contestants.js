@@ -7,7 +7,12 @@
  * @property {(key: string, value: unknown) => Promise<unknown>} set
  * @property {(keys: string[]) => Promise<unknown>} getMany  uses the client's fastest way to read many keys
  *
- * @typedef {{ json: Calls, text: Calls, bytes?: Calls }} Client   the calls for each type of value
+ * @typedef {object} Operations
+ * @property {(id: string) => Promise<unknown>} limit                      takes one token from a rate limiter
+ * @property {(key: string, field: string) => Promise<unknown>} increment  adds 1 to a field of a hash
+ * @property {(result: any) => number} countOf   returns the tokens taken or the field's value, from either result
+ *
+ * @typedef {{ json: Calls, text: Calls, bytes?: Calls, operations?: () => Promise<Operations> }} Client
  *
  * @typedef {object} Target
  * @property {number[]} ports
@@ -22,6 +27,8 @@ const host = '127.0.0.1'
 const ttlS = 3_600
 /** A timeout long enough that no call fails on a slow machine. */
 const timeoutMs = 30_000
+/** A policy that denies no request during the benchmark, so that every call is a write. */
+const policy = { limit: 10_000, periodMs: 30 * 86_400_000 }
 
 async function ringhold({ ports, tls, sdk }, options) {
   const { Ringhold } = await import(pathToFileURL(sdk))
@@ -32,7 +39,15 @@ async function ringhold({ ports, tls, sdk }, options) {
     set: (key, value) => cache.set(key, value, options),
     getMany: (keys) => cache.getMany(keys),
   }
-  return { json: calls, text: calls, bytes: calls }
+  const operations = async () => {
+    const limiter = cache.limiter('limit', policy)
+    return {
+      limit: (id) => limiter.consume(id),
+      increment: (key, field) => cache.hash(key, 'number').increment(field),
+      countOf: ({ value, remaining }) => value ?? policy.limit - remaining,
+    }
+  }
+  return { json: calls, text: calls, bytes: calls, operations }
 }
 
 /** With `waits`, each write waits for one replica (`WAIT 1`), which matches Ringhold's default guarantee. */
@@ -43,13 +58,29 @@ async function ioredis({ ports, tls }, { waits = false, ...options } = {}) {
     { ...options, lazyConnect: true, slotsRefreshTimeout: timeoutMs, ...(tls && { redisOptions: { tls } }) },
   )
   await cluster.connect()
-  return clientOf({
+  const operations = async () => {
+    const { RateLimiterRedis } = await import('rate-limiter-flexible')
+    const limiter = new RateLimiterRedis({
+      storeClient: cluster,
+      points: policy.limit,
+      duration: policy.periodMs / 1_000,
+    })
+    return {
+      limit: (id) => limiter.consume(id),
+      increment: waits
+        ? (key, field) => cluster.pipeline().hincrby(key, field, 1).wait(1, 0).exec()
+        : (key, field) => cluster.hincrby(key, field, 1),
+      countOf: (result) => result.consumedPoints ?? (waits ? result[0][1] : result),
+    }
+  }
+  const client = clientOf({
     getText: (key) => cluster.get(key),
     getBytes: (key) => cluster.getBuffer(key),
     set: waits
       ? (key, value) => cluster.pipeline().set(key, value).wait(1, 0).exec()
       : (key, value) => cluster.set(key, value),
   })
+  return { ...client, operations }
 }
 
 async function nodeRedis({ ports, tls }) {
@@ -117,12 +148,15 @@ function clientOf({ getText, getBytes, set }) {
  * @property {readonly (1 | 2)[]} copies       the replication factors at which the client is measured
  * @property {boolean} [isForAcks]             a variant that only differs in when a write is acknowledged
  * @property {boolean} [lacksBytes]            the client cannot store bytes
+ * @property {readonly string[]} [operations]  the `Operations` at which the client is measured
  * @property {(target: Target) => Promise<Client>} connect
  */
 
+const operations = ['limit', 'increment']
+
 /** @type {readonly Contestant[]} */
 export const contestants = [
-  { name: 'ringhold', server: 'ringhold', copies: [1, 2], connect: ringhold },
+  { name: 'ringhold', server: 'ringhold', copies: [1, 2], operations, connect: ringhold },
   {
     name: 'ringhold, ack: one',
     server: 'ringhold',
@@ -130,11 +164,12 @@ export const contestants = [
     isForAcks: true,
     connect: (target) => ringhold(target, { ack: 'one' }),
   },
-  { name: 'ioredis', server: 'redis', copies: [1, 2], connect: ioredis },
+  { name: 'ioredis', server: 'redis', copies: [1, 2], operations, connect: ioredis },
   {
     name: 'ioredis auto-pipelining',
     server: 'redis',
     copies: [1, 2],
+    operations,
     connect: (target) => ioredis(target, { enableAutoPipelining: true }),
   },
   {
@@ -142,6 +177,7 @@ export const contestants = [
     server: 'redis',
     copies: [2],
     isForAcks: true,
+    operations: ['increment'],
     connect: (target) => ioredis(target, { waits: true }),
   },
   { name: 'node-redis', server: 'redis', copies: [1, 2], connect: nodeRedis },

@@ -6,7 +6,19 @@ import { buildOf } from './builds.js'
 import { contestants } from './contestants.js'
 import { sampleValues } from './scenarios.js'
 
-const parts = ['throughput', 'acks', 'large', 'batch', 'latency', 'cpu', 'security', 'counts', 'idle', 'http']
+const parts = [
+  'throughput',
+  'acks',
+  'large',
+  'batch',
+  'operations',
+  'latency',
+  'cpu',
+  'security',
+  'counts',
+  'idle',
+  'http',
+]
 const clientNames = contestants.map(({ name }) => name)
 /** The allowed numbers of servers of each kind. Redis Cluster does not support two primaries. */
 const serverCounts = [1, 3, 5, 7, 9]

@@ -44,14 +44,17 @@ export function planOf(options) {
     ]
     const mainParts = parts.filter((part) => !left.includes(part))
     const chosen = contestants.filter((each) => each.copies.includes(copies) && clients.includes(each.name))
+    const measuresIdle = mainParts.includes('idle') && matches('at rest')
+    const scenarios = scenariosIn(mainParts)
     const main = {
       copies,
       isSecurity: false,
-      measuresIdle: mainParts.includes('idle') && matches('at rest'),
-      scenarios: scenariosIn(mainParts),
+      measuresIdle,
+      scenarios,
       entrants: chosen
-        .filter(({ isForAcks }) => !isForAcks || parts.includes('acks'))
-        .flatMap((contestant) => entrantsOf(contestant, { open: '' }, builds)),
+        .filter(({ isForAcks }) => !isForAcks || parts.includes('acks') || parts.includes('operations'))
+        .flatMap((contestant) => entrantsOf(contestant, { open: '' }, builds))
+        .filter((entrant) => measuresIdle || scenarios.some((scenario) => takesPart(entrant, scenario))),
     }
     const security = {
       copies,
@@ -67,8 +70,9 @@ export function planOf(options) {
   return comparisons.filter((each) => each.entrants.length > 0 && (each.scenarios.length > 0 || each.measuresIdle))
 }
 
-/** Returns whether an entrant runs a scenario. */
-export function takesPart({ contestant }, { parts, valueType }) {
+/** Returns whether an entrant runs a scenario. Another build may be too old for the operations, and skips them. */
+export function takesPart({ contestant, fleet }, { parts, valueType, operation }) {
+  if (operation !== undefined) return fleet.build === thisBuild && contestant.operations?.includes(operation) === true
   return (!contestant.isForAcks || parts.includes('acks')) && !(contestant.lacksBytes && valueType === 'bytes')
 }
 

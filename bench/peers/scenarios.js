@@ -9,6 +9,7 @@
  * @property {number} valueBytes
  * @property {number} keysPerCall
  * @property {number} writeShare
+ * @property {'limit' | 'increment'} [operation]   the call to measure instead of `get` and `set`
  * @property {number} [inFlight]         the concurrency of a closed-loop scenario
  * @property {number} [rate]             the requests per second of an open-loop scenario
  */
@@ -51,6 +52,8 @@ export function scenariosOf({ valueTypes: [valueType, ...furtherTypes], rate }) 
     ]),
     ...[64, 1_024].map((inFlight) => closed('1 KiB, ', large, inFlight, ['large'])),
     closed('100 keys, ', { ...mixed, keysPerCall: 100 }, 64, ['batch']),
+    closed('rate limiter, writes, ', { ...writes, operation: 'limit' }, 64, ['operations']),
+    closed('hash increments, writes, ', { ...writes, operation: 'increment' }, 64, ['operations']),
     open('', mixed, rate, 'latency'),
     open('writes, ', writes, rate, 'latency'),
     ...[750, 5_000].map((rate) => open('100,000 keys, ', { ...mixed, keyCount: 100_000 }, rate, 'cpu')),

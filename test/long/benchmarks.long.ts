@@ -50,12 +50,17 @@ test('npm run bench measures the chosen rows and draws a chart', { timeout }, as
   const folder = t.testdir()
   const chart = join(folder, 'chart.svg')
   const { summary } = await peers(t, folder, [
-    ...['--copies', '2', '--servers', '3', '--parts', 'throughput,batch,latency', '--chart', chart],
+    ...['--copies', '2', '--servers', '3', '--parts', 'throughput,batch,operations,latency', '--chart', chart],
     ...['--scenario', '64 in flight', '--scenario', 'writes, 500 per second', '--rate', '500'],
   ])
   t.strictSame(Object.keys(summary), [
     ...['64 in flight', '64 in flight, bytes', 'writes, 64 in flight', 'writes, 64 in flight, bytes'],
-    ...['100 keys, 64 in flight', 'writes, 500 per second'],
+    ...[
+      '100 keys, 64 in flight',
+      'rate limiter, writes, 64 in flight',
+      'hash increments, writes, 64 in flight',
+      'writes, 500 per second',
+    ],
   ])
   t.equal(readFileSync(chart, 'utf8').match(/<rect x=/g)?.length, 4, 'one bar for each throughput row')
 })
