@@ -63,6 +63,11 @@ export class Patch {
     }
     return this.#value
   }
+
+  /** Lets go of the copy that `value` may have made, which no memory account counts. */
+  dropValue(): void {
+    this.#value = undefined
+  }
 }
 
 /** Iterates over the pieces of a patched value: the kept ranges and the insertions that are not empty. */

@@ -1,13 +1,22 @@
 /** Tests how changes to large values are replicated as patches, and how much of a value a command touches. */
-import { allCapabilities, capabilities, packTags, RingholdError } from '@ringhold/sdk/protocol'
+import {
+  allCapabilities,
+  capabilities,
+  collectionTypes,
+  type Hit,
+  highestLimits,
+  packTags,
+  RingholdError,
+} from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
 import { test } from 'tap'
+import { groupType } from '#node/operations/groups/stored-group.js'
 import { operate } from '#node/operations/operate.js'
 import { decodeResult } from '#node/operations/wire/program.js'
 import { draftRecordBytesMax } from '#node/replication/commands/draft.js'
 import { indexBytesMax } from '#node/replication/commands/large-values.js'
 import type { OperationEntry } from '#node/replication/commands/operation.js'
-import type { NodeCommand } from '#node/replication/node-command.js'
+import { NodeCommand } from '#node/replication/node-command.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import type { ReplicatedRecord } from '#node/replication/wire/messages.js'
 import type { Change } from '#node/store/store.js'
@@ -162,6 +171,71 @@ test('commands on large collections and groups give the replies and the bytes of
     t.doesNotThrow(() => fc.assert(property, { numRuns: sampledRuns(40) }), `${fill[0]}${isGroup ? ' in a group' : ''}`)
   }
   t.equal(borrowed.size, 0)
+})
+
+test('commands on a large value that a client has malformed do the same as on a plain copy', async (t) => {
+  const { a, b, placeOf, run, stored } = fleet()
+  const place = placeOf(1)
+  const itemOf = (text: string) => Buffer.concat([Buffer.from(Uint32Array.of(text.length).buffer), Buffer.from(text)])
+  const name = fc.constantFrom('a', 'b', 'c', 'long'.repeat(400), 'huge'.repeat(4_200))
+  const { hash, set, zset } = collectionTypes
+  const kinds: { contentType: string; tail: Buffer; commandsOf: (name: string) => RedisCommand[] }[] = [
+    {
+      ...hash,
+      tail: itemOf('1'),
+      commandsOf: (each) => [
+        ['HGET', each],
+        ['HSET', each, 'new'],
+        ['HDEL', each],
+      ],
+    },
+    {
+      ...set,
+      tail: Buffer.alloc(0),
+      commandsOf: (each) => [
+        ['SISMEMBER', each],
+        ['SADD', each, 'bb'],
+        ['SREM', each],
+      ],
+    },
+    {
+      ...zset,
+      tail: Buffer.alloc(8),
+      commandsOf: (each) => [
+        ['ZRANK', each],
+        ['ZADD', '1', each],
+        ['ZREM', each],
+      ],
+    },
+    {
+      contentType: groupType,
+      tail: Buffer.concat([Buffer.alloc(10), itemOf('1')]),
+      commandsOf: () => [['GET'], ['DEL'], ['SET', 'x'.repeat(900)]],
+    },
+  ]
+  const values = fc.tuple(fc.array(name, { minLength: 1, maxLength: 6 }), fc.constantFrom(0, 0, 0, 1))
+  const steps = fc.array(fc.tuple(name, fc.constantFrom(0, 0, 1, 2)), { maxLength: 8, size: 'max' })
+  for (const { contentType, tail, commandsOf } of kinds) {
+    const property = fc.property(values, steps, name, ([names, missingBytes], picks, member) => {
+      const whole = Buffer.concat(names.flatMap((each) => [itemOf(each), tail]))
+      const value = whole.subarray(0, whole.length - missingBytes)
+      run(NodeCommand.of({ type: 'set', ...place, value, contentType }))
+      const commands = picks.map(([each, nth]) => commandsOf(each)[nth] as RedisCommand)
+      const command = groupOperationOf(place, contentType === groupType ? member : undefined, commands)
+      const context = { ...a.moment, random: () => 0.5, keyHash: a.store.keyHash }
+      const before = { value, valueBytes: value.length, contentType, expiresAt: undefined }
+      const { entry, reply, isWritten } = operate(command.operation as Uint8Array, before, context)
+      const { outcome } = run(command).answer as { outcome: Hit }
+      const expected = Buffer.from((isWritten ? entry?.value : value) ?? [])
+      const hasBytes = [a, b].every((node) => expected.equals(stored(node, place).value ?? Buffer.alloc(0)))
+      return hasBytes && Buffer.compare(reply, outcome.value) === 0
+    })
+    // From the fifth search on, the names of a group are looked up in a table, which has each name once.
+    const repeated = [['a', 'a', 'long'.repeat(400), 'b'], 0] as [string[], 0]
+    const searches = [0, 0, 0, 0, 1].map((nth) => ['b', nth] as ['b', 0 | 1])
+    t.doesNotThrow(() => fc.assert(property, { numRuns: sampledRuns(150), examples: [[repeated, searches, 'b']] }))
+  }
+  t.equal(a.engine.awaitedBytes, 0)
 })
 
 test('a small command reads a few bytes, and a write copies the value once and sends only its change', async (t) => {
@@ -347,6 +421,40 @@ test('the replication account counts the whole values that patches hold', async 
   net.run(20)
   t.strictSame(boxes.map(replyOf), [1, 1, 1, 1, 2, 2, 2, 2])
   t.equal(a.engine.awaitedBytes, 0)
+})
+
+test('a hot collection that fills the replication account lets the other large values have their turn', async (t) => {
+  const { net, a, placeOf, write, run } = fleet({ settings: { replicationBytesMax: hashBytes / 2 } })
+  const other = placeOf(1)
+  run(operationOf(other, [hashOf(1_000, 100)]))
+  const keepHot = () => {
+    for (const _ of range(8)) {
+      a.execute(write(increment))
+      net.run(1)
+    }
+  }
+  keepHot()
+  const box = a.execute(operationOf(other, [increment]))
+  t.equal(replyOf(box), undefined)
+  keepHot()
+  t.equal(replyOf(box), 1)
+})
+
+test('the replies of its writes fill a draft, even if they are not saved for retries', async (t) => {
+  const { net, a, place, requests } = fleet()
+  a.pipeline(range(4).map(() => operationOf(place, [increment, ['HVALS']])))
+  net.run(10)
+  t.strictSame(requests(), ['patch', 'patch', 'patch', 'patch'])
+})
+
+test('a patch names a size that no value can have, so a node of version 0.4.0 does not store it', async (t) => {
+  const { net, write, run } = fleet()
+  net.sent.length = 0
+  run(write(increment))
+  const sizes = net.sent.flatMap(({ request }) =>
+    request.type === 'apply' ? Buffer.from(request.records).readUInt32LE(5) : [],
+  )
+  t.ok(sizes.length === 1 && (sizes[0] as number) > highestLimits.valueBytesMax)
 })
 
 test('beyond the memory for indexes, the least recently used collection is read whole again', async (t) => {

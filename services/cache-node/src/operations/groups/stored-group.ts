@@ -75,6 +75,8 @@ export class StoredGroup {
   readonly #now: number
   #searches = 0
   #names: NameSet | undefined
+  /** The offset of the first member with each name in `#names`. Only a malformed group repeats a name. */
+  readonly #named: number[] = []
 
   /** Any client of the SDK can store other bytes under a group's key. They count as an empty group. */
   constructor(entry: OperationEntry | undefined, now: number) {
@@ -108,12 +110,13 @@ export class StoredGroup {
       return offsets.find((at) => isName(name, bytes, at + headBytes, itemEnd(bytes, at)))
     }
     const names = this.#names ?? new NameSet(bytes, offsets.length, state.keyHash)
-    if (this.#names === undefined) for (const at of offsets) names.add(at + headBytes, itemEnd(bytes, at))
+    if (this.#names === undefined)
+      for (const at of offsets) this.#named[names.add(at + headBytes, itemEnd(bytes, at))] ??= at
     this.#names = names
     const number = names.numberOf(name, 0, name.length)
     state.work += names.work
     names.work = 0
-    return offsets[number]
+    return this.#named[number]
   }
 
   nameAt(at: number): Uint8Array {

@@ -1,7 +1,7 @@
 /** Builds a new value from ranges of the old one and new bytes: as a patch if the old value has one, and else as a copy. */
-import { FrameWriter } from '@ringhold/sdk/protocol'
+import { assert, FrameWriter } from '@ringhold/sdk/protocol'
 import type { OperationEntry } from '../../replication/commands/operation.ts'
-import { Patch, PatchWriter } from '../../replication/patch.ts'
+import { Patch, PatchWriter, patchedLength } from '../../replication/patch.ts'
 import { copy } from '../wire/copy.ts'
 
 export interface ValueEditor {
@@ -41,6 +41,7 @@ class CopyingEditor implements ValueEditor {
   }
 
   finish(): Uint8Array {
+    assert(this.#writer.length === this.#writer.buffer.length, 'an edited value has the announced length')
     return this.#writer.buffer
   }
 }
@@ -70,6 +71,10 @@ class PatchingEditor implements ValueEditor {
   }
 
   finish(): Patch {
-    return new Patch(this.#old.base, this.#writer.finish(), this.#length)
+    const { base } = this.#old
+    const steps = this.#writer.finish()
+    // Bytes that no step covers would come from a borrowed buffer, which may hold the data of other clients.
+    assert(patchedLength(steps, base.length) === this.#length, 'a patched value has the announced length')
+    return new Patch(base, steps, this.#length)
   }
 }

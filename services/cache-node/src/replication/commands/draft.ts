@@ -39,6 +39,7 @@ export class Draft {
 
   /** Applies a write's patch to the stored value, or to the `pending` draft. Returns the draft that has the write. */
   static with(write: Write, patch: Patch, baseVersion: Version, pending: Draft | undefined): Draft {
+    patch.dropValue()
     if (pending === undefined || !pending.isOpen) return new Draft(write, patch, baseVersion, pending)
     pending.#add(write, patch)
     return pending
@@ -66,9 +67,7 @@ export class Draft {
   }
 
   get isFull(): boolean {
-    const { location, idempotencyKey } = this.#last
-    const bytes = this.#steps.length + this.#receiptBytes + encodedBytes(location, receipt, idempotencyKey)
-    return this.isOpen && bytes >= draftRecordBytesMax
+    return this.isOpen && this.#steps.length + this.#receiptBytes + receiptBytesOf(this.#last) >= draftRecordBytesMax
   }
 
   /** Ends the changes to the draft, because it is about to be sent. */
@@ -119,9 +118,14 @@ export class Draft {
     this.#steps = writer.finish()
     this.value = this.value.patched(patch, 'replaced')
     this.value.inheritIndex(patch)
-    this.#receiptBytes += encodedBytes(last.location, receipt, last.idempotencyKey)
+    this.#receiptBytes += receiptBytesOf(last)
     last.draft = undefined
     this.earlier.push(last)
     this.#last = write
   }
+}
+
+/** Estimates the size of a write's receipt. Its reply counts even if no receipt has it, because the write holds it. */
+function receiptBytesOf({ location, derived }: Write): number {
+  return encodedBytes(location, receipt, undefined) + (derived?.returnedBytes ?? 0)
 }

@@ -4,7 +4,7 @@
  *
  * A hint stores a key rather than a value, so it is small and never outdated. It also carries the write's idempotency
  * key, so that the replica can deduplicate a retry. Hints are limited in size and age; anti-entropy repair covers the
- * ones that are dropped. A large value with many missed patches is sent once, and its other hints become receipts.
+ * ones that are dropped. Once the replica has confirmed a value, the hints for its other missed patches become receipts.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 import type { Change, KeyLocation } from '../../store/store.ts'

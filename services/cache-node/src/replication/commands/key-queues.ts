@@ -183,10 +183,13 @@ class ModifyBudget {
     return this.inFlight > 0 && this.#isFullBeside(0)
   }
 
-  /** Returns whether a write may build on a draft. A hot value may have two buffers while it alone fills the account. */
-  admitsAfter({ needsCopy, value }: Draft): boolean {
-    const { largeModifiedBytes } = this.#context.settings
-    return !needsCopy || value.length < largeModifiedBytes || !this.#isFullBeside(value.heldBytes)
+  /**
+   * Returns whether a write may build on a draft. A hot value may have two buffers while it alone fills the account, but
+   * it begins no further draft while other keys wait for the account.
+   */
+  admitsAfter({ isOpen, needsCopy, value }: Draft): boolean {
+    if (isOpen || value.length < this.#context.settings.largeModifiedBytes) return true
+    return this.waiting.size === 0 && !(needsCopy && this.#isFullBeside(value.heldBytes))
   }
 
   #isFullBeside(ownBytes: number): boolean {

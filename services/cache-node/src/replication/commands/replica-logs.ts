@@ -26,9 +26,8 @@ import type { Peer, PeerStates } from '../peer-states.ts'
 import { ttlMsOf } from '../record.ts'
 import type { PeerRpc, RpcCall } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
-import { recordFlags } from '../wire/layout.ts'
 import type { PeerRequest, RpcResult } from '../wire/messages.ts'
-import { encodedBytes, receipt, writeRecord } from '../wire/records.ts'
+import { encodedBytes, markAsPatch, receipt, writeRecord } from '../wire/records.ts'
 import type { Draft } from './draft.ts'
 import type { HintedHandoff } from './hinted-handoff.ts'
 import type { Write } from './in-flight-write.ts'
@@ -305,9 +304,9 @@ export class ReplicaLogs {
     if (isLarge) this.#largeWriter.reserve(bytes)
     else replica.reserve(bytes)
     const writer = isLarge ? this.#largeWriter : replica.log
-    const flagsAt = writer.length
+    const recordAt = writer.length
     writeRecord(writer, location, content, ttlMsOf(change, this.#context.now), idempotencyKey)
-    if (isPatch) writer.buffer[flagsAt] = (writer.buffer[flagsAt] as number) | recordFlags.patch
+    if (isPatch) markAsPatch(writer, recordAt)
     for (const key of keys) writeRecord(writer, location, receipt, receipt.ttlMs, key)
     if (!isLarge) return void this.#addToBatch(replica, write, keys.length)
     const { bytes: records, buffer } = writer.handOver()

@@ -42,7 +42,7 @@
  *      record        flags u8 · cache chars u8 · content type chars u8 · key bytes u16 · value bytes u32 ·
  *                    version u53 · [ttl u53] · [client u53 · sequence u32] · [saved reply] ·
  *                    [tags bytes u16 · tags] · cache · key · content type · value
- *      patch         base version u53 · base checksum u32 · step …      the value of a record with the flag `patch`
+ *      patch         base version u53 · base checksum u32 · step …      a record's value, if its size has `patchBit`
  *      dedup entry   client u53 · sequence u32 · version u53 · token u16 · type u8 · [saved reply, if type > 127]
  *      saved reply   bytes u32 · the frame of an outcome
  *      key version   cache chars u8 · key bytes u16 · version u53 · cache · key
@@ -127,7 +127,13 @@ export const frameFlags = {
 } as const
 
 /** The flag bits of an encoded record. */
-export const recordFlags = { tombstone: 1, ttl: 2, idempotencyKey: 4, savedReply: 8, tags: 16, patch: 32 } as const
+export const recordFlags = { tombstone: 1, ttl: 2, idempotencyKey: 4, savedReply: 8, tags: 16 } as const
+
+/**
+ * The bit that marks a record's value as a patch. It is the top bit of the value's size, so a node of version 0.4.0 that
+ * has replaced a newer one refuses the record. It would ignore a flag, and store the patch as the value.
+ */
+export const patchBit = 0x8000_0000
 
 /** The flag bits of an encoded invalidation. */
 export const invalidationFlags = { tag: 1, firstPhase: 2, delivered: 4 } as const

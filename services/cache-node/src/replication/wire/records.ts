@@ -18,7 +18,15 @@ import { type Entry, EntryView, type KeyRange, KeyView, rangeOf, valueLengthOf }
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
 import { u32At } from '../patch.ts'
 import { FieldReader, savedReplyBytes, writeIdempotencyKey, writeSavedReply } from './fields.ts'
-import { idempotencyKeyBytes, messageBytesMax, peerFrames, recordFlags, recordHeadBytes, u53Bytes } from './layout.ts'
+import {
+  idempotencyKeyBytes,
+  messageBytesMax,
+  patchBit,
+  peerFrames,
+  recordFlags,
+  recordHeadBytes,
+  u53Bytes,
+} from './layout.ts'
 import type { ReplicatedRecord } from './messages.ts'
 
 /** The fields that a store's change and a replicated record have in common. */
@@ -125,6 +133,12 @@ export function writeRecord(
   return keyAt
 }
 
+/** Marks the value of the record that starts at an offset as a patch. */
+export function markAsPatch({ buffer }: FrameWriter, recordAt: number): void {
+  const at = recordAt + valueLengthAt + 3
+  buffer[at] = (buffer[at] as number) | (patchBit >>> 24)
+}
+
 /** Returns an upper bound on the encoded size of a list of records. */
 function recordsBytes(records: readonly ReplicatedRecord[]): number {
   return records.reduce((bytes, record) => bytes + encodedBytes(rangeOf(record), record, record.idempotencyKey), 0)
@@ -141,7 +155,7 @@ export function encodeRecords(records: readonly ReplicatedRecord[]): Uint8Array 
 export function estimateCount(records: Uint8Array): number {
   let valueBytes = 0
   for (let at = 3; at >= 0; at--) valueBytes = valueBytes * 256 + (records[valueLengthAt + at] ?? 0)
-  return Math.ceil(records.length / (recordHeadBytes + valueBytes))
+  return Math.ceil(records.length / (recordHeadBytes + (valueBytes & ~patchBit)))
 }
 
 /** A reusable, mutable record whose key, value and tags point into the receive buffer. */
@@ -212,11 +226,12 @@ export class RecordReader {
     const cacheChars = reader.u8()
     const contentTypeChars = reader.u8()
     const keyBytes = reader.u16()
-    const valueBytes = reader.u32()
+    const size = reader.u32()
+    const valueBytes = size & ~patchBit
     if (valueBytes > this.#limits.valueBytesMax)
       throw reader.bad(`a value has ${valueBytes} bytes, but the limit is ${this.#limits.valueBytesMax}`)
     view.type = (flags & recordFlags.tombstone) === 0 ? 'entry' : 'tombstone'
-    view.isPatch = (flags & recordFlags.patch) !== 0
+    view.isPatch = size !== valueBytes
     view.version = fields.number()
     view.ttlMs = (flags & recordFlags.ttl) === 0 ? undefined : fields.number()
     if (view.type === 'tombstone' && view.ttlMs === undefined) throw reader.bad('a tombstone has no TTL')
