@@ -109,6 +109,10 @@ test('a changed policy keeps the number of tokens that were taken', async (t) =>
   consume(key, { limit: 10, periodMs: 1_000, cost: 6 })
   t.match(consume(key, { limit: 20, periodMs: 60_000 }), { allowed: true, remaining: 13, resetAfterMs: 21_000 })
   t.match(consume(key, { limit: 2, periodMs: 1_000 }), { allowed: false, remaining: 0, retryAfterMs: 3_000 })
+  const slowest = { limit: 1, periodMs: 60_000 }
+  t.match(consume(key, slowest), { allowed: false, retryAfterMs: 21_000, resetAfterMs: 21_000 }, 'until it expires')
+  key.now += 21_000
+  t.match(consume(key, slowest), { allowed: true })
 })
 
 test('a key with another value, or with a damaged bucket, is an error and stays as it is', async (t) => {

@@ -10,7 +10,6 @@ import {
   defaultContentType,
   defaultLimits,
   encodeOperation,
-  frameOverheadBytesMax,
   type Hit,
   isWriteOperation,
   type Operation,
@@ -27,7 +26,6 @@ import { NodeCommand } from '../../replication/node-command.ts'
 import { encodeTypedProgram, operationBytes } from '../wire/program.ts'
 import { failureOf } from './results.ts'
 
-const requestBytesMax = operationBytes + frameOverheadBytesMax
 const noSettings: CacheSettings = {}
 
 /**
@@ -36,10 +34,6 @@ const noSettings: CacheSettings = {}
  */
 export function attachOperation(command: NodeCommand, caches: Caches | undefined): void {
   const { cache, isWrite, valueBuffer: bytes, valueAt: from, valueLength } = command
-  if (valueLength > requestBytesMax) {
-    const detail = `the operation has ${valueLength} bytes, but the limit is ${requestBytesMax}`
-    throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
-  }
   checkCacheName(cache)
   const { head, items } = readOperation(bytes, from, from + valueLength)
   if (isWriteOperation(head) !== isWrite) {

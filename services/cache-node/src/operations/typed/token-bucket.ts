@@ -25,7 +25,9 @@ export function consume(head: OperationHead, stored: OperationEntry | undefined,
   const debt = isWritten ? before + cost * periodMs : before
   const remaining = Math.max(0, Math.floor((capacity - debt) / periodMs))
   const ttlMs = Math.ceil(debt / limit)
-  const reply = numbersResult(remaining, Math.ceil(lack / limit), ttlMs)
+  // After a change to a slower policy, the entry expires before the debt is paid, which fills the bucket.
+  const fullInMs = isWritten ? ttlMs : Math.min(ttlMs, Math.max(1, Math.ceil((stored?.expiresAt ?? now) - now)))
+  const reply = numbersResult(remaining, Math.min(Math.ceil(lack / limit), fullInMs), fullInMs)
   if (!isWritten) return { isWritten, entry: stored, reply, hits: 0, misses: 0 }
   const value = new Uint8Array(bucketBytes)
   putFloat64(value, 0, debt)
