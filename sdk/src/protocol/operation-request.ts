@@ -35,6 +35,8 @@ export const float64Bytes = 8
 const fixedHeadBytes = 2 + 4 * float64Bytes
 /** The size of a request without tags and elements. */
 export const emptyRequestBytes = itemHeadBytes + fixedHeadBytes
+/** A longer string is measured first, so that its request does not keep three bytes per character in memory. */
+const shortTextChars = 1_024
 const infinity = Number.POSITIVE_INFINITY
 /** Matches the characters for which a name is not simply its UTF-8. */
 const maybeEscaped = /[\ud800-\udfff\uf780-\uf7ff]/
@@ -149,7 +151,8 @@ function writeScore(name: ElementName, score: unknown): void {
 }
 
 function writeItem(item: string | Uint8Array): void {
-  writer.reserve(itemHeadBytes + item.length * (typeof item === 'string' ? utf8BytesPerUnit : 1))
+  const isShortText = typeof item === 'string' && item.length <= shortTextChars
+  writer.reserve(itemHeadBytes + (isShortText ? item.length * utf8BytesPerUnit : Buffer.byteLength(item)))
   const at = writer.skip(itemHeadBytes)
   if (typeof item === 'string') writer.text(item)
   else writer.raw(item)
