@@ -1,5 +1,6 @@
 /** Tests the SDK's hashes, sets, sorted sets and rate limiters on real nodes. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { isDeepStrictEqual } from 'node:util'
 import { type Test, test } from 'tap'
 import { limitHeaders, type RingholdError, type RingholdOptions, type StandardSchema } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
@@ -90,6 +91,33 @@ for (const options of [{}, { transport: 'post' }, { routing: 'forwarded' }] as c
     t.equal((await limits).filter(({ allowed }) => allowed).length, 20)
   })
 }
+
+test('large collections, which are changed in place, equal their models after many writes at once', async (t) => {
+  const cache = await clientOf(t)
+  const names = Array.from({ length: 1_500 }, (_, at) => `player-${String(at).padStart(5, '0')}`)
+  const scores = new Map(names.map((name, at) => [name, at]))
+  const [hash, set, board] = [cache.hash('h', 'number'), cache.memberSet('s'), cache.sortedSet('z')]
+  const calls: Promise<unknown>[] = [hash.set(Object.fromEntries(scores)), set.add(names), board.set(scores)]
+  for (let step = 0; step < 60; step++) {
+    const name = names[(step * 37) % names.length] as string
+    const options = step % 20 < 10 ? {} : { ttlMs: hourMs, renewTtl: true, tags: [`tag-${step % 3}`] }
+    if (step % 12 === 11) {
+      calls.push(hash.remove(name, options), set.remove(name, options), board.remove(name, options))
+      scores.delete(name)
+    } else {
+      calls.push(hash.increment(name, 999.5, options), set.add(name, options), board.increment(name, 999.5, options))
+      scores.set(name, (scores.get(name) ?? 0) + 999.5)
+    }
+  }
+  await Promise.all([...calls, board.set({ last: -1 }, { keepHighest: 1_200 })])
+  const ranked = [...scores].sort(([one, a], [other, b]) => b - a || (one < other ? 1 : -1))
+  const expected = ranked.slice(0, 1_200).map(([member, score], rank) => ({ member, score, rank }))
+  t.ok(isDeepStrictEqual(await hash.getAll(), Object.fromEntries(scores)), 'the hash')
+  t.ok(isDeepStrictEqual(await set.getAll(), new Set(scores.keys())), 'the set')
+  t.ok(isDeepStrictEqual(await board.range({ descending: true }), expected), 'the sorted set')
+  t.strictSame(await board.range({ descending: true, offset: 700, limit: 2 }), expected.slice(700, 702))
+  t.strictSame((await cache.getEntry('z'))?.tags, ['tag-1', 'tag-2', 'tag-0'])
+})
 
 test('fields have their declared types, and one that does not is missing and reported', async (t) => {
   const cache = await clientOf(t)

@@ -18,12 +18,15 @@ import { Ringhold } from '#sdk/index.js'
 import {
   type ByteCommand,
   defaultLimits,
+  encodeOperation,
   FrameReader,
   FrameWriter,
   framesContentType,
   frameTypes,
   isAnswer,
   isCommand,
+  isOperation,
+  type Operation,
   RingholdError,
   readAnswer,
   readNews,
@@ -156,6 +159,7 @@ function subscription(path: string): Row {
 }
 
 const place = (cache: string, key = 'text') => ({ cache, key: Buffer.from(key) })
+const typed = (operation: Operation) => ({ operation, request: encodeOperation(operation) })
 const frames: Readonly<Record<string, (cache: string) => ByteCommand>> = {
   get: (cache) => ({ type: 'get', ...place(cache), isWhole: true }),
   set: (cache) => ({ type: 'set', ...place(cache), value: Buffer.from('1'), contentType: 'text/plain' }),
@@ -163,6 +167,11 @@ const frames: Readonly<Record<string, (cache: string) => ByteCommand>> = {
   touch: (cache) => ({ type: 'touch', ...place(cache), ttlMs: 3_600_000 }),
   'get-and-touch': (cache) => ({ type: 'get-and-touch', ...place(cache), ttlMs: 3_600_000 }),
   lease: (cache) => ({ type: 'lease', ...place(cache), lease: 7, ttlMs: 1_000, waitMs: 0 }),
+  query: (cache) => ({ type: 'get', ...place(cache), typed: typed({ type: 'hash.getAll' }) }),
+  operate: (cache) => {
+    const removal = typed({ type: 'memberSet.remove', names: ['a'] })
+    return { type: 'set', ...place(cache), value: removal.request, contentType: '', typed: removal }
+  },
   take: (cache) => ({ type: 'take', ...place(cache) }),
   delete: (cache) => ({ type: 'delete', ...place(cache, 'key-1') }),
 }
@@ -428,7 +437,7 @@ test('the tables have a row for every route, command frame and Redis command', a
   const served = (await routesOf(fleets[0]?.nodes[0] as CacheNode)).map(({ method, url }) => `${method} ${url}`)
   const distinct = served.filter((route) => route in routes || !(route.replace(/^HEAD/, 'GET') in routes))
   t.strictSame(Object.keys(routes).sort(), [...new Set(distinct)].sort())
-  const types = Object.entries(frameTypes).flatMap(([name, type]) => (isCommand(type) ? name : []))
+  const types = Object.entries(frameTypes).flatMap(([name, type]) => (isCommand(type) || isOperation(type) ? name : []))
   t.strictSame(Object.keys(frames).sort(), types.sort())
   // A command with subcommands runs by itself only if it accepts no arguments.
   const runnable = commands.flatMap((command) => [

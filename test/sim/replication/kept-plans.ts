@@ -27,6 +27,7 @@ export const retryDuringHandover = 'a leaving node answers a retry while its rin
 export const slowCoordinators = 'slow links cause quick failovers, and the coordinators keep serving'
 export const leaveAfterFailover =
   'a replica leaves after a quick failover, so both coordinators get the same new replica'
+export const typedFailover = 'a coordinator crashes while clients use its counters, sets and rate limiters'
 export const patchedFailover = 'replicas lose the bases of patches, and coordinators crash while writes share a draft'
 
 const lines = readFileSync(new URL('../../../sim/replication/kept-plans.jsonl', import.meta.url), 'utf8').trim()

@@ -35,6 +35,8 @@ const sometimes = [
   'late write',
   'read of a collection',
   'patch without its base',
+  'allowed request',
+  'denied request',
   'rest',
   'filled node',
   'repeated fill',

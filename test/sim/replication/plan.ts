@@ -89,6 +89,8 @@ export interface Plan {
   readonly hasTickets?: boolean
   /** Whether to run the workload that makes small changes to large collections. */
   readonly hasCollections?: boolean
+  /** Whether to run the workload of the SDK's hashes, sets and rate limiters. */
+  readonly hasTypedCalls?: boolean
   /** A node to which its peers send no patches, as if it were of version 0.4.0. */
   readonly unpatchedNode?: number
   /**
@@ -130,7 +132,7 @@ export const crowdedFrom = 1_000_000
 export const tinyFrom = 20_000_000
 
 /**
- * The first seeds of each range have no collection workload. Planted bugs name them, so their plans must not change.
+ * The first seeds of each range have no workloads on collections. Planted bugs name them, so their plans must not change.
  */
 const namedSeeds = 300
 
@@ -213,6 +215,7 @@ export function planOf(seed: number): Plan {
     ...(streamOf(seed, 'clears')() < 0.3 && { clears: true }),
     ...(seed % 4 === 3 && { hasTickets: true }),
     ...(seed % crowdedFrom > namedSeeds && { hasCollections: true, ...(seed % 7 === 3 && { unpatchedNode: 2 }) }),
+    ...(seed % crowdedFrom > namedSeeds && seed % 2 === 1 && { hasTypedCalls: true }),
     ...(streamOf(seed, 'redis')() < 0.5 && { hasRedisClient: true }),
     ...(seed % 10 === 5 && { hasOneAddress: true }),
     ...hedgingOf(streamOf(seed, 'hedging')),

@@ -14,6 +14,7 @@ import {
   slowCleanup,
   slowCoordinators,
   slowOperations,
+  typedFailover,
 } from './kept-plans.ts'
 import { tinyFrom } from './plan.ts'
 import type { Plant } from './plant-hook.ts'
@@ -487,6 +488,20 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '/replication/commands/draft.js',
     find: 'this.#steps = writer.finish();',
     replace: 'this.#steps = patch.steps;',
+  },
+  {
+    name: 'the retry of a typed operation runs again',
+    seed: typedFailover,
+    file: '/replication/commands/derive.js',
+    find: 'return sequence !== 0 && (',
+    replace: 'return sequence !== 0 && !arguments[0].reportsCopies && (',
+  },
+  {
+    name: 'a rate limiter refills too fast',
+    seed: typedFailover,
+    file: '/operations/typed/token-bucket.js',
+    find: 'elapsedMs * limit',
+    replace: 'elapsedMs * limit * 1.2',
   },
 ]
 

@@ -65,7 +65,7 @@ export function run(plan: Plan, options: { keepsLines?: boolean } = {}): Result 
 
 function phases(world: World): void {
   const { plan, schedule, chaos, traffic, counting, clearing, tickets, deleting, collecting, oracle } = world
-  const loads = [traffic, counting, clearing, tickets, deleting, collecting]
+  const loads = [traffic, counting, clearing, tickets, deleting, collecting, world.typedCalls]
   const isBroken = () => oracle.breaches.length > 0
   const wait = (ms: number) => !schedule.runUntil(world.now + ms, isBroken)
   for (const name of world.seedNames) world.start(name)

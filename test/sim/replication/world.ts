@@ -16,6 +16,7 @@ import { Collecting } from './commands/collecting.ts'
 import { Counting } from './commands/counting.ts'
 import { Deleting } from './commands/deleting.ts'
 import { Tickets } from './commands/tickets.ts'
+import { TypedCalls } from './commands/typed-calls.ts'
 import { Coordination } from './coordination.ts'
 import type { HeldCopy } from './history.ts'
 import { Joins } from './joins.ts'
@@ -66,6 +67,7 @@ export class World {
   readonly tickets: Tickets
   readonly deleting: Deleting
   readonly collecting: Collecting
+  readonly typedCalls: TypedCalls
   readonly clients: readonly SimClient[]
   readonly keys: readonly SimKey[]
   readonly seedNames: readonly string[]
@@ -125,6 +127,7 @@ export class World {
     this.tickets = new Tickets(this)
     this.deleting = new Deleting(this)
     this.collecting = new Collecting(this)
+    this.typedCalls = new TypedCalls(this)
     this.clients = Array.from({ length: plan.clients }, (_, index) => new SimClient(this, `client-${index + 1}`))
   }
 
@@ -218,6 +221,7 @@ export class World {
     this.counting.ended(node)
     this.tickets.ended(node)
     this.collecting.ended(node)
+    this.typedCalls.ended(node)
   }
 
   ended(node: SimNode): void {
@@ -227,6 +231,7 @@ export class World {
     this.counting.ended(node)
     this.tickets.ended(node)
     this.collecting.ended(node)
+    this.typedCalls.ended(node)
     this.deleting.ended(node)
     this.coordination.gone(node)
     if (this.running.length === 0) this.oracle.outages.push(this.now)
