@@ -171,6 +171,7 @@ export {
 export {
   type BucketResult,
   corruptCollection,
+  countListedElements,
   type OperationResults,
   type RankedMember,
   readOperationResult,

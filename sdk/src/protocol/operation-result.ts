@@ -15,7 +15,7 @@
  *
  * The result of a write is short enough for the typed arrays of the deduplication table.
  */
-import { type CollectionType, collectionTypes } from './collection-format.ts'
+import { type CollectionType, collectionTypes, countElements } from './collection-format.ts'
 import type { Hit } from './command.ts'
 import { bufferOf } from './element-names.ts'
 import { RingholdError } from './errors.ts'
@@ -84,6 +84,15 @@ export function readOperationResult<Type extends OperationType>(
   hit: Hit,
 ): OperationResults[Type] {
   return resultOf(operation as OperationSettings, hit) as OperationResults[Type]
+}
+
+/** Returns the number of fields or members that a result lists, without decoding them. */
+export function countListedElements(type: OperationType, { value }: Hit): number {
+  if (value[0] !== resultTags.present) return 0
+  const { hash, set, zset } = collectionTypes
+  if (type === 'sortedSet.range') return countElements(zset, value.subarray(1 + float64Bytes)) ?? 0
+  if (type !== 'hash.getAll' && type !== 'memberSet.getAll') return 0
+  return countElements(type === 'hash.getAll' ? hash : set, value.subarray(1)) ?? 0
 }
 
 function resultOf(operation: OperationSettings, hit: Hit): OperationResults[OperationType] {

@@ -120,7 +120,9 @@ test('a write applies its TTL, tags and conditions', async (t) => {
   const quick = await ask('POST', 'keys/k/operations?ack=one', { ...add, members: ['b'] })
   t.match(quick, { status: 200, headers: { 'ringhold-copies': '1' }, body: { added: 1 } })
 
+  await operate('other', add, { 'cache-tags': 'shop' })
   await ask('POST', 'tags/shop/invalidate')
+  t.match(await ask('GET', 'keys/other/members'), { status: 404 })
   t.match(await ask('GET', 'keys/k/members'), { status: 404 })
 })
 
@@ -200,6 +202,18 @@ test('the collections in the reply to a batch count towards its size limit, and 
   t.strictSame(
     outcomes.map(({ status }: { status: number }) => status),
     [200, 200, 200, 200, 413, 200],
+  )
+})
+
+test('many small members count towards the size limit of a batch by the size of their JSON', async (t) => {
+  const { operate, batch } = clientOf(await sharedFleet(1), 'operation-members')
+  const scores = Object.fromEntries(Array.from({ length: 40_000 }, (_, at) => [at, at]))
+  await operate('k', { type: 'sortedSet.set', scores })
+  const range = { type: 'sortedSet.range', key: 'k' }
+  const outcomes: { status: number }[] = await batch([range, range, range, { ...range, limit: 10 }])
+  t.strictSame(
+    outcomes.map(({ status }) => status),
+    [200, 413, 413, 200],
   )
 })
 

@@ -144,7 +144,7 @@ class BatchExecution {
 
   #admitRead(result: Result): Result {
     if (result.type !== 'hit') return result
-    const bytes = result.value.length + (result.tags?.length ?? 0)
+    const bytes = result.operation?.replyBytesOf(result) ?? result.value.length + (result.tags?.length ?? 0)
     if (bytes > this.#bytesLeft) return replyTooLarge()
     this.#bytesLeft -= bytes
     return result

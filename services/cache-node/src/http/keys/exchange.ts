@@ -13,8 +13,11 @@ import {
   etagOf,
   type Hit,
   headerNames,
+  isUtf8,
   type MissReason,
   type Outcome,
+  packTags,
+  parseTags,
   RingholdError,
   unpackTags,
   type Version,
@@ -202,6 +205,17 @@ export function includesTags(headers: IncomingHttpHeaders): boolean {
   throw new RingholdError('RINGHOLD_BAD_REQUEST', {
     detail: `the ${headerNames.include} header must be "tags", but is ${quoted(field)}`,
   })
+}
+
+/**
+ * Parses the tags header as UTF-8. Node.js decodes all headers as Latin-1, so the original bytes are recovered first.
+ * If the bytes are not valid UTF-8, the header is read as Latin-1. `fetch` and Python's HTTP clients send a tag such as
+ * `café` in Latin-1.
+ */
+export function tagsOf(field: string | string[] | undefined): Uint8Array | undefined {
+  if (field === undefined) return undefined
+  const bytes = Buffer.from(String(field), 'latin1')
+  return packTags(parseTags(isUtf8(bytes) ? bytes.toString() : String(field)))
 }
 
 /**

@@ -5,6 +5,7 @@
 import {
   type Ack,
   checkTtlMs,
+  countListedElements,
   type HashFields,
   type Hit,
   isWriteOperation,
@@ -55,13 +56,17 @@ const argumentsOf: Readonly<Record<OperationType, readonly [readonly Argument[],
   ],
 }
 
+/** About what the JSON of a ranked member adds to its stored bytes. Other elements take as long to convert. */
+const bytesPerElement = 40
+
 /** The settings that a request has outside its body. */
 export interface RequestSettings {
   readonly caches: Caches
   readonly ack: Ack | undefined
   readonly minCopies: number | undefined
-  /** The TTL of a write whose body has none. */
+  /** The TTL and the packed tags of a write whose body has none. */
   readonly ttlMs?: number | undefined
+  readonly tags?: Uint8Array | undefined
 }
 
 /** The reply to an operation. `copies` is absent unless it has changed the key, and `body` is absent with ack=none. */
@@ -80,7 +85,9 @@ export class HttpOperation {
   constructor(json: JsonOperation, settings: RequestSettings) {
     const kind = operationKindOf(json.type === 'limit' ? 'limiter.consume' : json.type)
     checkArguments(json, kind)
-    const ttlMs = kind.role === 'changes' ? (json.ttlMs ?? settings.ttlMs) : undefined
+    const isChange = kind.role === 'changes'
+    const ttlMs = isChange ? (json.ttlMs ?? settings.ttlMs) : undefined
+    const tags = json.tags === undefined ? settings.tags : packTags(json.tags)
     if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
     this.#settings = settings
     this.#operation = {
@@ -92,8 +99,8 @@ export class HttpOperation {
       max: numberOf(json.max),
       removeBelow: numberOf(json.removeBelow),
       ttlMs,
-      tags: json.tags && packTags(json.tags),
-      countsCopies: kind.role === 'changes' && (settings.minCopies ?? 1) > 1,
+      tags: isChange ? tags : undefined,
+      countsCopies: isChange && (settings.minCopies ?? 1) > 1,
     } as Operation
   }
 
@@ -102,6 +109,11 @@ export class HttpOperation {
     const command = operationCommand(this.#settings.caches, { cache, key }, this.#operation)
     if (command.isWrite) command.ack = ackOf(this.#settings.ack)
     return command
+  }
+
+  /** Estimates the size of the reply to a read, before the work of converting it. */
+  replyBytesOf(hit: Hit): number {
+    return hit.value.length + bytesPerElement * countListedElements(this.#operation.type, hit)
   }
 
   /** Converts the outcome of the command to the reply. Throws a RingholdError if the operation has failed. */

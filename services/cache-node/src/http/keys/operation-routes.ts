@@ -4,11 +4,11 @@ import { type Ack, batchBytesMax, headerNames, RingholdError } from '@ringhold/s
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
 import type { Caches } from '../../config/caches.ts'
-import { minCopiesField, routeField } from '../header-schemas.ts'
+import { minCopiesField, routeField, tagsField } from '../header-schemas.ts'
 import { type Reply, strict, validTtlMs, WriteQuery } from '../schema.ts'
 import { acceptOnlyJson } from './body.ts'
 import type { KeyChangesOptions } from './changes.ts'
-import { checkMinCopies, keyUrl, minCopiesIn, ttlMsOf } from './exchange.ts'
+import { checkMinCopies, keyUrl, minCopiesIn, tagsOf, ttlMsOf } from './exchange.ts'
 import { HttpOperation } from './operation-json.ts'
 import {
   CollectionResult,
@@ -43,7 +43,12 @@ const operate = {
     required: true,
     content: { 'application/json': Type.Object({ ...Operation.properties, ttlMs: creationTtlMs }, strict) },
   },
-  fields: { [headerNames.ttl]: validTtlMs('The default for "ttlMs" in the body.'), ...minCopiesField, ...routeField },
+  fields: {
+    [headerNames.ttl]: validTtlMs('The default for "ttlMs" in the body.'),
+    ...tagsField,
+    ...minCopiesField,
+    ...routeField,
+  },
   replies: {
     200: {
       description: 'The result, whose fields depend on the operation.',
@@ -102,7 +107,13 @@ export const operationRoutes: FastifyPluginCallbackTypebox<KeyChangesOptions & {
       throw new RingholdError('RINGHOLD_BAD_CONDITION', { detail })
     }
     checkMinCopies(headers, query)
-    const settings = { caches, ack: query.ack, minCopies: minCopiesIn(headers, query), ttlMs: ttlMsOf(headers) }
+    const settings = {
+      caches,
+      ack: query.ack,
+      minCopies: minCopiesIn(headers, query),
+      ttlMs: ttlMsOf(headers),
+      tags: tagsOf(headers[headerNames.tags]),
+    }
     return writes.operate(request, reply, new HttpOperation(json, settings))
   }
 

@@ -3,14 +3,14 @@
  * read-modify-write commands in changes.ts.
  */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { defaultContentType, headerNames, isUtf8, packTags, parseTags, RingholdError } from '@ringhold/sdk/protocol'
+import { defaultContentType, headerNames, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
 import type { Accounts } from '../../memory/accounts.ts'
 import { tagsField, writeFields } from '../header-schemas.ts'
 import { anyValue, validTtlMs, WriteQuery } from '../schema.ts'
 import { type Body, bodyReaderOf } from './body.ts'
-import { checkMinCopies, keyUrl, ttlMsOf } from './exchange.ts'
+import { checkMinCopies, keyUrl, tagsOf, ttlMsOf } from './exchange.ts'
 import { leaseConditionOf } from './leases.ts'
 import { conditionOf } from './preconditions.ts'
 import { accepted, writeErrors, written } from './replies.ts'
@@ -115,15 +115,4 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
     return writes.answer(reply, executed)
   })
   done()
-}
-
-/**
- * Parses the tags header as UTF-8. Node.js decodes all headers as Latin-1, so the original bytes are recovered first.
- * If the bytes are not valid UTF-8, the header is read as Latin-1. `fetch` and Python's HTTP clients send a tag such as
- * `café` in Latin-1.
- */
-function tagsOf(field: string | string[] | undefined): Uint8Array | undefined {
-  if (field === undefined) return undefined
-  const bytes = Buffer.from(String(field), 'latin1')
-  return packTags(parseTags(isUtf8(bytes) ? bytes.toString() : String(field)))
 }
