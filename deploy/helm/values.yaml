@@ -61,7 +61,8 @@ caches: {}
 # RINGHOLD_SLOW_MS, and the two below.
 # Example: env: { RINGHOLD_LOG_LEVEL: warn, RINGHOLD_SCRIPTS: false, RINGHOLD_SLOW_MS: 50 }
 env:
-  # The memory for entries. `auto` leaves room for 400 client connections, or 200 with TLS. With more, set a size.
+  # The memory for entries. `auto` leaves room for 400 client connections, or 200 with TLS. With more, set a size
+  # that fits into `memory`.
   # Example: RINGHOLD_MEMORY: 64MiB
   RINGHOLD_MEMORY: auto
   # The longest time that a stopping node may take to hand over its entries. The pod's grace period follows from it.

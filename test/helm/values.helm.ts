@@ -101,6 +101,11 @@ test('values with which a node could not start or serve are refused', async (t) 
   const cases: [Yaml, RegExp][] = [
     [{ memory: '512m' }, /memory/],
     [{ memory: '0.2Gi' }, /at least 256Mi/],
+    [{ env: { RINGHOLD_MEMORY: '1GiB' } }, /at least 1402Mi, but memory is 416Mi/],
+    [{ env: { RINGHOLD_MEMORY: '200mb' } }, /at least 454Mi/],
+    [{ env: { RINGHOLD_MEMORY: '200m' } }, /at least 444Mi/],
+    [{ cpuLimit: '100m' }, /cpuLimit is 100m, which is below the request of 250m/],
+    [{ cpu: 1.5, cpuLimit: '1200m' }, /below the request of 1\.5/],
     [{ copies: 0 }, /copies/],
     [{ env: { RINGHOLD_COPIES: 3 } }, /RINGHOLD_COPIES/],
     [{ caches: { Pages: { ttlMs: 1 } } }, /Pages/],

@@ -38,6 +38,12 @@ labels:
 {{- ternary . (toJson .) (kindIs "string" .) -}}
 {{- end }}
 
+{{/* Prints a CPU quantity, such as 250m or 2, as a number of cores. */}}
+{{- define "ringhold.cores" -}}
+{{- $text := include "ringhold.string" . -}}
+{{- divf (trimSuffix "m" $text) (hasSuffix "m" $text | ternary 1000 1) -}}
+{{- end }}
+
 {{- define "ringhold.fleet" -}}
 {{- .Values.fleet | default (include "ringhold.name" .) -}}
 {{- end }}

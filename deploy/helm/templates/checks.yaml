@@ -6,6 +6,20 @@
   {{- fail (printf "memory is %s, but a node needs at least 256Mi" .Values.memory) }}
 {{- end }}
 
+{{- /* The formula is that of docs/configuration.md. A node takes M and G as decimal, and MB and GB as binary. */ -}}
+{{- $size := .Values.env.RINGHOLD_MEMORY }}
+{{- if ne $size "auto" }}
+  {{- $unit := regexReplaceAll "[IB]+$" (regexFind "[A-Z]+$" (upper $size)) "i" }}
+  {{- $needed := addf (mulf 1.15 (regexFind "^[0-9.]+" $size) (get $units $unit)) (mulf 224 $units.Mi) }}
+  {{- if lt $bytes $needed }}
+    {{- fail (printf "env.RINGHOLD_MEMORY is %s, which needs a container of at least %dMi, but memory is %s; raise memory, and leave RINGHOLD_MEMORY at auto unless nodes have many connections" $size (divf $needed $units.Mi | ceil | int) .Values.memory) }}
+  {{- end }}
+{{- end }}
+
+{{- if and .Values.cpuLimit (lt (include "ringhold.cores" .Values.cpuLimit | float64) (include "ringhold.cores" .Values.cpu | float64)) }}
+  {{- fail (printf "cpuLimit is %v, which is below the request of %v; raise cpuLimit or lower cpu" .Values.cpuLimit .Values.cpu) }}
+{{- end }}
+
 {{- if and (or .Values.tls.mutual .Values.tls.optional) (not .Values.tls.existingSecret) }}
   {{- fail "tls.mutual and tls.optional need a certificate; set tls.existingSecret" }}
 {{- end }}
