@@ -3,6 +3,7 @@ import { checkCacheName } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
+import { groupPrefix } from '../fleet/key-type.ts'
 import { withCache } from '../fleet/with-cache.ts'
 import type { Report } from '../output/report.ts'
 import type { Selection } from './keys.ts'
@@ -20,8 +21,18 @@ export function addClear(program: Command, shell: Shell): void {
 
 export async function clearCache(context: Context, { cache, ...selection }: Selection): Promise<Report> {
   checkCacheName(cache)
-  await withCache(context, cache, (target) => target.clear({ ...selection, timeoutMs: context.explicitTimeoutMs }))
   const { prefix } = selection
+  const timeoutMs = context.explicitTimeoutMs
+  const keptGroups = await withCache(context, cache, async (target) => {
+    await target.clear({ ...selection, timeoutMs })
+    return prefix !== undefined && !(await target.keys({ prefix: groupPrefix, timeoutMs }).next()).done
+  })
   const what = prefix === undefined ? 'all keys' : `all keys with the prefix ${JSON.stringify(prefix)}`
-  return { document: { cache, prefix, cleared: true }, note: `deleted ${what} in cache "${cache}"` }
+  const exception = keptGroups
+    ? ', except Redis keys that are grouped by hash tag; delete those with SCAN and DEL on the Redis port'
+    : ''
+  return {
+    document: { cache, prefix, cleared: true, ...(keptGroups && { keptGroups }) },
+    note: `deleted ${what} in cache "${cache}"${exception}`,
+  }
 }

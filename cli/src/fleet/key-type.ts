@@ -7,3 +7,6 @@
 export function keyTypeOf(contentType: string): string {
   return /^application\/vnd\.ringhold\.(hash|set|zset|group|limiter)$/.exec(contentType)?.[1] ?? 'string'
 }
+
+/** The start of the key of a group, which is the entry that holds all Redis keys of one hash tag. The tag follows. */
+export const groupPrefix = '{ringhold:group}'

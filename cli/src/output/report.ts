@@ -5,6 +5,7 @@
 import type { Writable } from 'node:stream'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type ExitCode, errorCodeOf, exitCodes } from '../exit-code.ts'
+import { groupPrefix } from '../fleet/key-type.ts'
 import { messageOf } from './advice.ts'
 import { escapedValue, isTerminal } from './escaping.ts'
 
@@ -70,9 +71,14 @@ export function errorLine(error: unknown): string {
 /** Returns the report for a key that was not found: an error line on stderr and exit code 3. */
 export function notFoundReport(document: { readonly cache: string; readonly key: string }): Report {
   const { cache, key } = document
+  const [, tag] = key.startsWith(groupPrefix) ? [] : (/^[^{]*\{([^}]+)\}/.exec(key) ?? [])
+  const grouped =
+    tag === undefined
+      ? ''
+      : ` If its Redis database groups keys by hash tag, as 16 to 31 do, the key is inside the entry ${JSON.stringify(groupPrefix + tag)}; use the Redis port for it.`
   const absent = new RingholdError('RINGHOLD_KEY_NOT_FOUND', {
     detail: `key ${JSON.stringify(key)} was not found in cache "${cache}"`,
-    advice: 'Check the key and --cache; the entry may also have expired or been evicted.',
+    advice: `Check the key and --cache; the entry may also have expired or been evicted.${grouped}`,
   })
   return { document, note: errorLine(absent).trimEnd(), exitCode: exitCodes.keyNotFound }
 }

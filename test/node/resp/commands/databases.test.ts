@@ -57,6 +57,25 @@ test("no command on a group's own entry changes the TTLs of its keys", async (t)
   await client.one('FLUSHDB')
 })
 
+test('a script on keys without a common hash tag is told to add one', async (t) => {
+  for (const tag of ['', '{}']) {
+    const [, reply] = await connect(t).all('SELECT 16', [...both.slice(0, 3), `${tag}1`, `${tag}2`])
+    t.match(reply, /only one key.*give them a common hash tag/, tag)
+  }
+})
+
+test('the CLI says that it does not reach the keys inside groups', async (t) => {
+  const client = connect(t)
+  const clear = () => run('clear', '--cache', 'db29', '--prefix', 'rl:')
+  await client.all('SELECT 29', 'MSET rl:{ada}:hits 1 rl:plain 1')
+  t.match(await clear(), { code: 0, stderr: /except Redis keys that are grouped.*SCAN and DEL/ })
+  t.strictSame(await client.one('KEYS *'), ['rl:{ada}:hits'])
+  t.match(await run('get', 'rl:{ada}:hits', '--cache', 'db29'), { code: 3, stderr: '"{ringhold:group}ada"' })
+  t.notMatch((await run('get', 'rl:{}:{ada}', '--cache', 'db29')).stderr, /hash tag/)
+  await client.one('DEL rl:{ada}:hits')
+  t.match(await clear(), { code: 0, stderr: /in cache "db29"\n$/ })
+})
+
 test('listings, RENAME and commands on several keys see the keys inside groups', async (t) => {
   const client = connect(t, 1)
   await client.all('SELECT 19', 'MSET {a}1 v {a}2 v plain v', 'RENAME {a}2 {b}2')

@@ -116,8 +116,12 @@ function otherKeyError(request: Request, at: number, outer: Request, keyAt: numb
   const message =
     'ERR a script may access only one key, which must be passed in KEYS, because keys are stored on different nodes. ' +
     `This call ${own} and tried to access '${request.text(at)}', so it has changed nothing.`
-  if (keyAt === 0 || !hasTag(request, at, hashTagOf(outer.borrow(keyAt))))
-    return new ScriptAbort(message, 'script:keys')
+  if (keyAt === 0) return new ScriptAbort(message, 'script:keys')
+  if (!hasTag(request, at, hashTagOf(outer.borrow(keyAt))))
+    return new ScriptAbort(
+      `${message} To use several keys, give them a common hash tag, as in {ada}:hits and {ada}:blocked.`,
+      'script:keys',
+    )
   const advice =
     'Both keys have one hash tag: to allow this, use one of the databases 16 to 31, for example with /16 at the end of the Redis URL.'
   return new ScriptAbort(`${message} ${advice}`, 'script:hash-tag')
