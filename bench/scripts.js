@@ -13,7 +13,7 @@ const limiter = scriptOf(
   Buffer.from(`local used = redis.call('INCR', KEYS[1])
     return {used <= tonumber(ARGV[1]), redis.call('PTTL', KEYS[1])}`),
 )
-const input = { keys: [Buffer.from('limit:user:1')], args: [Buffer.from('100')] }
+const input = invocationOf({ keys: [Buffer.from('limit:user:1')], args: [Buffer.from('100')] })
 const rssBefore = process.memoryUsage.rss()
 
 console.log(`Node ${process.version}; first script: ${measure(() => limit(1)).cpuMs} ms of CPU; ${growth()}`)
@@ -29,7 +29,7 @@ console.table(rows)
 console.log(growth())
 
 function limit(calls) {
-  for (let call = 0; call < calls; call++) runScript(limiter, invocationOf(input))
+  for (let call = 0; call < calls; call++) runScript(limiter, { ...input, work: { used: 0 } })
 }
 
 function stop(script) {

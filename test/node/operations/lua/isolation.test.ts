@@ -1,6 +1,7 @@
 import { test } from 'tap'
 import { Sandbox } from '#node/operations/lua/sandbox.js'
 import { scriptOf } from '#node/operations/lua/script.js'
+import type { Request } from '#node/operations/wire/request.js'
 import { invocationOf, run } from './run.ts'
 
 test('a script has only these globals', async (t) => {
@@ -64,4 +65,20 @@ test("the interpreter's memory keeps no byte of an earlier script", async (t) =>
     execute('return 1')
     t.ok(memory.equals(clean), source)
   }
+})
+
+test('a command keeps its bytes after later commands and scripts', async (t) => {
+  const requests: Request[] = []
+  const call = (request: Request): number => requests.push(request)
+  const lengths = [0, 64, 65, 3_000, 3_001, 4_088, 4_089, 3_002, 9_000, 1]
+  for (const [at, length] of lengths.entries())
+    run(`redis.call('SET', KEYS[1], 1.5, ('${at}'):rep(ARGV[1]))`, {
+      call,
+      keys: [Buffer.from(`k${at}`)],
+      args: [Buffer.from(`${length}`)],
+    })
+  t.strictSame(
+    requests.map((request) => [0, 1, 2, 3].map((index) => request.text(index, 9_000))),
+    lengths.map((length, at) => ['SET', `k${at}`, '1.5', `${at}`.repeat(length)]),
+  )
 })

@@ -19,3 +19,8 @@ test('a nested reply reaches the client in its protocol', async (t) => {
   t.equal(received(reply, 2), '*5 *2 $1 \xff *2 $-1 :-7 *1 $2 ab +OK -ERR x *0 ')
   t.equal(received(reply, 3), '*5 %1 $1 \xff *2 _ :-7 ~1 $2 ab +OK -ERR x *0 ')
 })
+
+test('an integer of any size is written in decimal', async (t) => {
+  const integers = [0, 9, 10, 99, 100, -1, 2 ** 31 - 1, 2 ** 31, 2 ** 32 + 5, -(2 ** 31), 2n ** 63n - 1n]
+  t.equal(received(integers, 2), `*11 :${integers.join(' :')} `)
+})

@@ -10,8 +10,9 @@ export interface Work {
 export const logLevels = ['debug', 'verbose', 'notice', 'warning'] as const
 
 export interface Invocation {
-  readonly keys: readonly Uint8Array[]
-  readonly args: readonly Uint8Array[]
+  /** The `EVAL` request. Its `KEYS` end before the argument `keysEnd`, where `ARGV` begins. */
+  readonly request: Request
+  readonly keysEnd: number
   /** The protocol of the client that gets the reply. */
   readonly protocol: Protocol
   /** The runtime adds the script's CPU cost to this counter, even if the script fails. `call` may add to it too. */

@@ -1,9 +1,11 @@
 /** The `redis` library, through which a script executes commands. */
+import { copyRange } from '../wire/copy.ts'
 import { CommandError } from '../wire/errors.ts'
+import { integerArray } from '../wire/integer-array.ts'
 import type { Protocol, Reply } from '../wire/reply.ts'
 import { Request } from '../wire/request.ts'
 import { redisVersion } from '../wire/version.ts'
-import { types } from './c-api.ts'
+import { type Pointer, types } from './c-api.ts'
 import { costs } from './costs.ts'
 import { type Invocation, logLevels } from './invocation.ts'
 import { extend, type Library } from './library.ts'
@@ -19,6 +21,11 @@ const version = {
   /** The version with one byte for each of its parts, such as 0x070200. */
   REDIS_VERSION_NUM: redisVersion.split('.').reduce((number, part) => 256 * number + Number(part), 0),
 }
+
+/** Small commands are appended to a shared buffer, which is replaced when it is full, and never overwritten. */
+const chunkBytes = 8_192
+let chunk = new Uint8Array(chunkBytes)
+let chunkEnd = 0
 
 /** Returns the digest of some bytes, in lowercase hexadecimal. */
 type Digest = (bytes: Uint8Array) => string
@@ -104,32 +111,37 @@ export class RedisLibrary {
 
 /** Copies the arguments on the stack into a request. */
 function requestOf(stack: Stack): Request {
-  const count = stack.top
+  const { machine, top: count } = stack
   if (count === 0) throw new CommandError('ERR Please specify at least one argument for this redis lib call')
-  stack.machine.spend(costs.value * count)
-  const parts: (Uint8Array | string)[] = []
-  const offsets: number[] = []
+  machine.spend(costs.value * count)
+  // Each part is the address of a string, or the text of a number.
+  const parts = new Array<Pointer | string>(count)
+  const offsets = integerArray(2 * count)
   let length = 0
-  for (let index = 1; index <= count; index++) {
-    const type = stack.type(index)
+  for (let nth = 0; nth < count; nth++) {
+    const type = stack.type(nth + 1)
     if (type !== types.string && type !== types.number) {
       throw new CommandError('ERR Lua redis lib command arguments must be strings or integers')
     }
     // Format numbers with 17 digits. Lua's own conversion keeps only 14, too few for a timestamp in microseconds.
-    const part = type === types.string ? stack.view(index) : formatNumber(stack.machine, stack.number(index), 17)
-    parts.push(part)
-    offsets.push(length, length + part.length)
-    length += part.length
+    const part = type === types.string ? stack.locate(nth + 1) : formatNumber(machine, stack.number(nth + 1), 17)
+    parts[nth] = part
+    offsets[2 * nth] = length
+    length += typeof part === 'string' ? part.length : stack.locatedBytes
+    offsets[2 * nth + 1] = length
     if (length > scriptMemoryBytesMax) throw tooMuchMemory()
   }
-  const bytes = Buffer.allocUnsafe(length)
-  let at = 0
-  for (const part of parts) {
-    if (typeof part === 'string') bytes.write(part, at, 'latin1')
-    else bytes.set(part, at)
-    at += part.length
+  const isSmall = length <= chunkBytes / 2
+  if (isSmall && chunkEnd + length > chunkBytes) [chunk, chunkEnd] = [new Uint8Array(chunkBytes), 0]
+  const request = isSmall ? new Request(chunk, chunkEnd, offsets) : new Request(new Uint8Array(length), 0, offsets)
+  if (isSmall) chunkEnd += length
+  for (let nth = 0; nth < count; nth++) {
+    const part = parts[nth] as Pointer | string
+    const at = request.from(nth)
+    if (typeof part !== 'string') copyRange(machine.memory, part, part + request.lengthOf(nth), request.bytes, at)
+    else for (let index = 0; index < part.length; index++) request.bytes[at + index] = part.charCodeAt(index)
   }
-  return new Request(new Uint8Array(bytes.buffer, bytes.byteOffset, length), 0, offsets)
+  return request
 }
 
 function taggedReply(stack: Stack, tag: 'ok' | 'err'): number {

@@ -33,7 +33,7 @@ export function pushReply(stack: Stack, reply: Reply, protocol: Protocol): void 
   }
 }
 
-export function pushArray(stack: Stack, elements: readonly Reply[], protocol: Protocol): void {
+function pushArray(stack: Stack, elements: readonly Reply[], protocol: Protocol): void {
   stack.reserve()
   const table = stack.pushTable(elements.length)
   let index = 1

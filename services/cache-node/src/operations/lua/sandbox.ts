@@ -3,7 +3,8 @@ import { readFileSync } from 'node:fs'
 import { LRUCache } from 'lru-cache'
 import { CommandError } from '../wire/errors.ts'
 import type { Reply } from '../wire/reply.ts'
-import { latin1Of } from '../wire/request.ts'
+import { latin1Of, type Request } from '../wire/request.ts'
+import { firstKeyAt } from '../wire/script-call.ts'
 import { refusalOfGlobal, watchAbsentMembers } from './absent.ts'
 import { openStandardLibraries, pushCompiled } from './base-library.ts'
 import { openBitLibrary } from './bit-library.ts'
@@ -20,7 +21,6 @@ import { RandomLibrary } from './random.ts'
 import { protectGlobals } from './read-only.ts'
 import { RedisLibrary } from './redis-library.ts'
 import { ReplyReader } from './reply-from-lua.ts'
-import { pushArray } from './reply-to-lua.ts'
 import { codeOf, type Script, sha1Of } from './script.ts'
 import { Stack } from './stack.ts'
 import { openStructLibrary } from './struct-library.ts'
@@ -88,6 +88,9 @@ export class Sandbox {
     if (!pushCompiled(this.#stack, latin1Of(codeOf(script)), '@user_script')) {
       throw new CommandError(`ERR Error compiling script (new function): ${lineOf(this.#stack.text(-1))}`)
     }
+    // The names of the two globals that each call sets wait on the stack, so that a call does not create them.
+    this.#stack.push('ARGV')
+    this.#stack.push('KEYS')
     const image = this.#save()
     const size = image.statics.length + image.heap.length
     this.machine.spend(size)
@@ -95,12 +98,10 @@ export class Sandbox {
     return image
   }
 
-  #call({ keys, args, protocol }: Invocation): Reply {
+  #call({ request, keysEnd, protocol }: Invocation): Reply {
     const stack = this.#stack
-    pushArray(stack, keys, 2)
-    stack.setField(writableGlobalsIndex, 'KEYS')
-    pushArray(stack, args, 2)
-    stack.setField(writableGlobalsIndex, 'ARGV')
+    this.#setArguments(request, firstKeyAt, keysEnd)
+    this.#setArguments(request, keysEnd, request.count)
     const status = stack.api.lua_pcall(stack.thread, 0, 1, handlerIndex)
     const { refusal } = this.#redis
     if (status === 0) {
@@ -112,6 +113,19 @@ export class Sandbox {
     const text = stack.text(-1)
     const message = status === runtimeError ? text : `ERR Error running script ${this.#sha}, ${text}`
     throw new CommandError(message, refusal ?? this.#absent)
+  }
+
+  /** Pops the name of a global, and sets it to an array of arguments. */
+  #setArguments(request: Request, from: number, to: number): void {
+    const stack = this.#stack
+    const { api, thread } = stack
+    api.lua_createtable(thread, to - from, 0)
+    for (let index = from; index < to; index++) {
+      this.machine.spend(costs.hostCall)
+      stack.pushRange(request.bytes, request.from(index), request.to(index))
+      api.lua_rawseti(thread, -2, index - from + 1)
+    }
+    api.lua_rawset(thread, writableGlobalsIndex)
   }
 
   /** Takes a memory snapshot. It collects garbage first, so that a short script never triggers a collection. */

@@ -2,6 +2,7 @@
  * The value stack of a Lua thread, through which JavaScript exchanges values with Lua. Index 1 is the first argument,
  * and -1 is the top. A JavaScript string has one character per byte. Tables are accessed without their metamethods.
  */
+import { copyRange } from '../wire/copy.ts'
 import { type CApi, type Pointer, types } from './c-api.ts'
 import { costs } from './costs.ts'
 import { tooMuchRecursion } from './limits.ts'
@@ -31,6 +32,11 @@ export class Stack {
 
   set top(index: number) {
     this.api.lua_settop(this.thread, index)
+  }
+
+  /** The length of the string that `locate` has found last. */
+  get locatedBytes(): number {
+    return this.machine.wordAt(lengthAt)
   }
 
   pop(count = 1): void {
@@ -76,20 +82,20 @@ export class Stack {
 
   /** Returns a view of a string, which is valid while the string is on the stack. */
   view(index: number): Uint8Array {
-    const from = this.#locate(index)
-    return new Uint8Array(this.machine.memory.buffer, from, this.machine.wordAt(lengthAt))
+    const from = this.locate(index)
+    return new Uint8Array(this.machine.memory.buffer, from, this.locatedBytes)
   }
 
   /** Like `view`, but the string's length costs no work. The caller must charge for the bytes that it reads. */
   peek(index: number): Buffer {
-    const from = this.#locate(index, 0)
-    return this.machine.memory.subarray(from, from + this.machine.wordAt(lengthAt))
+    const from = this.locate(index, 0)
+    return this.machine.memory.subarray(from, from + this.locatedBytes)
   }
 
   text(index: number): string {
     const { memory } = this.machine
-    const from = this.#locate(index)
-    const to = from + this.machine.wordAt(lengthAt)
+    const from = this.locate(index)
+    const to = from + this.locatedBytes
     this.machine.spend(costs.scannedByte * (to - from))
     return memory.toString('latin1', from, to)
   }
@@ -105,7 +111,21 @@ export class Stack {
   push(value: number | boolean | string | Uint8Array): void {
     if (typeof value === 'number') this.api.lua_pushnumber(this.thread, value)
     else if (typeof value === 'boolean') this.api.lua_pushboolean(this.thread, value ? 1 : 0)
-    else this.#pushString(value)
+    else this.pushRange(value, 0, value.length)
+  }
+
+  /** Pushes a part of some bytes or of a text as a string. */
+  pushRange(source: string | Uint8Array, from: number, to: number): void {
+    const { api, machine } = this
+    const { memory } = machine
+    const length = to - from
+    machine.spend(costs.hostCall + length)
+    const at = length <= scratchBytes ? scratchAt : api.malloc(length)
+    if (typeof source !== 'string') copyRange(source, from, to, memory, at)
+    else if (length > shortBytes) memory.write(source.slice(from, to), at, 'latin1')
+    else for (let index = 0; index < length; index++) memory[at + index] = source.charCodeAt(from + index)
+    api.lua_pushlstring(this.thread, at, length)
+    if (at !== scratchAt) api.free(at)
   }
 
   /** Pushes the only result of a function, and returns the number of results. */
@@ -117,7 +137,7 @@ export class Stack {
   /** Pushes a string, and returns the address of its zero-terminated bytes. */
   pushCString(text: string): Pointer {
     this.push(text)
-    return this.#locate(-1)
+    return this.locate(-1)
   }
 
   /** Pushes an empty table with space for some array elements, and returns its index. */
@@ -173,22 +193,10 @@ export class Stack {
     return this.api.luaL_argerror(this.thread, index, this.pushCString(message))
   }
 
-  /** Returns the address of the string at a stack index, and writes its length to the scratch address `lengthAt`. */
-  #locate(index: number, byteCost = 1): Pointer {
+  /** Returns the address of the string at a stack index. `locatedBytes` then has its length. */
+  locate(index: number, byteCost = 1): Pointer {
     const from = this.api.luaL_checklstring(this.thread, index, lengthAt)
-    this.machine.spend(costs.value + byteCost * (this.machine.wordAt(lengthAt) >>> 0))
+    this.machine.spend(costs.value + byteCost * (this.locatedBytes >>> 0))
     return from
-  }
-
-  #pushString(value: string | Uint8Array): void {
-    const { api, machine } = this
-    const { length } = value
-    machine.spend(costs.hostCall + length)
-    const at = length <= scratchBytes ? scratchAt : api.malloc(length)
-    if (typeof value !== 'string') machine.memory.set(value, at)
-    else if (length > shortBytes) machine.memory.write(value, at, 'latin1')
-    else for (let index = 0; index < length; index++) machine.memory[at + index] = value.charCodeAt(index)
-    api.lua_pushlstring(this.thread, at, length)
-    if (at !== scratchAt) api.free(at)
   }
 }

@@ -77,8 +77,8 @@ export class ScriptHost implements ScriptRunner {
     const keysEnd = keysEndOf(request)
     try {
       return runScript(script, {
-        keys: argumentsOf(request, firstKeyAt, keysEnd),
-        args: argumentsOf(request, keysEnd, request.count),
+        request,
+        keysEnd,
         protocol: program.protocol,
         work,
         call: (inner) => {
@@ -111,8 +111,8 @@ export class ScriptHost implements ScriptRunner {
     compileScript(script)
     try {
       runScript(script, {
-        keys: argumentsOf(request, firstKeyAt, keysEnd),
-        args: argumentsOf(request, keysEnd, request.count),
+        request,
+        keysEnd,
         protocol: 2,
         work: { used: scriptWorkMax - keySearchWorkMax },
         call: (inner) => {
@@ -133,10 +133,4 @@ export class ScriptHost implements ScriptRunner {
   #budgetOf(program: Program): SlowBudget {
     return program.scriptFlags & scriptFlags.wasPostponed ? this.#budgetOfPostponed : this.#budget
   }
-}
-
-function argumentsOf(request: Request, from: number, to: number): Uint8Array[] {
-  const views: Uint8Array[] = []
-  for (let index = from; index < to; index++) views.push(request.bytes.subarray(request.from(index), request.to(index)))
-  return views
 }

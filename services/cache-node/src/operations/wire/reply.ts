@@ -131,7 +131,7 @@ export function encode(writer: FrameWriter, reply: Reply, protocol: Protocol): v
     const at = writeBulkFrame(writer, reply.length)
     writer.buffer.set(reply, at)
   } else if (reply === null) writer.latin1(protocol === 3 ? '_\r\n' : '$-1\r\n')
-  else if (typeof reply === 'number' || typeof reply === 'bigint') writer.latin1(`:${reply}\r\n`)
+  else if (typeof reply === 'number' || typeof reply === 'bigint') writeLine(writer, 0x3a, reply)
   else if (typeof reply === 'string') writer.latin1(`$${reply.length}\r\n${reply}\r\n`)
   else if (reply instanceof CommandError) writer.latin1(`-${printable(reply.message)}\r\n`)
   else if (reply instanceof Encoded) writer.raw(reply.bytes)
@@ -148,7 +148,8 @@ export function encode(writer: FrameWriter, reply: Reply, protocol: Protocol): v
     writer.latin1(protocol === 3 ? `%${reply.size}\r\n` : `*${2 * reply.size}\r\n`)
     for (const pair of reply) for (const element of pair) encode(writer, element, protocol)
   } else {
-    writer.latin1(Array.isArray(reply) ? `*${reply.length}\r\n` : `${protocol === 3 ? '~' : '*'}${reply.size}\r\n`)
+    if (Array.isArray(reply)) writeLine(writer, 0x2a, reply.length)
+    else writeLine(writer, protocol === 3 ? 0x7e : 0x2a, reply.size)
     for (const element of reply) encode(writer, element, protocol)
   }
 }
@@ -163,9 +164,7 @@ function encodeSlices(writer: FrameWriter, { bytes, offsets, length, shape }: Sl
       encode(writer, null, protocol)
       continue
     }
-    writer.u8(0x24)
-    writer.latin1(String(to - from))
-    writer.u16(0x0a0d)
+    writeLine(writer, 0x24, to - from)
     copy(writer, bytes, from, to)
     writer.u16(0x0a0d)
   }
@@ -173,12 +172,23 @@ function encodeSlices(writer: FrameWriter, { bytes, offsets, length, shape }: Sl
 
 /** Appends a bulk string without its content, and returns the offset in `writer.buffer` at which the content goes. */
 export function writeBulkFrame(writer: FrameWriter, length: number): number {
-  writer.u8(0x24)
-  writer.latin1(String(length))
-  writer.u16(0x0a0d)
+  writeLine(writer, 0x24, length)
   const at = writer.skip(length)
   writer.u16(0x0a0d)
   return at
+}
+
+/** Appends a type byte, an integer and a line ending. A small integer is written without creating a string. */
+function writeLine(writer: FrameWriter, type: number, integer: number | bigint): void {
+  writer.u8(type)
+  if (typeof integer === 'bigint' || (integer & 0x7fff_ffff) !== integer) writer.latin1(String(integer))
+  else {
+    let digits = 1
+    for (let rest = integer; rest >= 10; rest = (rest / 10) | 0) digits++
+    const from = writer.skip(digits)
+    for (let rest = integer; digits > 0; rest = (rest / 10) | 0) writer.buffer[from + --digits] = 0x30 + (rest % 10)
+  }
+  writer.u16(0x0a0d)
 }
 
 /** Replaces control characters, because an error can quote a client's bytes and must stay one line of text. */
