@@ -5,6 +5,8 @@
 import fc from 'fast-check'
 import type { Command } from '#support/resp-connection.js'
 
+const isValkey = process.env.REDIS_SERVER?.includes('valkey') === true
+
 /** An expiry whose value `resolved` chooses, so that no two expiry times of a sequence are close to each other. */
 interface Expiry {
   readonly baseMs: number
@@ -395,6 +397,7 @@ const onSets = fc.oneof(
   // Without its last argument, each of these would be random. With a further one, Redis 7.0 and 7.2 differ.
   words(oneOf('SPOP', 'SRANDMEMBER'), setKey, noneOrAll),
   words(oneOf('ZRANK', 'ZREVRANK'), sortedKey, member),
+  ...(isValkey ? [words(oneOf('ZRANK', 'ZREVRANK'), sortedKey, member, 'WITHSCORE')] : []),
   fc.oneof(words('RENAME', fewKey, fewKey), onFewKeys),
 )
 
@@ -444,7 +447,7 @@ export function resolved(draft: Draft, position: number): Command {
  * refuses an invalid expiry even if the key is absent. This function leaves them out when the other server is Valkey.
  */
 export function comparableOf(drafts: readonly Draft[]): readonly Draft[] {
-  if (!process.env.REDIS_SERVER?.includes('valkey')) return drafts
+  if (!isValkey) return drafts
   let isInTransaction = false
   return drafts.filter(([first, , ...options]) => {
     const name = `${first}`.toUpperCase()

@@ -2,6 +2,7 @@
 import { test } from 'tap'
 import { operate } from '#node/operations/operate.js'
 import { decodeResult, encodeProgram } from '#node/operations/wire/program.js'
+import { nullArray } from '#node/operations/wire/reply.js'
 import { latin1Of } from '#node/operations/wire/request.js'
 import { memberCommandOf } from '#node/resp/commands/group-access.js'
 import { contextAt } from './context.ts'
@@ -27,4 +28,17 @@ test('the random members of a set follow from the randomness in the context', as
   }
   t.strictSame(drawn(0), ['a', 'a', 'b'])
   t.strictSame(drawn(0.99), ['j', 'j', 'i'])
+})
+
+test('the rank of a missing member is a null array if the score is asked for too', async (t) => {
+  const commands = ['ZRANK k a WITHSCORE', 'ZADD k 1 b', 'ZREVRANK k a WITHSCORE', 'ZRANK k a']
+  const repliesIn = (protocol: 2 | 3) => {
+    const program = encodeProgram(
+      { ...settings, protocol },
+      commands.map((command) => memberCommandOf(command.split(' '))),
+    )
+    return decodeResult(operate(program, undefined, contextAt(0)).reply)
+  }
+  t.strictSame(repliesIn(2), [nullArray, 1, nullArray, null])
+  t.strictSame(repliesIn(3), [null, 1, null, null])
 })

@@ -72,8 +72,9 @@ test('a script reads a set in both protocols, but cannot combine sets', async (t
     script("return redis.call('SMEMBERS', KEYS[1])"),
     script("redis.setresp(3) return redis.call('SMEMBERS', KEYS[1]).set.a and 'found'"),
     script("return redis.call('SUNION', KEYS[1])"),
+    ['EVAL', "return tostring(redis.call('ZRANK', KEYS[1], 'a', 'WITHSCORE'))", '1', 'absent'],
   )
-  t.match(replies, [['a'], 'found', /not allowed from script/])
+  t.match(replies, [['a'], 'found', /not allowed from script/, 'false'])
 })
 
 test("a set has its cache's default TTL and size limit", async (t) => {

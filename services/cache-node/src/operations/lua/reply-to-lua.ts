@@ -2,7 +2,7 @@
 
 import { formatDouble } from '../wire/double.ts'
 import { CommandError } from '../wire/errors.ts'
-import { Double, Encoded, Pairs, type Protocol, Raw, Replies, type Reply, Verbatim } from '../wire/reply.ts'
+import { Double, Encoded, nullArray, Pairs, type Protocol, Raw, Replies, type Reply, Verbatim } from '../wire/reply.ts'
 import { Slices } from '../wire/slices.ts'
 import { costs } from './costs.ts'
 import type { Stack } from './stack.ts'
@@ -12,9 +12,10 @@ export function pushReply(stack: Stack, reply: Reply, protocol: Protocol): void 
   stack.machine.spend(costs.hostCall)
   if (typeof reply === 'number' || typeof reply === 'bigint') stack.push(Number(reply))
   else if (typeof reply === 'string' || reply instanceof Uint8Array) stack.push(reply)
-  else if (reply === null && protocol === 2) stack.push(false)
-  else if (reply === null) stack.pushNil()
-  else if (reply instanceof CommandError) pushTagged(stack, 'err', reply.message)
+  else if (reply === null || reply === nullArray) {
+    if (protocol === 2) stack.push(false)
+    else stack.pushNil()
+  } else if (reply instanceof CommandError) pushTagged(stack, 'err', reply.message)
   else if (reply instanceof Raw && reply.text.startsWith('+')) pushTagged(stack, 'ok', reply.text.slice(1, -2))
   else if (reply instanceof Raw || reply instanceof Replies || reply instanceof Encoded)
     throw new TypeError('A script cannot read an encoded reply')

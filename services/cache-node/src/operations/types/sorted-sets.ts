@@ -4,7 +4,7 @@ import type { Arguments, Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { formatDouble } from '../wire/double.ts'
 import { syntaxError, wrongArity } from '../wire/errors.ts'
-import { Double, Pairs, type Reply } from '../wire/reply.ts'
+import { Double, nullArray, Pairs, type Reply } from '../wire/reply.ts'
 import { counting, popCountOf, reading, scanOf, variadic, writing } from './collections.ts'
 import { addScores, checkAdditions } from './sorted-add.ts'
 import { type RangeKind, rangeOf, rangeQueryOf } from './sorted-ranges.ts'
@@ -126,7 +126,7 @@ function rankCommand(name: string, isReversed: boolean): Command {
     if (request.count === 4 && !request.is(3, 'withscore')) throw syntaxError()
     const set = read(key)
     const offset = set.find(request, 2).offsets[0] as number
-    if (offset < 0) return null
+    if (offset < 0) return request.count === 4 ? nullArray : null
     const rank = isReversed ? set.size - 1 - set.rankAt(offset) : set.rankAt(offset)
     return request.count === 4 ? [rank, new Double(set.scoreAt(offset))] : rank
   }

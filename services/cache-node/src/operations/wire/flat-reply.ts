@@ -5,7 +5,7 @@
  */
 import { FrameWriter } from '@ringhold/sdk/protocol'
 import { CommandError } from './errors.ts'
-import { bytesOf, Encoded, encode, type Protocol, Raw, type Reply } from './reply.ts'
+import { bytesOf, Encoded, encode, nullArray, type Protocol, Raw, type Reply } from './reply.ts'
 
 /** A reply without nested elements, which a coordinator can send back to the client's node. */
 export type FlatReply = Uint8Array | number | bigint | null | Raw | Encoded | CommandError
@@ -15,6 +15,7 @@ const writer = new FrameWriter()
 /** Encodes a nested reply as one block of RESP, and adds the CPU cost to `meter`. */
 export function flatten(reply: Reply, protocol: Protocol, meter: { work: number }): FlatReply {
   if (reply === null || typeof reply === 'number' || typeof reply === 'bigint') return reply
+  if (reply === nullArray && protocol === 3) return null
   if (reply instanceof Uint8Array || reply instanceof Raw || reply instanceof CommandError) return reply
   const bytes = bytesOf(reply)
   meter.work += bytes

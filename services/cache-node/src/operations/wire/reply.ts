@@ -101,6 +101,8 @@ export function arrayOf(count: number): Raw {
 }
 
 export const ok = status('OK')
+/** The reply for a missing array in RESP2. In RESP3 and in a script, it is the same as `null`. */
+export const nullArray = new Raw('*-1\r\n')
 /** An empty reply, for a step that sends nothing itself, such as one key of a multi-key `DEL`. */
 export const noReply = new Raw('')
 
