@@ -6,6 +6,8 @@ import fc from 'fast-check'
 import type { Command } from '#support/resp-connection.js'
 
 const isValkey = process.env.REDIS_SERVER?.includes('valkey') === true
+/** Valkey 9 refuses a hexadecimal score, which Redis and nodes accept. */
+const hexScore = isValkey ? '3' : '0x1.8p1'
 
 /** An expiry whose value `resolved` chooses, so that no two expiry times of a sequence are close to each other. */
 interface Expiry {
@@ -194,7 +196,7 @@ const setReadsOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Draft>[] => [
 const score = fc.oneof(
   oneOf('0', '1', '1', '2', '3', '-1'),
   oneOf('0', '1', '1', '2', '3', '-1'),
-  mostly(float, oneOf('1e308', '1e-320', '1e-400', '0x1.8p1', '0x', '0e999', '1700000000123456', '9007199254740993')),
+  mostly(float, oneOf('1e308', '1e-320', '1e-400', hexScore, '0x', '0e999', '1700000000123456', '9007199254740993')),
   oneOf('inf', '+inf', '-inf', '-0'),
 )
 const scoreBound = fc.oneof(
@@ -443,18 +445,23 @@ export function resolved(draft: Draft, position: number): Command {
 }
 
 /**
- * Nodes follow Redis 7, from which Valkey 9 differs in two cases: a nested MULTI aborts the transaction, and GETEX
- * refuses an invalid expiry even if the key is absent. This function leaves them out when the other server is Valkey.
+ * Nodes follow Redis 7, from which Valkey 9 differs in three cases: a nested MULTI aborts the transaction, a range of
+ * scores cannot have a space after its parenthesis, and GETEX refuses an invalid expiry even if the key is absent. This
+ * function leaves them out when the other server is Valkey.
  */
 export function comparableOf(drafts: readonly Draft[]): readonly Draft[] {
   if (!isValkey) return drafts
   let isInTransaction = false
-  return drafts.filter(([first, , ...options]) => {
-    const name = `${first}`.toUpperCase()
+  return drafts.filter((draft) => {
+    const name = `${draft[0]}`.toUpperCase()
     if (name === 'MULTI' && isInTransaction) return false
     isInTransaction = name === 'MULTI' || (isInTransaction && !['EXEC', 'DISCARD', 'RESET'].includes(name))
+    if (draft.some((word) => word === '( 1')) return false
+    // A script runs the command that follows its key.
+    const [inner, , ...options] = name === 'EVAL' ? draft.slice(4) : draft
     return (
-      name !== 'GETEX' || options.every((word) => typeof word !== 'string' || /^(E|P)X(AT)?$|^PERSIST$/i.test(word))
+      `${inner}`.toUpperCase() !== 'GETEX' ||
+      options.every((word) => typeof word !== 'string' || /^(E|P)X(AT)?$|^PERSIST$/i.test(word))
     )
   })
 }

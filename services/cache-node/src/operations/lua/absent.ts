@@ -6,7 +6,15 @@ import { globalsIndex, types } from './c-api.ts'
 import { define } from './library.ts'
 import type { Stack } from './stack.ts'
 
-const absentGlobals = ['os', 'server', 'getfenv', 'setfenv', 'newproxy', '__redis__err__handler']
+const absentGlobals = [
+  'os',
+  'server',
+  'getfenv',
+  'setfenv',
+  'newproxy',
+  '__redis__err__handler',
+  '__server__err__handler',
+]
 const absentMembers = {
   redis: ['SERVER_NAME', 'VALKEY_VERSION', 'VALKEY_VERSION_NUM', 'acl_check_cmd', 'breakpoint', 'debug'],
   cjson: ['new', 'decode_array_with_array_mt', '_NAME', '_VERSION'],
