@@ -10,7 +10,7 @@ export interface LargeCollection {
 }
 
 export const largeCollectionAdvice =
-  'Every write copies the whole key, and a write to a full one fails. Spread the data over several keys or hash tags, remove old elements, or send many elements in one command. If the limit is the size, you can also raise valueBytesMax in RINGHOLD_CACHES.'
+  'A write to a full key fails, which can silently break the tag invalidation of a cache library. A write also costs more on a large key, especially on a group. Spread the data over several keys or hash tags, remove old elements, or send many elements in one command. If the limit is the size, you can also raise valueBytesMax in RINGHOLD_CACHES.'
 
 /** Returns each collection once, the fullest first. After a key has moved, its old coordinator may report it too. */
 export function largeCollectionsOf(

@@ -11,16 +11,28 @@ const place = (key: string) => ({ cache: 'default', bytes: Buffer.from(key), fro
 
 test('a collection that is rewritten often is listed among many others, until its writes stop', async (t) => {
   const collections = new LargeCollections()
-  const bytes = 200_000
+  const bytes = 2_000_000
   for (let now = 0; now < 120_000; now += 5) {
     collections.record(place('busy'), bytes, 0.2, now)
     collections.record(place(`other-${now}`), bytes, 0.4, now)
   }
   const [busy, ...others] = collections.list(120_000, () => bytes)
-  t.strictSame([busy?.key, Math.round((busy?.rewrittenBytesPerSecond ?? 0) / 1e7), others], ['busy', 4, []])
+  t.strictSame([busy?.key, Math.round((busy?.rewrittenBytesPerSecond ?? 0) / 1e8), others], ['busy', 4, []])
   t.strictSame(
     collections.list(180_000, () => bytes),
     [],
+  )
+})
+
+test('a group is listed at a rate of writes that costs a hash of its size little', async (t) => {
+  const collections = new LargeCollections()
+  for (let now = 0; now < 120_000; now += 5) {
+    collections.record(place('hash'), 200_000, 0.2, now)
+    collections.record(place('group'), 200_000, 0.2, now, true)
+  }
+  t.strictSame(
+    collections.list(120_000, () => 200_000).map(({ key }) => key),
+    ['group'],
   )
 })
 

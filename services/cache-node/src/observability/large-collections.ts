@@ -1,7 +1,7 @@
 /**
- * Finds the Redis hashes, sets and sorted sets that an operator should know about before they cause errors: those that
- * are more than half full, and those whose rewrites take much of the node's time. Every write copies the whole value to
- * the store and to each replica, so its cost is measured in bytes.
+ * Finds the hashes, sets, sorted sets and groups that an operator should know about before they cause errors: those that
+ * are more than half full, and those whose writes take much of the node's time. Replicas get only the change, but the
+ * coordinator still copies the value, so the cost of a write is measured in bytes.
  */
 import type { ByteRange } from '@ringhold/sdk/ring'
 import { keyTextOf } from './command-timer.ts'
@@ -17,13 +17,16 @@ export interface LargeCollection {
 
 interface Tracked extends LargeCollection {
   readonly writtenAt: number
+  /** The rate from which the collection is reported. */
+  readonly busyBytesPerSecond: number
 }
 
 /** The most collections that a node tracks. */
 export const largeCollectionsMax = 32
 const reportedFullness = 0.5
-/** Rewriting and replicating this many bytes per second takes about a tenth of a core. */
-const reportedBytesPerSecond = 20_000_000
+/** The rates that take about a tenth of a core. A write to a group also passes over all its keys. */
+const busyCollectionBytesPerSecond = 200_000_000
+const busyGroupBytesPerSecond = 20_000_000
 /** For a smaller value, the command costs more than the rewrite. */
 const trackedBytes = 16_384
 /** The time constant of the exponential moving average of the rewritten bytes. */
@@ -33,14 +36,21 @@ export class LargeCollections {
   readonly #tracked = new Map<string, Tracked>()
 
   /** Records a write that has left a collection with this size and fullness. */
-  record(place: ByteRange & { readonly cache: string }, bytes: number, fullness: number, now: number): void {
+  record(
+    place: ByteRange & { readonly cache: string },
+    bytes: number,
+    fullness: number,
+    now: number,
+    isGroup = false,
+  ): void {
     if (bytes < trackedBytes && fullness <= reportedFullness) return
     const [cache, key] = [place.cache, keyTextOf(place)]
     const id = `${cache}/${key}`
     const before = this.#tracked.get(id)
     if (before === undefined && this.#tracked.size === largeCollectionsMax) this.#dropLightest(now)
     const rewrittenBytesPerSecond = (before === undefined ? 0 : rateOf(before, now)) + (1_000 * bytes) / averageMs
-    this.#tracked.set(id, { cache, key, bytes, fullness, rewrittenBytesPerSecond, writtenAt: now })
+    const busyBytesPerSecond = isGroup ? busyGroupBytesPerSecond : busyCollectionBytesPerSecond
+    this.#tracked.set(id, { cache, key, bytes, fullness, rewrittenBytesPerSecond, writtenAt: now, busyBytesPerSecond })
   }
 
   /**
@@ -48,25 +58,24 @@ export class LargeCollections {
    * longer a collection, because deletes, expiry and eviction are not recorded.
    */
   list(now: number, bytesOf: (cache: string, key: string) => number): LargeCollection[] {
-    const listed: LargeCollection[] = []
+    const listed: { collection: LargeCollection; weight: number }[] = []
     for (const [id, tracked] of this.#tracked) {
       const { cache, key } = tracked
       const bytes = bytesOf(cache, key)
       const fullness = (tracked.fullness * bytes) / tracked.bytes
-      const current = { cache, key, bytes, fullness, rewrittenBytesPerSecond: Math.round(rateOf(tracked, now)) }
-      if (bytes > 0 && weightOf(fullness, current.rewrittenBytesPerSecond) > 1) listed.push(current)
+      const collection = { cache, key, bytes, fullness, rewrittenBytesPerSecond: Math.round(rateOf(tracked, now)) }
+      const weight = weightOf(tracked, fullness, now)
+      if (bytes > 0 && weight > 1) listed.push({ collection, weight })
       // The write of a new key may still be waiting for its replicas, so only an old record is removed.
       else if (bytes === 0 && now - tracked.writtenAt > averageMs) this.#tracked.delete(id)
     }
-    const weight = ({ fullness, rewrittenBytesPerSecond }: LargeCollection) =>
-      weightOf(fullness, rewrittenBytesPerSecond)
-    return listed.sort((one, other) => weight(other) - weight(one))
+    return listed.sort((one, other) => other.weight - one.weight).map(({ collection }) => collection)
   }
 
   #dropLightest(now: number): void {
     let [lightest, least] = ['', Number.POSITIVE_INFINITY]
     for (const [id, tracked] of this.#tracked) {
-      const weight = weightOf(tracked.fullness, rateOf(tracked, now))
+      const weight = weightOf(tracked, tracked.fullness, now)
       if (weight < least) [lightest, least] = [id, weight]
     }
     this.#tracked.delete(lightest)
@@ -78,9 +87,9 @@ function rateOf({ rewrittenBytesPerSecond, writtenAt }: Tracked, now: number): n
 }
 
 /** Returns the urgency of a collection, which is above 1 if it is reported. */
-function weightOf(fullness: number, bytesPerSecond: number): number {
+function weightOf(tracked: Tracked, fullness: number, now: number): number {
   return Math.max(
     fullness > reportedFullness ? fullness / reportedFullness : 0,
-    bytesPerSecond / reportedBytesPerSecond,
+    rateOf(tracked, now) / tracked.busyBytesPerSecond,
   )
 }

@@ -76,6 +76,7 @@ export function operate(
     misses,
     isPeek: state.isPeek,
     fullness: state.fullness,
+    isGroup: program.isGroup,
     notices: state.notices && { cache: program.cache, names: state.notices },
   }
 }

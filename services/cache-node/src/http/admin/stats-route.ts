@@ -211,7 +211,10 @@ const NodeStats = Type.Object({
         fullness: Type.Number({ description: 'The fraction of its limit of bytes or elements that it uses.' }),
         rewrittenBytesPerSecond: Count,
       }),
-      { description: 'Redis hashes and sets that are more than half full, or are rewritten at more than 20 MB/s.' },
+      {
+        description:
+          'Hashes, sets and groups that are more than half full, or whose size times their writes exceeds 200 MB/s (20 MB/s for a group).',
+      },
     ),
   ),
   store: StoreStats,

@@ -157,7 +157,7 @@ function withErrorClass(text: string): string {
   return message.includes(' ') ? message : `ERR ${message}`
 }
 
-/** `redis.set_repl` only checks its argument, because a script's entry is always replicated as a whole. */
+/** `redis.set_repl` only checks its argument, because a script's writes are always replicated. */
 function checkReplicationFlags(stack: Stack): number {
   // Redis 7.0 has this text, although the function takes one argument.
   if (stack.top !== 1) raise(stack, 'redis.set_repl() requires two arguments.')

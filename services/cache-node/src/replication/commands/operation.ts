@@ -64,6 +64,8 @@ export interface OperationResult {
   readonly isPeek?: boolean
   /** The fraction of its limit that a written Redis hash or set uses. */
   readonly fullness?: number | undefined
+  /** Whether the entry is a group of keys, whose writes cost more than those of a collection. */
+  readonly isGroup?: boolean
 }
 
 /**
@@ -142,7 +144,13 @@ export class Operations {
     if (!isWritten) return outcomeOf(reply, 0)
     const { reportsCopies } = command
     if (entry !== undefined && result.fullness !== undefined)
-      this.#options.largeCollections?.record(command, entry.valueBytes, result.fullness, this.#context.now)
+      this.#options.largeCollections?.record(
+        command,
+        entry.valueBytes,
+        result.fullness,
+        this.#context.now,
+        result.isGroup,
+      )
     return {
       entry: entry && {
         value: patch === undefined ? this.#lasting(entry.value) : nowhere,
