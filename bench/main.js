@@ -10,6 +10,7 @@ const benchmarks = new Map([
   ['access', ['access.js', 'the cost of authentication and TLS over HTTP']],
   ['backup', ['backup.js', 'the time and memory of a backup and its restore']],
   ['calls', ['calls.js', 'the client without network I/O']],
+  ['collections', ['collections.js', 'small commands on hashes, sets and groups of several sizes']],
   ['commands', ['commands.js', 'the node without network I/O']],
   ['connections', ['connections/main.js', 'many connections to one node']],
   ['costs', ['costs.js', 'allocated bytes and messages per call, against their recorded values']],

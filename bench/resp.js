@@ -12,9 +12,9 @@ import { Redis } from 'ioredis'
 import { giveUp, optionsOf } from '../chaos/dist/options.js'
 import { median } from '../chaos/dist/soak/resources.js'
 import { freePorts } from '../test/support/dist/free-ports.js'
-import { NodeProcess } from '../test/support/dist/node-process.js'
 import { until } from '../test/support/dist/until.js'
 import { cpuMsOf, host, isInstalled, start } from './peers/processes.js'
+import { startRespFleet } from './resp-fleet.js'
 
 const keyCount = 10_000
 /** These are the keys that `redis-benchmark -r` uses. */
@@ -26,7 +26,7 @@ const limiter = `
   local used = redis.call('INCR', KEYS[1])
   if used == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
   return {used, redis.call('PTTL', KEYS[1])}`
-/** A sliding-window rate limiter whose window holds the last 100 calls. Every call rewrites the sorted set. */
+/** A sliding-window rate limiter whose window holds the last 100 calls. Every call changes the sorted set. */
 const slidingLimiter = `
   local time = redis.call('TIME')
   local now = time[1] * 1000000 + time[2]
@@ -86,13 +86,9 @@ const benchmarkProgram = ['redis-benchmark', 'valkey-benchmark'].find(isInstalle
 if (serverProgram === undefined)
   giveUp(usage, 'Neither valkey-server nor redis-server is on the PATH. Install one of them.')
 
-const nodes = []
 /** A replica writes the snapshot of its first sync to this folder. */
 const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
-process.on('exit', () => {
-  for (const node of nodes) node.signal('SIGKILL')
-  rmSync(folder, { recursive: true, force: true })
-})
+process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 
 console.log(
@@ -217,26 +213,9 @@ async function startRedis({ hasReplica }) {
   return { name, port, client, counter: 'counter', pids: processes.map(({ pid }) => pid) }
 }
 
-/** Starts a fleet with the default replication factor. Clients connect to its first node, as they would to Redis. */
+/** Starts a fleet that has all keys. */
 async function startFleet(name, size) {
-  const [port, ...peerPorts] = await freePorts(1 + size)
-  const fleet = peerPorts.map((peerPort, at) => {
-    const env = {
-      RINGHOLD_NAME: `n${at}`,
-      RINGHOLD_PEER_PORT: `${peerPort}`,
-      RINGHOLD_RESP_PORT: `${at === 0 ? port : 0}`,
-      RINGHOLD_SEEDS: peerPorts.map((seed) => `${host}:${seed}`).join(),
-    }
-    return new NodeProcess({ env })
-  })
-  nodes.push(...fleet)
-  for (const node of fleet) {
-    const { client } = await node.ready()
-    const read = async (path) => (await fetch(`${client}/v1/${path}`)).json()
-    const isReplicated = async () =>
-      (await read('topology')).members.length === size && (await read('stats')).copies.underReplicatedTokens === 0
-    if (size > 1) await until(isReplicated, 'all ring tokens have two copies', { everyMs: 200 })
-  }
+  const { port, fleet } = await startRespFleet(size)
   const counter = await keyNotOwnedBy(fleet[0])
   const { client: url } = await fleet[0].ready()
   return { name, port, url, client: await filled(port), counter, pids: fleet.map(({ child }) => child.pid) }

@@ -16,6 +16,7 @@ t.setTimeout(1_800_000)
 const benchmarks = {
   access: ['--rounds', '1'],
   calls: [],
+  collections: ['--sizes', '100', '--rounds', '1', '--seconds', '0.05', '--warm-up', '0'],
   commands: [],
   connections: ['--connections', '100', '--rounds', '5'],
   memory: ['--seconds', '1', '--memory', '64MiB', '--case', 'over 4 streams'],
