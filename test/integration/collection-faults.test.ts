@@ -73,7 +73,7 @@ test("the node applies its cache's settings and the client's permissions, and Re
   const reports = client.cache('reports')
   t.strictSame(await reports.sortedSet('z').range(), [])
   t.match(await reports.limiter('l', policy).consume('id', { cost: 0 }), { remaining: 3 })
-  await t.rejects(reports.sortedSet('z').increment('a'), { code: 'RINGHOLD_FORBIDDEN' })
+  await t.rejects(reports.sortedSet('z').increment('a', 1, { renewTtl: true }), { code: 'RINGHOLD_FORBIDDEN' })
   await t.rejects(reports.limiter('l', policy).consume('id'), { code: 'RINGHOLD_FORBIDDEN' })
 })
 

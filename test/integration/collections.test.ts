@@ -135,6 +135,14 @@ test('fields have their declared types, and one that does not is missing and rep
   t.match(errors[0], { code: 'RINGHOLD_BAD_VALUE', message: /"name" of the key "user"/ })
 })
 
+test('one write can fill a hash up to the limit of a value, whatever tags it has', async (t) => {
+  const hash = (await clientOf(t)).hash('full', 'string', { tags: ['a tag'] })
+  const value = 'x'.repeat(1_048_576 - 9)
+  await t.rejects(hash.set({ ab: value }), code('VALUE_TOO_LARGE'))
+  t.match(await hash.set({ a: value }), { stored: true })
+  t.equal((await hash.getAll()).a?.length, value.length)
+})
+
 test('any name is a field, and a long key is the same for handles and other calls', async (t) => {
   const cache = await clientOf(t)
   const key = 'k'.repeat(2_000)

@@ -6,7 +6,7 @@ import type { ResultDecoder } from '../call/result-decoder.ts'
 import type { CallSettings } from '../call-options.ts'
 import type { CacheContext, CountedSet } from '../commands.ts'
 import {
-  emptyRequestBytes,
+  elementBytesOf,
   encodeOperation,
   type GetCommand,
   type Hit,
@@ -62,9 +62,9 @@ export function sendWrite<Result>(
 }
 
 function requestOf({ target: { limits } }: CacheContext, operation: Operation): TypedRequest {
-  const request = encodeOperation(operation)
-  const bytes = request.length - emptyRequestBytes
-  if (bytes <= limits.valueBytesMax) return { operation, request }
+  const typed = { operation, request: encodeOperation(operation) }
+  const bytes = elementBytesOf(typed)
+  if (bytes <= limits.valueBytesMax) return typed
   const detail = `the arguments have ${bytes} bytes, but \`valueBytesMax\` is ${limits.valueBytesMax}`
   throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
 }

@@ -1,6 +1,7 @@
 /**
  * Commands and their outcomes as plain objects, independent of any encoding. A cache miss is an outcome, not an error.
  */
+import { hashItemEnd } from './collection-format.ts'
 import type { Operation } from './operation.ts'
 
 /**
@@ -225,9 +226,16 @@ export function typedOf(command: Command<string | Uint8Array>): TypedRequest | u
   return (command as Pick<GetCommand, 'typed'>).typed
 }
 
-/** Returns the size of the value or the operation that a command sends. It is a lower bound for a string. */
+/** Returns the size of a request's names and values. Its head counts as overhead of the frame, like the tags of a set. */
+export function elementBytesOf({ request }: TypedRequest): number {
+  return request.length - hashItemEnd(request, 0)
+}
+
+/** Returns the size of the value or the elements that a command sends. It is a lower bound for a string. */
 export function sentBytesOf(command: Command<string | Uint8Array>): number {
-  return command.type === 'set' ? command.value.length : (typedOf(command)?.request.length ?? 0)
+  const typed = typedOf(command)
+  if (typed !== undefined) return elementBytesOf(typed)
+  return command.type === 'set' ? command.value.length : 0
 }
 
 /** Returns whether an operand of an increment needs more than 64 bits. HTTP accepts any number of up to 19 digits. */

@@ -53,6 +53,7 @@ export {
   conditionOf,
   type DeleteCommand,
   type Deleted,
+  elementBytesOf,
   type GetCommand,
   type Hit,
   type IncrementCommand,
@@ -160,7 +161,6 @@ export {
 } from './operation.ts'
 export { checkOperation } from './operation-check.ts'
 export {
-  emptyRequestBytes,
   encodeOperation,
   float64At,
   float64Bytes,

@@ -33,8 +33,6 @@ const flagBits = { renewTtl: 1, ifPresent: 2, countsCopies: 4, descending: 8, hi
 const knownFlags = 63
 export const float64Bytes = 8
 const fixedHeadBytes = 2 + 4 * float64Bytes
-/** The size of a request without tags and elements. */
-export const emptyRequestBytes = itemHeadBytes + fixedHeadBytes
 /** A longer string is measured first, so that its request does not keep three bytes per character in memory. */
 const shortTextChars = 1_024
 const infinity = Number.POSITIVE_INFINITY

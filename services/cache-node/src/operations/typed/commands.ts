@@ -30,7 +30,7 @@ const noSettings: CacheSettings = {}
 
 /**
  * Turns a command whose value is a client's request into one that carries the program for the coordinator. Throws a
- * RingholdError if the request is invalid.
+ * RingholdError if the request is invalid. It runs before authorization, so no error may depend on the cache's settings.
  */
 export function attachOperation(command: NodeCommand, caches: Caches | undefined): void {
   const { cache, isWrite, valueBuffer: bytes, valueAt: from, valueLength } = command
@@ -42,8 +42,6 @@ export function attachOperation(command: NodeCommand, caches: Caches | undefined
   }
   const { ttlMs: cacheTtlMs, valueBytesMax = defaultLimits.valueBytesMax } = caches?.get(cache) ?? noSettings
   const ttlMs = head.kind.role === 'changes' ? (head.ttlMs ?? cacheTtlMs) : undefined
-  if (head.renewTtl && ttlMs === undefined)
-    throw new RingholdError('RINGHOLD_BAD_TTL', { detail: '`renewTtl` needs a `ttlMs`, and the cache has no default' })
   const defaultTtlMs = ttlMs === undefined ? undefined : Math.min(ttlMs, ttlMsMax)
   const replyBytesMax = command.valueBytesMax ?? operationBytes
   const settings = { cache, replyBytesMax, valueBytesMax, defaultTtlMs }

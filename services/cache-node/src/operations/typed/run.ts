@@ -59,6 +59,10 @@ export function runTyped(program: Program, key: KeyState, now: number): Operatio
     if (request === undefined || request.count < 2) throw truncated()
     const head = new OperationHead(request.bytes, request.from(1), request.to(1))
     if (head.type === 'limiter.consume') return consume(head, stored, now)
+    if (head.renewTtl && program.defaultTtlMs === undefined)
+      throw new RingholdError('RINGHOLD_BAD_TTL', {
+        detail: '`renewTtl` needs a `ttlMs`, and the cache has no default',
+      })
     const row = table[head.type]
     type = row[0]
     const reply = head.ifPresent && stored === undefined ? absentResult : row[1](key, request, head)
