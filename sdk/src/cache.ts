@@ -62,7 +62,7 @@ import {
 import { type LockContext, type LockOptions, type LockResult, withLock } from './locking/with-lock.ts'
 import type { NearCache } from './near-cache/near-cache.ts'
 import type { CollectionOptions } from './operations/collection.ts'
-import type { FieldsOf, FieldTypes } from './operations/field-types.ts'
+import type { FieldsOf, FieldTypes, NumberFieldsOf } from './operations/field-types.ts'
 import { Hash } from './operations/hash.ts'
 import { Limiter, type LimitPolicy } from './operations/limiter.ts'
 import { MemberSet } from './operations/member-set.ts'
@@ -373,7 +373,7 @@ export class Cache<Value = unknown> {
     key: string,
     types?: Types,
     defaults?: CollectionOptions,
-  ): Hash<FieldsOf<Types>, FieldsOf<Types, 'input'>> {
+  ): Hash<FieldsOf<Types>, FieldsOf<Types, 'input'>, NumberFieldsOf<Types>> {
     return new Hash(this.#context, key, types, defaults)
   }
 

@@ -23,7 +23,7 @@ export type { LoadContext, LoadedValues, LoadOptions, WrapOptions } from './load
 export type { LockContext, LockOptions, LockResult } from './locking/with-lock.ts'
 export type { NearCacheStats } from './near-cache/near-caches.ts'
 export type { ChangeOptions, ChangeResult, CollectionOptions } from './operations/collection.ts'
-export type { FieldsOf, FieldType, FieldTypes } from './operations/field-types.ts'
+export type { FieldsOf, FieldType, FieldTypes, NumberFieldsOf } from './operations/field-types.ts'
 export type { Hash } from './operations/hash.ts'
 export type { ConsumeOptions, Limiter, LimitPolicy, LimitResult } from './operations/limiter.ts'
 export { limitHeaders } from './operations/limiter.ts'

@@ -57,7 +57,7 @@ for (const options of [{}, { transport: 'post' }, { routing: 'forwarded' }] as c
     t.strictSame(await board.range({ max: 9, limit: 1 }), [{ member: 'ada', score: 7.5, rank: 1 }])
     t.strictSame([await board.count(), await board.count({ min: 7.5 }), await board.get('bob')], [3, 2, undefined])
     t.match(await board.remove('di'), { removed: 1, size: 2 })
-    await t.rejects(board.increment('cy', -infinity), code('OUT_OF_RANGE'))
+    await t.rejects(board.increment('cy', -infinity), { ...code('OUT_OF_RANGE'), advice: 'Set the score instead.' })
 
     const limiter = cache.limiter('api', { limit: 1, periodMs: hourMs, burst: 3 })
     t.match(await limiter.consume('ada', { cost: 2 }), { allowed: true, limit: 1, remaining: 1, retryAfterMs: 0 })
@@ -187,6 +187,7 @@ test('bad input, a wrong type and a bad number are errors that `failOpen` does n
     BAD_OPTION: [
       () => hash.increment('a', any('1')),
       () => hash.set(any('a')),
+      () => cache.hash('new', dateSchema).increment(any('a')),
       () => hash.set({ a: 1 }, any({ ttl: 5 })),
       () => cache.hash('new', slowSchema).set({ a: 1 }),
       () => set.add(any(undefined)),
@@ -264,5 +265,6 @@ test('the headers of a result have Retry-After only for a denial, in whole secon
   const result = { allowed: true, limit: 10, remaining: 0, retryAfterMs: 0, resetAfterMs: 9_000 }
   const headers = { 'X-RateLimit-Limit': '10', 'X-RateLimit-Remaining': '0' }
   t.strictSame(limitHeaders(result), headers)
+  t.equal(limitHeaders({ ...result, remaining: 19 })['X-RateLimit-Remaining'], '10', 'a burst above the limit')
   t.strictSame(limitHeaders({ ...result, allowed: false, retryAfterMs: 1_001 }), { ...headers, 'Retry-After': '2' })
 })

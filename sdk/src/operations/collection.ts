@@ -28,24 +28,27 @@ export interface ChangeOptions extends CallOptions {
 /** The defaults for the calls of a handle. A call's own options override them. */
 export type CollectionOptions = Omit<ChangeOptions, 'signal'>
 
-/** The result of a write to a hash, a set or a sorted set. */
+/** The result of a write to a hash, a set or a sorted set. Its numbers are undefined unless it is `stored`. */
 export type ChangeResult<Result = unknown> =
   | ({
       /** It is also true if the elements were already as the call wanted them. */
       readonly stored: true
       /** The number of fields or members afterwards. At 0, the key is deleted. */
       readonly size: number
-      /** The number of nodes that have stored the change, or 0 if there was nothing to change. */
+      /**
+       * The number of nodes that have stored the change. It is 0 if there was nothing to change, as when a member
+       * existed already, and does not mean that data is lost. With `minCopies`, the copies are counted then too.
+       */
       readonly copies: number
     } & Result)
-  | {
+  | ({
       readonly stored: false
       /**
        * 'condition': `ifPresent` was set, and the key does not exist. 'unreachable': the call failed open, and may still
        * have taken effect. Without `failOpen`, an outage rejects the call instead.
        */
       readonly reason: 'condition' | 'unreachable'
-    }
+    } & { readonly [Field in keyof Result | 'size' | 'copies']?: never })
 
 /** The options that only some writes have. */
 interface OwnOptions {

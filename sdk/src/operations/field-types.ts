@@ -37,6 +37,13 @@ export type FieldsOf<Types, Of extends Side = 'output'> = [Types] extends [Field
   ? Record<string, ValueOf<Types, Of>>
   : { -readonly [Field in keyof Types]: ValueOf<Types[Field], Of> }
 
+/** The names of the fields that have the type 'number'. */
+export type NumberFieldsOf<Types> = [Types] extends [FieldType]
+  ? [Types] extends ['number']
+    ? string
+    : never
+  : { [Field in keyof Types]: Types[Field] extends 'number' ? Field : never }[keyof Types]
+
 const decimal = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i
 
 /** Throws RINGHOLD_BAD_OPTION unless the argument is a field type, or an object of them. */

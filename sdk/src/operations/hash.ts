@@ -32,7 +32,7 @@ type Stored<Fields> = string extends keyof Fields ? Fields : Partial<Fields>
  * missing key reads as empty, and a key of another type rejects with RINGHOLD_NOT_A_HASH. A stored field that does not
  * have its declared type counts as missing, and is emitted as `error`.
  */
-export class Hash<Fields = Record<string, string>, Input = Fields> {
+export class Hash<Fields = Record<string, string>, Input = Fields, Counter = NumberField<Fields>> {
   readonly #collection: Collection
   readonly #types: FieldTypes
 
@@ -86,11 +86,13 @@ export class Hash<Fields = Record<string, string>, Input = Fields> {
    * the result would be beyond `Number.MAX_SAFE_INTEGER`.
    */
   async increment(
-    field: NumberField<Fields> & string,
+    field: Counter & string,
     by = 1,
     options: ChangeOptions = noOptions,
   ): Promise<ChangeResult<{ readonly value: number }>> {
-    this.#typeOf(field)
+    // The coordinator cannot apply a schema, so the sum could make the field invalid.
+    if (typeof this.#typeOf(field) !== 'string')
+      throw badOption(`the field ${quoted(String(field))} has a schema; give it the type 'number' to increment it`)
     return await this.#collection.change('hash.increment', { name: field, by }, options)
   }
 

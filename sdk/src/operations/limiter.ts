@@ -49,6 +49,7 @@ const consumeNames = new Set([...readNames, 'cost', 'minCopies'])
 /**
  * A rate limiter with one token bucket for each ID, such as a user or an address. The bucket is stored under the key
  * `name:id` until it is full again, so an eviction refills it. Retries and failovers take each token once.
+ * Limiters with one name share their buckets, so give each policy its own name.
  */
 export class Limiter {
   readonly #context: CacheContext
@@ -111,9 +112,9 @@ function checkPart(part: unknown, what: string): void {
 
 /**
  * Returns the headers for an application's reply: `X-RateLimit-Limit`, `X-RateLimit-Remaining`, and for a denial
- * `Retry-After` in seconds, rounded up.
+ * `Retry-After` in seconds, rounded up. The remainder never exceeds the limit, even if `burst` does.
  */
 export function limitHeaders({ allowed, limit, remaining, retryAfterMs }: LimitResult): Record<string, string> {
-  const headers = { 'X-RateLimit-Limit': String(limit), 'X-RateLimit-Remaining': String(remaining) }
+  const headers = { 'X-RateLimit-Limit': String(limit), 'X-RateLimit-Remaining': String(Math.min(remaining, limit)) }
   return allowed ? headers : { ...headers, 'Retry-After': String(Math.ceil(retryAfterMs / 1_000)) }
 }

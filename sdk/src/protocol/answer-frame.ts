@@ -110,9 +110,11 @@ export function writeHitHead(writer: FrameWriter, id: number, head: HitHead, val
  * connection.
  */
 export function writeError(writer: FrameWriter, id: number, error: RingholdError): void {
-  const { detail, node, ring, owner, version, retryAfterMs, outcomeForgotten } = error.facts
+  const { detail, advice, node, ring, owner, version, retryAfterMs, outcomeForgotten } = error.facts
   const facts = { detail: detail?.slice(0, detailCharsMax), node, ring, owner, version, retryAfterMs, outcomeForgotten }
-  const json = new TextEncoder().encode(JSON.stringify({ code: error.code, executed: error.executed, ...facts }))
+  const json = new TextEncoder().encode(
+    JSON.stringify({ code: error.code, executed: error.executed, ...facts, advice }),
+  )
   writer.begin(frameTypes.error, id, 0, json.length)
   writer.raw(json)
   writer.end()
@@ -223,7 +225,7 @@ function readInteger(reader: FrameReader): number {
 
 function readError(reader: FrameReader): RingholdError {
   const json = readJson(reader)
-  const { code, detail, node, ring, owner, version, retryAfterMs, executed } = json
+  const { code, detail, advice, node, ring, owner, version, retryAfterMs, executed } = json
   if (!isErrorCode(code)) {
     return new RingholdError('RINGHOLD_BAD_REPLY', {
       detail: `a node responded with the unknown error code ${String(code)}`,
@@ -231,6 +233,7 @@ function readError(reader: FrameReader): RingholdError {
   }
   const facts: ErrorFacts = {
     ...(typeof detail === 'string' && { detail }),
+    ...(typeof advice === 'string' && { advice }),
     ...(typeof node === 'string' && { node }),
     ...(typeof ring === 'string' && { ring }),
     ...(typeof owner === 'string' && { owner }),

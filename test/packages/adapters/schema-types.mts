@@ -67,8 +67,10 @@ await profile.set({ name: undefined, born: '1815-12-10' })
 await profile.remove(['name', 'born'])
 const visits = await profile.increment('visits')
 if (visits.stored) typeOf(visits.value).is<number>(true)
-// @ts-expect-error A write that was not stored has no value.
-visits.value
+typeOf(visits.value).is<number | undefined>(true)
+await cart.increment('lamp')
+// @ts-expect-error An increment would bypass the schema.
+await client.hash('scores', z.number()).increment('ada')
 // @ts-expect-error
 await profile.increment('name')
 // @ts-expect-error

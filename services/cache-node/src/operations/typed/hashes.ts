@@ -52,6 +52,7 @@ export function incrementField(key: KeyState, request: Request, { by }: Operatio
   if (current === undefined || current === 'infinite')
     throw new RingholdError('RINGHOLD_NOT_A_NUMBER', {
       detail: 'cannot increment the field, because it is not a number',
+      advice: 'Set the field to a number, or remove it.',
     })
   const value = floatSumOf(key, current, parseLongDouble(String(by)) ?? zero)
   const sum = Number(latin1Of(value))
@@ -62,5 +63,6 @@ export function incrementField(key: KeyState, request: Request, { by }: Operatio
 function outOfRange(): RingholdError {
   return new RingholdError('RINGHOLD_OUT_OF_RANGE', {
     detail: `the field would exceed ±${Number.MAX_SAFE_INTEGER}, beyond which a JavaScript number is not exact`,
+    advice: 'The field was not changed. For larger integers, use a counter with a key of its own.',
   })
 }

@@ -29,8 +29,8 @@ export function bytesResult(stored: Uint8Array, head: Uint8Array = presentResult
   return bytes
 }
 
-export function failedResult({ code, facts: { detail } }: RingholdError): Uint8Array {
-  return bytesResult(Buffer.from(JSON.stringify({ code, detail })), Uint8Array.of(resultTags.failed))
+export function failedResult({ code, facts: { detail, advice } }: RingholdError): Uint8Array {
+  return bytesResult(Buffer.from(JSON.stringify({ code, detail, advice })), Uint8Array.of(resultTags.failed))
 }
 
 /**
@@ -42,13 +42,14 @@ export function failureOf(outcome: Outcome, node?: string): RingholdError | unde
   const { value } = outcome
   if (value[0] === resultTags.present || value[0] === resultTags.absent) return undefined
   // A coordinator of version 0.4.0 takes the operation for a Redis command, and replies that it is unknown.
-  const { code, detail } = value[0] === resultTags.failed ? factsIn(value) : tooOld
-  return new RingholdError(code, { ...(detail !== undefined && { detail }), ...(node !== undefined && { node }) })
+  const { code, ...facts } = value[0] === resultTags.failed ? factsIn(value) : tooOld
+  return new RingholdError(code, { ...facts, ...(node !== undefined && { node }) })
 }
 
 interface Facts {
   readonly code: ErrorCode
   readonly detail?: string
+  readonly advice?: string
 }
 
 const tooOld: Facts = {
@@ -58,8 +59,9 @@ const tooOld: Facts = {
 
 function factsIn(result: Uint8Array): Facts {
   try {
-    const { code, detail } = JSON.parse(Buffer.from(result.subarray(1)).toString())
-    if (isErrorCode(code)) return typeof detail === 'string' ? { code, detail } : { code }
+    const { code, detail, advice } = JSON.parse(Buffer.from(result.subarray(1)).toString())
+    if (isErrorCode(code))
+      return { code, ...(typeof detail === 'string' && { detail }), ...(typeof advice === 'string' && { advice }) }
   } catch {
     // The error below covers malformed JSON too.
   }

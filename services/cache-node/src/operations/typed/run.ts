@@ -103,7 +103,7 @@ function coded(error: unknown, type: CollectionType | undefined, stored: Operati
   if (type === undefined) return truncated()
   if (error.refusal === oversizedWrite) {
     const detail = `the ${type.noun} would have more than ${hashFieldsMax} ${type.elements}, which is the limit`
-    return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
+    return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail, advice: 'Remove some, or use several keys.' })
   }
   if (error !== wrongType) return corruptCollection(type)
   const found = collectionTypeOf(stored?.contentType)?.noun ?? `value of the type ${stored?.contentType}`

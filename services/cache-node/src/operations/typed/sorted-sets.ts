@@ -66,7 +66,10 @@ export function incrementScore(key: KeyState, request: Request, head: OperationH
   const before = scoreAt(set, offset)
   const score = (before ?? 0) + head.by
   if (Number.isNaN(score))
-    throw new RingholdError('RINGHOLD_OUT_OF_RANGE', { detail: `adding ${head.by} to the score ${before} gives NaN` })
+    throw new RingholdError('RINGHOLD_OUT_OF_RANGE', {
+      detail: `adding ${head.by} to the score ${before} gives NaN`,
+      advice: 'Set the score instead.',
+    })
   const change = new ScoreChange(set, request)
   if (score !== before) change.put(2, offset, score)
   return numbersResult(change.apply(head, 'update'), score)
