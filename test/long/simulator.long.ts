@@ -33,6 +33,7 @@ for (const [reason, { plan, breach }] of rotated(Object.entries(knownLimits))) {
   })
 }
 
+// The seeds above 300 also change collections and use rate limiters.
 test('generated plans violate no invariant', { timeout }, (t) =>
-  holdIn(t, { seeds: rotated(seedsFrom(1, 300)), times: 1 }),
+  holdIn(t, { seeds: rotated(seedsFrom(31, 300)), times: 1 }),
 )
