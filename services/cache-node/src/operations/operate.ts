@@ -6,7 +6,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Publication } from '../pubsub/message.ts'
 import type { OperationContext, OperationEntry, OperationResult } from '../replication/commands/operation.ts'
 import type { Command } from './command.ts'
-import { Group, unlessEmptyGroup } from './groups/group.ts'
+import { checkGroupTtl, Group, unlessEmptyGroup } from './groups/group.ts'
 import { applyFromProgram, memberOperationOf } from './groups/group-commands.ts'
 import { KeyState } from './key-state.ts'
 import { scriptWorkMax } from './lua/limits.ts'
@@ -112,13 +112,16 @@ function applyNext(
     if (command.script !== undefined && scripts !== undefined) {
       const reply = scripts.run(request, state, program, admitsSlow, messages)
       if (reply instanceof Unexecuted) return reply
+      if (!program.isGroup) checkGroupTtl(entry, state)
       const flat = flatten(reply, program.protocol, state)
       if (messages.bytes > 0) messages.checkSize(resultBytes(flat))
       return flat
     }
     if (program.isGroup) return flatten(applyFromProgram(state, command, request), program.protocol, state)
     if (command.apply === undefined) throw new CommandError(`ERR '${command.name}' is not a command on one key`)
-    return flatten(command.apply(state, { command, request }), program.protocol, state)
+    const reply = command.apply(state, { command, request })
+    checkGroupTtl(entry, state)
+    return flatten(reply, program.protocol, state)
   } catch (error) {
     state.entry = entry
     state.isWritten = isWritten

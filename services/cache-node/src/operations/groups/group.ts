@@ -127,6 +127,19 @@ export function unlessEmptyGroup(entry: OperationEntry | undefined): OperationEn
 }
 
 /**
+ * Throws if a command has changed the TTL of a group's own entry, which a database that does not group shows as a key. The
+ * TTLs of the members count back from it, so a change would shift them or delete the members.
+ */
+export function checkGroupTtl(before: OperationEntry | undefined, state: KeyState): void {
+  if (before?.contentType !== groupType || state.entry?.contentType !== groupType) return
+  if (before.expiresAt === state.entry.expiresAt || !new StoredGroup(before, Number.NEGATIVE_INFINITY).hasTtls(state))
+    return
+  throw new CommandError(
+    'ERR this entry holds a group of keys with TTLs of their own; select a database that groups by its number, such as 16, and change the TTL of each key',
+  )
+}
+
+/**
  * Runs `use` while `state` holds one member of its group, as if that were an ordinary key. If it throws, the caller must
  * restore the state's entry, as after any command.
  */

@@ -119,6 +119,12 @@ export class StoredGroup {
     return this.#named[number]
   }
 
+  /** Returns whether any member has a TTL. */
+  hasTtls(state: KeyState): boolean {
+    state.work += passWork * this.offsets.length
+    return this.offsets.some((at) => this.#leadAt(itemEnd(this.#bytes, at)) !== undefined)
+  }
+
   nameAt(at: number): Uint8Array {
     return this.#bytes.subarray(at + headBytes, itemEnd(this.#bytes, at))
   }

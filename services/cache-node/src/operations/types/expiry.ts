@@ -1,11 +1,9 @@
 /** Expiry arguments, and the conditions of `EXPIRE`. */
-
 import { ttlMsMax } from '@ringhold/sdk/protocol'
 import { int64Max, int64Min } from '../../replication/commands/counter.ts'
 import type { Arguments } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { CommandError, notAnInteger } from '../wire/errors.ts'
-import { groupType } from './values.ts'
 
 /** How an argument gives an expiry: as a duration or as a Unix time, and in which unit. */
 export interface ExpiryUnit {
@@ -103,17 +101,4 @@ export class Expire {
 
 function invalidExpiry(command: string): CommandError {
   return new CommandError(`ERR invalid expire time in '${command}' command`)
-}
-
-/**
- * Changes a key's TTL for a client's command. A database that does not group shows the entry of a group as a key. If that
- * entry has a TTL, those of its members count back from it, so a change would shift them or delete the members.
- */
-export function changeTtl(key: KeyState, ttlMs: number | undefined): void {
-  const isDelete = ttlMs !== undefined && ttlMs <= 0
-  if (!isDelete && key.entry?.expiresAt !== undefined && key.contentType === groupType)
-    throw new CommandError(
-      'ERR this entry holds a group of keys with TTLs of their own; select a database that groups by its number, such as 16, and change the TTL of each key',
-    )
-  key.expire(ttlMs)
 }

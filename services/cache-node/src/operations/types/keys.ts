@@ -3,7 +3,7 @@ import { collectionTypeOf } from '@ringhold/sdk/protocol'
 import type { Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { status } from '../wire/reply.ts'
-import { changeTtl, Expire, type ExpiryUnit, expireUnits, expiryUnits } from './expiry.ts'
+import { Expire, type ExpiryUnit, expireUnits, expiryUnits } from './expiry.ts'
 
 const removal = {
   arity: -2,
@@ -44,7 +44,7 @@ export const keyCommands: readonly Command[] = [
     summary: 'Removes the TTL of a key.',
     apply: (key) => {
       const hasTtl = key.ttlMs !== undefined
-      if (hasTtl || key.hasDefaultTtl) changeTtl(key, undefined)
+      if (hasTtl || key.hasDefaultTtl) key.expire(undefined)
       return hasTtl ? 1 : 0
     },
   },
@@ -66,7 +66,7 @@ function expireCommand(name: string, unit: ExpiryUnit): Command {
     if (key.entry === undefined) return 0
     if (expire.isStoppedByDefaultTtl(key)) key.notice('keptDefaultTtls')
     if (!expire.allows(key)) return 0
-    changeTtl(key, expire.ttlMs)
+    key.expire(expire.ttlMs)
     return 1
   }
   return { name, arity: -3, access: 'touch', keys: 'first', summary: `Sets ${describe(unit)}.`, apply }

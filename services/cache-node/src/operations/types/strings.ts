@@ -5,7 +5,7 @@ import type { KeyState } from '../key-state.ts'
 import { CommandError, notAnInteger, syntaxError, wrongArity } from '../wire/errors.ts'
 import { ok, type Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
-import { changeTtl, type ExpiryUnit, expiryUnits, positiveTtlMs } from './expiry.ts'
+import { type ExpiryUnit, expiryUnits, positiveTtlMs } from './expiry.ts'
 import { checkSize, checkString } from './values.ts'
 
 const timedWords = ['ex', 'px', 'exat', 'pxat'] as const
@@ -108,7 +108,7 @@ export const stringCommands: readonly Command[] = [
       const words = wordsOf(call.request, 'getex')
       const value = get(key)
       // Like Redis, report an invalid expiry time only if the key exists.
-      if (value !== null && words.ttl !== undefined) changeTtl(key, ttlMsOf(call, words, key.wallMs))
+      if (value !== null && words.ttl !== undefined) key.expire(ttlMsOf(call, words, key.wallMs))
       return value
     },
   },
