@@ -25,7 +25,13 @@ export async function clearCache(context: Context, { cache, ...selection }: Sele
   const timeoutMs = context.explicitTimeoutMs
   const keptGroups = await withCache(context, cache, async (target) => {
     await target.clear({ ...selection, timeoutMs })
-    return prefix !== undefined && !(await target.keys({ prefix: groupPrefix, timeoutMs }).next()).done
+    if (prefix === undefined) return false
+    // The listing only words the note, so its failure must not make the clear look failed.
+    const first = await target
+      .keys({ prefix: groupPrefix, timeoutMs })
+      .next()
+      .catch(() => undefined)
+    return first?.done === false
   })
   const what = prefix === undefined ? 'all keys' : `all keys with the prefix ${JSON.stringify(prefix)}`
   const exception = keptGroups
