@@ -450,7 +450,8 @@ export class CacheNode {
     this.#membership = new Membership({
       self: { name, urls, zone, weight, instance: this.#instance },
       fleet: { name: fleet, copies, grouping: groupingOf(groupingCachesOf(this.config.caches)) },
-      seeds: config.seeds.filter((seed) => seed !== urls.peer),
+      // While TLS is optional, a seed has both schemes.
+      seeds: config.seeds.filter((seed) => seed.replace(/^https:/, 'http:') !== urls.peer.replace(/^https:/, 'http:')),
       joinTimeoutMs,
       defersEntry: true,
       startedAtWallMs: Date.now(),
