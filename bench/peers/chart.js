@@ -52,7 +52,9 @@ export function chartOf({ compared, node, cores, redis }) {
 
 /** Returns one group of bars for each single-key, closed-loop scenario: Ringhold, and the fastest other client. */
 function groupsOf({ scenarios, summary, ratios }) {
-  const drawn = scenarios.filter(({ name, rate, keysPerCall }) => name in summary && !rate && keysPerCall === 1)
+  const drawn = scenarios.filter(
+    ({ name, rate, keysPerCall, operation }) => name in summary && !rate && keysPerCall === 1 && !operation,
+  )
   return drawn.map(({ name, writeShare, inFlight, valueType, valueBytes }) => {
     const toPeers = ratios.filter(({ kind, scenario }) => kind === 'peers' && scenario === name)
     const otherBuilds = ratios.filter(({ kind }) => kind === 'against').map(({ other }) => other)
