@@ -41,7 +41,8 @@ function request(method: string, url: string, body: string | null = null, params
   const begun = performance.now()
   Atomics.store(isAnswered, 0, 0)
   port.postMessage({ method, url, body, headers } satisfies WorkerRequest)
-  Atomics.wait(isAnswered, 0, 0)
+  // The notification of the previous reply may arrive only now.
+  while (Atomics.load(isAnswered, 0) === 0) Atomics.wait(isAnswered, 0, 0)
   const answered = receiveMessageOnPort(port)?.message as WorkerResponse
   const timings = { duration: performance.now() - begun }
   failed.add(!expected(answered.status), tags)
