@@ -3,7 +3,16 @@ import { join, resolve, sep } from 'node:path'
 import { type Test, test } from 'tap'
 import { patienceMs } from '#support/until.js'
 import { rotated } from '../sample.ts'
-import { filesOfArea, filesOfTier, groupsOf, isListed, kindOf, type Schedule, testFilesIn } from './plan.ts'
+import {
+  filesOfArea,
+  filesOfPart,
+  filesOfTier,
+  groupsOf,
+  isListed,
+  kindOf,
+  type Schedule,
+  testFilesIn,
+} from './plan.ts'
 import { type Result, runGroup } from './run-group.ts'
 import { schedule } from './schedule.ts'
 import type { WatchdogLimits } from './watchdog.ts'
@@ -16,6 +25,7 @@ const paths = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8
 const example: Schedule = {
   slow: ['a/slow'],
   manual: ['long/manual'],
+  rotating: ['long/new', 'docker'],
   exclusive: [],
   tolerant: [],
   virtualTime: ['b'],
@@ -62,6 +72,11 @@ test('the parts of a rotation together have every case once', async (t) => {
   t.strictSame(['1/3', '2/3', '3/3'].flatMap((part) => rotated(cases, part)).sort(), cases)
   t.strictSame(rotated(cases, '1/1'), cases)
   for (const part of ['0/3', '4/3', 'all']) t.throws(() => rotated(cases, part), /ROTATION must name a part/, part)
+})
+
+test('a rotating file runs in one part, and every other file in all', async (t) => {
+  const leftOut = (part: string) => files.filter((file) => !filesOfPart(files, example, part).includes(file))
+  t.strictSame(['1/2', '2/2', '1/1'].map(leftOut), [['docker/tls.docker'], ['long/new.long'], []])
 })
 
 test('every entry of the schedule names existing tests', async (t) => {
