@@ -62,7 +62,7 @@ expect(call(increment, "text").parsed.code, "RINGHOLD_NOT_A_NUMBER")
 added = call(operate, "cart", body=OperateBody.from_dict({"type": "hash.set", "fields": {"lamp": 2}})).parsed
 expect((added.added, added.size), (1, 1))
 expect(call(operate, "cart", body=OperateBody.from_dict({"type": "hash.getAll"})).parsed.fields.to_dict(), {"lamp": "2"})
-expect([call(limit, "ada:api", body=LimitBody(limit=1, period_ms=600_000)).parsed.allowed for _ in range(2)], [True, False])
+expect([call(limit, "api:ada", body=LimitBody(limit=1, period_ms=600_000)).parsed.allowed for _ in range(2)], [True, False])
 print("increment")
 
 commands = [
