@@ -156,6 +156,7 @@ export class Joins {
     const version = history.acknowledged?.version ?? 0
     const issued = history.issued.get(version)
     if (issued?.type !== 'entry' || now - issued.at < replicatedAfterMs) return undefined
+    if (history.hasCrashed(version)) return undefined
     // Repair skips the entries that are about to expire.
     return history.isGone(version, now + 2_000) || history.isDeletedAbove(version) ? undefined : version
   }
