@@ -52,11 +52,16 @@ test('commands stop counting once they are answered or their connection is reset
 
 test('the node reads only a little from each of many clients that start large writes at once', async (t) => {
   const listener = await listenerOn(t, node, {})
-  const sockets: Socket[] = []
-  const accepted = (event: unknown) => void sockets.push((event as { socket: Socket }).socket)
-  subscribe('net.server.socket', accepted)
+  // The channel reports the sockets of all servers in this process, including the fleets of other test files.
+  const accepted: Socket[] = []
+  const onAccepted = (event: unknown) => void accepted.push((event as { socket: Socket }).socket)
+  subscribe('net.server.socket', onAccepted)
   const clients = await connect(t, listener.port, 500)
-  unsubscribe('net.server.socket', accepted)
+  unsubscribe('net.server.socket', onAccepted)
+  const clientPorts = new Set(clients.map(({ socket }) => socket.localPort))
+  const sockets = accepted.filter(
+    ({ localPort, remotePort }) => localPort === listener.port && clientPorts.has(remotePort),
+  )
   const port = new Interceptor(t, node, () => 'hold')
   const value = 'x'.repeat(150_000)
   const replies = Promise.all(clients.map((client) => client.one(['SET', 'large', value])))
