@@ -7,7 +7,7 @@ import { until } from '#support/until.js'
 import type { Fleet } from '../fleet.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
-import { wait } from './steps.ts'
+import { crashAndRestartAll, wait } from './steps.ts'
 
 const size = 3
 const callers = 200
@@ -27,17 +27,7 @@ export const counter: Scenario = {
     try {
       stage.record('perSecondAtFirst', await incrementers.perSecond(stage))
       const victim = fleet.nodes.findIndex((node) => node?.name === byStream.ownerOf(key))
-      await fleet.kill(victim)
-      await fleet.settle()
-      const retries = clients.map((client) => client.stats().retries)
-      stage.check('both clients retried commands after the crash', !retries.includes(0), retries)
-      fleet.spawn(victim)
-      await fleet.settle()
-      for (let index = 0; index < size; index++) {
-        await fleet.node(index).end('SIGTERM')
-        fleet.spawn(index)
-        await fleet.settle()
-      }
+      await crashAndRestartAll(stage, fleet, victim, clients)
       stage.record('perSecondAtLast', await incrementers.perSecond(stage))
     } finally {
       await incrementers.stop()

@@ -8,7 +8,7 @@ import type { Ringhold, RingholdError } from '@ringhold/sdk'
 import { until } from '#support/until.js'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
-import { keysOf, wait } from './steps.ts'
+import { crashAndRestartAll, keysOf, wait } from './steps.ts'
 
 const size = 3
 const clientCount = 20
@@ -43,17 +43,7 @@ export const sharedKeys: Scenario = {
     try {
       await until(() => callers.calls > 1_000 || callers.failures.size > 0, 'the callers make progress')
       await wait(stage, 0, 15)
-      await fleet.kill(victim)
-      await fleet.settle()
-      const retries = clients.map((client) => client.stats().retries)
-      stage.check('every client retried calls after the crash', !retries.includes(0), retries)
-      fleet.spawn(victim)
-      await fleet.settle()
-      for (let index = 0; index < size; index++) {
-        await fleet.node(index).end('SIGTERM')
-        fleet.spawn(index)
-        await fleet.settle()
-      }
+      await crashAndRestartAll(stage, fleet, victim, clients)
       const restartedMs = performance.now()
       await until(() => limiter.lastDeniedMs > restartedMs || callers.failures.size > 0, 'the bucket is empty')
     } finally {

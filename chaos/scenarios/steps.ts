@@ -1,5 +1,6 @@
-/** Building blocks for scenarios: test keys, waits, background load and a check for failed operations. */
+/** Building blocks for scenarios: test keys, waits, restarts, background load and a check for failed operations. */
 import { setTimeout as pause } from 'node:timers/promises'
+import type { Ringhold } from '@ringhold/sdk'
 import type { Fleet } from '../fleet.ts'
 import type { OpenLoad, OpenLoadOptions } from '../open-load.ts'
 import type { Client, Operation } from '../operation.ts'
@@ -20,6 +21,26 @@ export function wait(stage: Stage, short: number, long: number): Promise<void> {
 /** Returns the fleet size: five nodes in a long run, and `short` nodes in a short run. */
 export function sizeOf(stage: Stage, short: number): number {
   return stage.isLong ? 5 : short
+}
+
+/** Crashes one node and starts it again, and then restarts every node in turn. The clients must be busy meanwhile. */
+export async function crashAndRestartAll(
+  stage: Stage,
+  fleet: Fleet,
+  victim: number,
+  clients: readonly Ringhold[],
+): Promise<void> {
+  await fleet.kill(victim)
+  await fleet.settle()
+  const retries = clients.map((client) => client.stats().retries)
+  stage.check('every client retried calls after the crash', !retries.includes(0), retries)
+  fleet.spawn(victim)
+  await fleet.settle()
+  for (const index of fleet.nodes.keys()) {
+    await fleet.node(index).end('SIGTERM')
+    fleet.spawn(index)
+    await fleet.settle()
+  }
 }
 
 export interface Traffic {
