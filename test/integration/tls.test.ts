@@ -13,6 +13,7 @@ import { configOf } from '#node/config/config.js'
 import { gossipProtocol } from '#node/peers/gossip-protocol.js'
 import { Ringhold } from '#sdk/index.js'
 import { upgrade } from '#sdk/transport/upgrade.js'
+import { freePorts } from '#support/free-ports.js'
 import { patienceMs, until } from '#support/until.js'
 import { protocolOf } from '../node/peers/peer-listener.ts'
 import { addNode, agree, settle } from './in-process-fleet.ts'
@@ -61,6 +62,14 @@ test('a node with optional TLS joins through a seed without a scheme, whether th
     const second = await addNode(t, [], 'n2', { ...optional, seeds })
     t.strictSame([...second.view.keys()].sort(), ['n1', 'n2'], first.peerUrl)
   }
+})
+
+test('a node with optional TLS does not contact itself if it is its only seed', async (t) => {
+  const [peerPort = 0] = await freePorts(1)
+  const seeds = ['http', 'https'].map((scheme) => `${scheme}://127.0.0.1:${peerPort}`)
+  const node = await addNode(t, [], 'n1', { ...tlsOf('n1', { isOptional: true }), peerPort, seeds })
+  t.equal(node.peerUrl, seeds[0])
+  t.equal(node.gossip.exchangesSent, 0)
 })
 
 /** Returns the contents of a certificate's files, as options for a TLS connection. */
