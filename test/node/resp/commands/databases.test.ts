@@ -1,6 +1,7 @@
 /** Tests the databases 16 to 31, which group keys by hash tag, on two nodes that have no per-cache settings. */
 import { join } from 'node:path'
 import tap, { type Test, test } from 'tap'
+import { RingholdError } from '#sdk/protocol/index.js'
 import { fleetOf } from '../../../cli/backup/backup-fleet.ts'
 import { stateFolder } from '../../../cli/ringhold.ts'
 import { RedisClient, roundTtls, type Value } from '../redis-client.ts'
@@ -74,6 +75,15 @@ test('the CLI says that it does not reach the keys inside groups', async (t) => 
   t.notMatch((await run('get', 'rl:{}:{ada}', '--cache', 'db29')).stderr, /hash tag/)
   await client.one('DEL rl:{ada}:hits')
   t.match(await clear(), { code: 0, stderr: /in cache "db29"\n$/ })
+})
+
+test('a clear by prefix succeeds although the CLI cannot look for groups afterwards', async (t) => {
+  const refuse = () => Promise.reject(new RingholdError('RINGHOLD_INTERNAL'))
+  const listings = nodes.map(({ scans }) => t.capture(scans, 'keys', refuse))
+  await sdk.cache('db28').set('rl:plain', 1)
+  t.match(await run('clear', '--cache', 'db28', '--prefix', 'rl:'), { code: 0, stderr: /in cache "db28"\n$/ })
+  t.not(listings.flatMap((calls) => calls()).length, 0)
+  t.equal(await sdk.cache('db28').get('rl:plain'), undefined)
 })
 
 test('listings, RENAME and commands on several keys see the keys inside groups', async (t) => {
