@@ -195,7 +195,7 @@ async function redisResultOf(send: Send, call: Call): Promise<object> {
   const { field = '', fields = [], member = '', members = [], scores = {}, by = 1, only, descending } = call
   const { min = '-inf', max = 'inf', offset = 0, limit = -1 } = call
   const number = async (...words: Parameters<Send>) => numberOf(textOf(await send(...words)))
-  const texts = async (...words: Parameters<Send>) => itemsOf(await send(...words)).map(textOf)
+  const strings = async (...words: Parameters<Send>) => itemsOf(await send(...words)).map(textOf)
   const rankOf = async (name: string) => ({
     score: await number('ZSCORE', name),
     rank: await number(descending ? 'ZREVRANK' : 'ZRANK', name),
@@ -204,7 +204,7 @@ async function redisResultOf(send: Send, call: Call): Promise<object> {
     'hash.get': () =>
       send('HGET', field).then((own) => (own === 'null$' ? { found: false } : { found: true, value: textOf(own) })),
     'hash.getAll': async () => {
-      const items = await texts('HGETALL')
+      const items = await strings('HGETALL')
       return { fields: Object.fromEntries(items.flatMap((item, at) => (at % 2 === 0 ? [[item, items[at + 1]]] : []))) }
     },
     'hash.set': async () => ({ added: await number('HSET', ...Object.entries(fields).flat()) }),
@@ -214,7 +214,7 @@ async function redisResultOf(send: Send, call: Call): Promise<object> {
     'hash.remove': async () => ({ removed: await number('HDEL', ...(fields as string[])) }),
     'memberSet.has': async () => ({ found: (await number('SISMEMBER', member)) === 1 }),
     'memberSet.getAll': async () => ({
-      members: (await texts('SMEMBERS')).sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b))),
+      members: (await strings('SMEMBERS')).sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b))),
     }),
     'memberSet.count': async () => ({ count: await number('SCARD') }),
     'memberSet.add': async () => ({ added: await number('SADD', ...members) }),
@@ -223,7 +223,7 @@ async function redisResultOf(send: Send, call: Call): Promise<object> {
       (await send('ZSCORE', member)) === 'null$' ? { found: false } : { found: true, ...(await rankOf(member)) },
     'sortedSet.range': async () => {
       const bounds = descending ? [max, min, 'BYSCORE', 'REV'] : [min, max, 'BYSCORE']
-      const found = await texts('ZRANGE', ...bounds, 'LIMIT', offset, limit)
+      const found = await strings('ZRANGE', ...bounds, 'LIMIT', offset, limit)
       return { members: await Promise.all(found.map(async (member) => ({ member, ...(await rankOf(member)) }))) }
     },
     'sortedSet.count': async () => ({ count: await number('ZCOUNT', min, max) }),
