@@ -486,7 +486,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'the patch of a draft has only the change of its last write',
     seed: patchedFailover,
     file: '/replication/commands/draft.js',
-    find: 'this.#steps = writer.finish();',
+    find: 'this.#steps = composed(this.#steps, patch.steps);',
     replace: 'this.#steps = patch.steps;',
   },
   {

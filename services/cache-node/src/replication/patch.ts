@@ -22,6 +22,11 @@ export interface PatchBase {
   /** Whether the value is large enough for `index` to be kept for later operations. */
   readonly keepsIndex: boolean
   index: ValueIndex | undefined
+  /**
+   * Returns the value that a patch makes of this one, with its own index. All previews of an operation share one buffer,
+   * so the bytes are valid only until the next call.
+   */
+  preview(patch: Patch): PatchBase
   /** Allocates garbage-collected memory. */
   allocate(bytes: number): Uint8Array
 }
@@ -32,14 +37,13 @@ export class Patch {
   readonly steps: Uint8Array
   /** The size of the patched value. */
   readonly length: number
+  /** If the patch is the result of editing another: the steps of that patch, and those from its value to this one. */
+  lastEdit: { readonly earlier: Uint8Array; readonly steps: Uint8Array } | undefined = undefined
   #value: Uint8Array | undefined
 
   /** Returns the patch that keeps one range of its base. */
   static keeping(base: PatchBase, from = 0, to = base.length): Patch {
-    const writer = new FrameWriter(stepHeadBytes)
-    writer.u32(from)
-    writer.u32(to - from)
-    return new Patch(base, writer.buffer, to - from)
+    return new Patch(base, stepKeeping(from, to), to - from)
   }
 
   constructor(base: PatchBase, steps: Uint8Array, length: number) {
@@ -64,9 +68,18 @@ export class Patch {
     return this.#value
   }
 
-  /** Lets go of the copy that `value` may have made, which no memory account counts. */
-  dropValue(): void {
+  /** Returns the patch from the same base to the value of `length` bytes that further steps make of this one. */
+  followedBy(steps: Uint8Array, length: number): Patch {
+    if (this.isUnchanged) return new Patch(this.base, steps, length)
+    const patch = new Patch(this.base, composed(this.steps, steps), length)
+    patch.lastEdit = { earlier: this.steps, steps }
+    return patch
+  }
+
+  /** Lets go of everything that only the operation needed, because no memory account counts it. */
+  trim(): void {
     this.#value = undefined
+    this.lastEdit = undefined
   }
 }
 
@@ -170,6 +183,21 @@ export class PatchWriter {
     writer.u32(end - this.#stepAt - stepHeadBytes)
     writer.length = end
   }
+}
+
+/** Returns the step that keeps one range of a base. */
+export function stepKeeping(from: number, to: number): Uint8Array {
+  const writer = new FrameWriter(stepHeadBytes)
+  writer.u32(from)
+  writer.u32(to - from)
+  return writer.buffer
+}
+
+/** Returns the steps that have the effect of two patches, one after the other. */
+export function composed(earlier: Uint8Array, later: Uint8Array): Uint8Array {
+  const writer = new PatchWriter(earlier)
+  writer.add(later)
+  return writer.finish()
 }
 
 /** Returns the size of the patched value, or undefined if the steps are malformed or do not fit a base of this size. */

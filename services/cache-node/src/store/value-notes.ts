@@ -13,6 +13,7 @@ export interface ValueIndex {
   readonly bytes: number
   /** Adapts the index to the `value` that a patch has produced. Returns false if the index has become useless. */
   update(steps: Uint8Array, value: Uint8Array): boolean
+  copy(): ValueIndex
 }
 
 export class ValueNote {

@@ -85,6 +85,24 @@ test('a script works on a hash, and a raised error undoes its changes to the fie
   t.strictSame((await redis.all('HSET h a 1', ...calls)).at(-1), ['a', '2', 'b', '2'])
 })
 
+test('a raised error undoes the changes to a large hash, and the transaction goes on with the earlier value', async (t) => {
+  await redis.one(['HSET', 'large', ...range(500).flatMap((at) => [`f${at}`, 'x'.repeat(100)])])
+  const change = "redis.call('HDEL', KEYS[1], 'f0') redis.call('HSET', KEYS[1], 'f1', 'undone')"
+  const failing = evalOf(`${change} error(redis.call('HGET', KEYS[1], 'f1'))`, 'large')
+  const reads = ['HMGET large f1 f2', 'HLEN large']
+  const replies = await redis.all(
+    'MULTI',
+    'HSET large f1 kept',
+    failing,
+    ...reads,
+    'HSET large f2 new',
+    failing,
+    'EXEC',
+  )
+  t.match(replies.at(-1), [0, /undone/, ['kept', /^x{100}$/], 500, 0, /undone/])
+  t.strictSame(await redis.all(...reads), [['kept', 'new'], 500])
+})
+
 test('a script that reaches for a second key changes nothing, even if it catches errors', async (t) => {
   const accesses = [
     "redis.pcall('GET', KEYS[2])",

@@ -134,7 +134,7 @@ test('commands on large collections and groups give the replies and the bytes of
     // A group's expiry gets slack, which the plain copy lacks.
     const command = fc.oneof(...writes, ...writes, ...reads, ...(isGroup ? [] : others)) as fc.Arbitrary<unknown>
     const member = fc.constantFrom('one', 'two', 'three')
-    const program = fc.tuple(member, fc.array(command as fc.Arbitrary<RedisCommand>, { minLength: 1, maxLength: 3 }))
+    const program = fc.tuple(member, fc.array(command as fc.Arbitrary<RedisCommand>, { minLength: 1, maxLength: 8 }))
     const commandOf = (key: string, commands: RedisCommand[], isWrite = true) =>
       isGroup ? groupOperationOf(place, key, commands, isWrite) : operationOf(place, commands, isWrite)
     const rounds = fc.array(fc.tuple(fc.array(program, { maxLength: 5 }), member, fc.oneof(...reads)), { maxLength: 6 })
@@ -256,6 +256,29 @@ test('a small command reads a few bytes, and a write copies the value once and s
   run(write(['PEXPIRE', '100000']))
   for (const { request } of net.sent) if (request.type === 'apply') t.ok(request.records.length < 300)
   t.ok(areEqual())
+})
+
+test('the commands after a change share one more buffer, and their replies survive later changes', async (t) => {
+  const { a, place, run, areEqual, borrowed } = fleet()
+  const [taken, allocated] = [
+    t.capture(borrowed, 'add', borrowed.add),
+    t.capture(a.store, 'allocate', a.store.allocate),
+  ]
+  const commands = range(10).flatMap((at): RedisCommand[] => [
+    ['HSET', 'field-0', String(at).repeat(at + 1)],
+    ['HGET', 'field-0'],
+  ])
+  const { outcome } = run(operationOf(place, commands)).answer as { outcome: Hit }
+  t.strictSame(
+    decodeResult(outcome.value).map((reply) => String(reply instanceof Uint8Array ? Buffer.from(reply) : reply)),
+    range(10).flatMap((at) => ['0', String(at).repeat(at + 1)]),
+  )
+  t.ok(taken().length <= 3, 'the coordinator borrows two buffers, and the replica at most one')
+  t.strictSame(
+    allocated().filter(({ args }) => args[0] > hashBytes / 2),
+    [],
+  )
+  t.strictSame([areEqual(), borrowed.size], [true, 0])
 })
 
 test('a collection with tags is changed in place too, and keeps them', async (t) => {

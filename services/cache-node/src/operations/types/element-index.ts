@@ -41,6 +41,14 @@ export class ElementIndex implements ValueIndex {
     return overheadBytes + this.starts.byteLength + this.#hashes.byteLength
   }
 
+  copy(): ElementIndex {
+    const copy = new ElementIndex(this.type)
+    copy.size = this.size
+    copy.starts = this.starts.slice()
+    copy.#hashes = this.#hashes.slice()
+    return copy
+  }
+
   /** Adds to `ranks` those of the elements that may have a name. */
   addCandidates(ranks: Set<number>, bytes: Uint8Array, from: number, to: number): void {
     const hashes = this.#hashes.subarray(0, this.size)

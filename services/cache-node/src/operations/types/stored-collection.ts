@@ -71,7 +71,7 @@ export class StoredCollection {
     this.key = key
     this.type = type
     const patch = entry?.patch
-    const source = patch?.isUnchanged && patch.base.keepsIndex ? patch.base : undefined
+    const source = patch?.base.keepsIndex ? sourceOf(patch) : undefined
     this.#patch = patch
     this.#source = source
     this.#index = source && indexOf(source, type)
@@ -86,7 +86,7 @@ export class StoredCollection {
     this.#starts[size] = this.sparse.length
   }
 
-  /** The whole value. */
+  /** The whole value. Like `sparse` and `elements`, it is valid only until the next command. */
   get bytes(): Uint8Array {
     return this.elements(0, this.size)
   }
@@ -156,6 +156,12 @@ export class StoredCollection {
     return this.startOf(rank)
   }
 
+  /** Returns a loaded range of the value as a reply, which stays valid until the operation ends. */
+  protected lasting(from: number, to: number): Uint8Array {
+    const bytes = this.sparse.subarray(from, to)
+    return this.#source === undefined || this.#source === this.#patch?.base ? bytes : new Uint8Array(bytes)
+  }
+
   /** Returns an editor for the next value, which has `length` bytes. */
   protected edit(length: number): ValueEditor {
     return editorOf(this.sparse, this.#patch, length)
@@ -182,6 +188,13 @@ export class StoredCollection {
   protected endOf(at: number): number {
     return elementEnd(this.type, this.sparse, hashItemEnd(this.sparse, at))
   }
+}
+
+/** Returns the value of a patch in a form that can have an index. A key inside a group has none. */
+function sourceOf(patch: Patch): PatchBase | undefined {
+  const { base } = patch
+  if (patch.isUnchanged) return base
+  return base.index === undefined ? undefined : base.preview(patch)
 }
 
 /** Returns the index of a large value, which is built unless it has been kept. Returns undefined for a corrupt value. */

@@ -1,7 +1,7 @@
 /** Builds a new value from ranges of the old one and new bytes: as a patch if the old value has one, and else as a copy. */
 import { assert, FrameWriter } from '@ringhold/sdk/protocol'
 import type { OperationEntry } from '../../replication/commands/operation.ts'
-import { Patch, PatchWriter, patchedLength } from '../../replication/patch.ts'
+import { type Patch, PatchWriter, patchedLength, stepKeeping } from '../../replication/patch.ts'
 import { copy } from '../wire/copy.ts'
 
 export interface ValueEditor {
@@ -54,7 +54,7 @@ class PatchingEditor implements ValueEditor {
   constructor(old: Patch, length: number) {
     this.#old = old
     this.#length = length
-    this.#writer = new PatchWriter(old.steps)
+    this.#writer = new PatchWriter(stepKeeping(0, old.length))
   }
 
   keep(from: number, to: number): void {
@@ -71,10 +71,9 @@ class PatchingEditor implements ValueEditor {
   }
 
   finish(): Patch {
-    const { base } = this.#old
     const steps = this.#writer.finish()
     // Bytes that no step covers would come from a borrowed buffer, which may hold the data of other clients.
-    assert(patchedLength(steps, base.length) === this.#length, 'a patched value has the announced length')
-    return new Patch(base, steps, this.#length)
+    assert(patchedLength(steps, this.#old.length) === this.#length, 'a patched value has the announced length')
+    return this.#old.followedBy(steps, this.#length)
   }
 }

@@ -14,7 +14,7 @@ import type { Version } from '@ringhold/sdk/protocol'
 import type { Entry, WriteResult } from '../../store/store.ts'
 import { notedBytesMin, type ValueNote } from '../../store/value-notes.ts'
 import type { ReplicationContext } from '../context.ts'
-import { changedRanges, checksumOf, type Patch, PatchWriter } from '../patch.ts'
+import { changedRanges, checksumOf, composed, type Patch } from '../patch.ts'
 import { encodedBytes, encodePatch, receipt } from '../wire/records.ts'
 import type { Write } from './in-flight-write.ts'
 import type { LargeValue } from './large-values.ts'
@@ -39,7 +39,7 @@ export class Draft {
 
   /** Applies a write's patch to the stored value, or to the `pending` draft. Returns the draft that has the write. */
   static with(write: Write, patch: Patch, baseVersion: Version, pending: Draft | undefined): Draft {
-    patch.dropValue()
+    patch.trim()
     if (pending === undefined || !pending.isOpen) return new Draft(write, patch, baseVersion, pending)
     pending.#add(write, patch)
     return pending
@@ -113,9 +113,7 @@ export class Draft {
 
   #add(write: Write, patch: Patch): void {
     const last = this.#last
-    const writer = new PatchWriter(this.#steps)
-    writer.add(patch.steps)
-    this.#steps = writer.finish()
+    this.#steps = composed(this.#steps, patch.steps)
     this.value = this.value.patched(patch, 'replaced')
     this.value.inheritIndex(patch)
     this.#receiptBytes += receiptBytesOf(last)

@@ -25,6 +25,8 @@ export class LargeValues {
   /** The notes that have an index, with its size, from the least to the most recently used. */
   readonly #indexed = new Map<ValueNote, number>()
   #indexBytes = 0
+  /** The last preview of the running operation, and the steps of its patch. */
+  #preview: { readonly steps: Uint8Array; readonly value: LargeValue } | undefined
 
   constructor({ context, memory }: { readonly context: ReplicationContext; readonly memory: Buffers }) {
     this.context = context
@@ -40,6 +42,33 @@ export class LargeValues {
   give(buffer: Uint8Array): void {
     this.heldBytes = reduced(this.heldBytes, buffer.length, 'the bytes of large values')
     this.#memory.give(buffer)
+  }
+
+  /** Implements `PatchBase.preview`. If the patch continues that of the last preview, that one is changed in place. */
+  preview(base: LargeValue, patch: Patch): LargeValue {
+    const { steps, length, lastEdit } = patch
+    const last = this.#preview
+    if (last?.steps === steps) return last.value
+    let value: LargeValue
+    if (last !== undefined && last.steps === lastEdit?.earlier) {
+      value = last.value.patched({ steps: lastEdit.steps, length }, 'replaced')
+      value.inheritIndex({ base: last.value, steps: lastEdit.steps })
+    } else {
+      this.endPreview()
+      value = base.patched(patch, 'kept')
+      value.updateIndex(base.index?.copy(), steps)
+    }
+    this.#preview = { steps, value }
+    return value
+  }
+
+  /** Returns the buffer and the index of the last preview, if there is one. */
+  endPreview(): void {
+    if (this.#preview === undefined) return
+    const { value } = this.#preview
+    this.#preview = undefined
+    value.index = undefined
+    value.release()
   }
 
   /** Sets or removes the index of a note, and counts that as a use. */
@@ -121,6 +150,10 @@ export class LargeValue implements PatchBase {
     this.#values.setIndex(this.note, index)
   }
 
+  preview(patch: Patch): LargeValue {
+    return this.#values.preview(this, patch)
+  }
+
   allocate(bytes: number): Uint8Array {
     return this.#values.context.store.allocate(bytes)
   }
@@ -147,11 +180,15 @@ export class LargeValue implements PatchBase {
   }
 
   /** Takes over the index of the value of which a patch has made this one. */
-  inheritIndex({ base, steps }: Patch): void {
+  inheritIndex({ base, steps }: Pick<Patch, 'base' | 'steps'>): void {
     const { index } = base
-    if (index === undefined) return
-    base.index = undefined
-    if (this.keepsIndex && index.update(steps, this.value)) this.index = index
+    if (index !== undefined) base.index = undefined
+    this.updateIndex(index, steps)
+  }
+
+  /** Adapts an index to this value and keeps it. The steps lead from the value of the index to this one. */
+  updateIndex(index: ValueIndex | undefined, steps: Uint8Array): void {
+    if (this.keepsIndex && index?.update(steps, this.value)) this.index = index
   }
 
   /** Returns the buffer, unless that has been done already. */

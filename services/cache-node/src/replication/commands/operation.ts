@@ -166,8 +166,9 @@ export class Operations {
     }
   }
 
-  /** Returns the buffer of the large value that the last operation has read, unless a draft has taken it over. */
+  /** Returns the buffers that the last operation has used, except one that a draft has taken over. */
   release(): void {
+    this.#options.largeValues.endPreview()
     this.#large?.release()
     this.#large = undefined
   }
