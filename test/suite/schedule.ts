@@ -109,6 +109,7 @@ export const schedule: Schedule = {
     'sim/pubsub/shares',
     'sim/quick-probes',
     'sim/replication/joins',
+    'sim/replication/locks',
   ],
   manual: [
     // These have time limits that only a fast, idle machine meets.

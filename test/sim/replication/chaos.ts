@@ -38,8 +38,8 @@ export class Chaos {
 
   #arm(fault: Fault): void {
     const { when } = fault
-    if (when === undefined) return void this.#happen(fault)
-    this.#world.joins.onPhase(nameOf(when.node), when.phase, () => this.#after(when.afterMs, () => this.#happen(fault)))
+    if (when === undefined) return void this.inject(fault)
+    this.#world.joins.onPhase(nameOf(when.node), when.phase, () => this.#after(when.afterMs, () => this.inject(fault)))
   }
 
   /** Calls `run` after `ms`, unless the fault phase has ended by then. */
@@ -49,7 +49,8 @@ export class Chaos {
     })
   }
 
-  #happen(fault: Fault) {
+  /** Starts a fault now, whatever its `at` says. */
+  inject(fault: Fault) {
     const world = this.#world
     world.log(`fault ${JSON.stringify(fault)}`)
     world.count(fault.type)
