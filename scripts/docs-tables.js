@@ -38,7 +38,8 @@ function configTable() {
 /** Lists every code, except those that are never sent over HTTP and have a row in the SDK reference. */
 function errorsTable() {
   const sdkReference = readFileSync(new URL('../docs/sdk.md', import.meta.url), 'utf8')
-  const isSdkOnly = ([code, { status }]) => status === undefined && sdkReference.includes(`\n| \`${code}\` |`)
+  const isSdkOnly = ([code, { status }]) =>
+    status === undefined && new RegExp(`^\\| [^|]*\`${code}\``, 'm').test(sdkReference)
   const entries = Object.entries(errorTable).filter((entry) => !isSdkOnly(entry))
   const rows = entries.map(([code, { status, title, retryable, executed }]) => {
     return [`\`${code}\``, status ?? '–', title, retryable ? 'yes' : 'no', executed]

@@ -359,6 +359,8 @@ export class Cache<Value = unknown> {
    *
    * If the lock may be lost, the job's signal is aborted, and the call rejects with RINGHOLD_LOCK_LOST when the job has
    * ended. Two callers can still hold the lock at the same time: see docs/using-the-sdk.md#take-a-best-effort-lock.
+   *
+   * Any plain value at the key counts as a taken lock. A collection or a rate limiter rejects with RINGHOLD_NOT_A_LOCK.
    */
   withLock<T>(
     key: string,

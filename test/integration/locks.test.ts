@@ -61,6 +61,28 @@ test('a lock is lost if its key is deleted, and is not granted with too few copi
   await t.rejects(cutOff.withLock('report', never), { code: 'RINGHOLD_NO_NODES' })
 })
 
+test('a key that holds a collection or a limiter rejects and is left alone, and any plain value is a lock', async (t) => {
+  const client = await clientOf(t)
+  const never = () => t.fail('the job ran')
+  await client.hash('cart').set({ apples: '1' })
+  await client.memberSet('online').add('ada')
+  await client.sortedSet('scores').increment('ada')
+  await client.limiter('api', { limit: 1, periodMs: ttlMs }).consume('ada')
+  const found = { cart: /a hash/, online: /a set/, scores: /a sorted set/, 'api:ada': /limiter/ }
+  for (const [key, message] of Object.entries(found)) {
+    const before = await client.getBytes(key)
+    const { requests } = client.stats()
+    await t.rejects(client.withLock(key, never, { waitMs: patienceMs }), { code: 'RINGHOLD_NOT_A_LOCK', message })
+    t.equal(client.stats().requests - requests, 2, 'the call neither waits nor cleans up')
+    t.strictSame({ ...(await client.getBytes(key)), ttlMs }, { ...before, ttlMs })
+  }
+  const typed = client.cache('default', { codec: typedJson })
+  for (const [at, value] of ['token', 1, Buffer.from([255]), { since: new Date() }].entries()) {
+    await typed.set(`foreign-${at}`, value, { ifAbsent: true })
+    t.strictSame(await client.withLock(`foreign-${at}`, never), { acquired: false })
+  }
+})
+
 test('a job that waits for its own lock is a deadlock, but another call of the same client is not', async (t) => {
   const client = await clientOf(t)
   const options = { ttlMs, waitMs: patienceMs }

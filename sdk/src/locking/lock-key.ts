@@ -8,7 +8,13 @@ import type { ResultDecoder } from '../call/result-decoder.ts'
 import type { CallSettings } from '../call-options.ts'
 import { deleteCommand, getWithTagsCommand, setCommand, type Target } from '../commands.ts'
 import type { Engine } from '../engine.ts'
-import { type DeleteCommand, type GetCommand, RingholdError, type Version } from '../protocol/index.ts'
+import {
+  collectionTypeOf,
+  type DeleteCommand,
+  type GetCommand,
+  RingholdError,
+  type Version,
+} from '../protocol/index.ts'
 import { type SetResult, setDecoder } from '../results.ts'
 
 /** The parts of the client that locks use. */
@@ -31,6 +37,7 @@ export interface Grant {
 /** The entry that a lock's key holds. */
 interface StoredLock {
   readonly id: string
+  readonly contentType: string
   readonly version: Version
 }
 
@@ -41,12 +48,18 @@ const cleanUpEveryMs = 500
 /** The share of the TTL for which a holder trusts a write. The rest allows for clock drift, and lets the job stop. */
 const trustedShare = 0.9
 const idBytes = 36
+/**
+ * The start of the content types of collections and rate limiters. Any other value counts as a lock, because other code
+ * may take the same lock with a value of its own choice.
+ */
+const dataTypePrefix = 'application/vnd.ringhold.'
 
 const lockDecoder: ResultDecoder<GetCommand, StoredLock | undefined> = {
-  read: (outcome) =>
-    outcome.type === 'hit'
-      ? { id: Buffer.from(outcome.value.subarray(0, idBytes)).toString(), version: outcome.version }
-      : undefined,
+  read: (outcome) => {
+    if (outcome.type !== 'hit') return undefined
+    const { value, contentType, version } = outcome
+    return { id: Buffer.from(value.subarray(0, idBytes)).toString(), contentType, version }
+  },
   whenUnreachable: undefined,
 }
 
@@ -100,11 +113,13 @@ export class LockKey {
         }
         const stored = await this.read(signal)
         if (stored === undefined) continue
+        this.#checkType(stored)
         // The key has this attempt's own ID if a node has executed the write twice.
         if (stored.id !== id && !abandoned.has(stored.id)) return stored.id
         await this.#delete(stored.version, signal)
       } catch (error) {
         const known = error instanceof RingholdError && !signal.aborted ? error : undefined
+        if (known?.code === 'RINGHOLD_NOT_A_LOCK') throw error
         if (known?.code === 'RINGHOLD_TOO_FEW_COPIES') await this.release(id, known.facts.version)
         else if (result !== undefined) this.abandon(id)
         else if (known?.executed !== 'no') this.abandon(id, sentMs + this.settings.timeoutMs)
@@ -117,6 +132,12 @@ export class LockKey {
       advice: 'Raise `ttlMs`, which is in milliseconds.',
       executed: 'no',
     })
+  }
+
+  #checkType({ contentType }: StoredLock): void {
+    if (!contentType.startsWith(dataTypePrefix)) return
+    const found = collectionTypeOf(contentType)?.noun ?? `value of the type ${contentType}`
+    throw new RingholdError('RINGHOLD_NOT_A_LOCK', { detail: `the key of ${this.name} holds a ${found}` })
   }
 
   /** Stores the ID with a full TTL if the key has this version, or has no value if `ifVersion` is undefined. */

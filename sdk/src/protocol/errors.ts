@@ -247,6 +247,7 @@ export const errorTable = {
     'A call waits for its own result',
     'Do not wait for `getOrSet` of a key inside its own loader, or for `update` of a key inside its own update.',
   ),
+  RINGHOLD_NOT_A_LOCK: entry(undefined, 'The stored value is not a lock', 'Give the lock a key of its own.'),
   RINGHOLD_LOCK_LOST: entry(
     undefined,
     'The lock was lost while its job ran',
