@@ -121,6 +121,8 @@ function applyNext(
     if (command.apply === undefined) throw new CommandError(`ERR '${command.name}' is not a command on one key`)
     const reply = command.apply(state, { command, request })
     checkGroupTtl(entry, state)
+    // A command that follows a change reads a preview, which the next command may overwrite.
+    if (reply instanceof Uint8Array && entry?.patch?.isUnchanged === false) return new Uint8Array(reply)
     return flatten(reply, program.protocol, state)
   } catch (error) {
     state.entry = entry

@@ -50,6 +50,7 @@ export interface Found {
   readonly offsets: IntegerArray
 }
 
+/** The bytes that an instance returns are valid only until the next command, which may change them in place. */
 export class StoredCollection {
   /** The number of elements, which is 0 if the key does not exist. */
   readonly size: number
@@ -86,7 +87,7 @@ export class StoredCollection {
     this.#starts[size] = this.sparse.length
   }
 
-  /** The whole value. Like `sparse` and `elements`, it is valid only until the next command. */
+  /** The whole value. */
   get bytes(): Uint8Array {
     return this.elements(0, this.size)
   }
@@ -154,12 +155,6 @@ export class StoredCollection {
   protected load(rank: number): number {
     this.#source?.load(this.startOf(rank), this.startOf(rank + 1))
     return this.startOf(rank)
-  }
-
-  /** Returns a loaded range of the value as a reply, which stays valid until the operation ends. */
-  protected lasting(from: number, to: number): Uint8Array {
-    const bytes = this.sparse.subarray(from, to)
-    return this.#source === undefined || this.#source === this.#patch?.base ? bytes : new Uint8Array(bytes)
   }
 
   /** Returns an editor for the next value, which has `length` bytes. */

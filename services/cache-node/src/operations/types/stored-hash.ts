@@ -31,7 +31,7 @@ export class StoredHash extends StoredCollection {
   /** Returns the value of the first field, or null if the hash does not have the field. */
   get({ offsets }: Found): Uint8Array | null {
     const at = offsets[0] as number
-    return at < 0 ? null : this.lasting(hashItemEnd(this.sparse, at) + headBytes, this.endOf(at))
+    return at < 0 ? null : this.sparse.subarray(hashItemEnd(this.sparse, at) + headBytes, this.endOf(at))
   }
 
   /** Returns a value or a null for each name in the request. */

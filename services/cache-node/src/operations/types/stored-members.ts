@@ -60,7 +60,7 @@ export class StoredMembers extends StoredCollection {
 
   memberOf(rank: number): Uint8Array {
     const at = this.load(rank)
-    return this.lasting(at + headBytes, hashItemEnd(this.sparse, at))
+    return this.sparse.subarray(at + headBytes, hashItemEnd(this.sparse, at))
   }
 
   scoreOf(rank: number): number {

@@ -166,9 +166,8 @@ export class Operations {
     }
   }
 
-  /** Returns the buffers that the last operation has used, except one that a draft has taken over. */
+  /** Returns the buffer of the large value that the last operation has read, unless a draft has taken it over. */
   release(): void {
-    this.#options.largeValues.endPreview()
     this.#large?.release()
     this.#large = undefined
   }
@@ -182,7 +181,11 @@ export class Operations {
   }
 
   #run(command: NodeCommand, entry: OperationEntry | undefined): OperationResult {
-    return this.#options.operate(command.operation as Uint8Array, entry, this.#context)
+    try {
+      return this.#options.operate(command.operation as Uint8Array, entry, this.#context)
+    } finally {
+      this.#options.largeValues.endPreview()
+    }
   }
 
   /**
