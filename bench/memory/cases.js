@@ -7,11 +7,13 @@
  * @property {'stream' | 'post' | 'rest'} [transport]
  * @property {'large'} [cache] The cache that allows values of 8 MiB.
  * @property {string} [batch] The name of a workload in redis-workloads.js, for a load that uses the Redis port.
+ * @property {boolean} [mayOverload] Whether timeouts are only reported, even if the load runs alone.
  *
  * @typedef {object} Case
  * @property {string} name
  * @property {number} nodes
  * @property {Record<string, Load>} loads They run at the same time, each in its own process.
+ * @property {Record<string, Load>} [afterwards] These run on the same nodes once `loads` have ended.
  */
 
 /**
@@ -32,11 +34,14 @@ export const loads = {
   'script-cache': { clients: 8, batch: 'sources' },
 }
 
+/** This load cannot run beside the others, because they do not allow for a failover. */
+const paused = { clients: 200, batch: 'paused', mayOverload: true }
+
 const alone = (name, nodes, load) => ({ name: `${name}, alone`, nodes, loads: { load } })
 
 /** @type {readonly Case[]} */
 export const cases = [
-  { name: 'all loads together', nodes: 3, loads },
+  { name: 'all loads together', nodes: 3, loads, afterwards: { paused } },
   alone('64 calls over 4 streams', 1, { clients: 4, inFlight: 16, transport: 'stream' }),
   alone('64 calls over 64 streams', 1, { clients: 64, inFlight: 1, transport: 'stream' }),
   alone('512 calls over 64 streams', 1, { clients: 64, inFlight: 8, transport: 'stream' }),
@@ -49,6 +54,7 @@ export const cases = [
     alone(`Redis ${batch}, three nodes`, 3, { clients: 24, batch }),
   ]),
   alone('Redis, 1,000 clients, three nodes', 3, loads.connections),
+  alone('Redis, large hashes with a paused replica', 3, paused),
 ]
 
 /** Returns the number of connections that a load opens to the node with this index. */

@@ -55,5 +55,6 @@ export async function startFleet({ count, memory, hasTls, folder }) {
     return topologies.every(({ members, ring }) => members.length === count && ring === topologies[0].ring)
   }, 'the nodes agree')
   await dispatcher.close()
-  return { nodes, settings: { urls, respPort: ports[2 * count], tls, tokens } }
+  const pids = children.map(({ pid }) => pid)
+  return { nodes, settings: { urls, pids, respPort: ports[2 * count], tls, tokens } }
 }

@@ -1,12 +1,13 @@
 #!/usr/bin/env node
 /**
  * Measures the peak resident memory (VmHWM) of full nodes under load, and compares it with the formula in
- * docs/configuration.md#memory. By default, all loads of cases.js run at the same time. `--loads` chooses some of them,
- * which shows what each one costs. `--case` runs the cases whose name contains a text, and `--case ''` runs them all.
+ * docs/configuration.md#memory. By default, all loads of cases.js run at the same time, followed by the one that pauses
+ * a replica. `--loads` chooses some of the former, which shows what each one costs. `--case` runs the cases whose name
+ * contains a text, and `--case ''` runs them all.
  *
  * Requires Linux for /proc. Every value that is read is verified byte by byte. Exits with code 1 if a node exceeds the
  * formula or exits, or if a client sees a wrong value, a failed call or a closed connection. Several loads together
- * can overload the machine, so their timeouts are only reported. Every call must still end.
+ * can overload the machine, so their timeouts are only reported, like those of a pause. Every call must still end.
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -43,7 +44,7 @@ if (chosen.length === 0) giveUp(usage, `No case has "${values.case}" in its name
 
 const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
 process.on('exit', () => rmSync(folder, { recursive: true }))
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => process.exit(1))
 
 let isWrong = false
 console.log(`Node ${process.version}, ${seconds} s each${values.tls ? ', with TLS' : ''}`)
@@ -57,23 +58,14 @@ function caseOf(names) {
   return { name: names, nodes: cases[0].nodes, loads: Object.fromEntries(names.split(',').map(loadOf)) }
 }
 
-async function run({ name, nodes: count, loads }, memory) {
+async function run({ name, nodes: count, loads, afterwards = {} }, memory) {
   console.log(`\n${memory}, ${name}`)
   const memoryBytes = bytesOf(memory) ?? giveUp(usage, `${memory} is not a size.`)
   const { nodes, settings } = await startFleet({ count, memory, hasTls: values.tls, folder })
   const fillBytes = (1.2 * memoryBytes * count) / Math.min(2, count)
   const filler = await prepared({ ...settings, name: 'fill', batch: 'fill', clients: 1, fillBytes })
   const full = nodes.children.map(peakBytesOf)
-  const mayOverload = Object.keys(loads).length > 1
-  const clients = await Promise.all(
-    Object.entries(loads).map(([name, load]) =>
-      prepared({ ...settings, ...load, name, memoryMiB: memoryBytes / mebibyte, mayOverload }),
-    ),
-  )
-  const results = await Promise.all(
-    clients.map((client) => ask(client, { seconds, drainSeconds: Number(values.drain) })),
-  )
-  for (const [index, name] of Object.keys(loads).entries()) reportLoad(name, results[index])
+  for (const each of [loads, afterwards]) await runTogether(each, { ...settings, memoryMiB: memoryBytes / mebibyte })
   for (const [index, child] of nodes.children.entries()) {
     const connections = Object.values(loads).reduce((sum, load) => sum + connectionsOf(load, index), 0)
     const [peak, bound] = [peakBytesOf(child), containerBytesFor(memoryBytes, connections, values.tls)]
@@ -83,7 +75,20 @@ async function run({ name, nodes: count, loads }, memory) {
       `  node-${index + 1}        peak ${mib(peak)} MiB, ${mib(full[index])} when full, formula ${mib(bound)} with ${connections} connections${verdict}`,
     )
   }
-  await new Servers([], [filler, ...clients, ...nodes.children]).stop()
+  await new Servers([], [filler, ...nodes.children]).stop()
+}
+
+/** Runs loads at the same time, reports their results, and closes their connections. */
+async function runTogether(loads, settings) {
+  const mayOverload = Object.keys(loads).length > 1
+  const clients = await Promise.all(
+    Object.entries(loads).map(([name, load]) => prepared({ ...settings, mayOverload, ...load, name })),
+  )
+  const results = await Promise.all(
+    clients.map((client) => ask(client, { seconds, drainSeconds: Number(values.drain) })),
+  )
+  for (const [index, name] of Object.keys(loads).entries()) reportLoad(name, results[index])
+  await new Servers([], clients).stop()
 }
 
 function reportLoad(name, result) {

@@ -1,5 +1,6 @@
 /** What the Redis clients of the memory benchmark send. Each client calls `prepare` once, and then `round` repeatedly. */
 import { itemsOf } from '../../test/support/dist/resp-connection.js'
+import { pausedReplica } from './paused-replica.js'
 
 const times = (length, make) => Array.from({ length }, (_, at) => make(at))
 const pairs = (prefix, value) => times(12, (at) => [`${prefix}:${at}`, value])
@@ -60,6 +61,7 @@ export const workloads = {
     ...times(400_000, (at) => ['SET', at === 0 ? `${prefix}:0` : `t:${at % 100_000}`, value]),
     ['EXEC'],
   ]),
+  paused: pausedReplica,
   fill: {
     async prepare({ send }, { fillBytes }) {
       const value = 'f'.repeat(100_000)
