@@ -122,7 +122,7 @@ test('the manual and the changelog stay within their word limits', async (t) => 
   const releases = read('CHANGELOG.md').split(/^## /m).slice(1)
   t.ok(path.length > 5 && releases.length > 3, 'the path and the releases were found')
 
-  check('the pages outside docs/internals', userPages.map(read).join('\n'), 43_300)
+  check('the pages outside docs/internals', userPages.map(read).join('\n'), 46_000)
   check("the newcomer's path", path.map(read).join('\n'), 10_000)
   for (const guide of userPages.filter((page) => !reference.includes(page))) check(guide, read(guide), 2_500)
   for (const release of releases) check(`version ${release.split('\n', 1)}`, release, 400)

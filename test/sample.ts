@@ -13,10 +13,3 @@ export function sampledRuns(runs: number): number {
 export function sampledCases<T>(cases: readonly T[]): T[] {
   return cases.filter((_, index) => index % step === 0)
 }
-
-/** Returns the part of the cases that CI runs for this commit, such as `ROTATION=2/3`, or all if it is not set. */
-export function rotated<T>(cases: readonly T[], rotation = process.env.ROTATION ?? '1/1'): T[] {
-  const [part = 0, parts = 0] = /^\d+\/\d+$/.test(rotation) ? rotation.split('/').map(Number) : []
-  if (part < 1 || part > parts) throw new TypeError(`ROTATION must name a part such as 2/3, not "${rotation}"`)
-  return cases.filter((_, index) => index % parts === part - 1)
-}

@@ -3,17 +3,11 @@ import t, { type Test, test } from 'tap'
 import { Network } from '#chaos/network.js'
 import { tableOf } from '#chaos/per-second.js'
 import { type Run, runScenario } from '#chaos/scenario.js'
-import { scenarioOf, scenarios } from '#chaos/scenarios/index.js'
-import { rotated } from '../sample.ts'
+import { scenarioOf } from '#chaos/scenarios/index.js'
 
 /** Timeout per scenario. It is many times the duration on an idle machine. */
 const timeoutMs = 600_000
 const isNetworkPossible = await Network.isPossible()
-
-/** Returns the names of the scenarios in a part of CI's rotation. The default part is that of `ROTATION`. */
-export function scenariosOfPart(rotation?: string): string[] {
-  return rotated(scenarios, rotation).map(({ name }) => name)
-}
 
 /**
  * Registers the named scenarios as tests that run one at a time. Those that need a virtual network are skipped if this

@@ -6,13 +6,15 @@ import { endNode } from '../node/end-node.ts'
 const sharedFleets = new Map<number, Promise<readonly CacheNode[]>>()
 
 /**
- * Returns a settled fleet that the tests of this process share, after clearing its default cache. A test that changes
+ * Returns a settled fleet that the tests of this file share, after clearing its default cache. A test that changes
  * the nodes or reads their statistics needs `startFleet` instead.
  */
 export async function sharedFleet(count: number): Promise<readonly CacheNode[]> {
-  const started = sharedFleets.get(count) ?? startFleet(root, count)
-  sharedFleets.set(count, started)
-  const nodes = await started
+  if (!sharedFleets.has(count)) {
+    sharedFleets.set(count, startFleet(root, count))
+    root.teardown(() => sharedFleets.delete(count))
+  }
+  const nodes = await (sharedFleets.get(count) as Promise<readonly CacheNode[]>)
   await settle(nodes)
   const reply = await fetch(`${nodes[0]?.clientUrl}/v1/caches/default/keys`, { method: 'DELETE' })
   if (!reply.ok) throw new Error(`could not clear the shared fleet: ${await reply.text()}`)

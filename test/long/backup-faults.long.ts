@@ -17,7 +17,6 @@ import { plainNode } from '#support/plain-node.js'
 import { until } from '#support/until.js'
 import { keysIn, numbered } from '../cli/backup/backup-fleet.ts'
 import { stateFolder } from '../cli/ringhold.ts'
-import { rotated } from '../sample.ts'
 import { seedsFrom } from '../sim/plans.ts'
 import { seededRandom } from '../sim/random.ts'
 import { releasedNode, releases } from './released-build.ts'
@@ -141,7 +140,7 @@ async function freeze(node: NodeProcess, nodes: readonly NodeProcess[]): Promise
 }
 
 const firstSeed = Number(process.env.BACKUP_SEED ?? 0)
-for (const seed of rotated(seedsFrom(firstSeed, Number(process.env.BACKUP_SEEDS ?? 12)))) {
+for (const seed of seedsFrom(firstSeed, Number(process.env.BACKUP_SEEDS ?? 12))) {
   const plan = planOf(seed)
   test(`seed ${seed}: a backup is complete or fails, in ${JSON.stringify(plan)}`, { timeout: 300_000 }, async (t) => {
     const code = await backUp(t, plan)
@@ -188,7 +187,7 @@ const namedPlans: readonly (readonly [
     { ...oldestFleet, steps: [step('leave', 0), step('planned restart', 1)] },
   ],
 ]
-for (const [rule, code, plan, env] of rotated(namedPlans)) {
+for (const [rule, code, plan, env] of namedPlans) {
   test(`during a backup, ${rule}`, { timeout: 600_000 }, async (t) => {
     t.equal(
       await backUp(t, { size: 2, copies: 2, steps: [], isSimultaneous: false, isBlind: true, ...plan }, env),

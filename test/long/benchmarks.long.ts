@@ -6,7 +6,6 @@ import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import t, { type Test, test } from 'tap'
 import { plainNode } from '#support/plain-node.js'
-import { rotated } from '../sample.ts'
 
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../../..')
@@ -26,7 +25,7 @@ const benchmarks = {
   store: ['--quick', '--only=flood'],
 }
 
-for (const [name, words] of rotated(Object.entries(benchmarks))) {
+for (const [name, words] of Object.entries(benchmarks)) {
   test(`npm run bench -- ${name} prints measurements`, { timeout }, async (t) => {
     const { stdout } = await run('env', [...plainNode, 'bench/main.js', name, ...words], { cwd: root })
     t.match(stdout, /\d/)

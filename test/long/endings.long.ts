@@ -1,19 +1,18 @@
-/** Checks the table in cli/endings.ts, of which CI runs a fifth. The last test needs Linux with user namespaces. */
+/** Checks the table in cli/endings.ts. The last test needs Linux with user namespaces. */
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { test } from 'tap'
 import { keysIn } from '../cli/backup/backup-fleet.ts'
 import { checkClosed, checkFailsClosed, checkSignal, cli, tableCommands, watched } from '../cli/endings.ts'
 import { called, startFleet, stateFolder } from '../cli/ringhold.ts'
-import { rotated } from '../sample.ts'
 
 const streams = ['stdout', 'stderr'] as const
 /** These rows stay together, because each needs the fleet that the one before it leaves. */
 const fleetChanges = ['add', 'kill', 'stop', 'start']
-const commands = rotated([
+const commands = [
   ...tableCommands.filter((name) => !fleetChanges.includes(name)).map((name) => [name]),
   fleetChanges,
-]).flat()
+].flat()
 
 test('every command does its work with a closed stream', async (t) => {
   const fleet = await startFleet(t, ['--nodes', '1', '--no-console'])

@@ -1,3 +1,4 @@
-import { scenariosOfPart, testScenarios } from '../chaos/scenario-tests.ts'
+import { scenarios } from '#chaos/scenarios/index.js'
+import { testScenarios } from '../chaos/scenario-tests.ts'
 
-testScenarios(...scenariosOfPart())
+testScenarios(...scenarios.map(({ name }) => name))

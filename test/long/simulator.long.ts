@@ -1,5 +1,4 @@
 import t, { test } from 'tap'
-import { rotated } from '../sample.ts'
 import { holdIn, seedsFrom } from '../sim/plans.ts'
 import { keptPlans } from '../sim/replication/kept-plans.ts'
 import { knownLimits } from '../sim/replication/known-limits.ts'
@@ -23,10 +22,10 @@ function firstBreaches(plan: Plan): { seed?: number; breaches: readonly string[]
 }
 
 test('regression plans violate no invariant', { timeout }, (t) =>
-  holdIn(t, { seeds: rotated(Object.keys(keptPlans)), times: 1 }),
+  holdIn(t, { seeds: Object.keys(keptPlans), times: 1 }),
 )
 
-for (const [reason, { plan, breach }] of rotated(Object.entries(knownLimits))) {
+for (const [reason, { plan, breach }] of Object.entries(knownLimits)) {
   test(`a known limitation violates only the expected invariant: ${reason}`, { timeout }, async (t) => {
     const { seed, breaches } = firstBreaches(plan)
     t.ok(breaches.length > 0 && breaches.every((each) => breach.test(each)), 'it is still violated', { seed, breaches })
@@ -34,6 +33,4 @@ for (const [reason, { plan, breach }] of rotated(Object.entries(knownLimits))) {
 }
 
 // The seeds above 300 also change collections and use rate limiters.
-test('generated plans violate no invariant', { timeout }, (t) =>
-  holdIn(t, { seeds: rotated(seedsFrom(31, 300)), times: 1 }),
-)
+test('generated plans violate no invariant', { timeout }, (t) => holdIn(t, { seeds: seedsFrom(31, 300), times: 1 }))

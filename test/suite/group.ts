@@ -1,21 +1,55 @@
 /**
  * Runs the compiled test files that GROUP_FILES lists in one process, because starting a process and loading the
  * packages takes longer than most tests, and so does compiling their code.
+ *
+ * Each file is loaded, run and ended before the next one is loaded. A teardown that a file registers at its top level
+ * runs at the end of that file, so its fleets cannot disturb the tests of another.
  */
+import { readFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
+import fc from 'fast-check'
 import tap, { test } from 'tap'
 import '#support/self-checks.js'
+import { seed } from '../seed.ts'
 import { reportProgress } from './progress.ts'
 
 // The files are not arguments, because tap makes the name of each `t.testdir()` from the arguments.
 const files: string[] = JSON.parse(process.env.GROUP_FILES ?? '[]')
+// Some tests replace the clocks.
+const now = performance.now.bind(performance)
+const teardowns: (() => unknown)[] = []
 
+fc.configureGlobal({ seed })
 reportProgress(tap)
+tap.teardown = (teardown) => void teardowns.push(teardown)
 
-if (files.length === 1) await import(pathToFileURL(files[0] as string).href)
-else {
-  // This test lasts until all files are loaded. Otherwise tap could end while a file waits at a top-level `await`.
-  test('all files of the group load', async (t) => {
-    for (const file of files) await t.resolves(import(pathToFileURL(file).href), file)
+for (const file of files) await runFile(file)
+
+/** Runs the tests of a file and its teardowns, and prints the comment from which run-group.ts reads their cost. */
+async function runFile(file: string): Promise<void> {
+  const since = { wallMs: now(), cpuMs: cpuMs() }
+  const errors: unknown[] = []
+  await import(pathToFileURL(file).href).catch((error) => errors.push(error))
+  // tap runs one test at a time, so this one starts when those of the file have ended.
+  await test(`${file} loads and ends`, async (t) => {
+    for (let teardown = teardowns.pop(); teardown !== undefined; teardown = teardowns.pop())
+      await Promise.resolve()
+        .then(teardown)
+        .catch((error) => errors.push(error))
+    t.error(errors[0], 'without an error')
   })
+  tap.comment(`cost: ${Math.round(now() - since.wallMs)} ${Math.round(cpuMs() - since.cpuMs)} ${file}`)
+}
+
+/** Returns the CPU time of this process. On Linux, it includes that of the child processes that have exited. */
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage()
+  if (process.platform !== 'linux') return (user + system) / 1_000
+  // `cutime` and `cstime` are the 14th and 15th field after the program's name, in hundredths of a second.
+  const stat = readFileSync('/proc/self/stat', 'utf8')
+  const [childUser, childSystem] = stat
+    .slice(stat.lastIndexOf(') ') + 2)
+    .split(' ')
+    .slice(13, 15)
+  return (user + system) / 1_000 + 10 * (Number(childUser) + Number(childSystem))
 }

@@ -10,7 +10,6 @@ import { join, relative, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import {
   filesOfArea,
-  filesOfPart,
   filesOfTier,
   type Group,
   groupsOf,
@@ -131,7 +130,7 @@ function plan(): { groups: Group[]; isSampled: boolean } {
     areas.length === 0
       ? filesOfTier(files, tier, schedule)
       : areas.flatMap((area) => filesOfArea(files, area.startsWith(root) ? relative(root, area) : area))
-  const groups = groupsOf(filesOfPart(chosen, schedule), schedule).filter(({ lane }) => lane === (values.lane ?? lane))
+  const groups = groupsOf(chosen, schedule).filter(({ lane }) => lane === (values.lane ?? lane))
   if (groups.length === 0) throw new PlanError(`none of the chosen tests runs in the lane ${values.lane}`)
   if (values.list) exitWith(groups.flatMap(({ files }) => files.map((file) => `test/${file}.ts`)).join('\n'))
   return { groups, isSampled: areas.length === 0 && tier === 'quick' && !process.env.ALL_CASES }

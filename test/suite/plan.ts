@@ -3,7 +3,6 @@
  * test/ without `.ts`, such as `sdk/cache.test`. The last part of that name is its kind.
  */
 import { posix } from 'node:path'
-import { rotated } from '../sample.ts'
 
 /** The lanes in which tests run. The `exclusive` lane runs first, and the other two then run side by side. */
 export const lanes = ['exclusive', 'real-time', 'virtual-time'] as const
@@ -18,8 +17,6 @@ export interface Schedule {
   readonly slow: readonly string[]
   /** Long tests that CI does not run. */
   readonly manual: readonly string[]
-  /** Tests that CI runs in only one part of its rotation. The entries go to the parts in turn. */
-  readonly rotating: readonly string[]
   /** Tests that need the machine to themselves, because nodes must react in time. Long tests do by default. */
   readonly exclusive: readonly string[]
   /** Long tests that may share the machine. */
@@ -82,12 +79,6 @@ export function filesOfArea(files: readonly string[], area: string): string[] {
   throw new PlanError(
     `there are no tests in ${JSON.stringify(area)}; name a file or a folder below test/: ${[...folders].join(', ')}`,
   )
-}
-
-/** Removes the files that belong to other parts of the rotation, such as `2/5`. Without a rotation, all files stay. */
-export function filesOfPart(files: readonly string[], schedule: Schedule, rotation?: string): string[] {
-  const own = rotated(schedule.rotating, rotation)
-  return files.filter((file) => !isListed(file, schedule.rotating) || isListed(file, own))
 }
 
 /** Divides files into processes, in the order in which those should start. */

@@ -122,20 +122,6 @@ export const schedule: Schedule = {
     // This takes over a minute and 13 processes. sdk/locking checks the same rules in virtual time.
     'long/locks',
   ],
-  rotating: [
-    'long/one-address',
-    'packages/consumers',
-    'packages/next',
-    'packages/examples',
-    'docker/tls',
-    'redis/haproxy',
-    'long/backup',
-    'redis/proxies',
-    'packages/release',
-    'long/classic-exercise',
-    'docker/backup',
-    'long/secret',
-  ],
   exclusive: ['chaos/under-load', 'end-to-end/changes', 'redis/script-failover'],
   tolerant: [
     'contract',

@@ -2,17 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve, sep } from 'node:path'
 import { type Test, test } from 'tap'
 import { patienceMs } from '#support/until.js'
-import { rotated } from '../sample.ts'
-import {
-  filesOfArea,
-  filesOfPart,
-  filesOfTier,
-  groupsOf,
-  isListed,
-  kindOf,
-  type Schedule,
-  testFilesIn,
-} from './plan.ts'
+import { filesOfArea, filesOfTier, groupsOf, isListed, kindOf, type Schedule, testFilesIn } from './plan.ts'
 import { type Result, runGroup } from './run-group.ts'
 import { schedule } from './schedule.ts'
 import type { WatchdogLimits } from './watchdog.ts'
@@ -25,7 +15,6 @@ const paths = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8
 const example: Schedule = {
   slow: ['a/slow'],
   manual: ['long/manual'],
-  rotating: ['long/new', 'docker'],
   exclusive: [],
   tolerant: [],
   virtualTime: ['b'],
@@ -65,18 +54,6 @@ test('the tests of a folder share a process, and a new long test has the machine
     { name: 'a/timers', lane: 'real-time', files: ['a/timers.test'] },
     { name: 'long/new', lane: 'exclusive', files: ['long/new.long'] },
   ])
-})
-
-test('the parts of a rotation together have every case once', async (t) => {
-  const cases = [1, 2, 3, 4, 5, 6, 7]
-  t.strictSame(['1/3', '2/3', '3/3'].flatMap((part) => rotated(cases, part)).sort(), cases)
-  t.strictSame(rotated(cases, '1/1'), cases)
-  for (const part of ['0/3', '4/3', 'all']) t.throws(() => rotated(cases, part), /ROTATION must name a part/, part)
-})
-
-test('a rotating file runs in one part, and every other file in all', async (t) => {
-  const leftOut = (part: string) => files.filter((file) => !filesOfPart(files, example, part).includes(file))
-  t.strictSame(['1/2', '2/2', '1/1'].map(leftOut), [['docker/tls.docker'], ['long/new.long'], []])
 })
 
 test('every entry of the schedule names existing tests', async (t) => {

@@ -5,7 +5,6 @@ import { readFileSync } from 'node:fs'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { test } from 'tap'
-import { rotated } from '../../sample.ts'
 import type { Plant } from '../../sim/replication/plant-hook.ts'
 
 const leaks: Record<string, Plant> = {
@@ -71,13 +70,13 @@ async function runWith(plant: Plant): Promise<{ readonly code: unknown; readonly
   return { code, output }
 }
 
-for (const [name, plant] of rotated(Object.entries(leaks))) {
+for (const [name, plant] of Object.entries(leaks)) {
   test(`a leak is caught: ${name}`, { timeout: 400_000 }, async (t) => {
     t.match(await runWith(plant), { code: 1, output: /not ok \d+ - nothing is borrowed/ })
   })
 }
 
-for (const [name, plant] of rotated(Object.entries(usesAfterRelease))) {
+for (const [name, plant] of Object.entries(usesAfterRelease)) {
   test(`a use after release is caught: ${name}`, { timeout: 400_000 }, async (t) => {
     t.match(await runWith(plant), {
       code: 1,

@@ -2,7 +2,6 @@
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import t, { test } from 'tap'
-import { rotated } from '../../sample.ts'
 import { overflowingPartition, overflowingTags } from './kept-plans.ts'
 import { tinyFrom } from './plan.ts'
 import { clockBugs, plantedBugs } from './planted-bugs.ts'
@@ -21,7 +20,7 @@ for (const { name, ...plant } of clockBugs) {
   })
 }
 
-for (const { name, seed = 1, ...plant } of rotated(plantedBugs)) {
+for (const { name, seed = 1, ...plant } of plantedBugs) {
   test(`the simulator catches: ${name}`, { timeout: 900_000 }, async (t) => {
     const isTiny = typeof seed === 'number' ? seed >= tinyFrom : [overflowingPartition, overflowingTags].includes(seed)
     const first = isTiny ? tinyFrom + 1 : 1
