@@ -8,7 +8,7 @@
 # To customize the deployment, create your own kustomization with this folder as a resource:
 #
 #     resources: [PATH/deploy/kubernetes]
-#     images: [{ name: ringhold-node, newName: registry.example/ringhold-node, newTag: 0.5.0 }]
+#     images: [{ name: ringhold-node, newName: registry.example/ringhold-node, newTag: 0.6.0 }]
 #     replicas: [{ name: ringhold, count: 5 }]
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
