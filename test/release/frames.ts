@@ -13,7 +13,6 @@ import { PeerWriter } from '#node/replication/wire/peer-writer.js'
 import { encodeRecords } from '#node/replication/wire/records.js'
 import type { Member } from '#sdk/membership/index.js'
 import {
-  allCapabilities,
   type ByteCommand,
   defaultLimits,
   FrameWriter,
@@ -227,7 +226,7 @@ export const id = 7
 
 export const gossipFrames = gossipProtocol({ bytesSent: 0, bytesReceived: 0 })
 const newWriter = () => new FrameWriter()
-const newPeerWriter = () => Object.assign(new PeerWriter(), { peerCapabilities: allCapabilities })
+const newPeerWriter = () => new PeerWriter()
 
 /** Encodes every sample frame with the current build and returns the hex strings by title. */
 export function framesToday(): Record<string, string> {

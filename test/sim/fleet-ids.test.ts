@@ -15,7 +15,7 @@ function idsOf(process: SimProcess): readonly string[] {
 /** Runs the fleet until the processes see each other alive and have the same IDs, and returns those IDs. */
 function agreedIds(fleet: SimFleet, among = fleet.up): readonly string[] {
   const names = among.map(({ name }) => name)
-  const lists = () => new Set(among.filter((each) => !each.ignoresFleetIds).map((each) => idsOf(each).join()))
+  const lists = () => new Set(among.map((each) => idsOf(each).join()))
   if (fleet.msUntil(() => fleet.agreed(names, among) && lists().size <= 1, 30_000) === undefined)
     throw new Error(`no agreement on ${[...lists()].join(' or ')}: ${describe(among)}`)
   return [...lists()].flatMap((list) => list.split(','))
@@ -114,33 +114,6 @@ test('both sides of a network partition keep the IDs, even if a node restarts me
     fleet.heal()
     t.strictSame(agreedIds(fleet), ids, say('after the partition'))
   })
-})
-
-test('a fleet gets one ID during an upgrade, and keeps it if its only upgraded node restarts', async (t) => {
-  underSeeds(t, 5, (seed, say) => {
-    const fleet = new SimFleet({ seed })
-    for (const name of five) fleet.start(name, { seeds: three.map(urlOf), ignoresFleetIds: true })
-    agreedIds(fleet)
-    restart(fleet, 'node-5', three)
-    const ids = agreedIds(fleet)
-    t.equal(ids.length, 1, say('the first upgraded node creates an ID'))
-    for (const name of ['node-5', 'node-4', 'node-3', 'node-2', 'node-1']) {
-      restart(fleet, name, three)
-      const now = agreedIds(fleet)
-      t.ok(name === 'node-5' ? now.join() === ids.join() : now.includes(ids[0] as string), say(`after ${name}`))
-    }
-  })
-})
-
-test('upgraded nodes that are connected only through an older node have the same ID', async (t) => {
-  const fleet = new SimFleet({ seed: 1 })
-  fleet.start('old', { ignoresFleetIds: true })
-  fleet.cut(['a'], ['b'])
-  const nodes = ['a', 'b'].map((name) => fleet.start(name, { seeds: [urlOf('old')] }))
-  fleet.run(2_000)
-  const [a, b] = nodes.map(idsOf)
-  t.equal(a?.length, 1)
-  t.strictSame(b, a)
 })
 
 test('IDs do not reach a fleet of another name that takes over the address of a member', async (t) => {

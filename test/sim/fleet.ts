@@ -98,8 +98,6 @@ export class SimFleet {
       fleet?: string
       copies?: number
       defersEntry?: boolean
-      /** Whether the messages of the process lack fleet IDs, like those of version 0.4.0. */
-      ignoresFleetIds?: boolean
     } = {},
   ): SimProcess {
     const process = this.create(name, options)
@@ -117,7 +115,6 @@ export class SimFleet {
       fleet = 'sim',
       copies = 2,
       defersEntry = false,
-      ignoresFleetIds = false,
     }: Parameters<SimFleet['start']>[1] = {},
   ): SimProcess {
     const instance = Math.floor(this.random() * 2 ** 32).toString(16)
@@ -137,7 +134,6 @@ export class SimFleet {
       ...(this.#options.settings && { settings: this.#options.settings }),
     })
     const process = new SimProcess(this, { name, url, instance, membership })
-    process.ignoresFleetIds = ignoresFleetIds
     this.processes.push(process)
     this.byUrl.set(url, process)
     return process
@@ -245,7 +241,6 @@ export class SimProcess {
   readonly membership: Membership
   readonly clock: NodeClock
   condition: Condition = 'up'
-  ignoresFleetIds = false
   onRequest: ((message: PeerMessage) => void) | undefined
   /** The effects that the process emitted, with their times. Network effects and log lines are left out. */
   readonly recordedEffects: RecordedEffect[] = []
@@ -423,7 +418,7 @@ export class SimProcess {
 
   /** Counts the bytes of an outgoing message, and returns the message as the receiver would parse it. */
   #send(message: PeerMessage): PeerMessage {
-    const json = JSON.stringify(this.ignoresFleetIds ? { ...message, fleetIds: undefined } : message)
+    const json = JSON.stringify(message)
     const bytes = Buffer.byteLength(json)
     this.bytesSent += bytes
     this.messagesSent++

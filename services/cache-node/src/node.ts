@@ -222,7 +222,6 @@ export class CacheNode {
       counters: this.counters,
       random: Math.random,
       readiness: (now) => this.readiness(now),
-      capabilitiesOf: (member) => this.replicator.capabilitiesOf(member),
       memory: this.accounts.pool,
       largeCollections: this.largeCollections,
       operate: (program, entry, context) => {

@@ -1,6 +1,7 @@
 import { connect, Socket } from 'node:net'
+import { allCapabilities, capabilities } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { headersTo, requiredCapabilities } from '#node/peers/replication-protocol.js'
+import { headersTo } from '#node/peers/replication-protocol.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply } from '#node/replication/wire/messages.js'
@@ -152,7 +153,7 @@ test('a malformed request gets a coded error and closes only its own connection'
       text += chunk.toString('latin1')
     })
     socket.on('close', () => resolve(text))
-    socket.write(`GET /v1/peer/stream HTTP/1.1\r\nHost: b\r\n${headers}Ringhold-Knows: ${requiredCapabilities}\r\n\r\n`)
+    socket.write(`GET /v1/peer/stream HTTP/1.1\r\nHost: b\r\n${headers}Ringhold-Knows: ${allCapabilities}\r\n\r\n`)
   })
   t.match(received, /101 Switching Protocols/)
   t.match(received, /RINGHOLD_BAD_REQUEST/)
@@ -248,24 +249,23 @@ test('both ends return their borrowed buffers when a connection breaks mid-trans
   while (pool.borrowedBytes > 0) await new Promise((resolve) => setImmediate(resolve))
 })
 
-test('the first request to a peer of version 0.4.0 succeeds, although this node has more capabilities', async (t) => {
-  t.equal(requiredCapabilities, 262_143)
+test('the first request to a peer of version 0.5.0 succeeds, although this node has more capabilities', async (t) => {
   const current = protocolOf()
   const extensions = { ...(current.extensions as NonNullable<typeof current.extensions>), supported: 2 ** 30 - 1 }
-  const { url } = await peerListener(t, (_request, reply) => reply(noted), { capabilityBits: 262_143 })
+  const { url } = await peerListener(t, (_request, reply) => reply(noted), { capabilityBits: 63_963_135 })
   const { ask } = requester(t, url, { protocol: { ...current, extensions } })
   t.match(await ask(reclaim(1)), { type: 'reply', message: { reply: noted } })
 })
 
-test('a link refuses peers older than version 0.4.0, and reports only the first within a minute', async (t) => {
+test('a link refuses peers older than version 0.5.0, and reports only the first within a minute', async (t) => {
   const reports: string[] = []
   const protocol = protocolOf(({ message }) => reports.push(message))
-  for (const capabilityBits of [0, 511, 16_383, 65_535, 131_071]) {
+  for (const capabilityBits of [0, 511, 16_383, 65_535, 131_071, 262_143, 63_963_135 - capabilities.patches]) {
     const { url } = await peerListener(t, () => t.fail('a request was sent'), { capabilityBits })
     t.same(await requester(t, url, { protocol }).ask(reclaim(1)), { type: 'refused' })
   }
   t.equal(reports.length, 1)
-  t.match(reports[0], /stop that node.*upgrade the fleet to version 0\.4\.0 \(commit 0a330bd5\) first/)
+  t.match(reports[0], /stop that node.*upgrade the fleet to version 0\.5\.0 \(commit 03965f00\) first/)
 })
 
 test('a server refuses a peer that announces no capabilities', async (t) => {

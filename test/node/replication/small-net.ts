@@ -45,8 +45,6 @@ export interface SmallNetOptions {
   readonly parts?: PartsFactory
   readonly memory?: RecordMemory
   readonly budgets?: Partial<DeletionBudgets>
-  /** The capabilities that each node announces. Default: all. */
-  readonly capabilities?: number
 }
 
 const seed = 7
@@ -147,7 +145,7 @@ export class SmallNode {
   constructor(net: SmallNet, name: string) {
     this.#net = net
     this.name = name
-    const { copies = 2, settings, memory, budgets, capabilities, parts = stubParts } = net.options
+    const { copies = 2, settings, memory, budgets, parts = stubParts } = net.options
     this.store = new ByteStore({ bytesMax: bytesMaxMin, secret: [0x5ec1e7, 0x0f1e1d], now: 0, budgets })
     this.#rings = new RingOfView({ seed, copies }, ringOf)
     const options = {
@@ -161,7 +159,6 @@ export class SmallNode {
       random: () => 0.5,
       readiness: () => this.readiness,
       ...(memory && { memory }),
-      ...(capabilities !== undefined && { capabilitiesOf: () => capabilities }),
     }
     this.engine = new ReplicationEngine(settings === undefined ? options : { ...options, settings }, parts)
   }

@@ -148,7 +148,7 @@ test("a script that fails for lack of a part of Redis' Lua is refused under that
   for (const [source, refusal] of rows) t.equal(refusalOf(source), refusal, source)
 })
 
-test('a coordinator returns refusal codes, and a program has the flags that version 0.4.0 needs for that', async (t) => {
+test('a coordinator returns refusal codes, also for a program with the unused flags of version 0.5.0', async (t) => {
   const settings = { replyBytesMax: 999, valueBytesMax: 1, defaultTtlMs: undefined, protocol: 2, cache: 'c' } as const
   const append = { request: new Request(Buffer.from('APPENDkvv'), 0, [0, 6, 6, 7, 7, 9]), from: 2, to: 3 }
   const withoutField = { request: new Request(Buffer.from('HGETk'), 0, [0, 4, 4, 5]), from: 2, to: 2 }
@@ -156,7 +156,7 @@ test('a coordinator returns refusal codes, and a program has the flags that vers
   const refusalsOf = (bytes: Uint8Array): unknown[] =>
     (decodeResult(operate(bytes, undefined, contextAt(0)).reply) as CommandError[]).map((each) => each.refusal)
   t.strictSame(refusalsOf(program), ['oversized-write', undefined])
-  t.equal(program[17], 128 | 64)
+  t.strictSame(refusalsOf(program.fill(128 | 64, 17, 18)), ['oversized-write', undefined])
 })
 
 test('the first refusal of each name is logged without its arguments, if the client is authenticated', async (t) => {

@@ -91,8 +91,6 @@ export interface Plan {
   readonly hasCollections?: boolean
   /** Whether to run the workload of the SDK's hashes, sets and rate limiters. */
   readonly hasTypedCalls?: boolean
-  /** A node to which its peers send no patches, as if it were of version 0.4.0. */
-  readonly unpatchedNode?: number
   /**
    * Whether the last client acts as a plain HTTP client: it sends each request once to a random node, and disconnects
    * on timeout.
@@ -214,7 +212,7 @@ export function planOf(seed: number): Plan {
     tombstoneGraceMs: oneOf(random, [24_000, 60_000, 180_000]),
     ...(streamOf(seed, 'clears')() < 0.3 && { clears: true }),
     ...(seed % 4 === 3 && { hasTickets: true }),
-    ...(seed % crowdedFrom > namedSeeds && { hasCollections: true, ...(seed % 7 === 3 && { unpatchedNode: 2 }) }),
+    ...(seed % crowdedFrom > namedSeeds && { hasCollections: true }),
     ...(seed % crowdedFrom > namedSeeds && seed % 2 === 1 && { hasTypedCalls: true }),
     ...(streamOf(seed, 'redis')() < 0.5 && { hasRedisClient: true }),
     ...(seed % 10 === 5 && { hasOneAddress: true }),

@@ -7,15 +7,7 @@
  */
 
 import { isGone, type Member } from '@ringhold/sdk/membership'
-import {
-  allCapabilities,
-  assert,
-  type ByteCommand,
-  capabilities,
-  defaultLimits,
-  type Outcome,
-  RingholdError,
-} from '@ringhold/sdk/protocol'
+import { assert, type ByteCommand, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { type Ring, seedOfFleet } from '@ringhold/sdk/ring'
 import type { MembershipEffect, PeerMessage } from '#node/membership/membership.js'
 import { Membership } from '#node/membership/membership.js'
@@ -172,8 +164,6 @@ export class SimNode implements Server {
         world.collecting.operated(program, result)
         return result
       },
-      capabilitiesOf: (member) =>
-        allCapabilities & ~(member === `node-${plan.unpatchedNode}` ? capabilities.patches : 0),
       self: name,
       fleet: { seed: seedOfFleet(fleetName), copies: plan.copies },
       store: this.store,

@@ -5,8 +5,6 @@
  *
  * An ID begins with a time, so the sorted list begins with the oldest ID, which is the one that clients prefer.
  */
-import type { Member } from '@ringhold/sdk/membership'
-import { isOnRing } from '@ringhold/sdk/protocol'
 import { hash32 } from '@ringhold/sdk/ring'
 import { fleetIdsMax } from './messages/message.ts'
 
@@ -24,16 +22,10 @@ export function mergeFleetIds(known: readonly string[], received: readonly strin
   return merged.every((id) => known.includes(id)) ? known : merged
 }
 
-/**
- * Returns an ID for a fleet that has none, derived from the random instance of a member.
- *
- * Members that are on the ring without an ID run version 0.4.0 or older, and do not relay IDs. The ID then depends only
- * on these members, so that upgraded nodes arrive at the same one before they have exchanged gossip, or after a restart.
- */
-export function newFleetId(self: Member, members: Iterable<Member>, startedAtMs: number): string {
-  const [elder] = [...members].flatMap(({ status, instance }) => (isOnRing(status) ? [instance] : [])).sort()
-  const hashes = [1, 2].map((seed) => digits(hash32(elder ?? self.instance, seed), 7))
-  return digits(elder === undefined ? startedAtMs : 0, 9) + hashes.join('')
+/** Returns an ID for a fleet that has none, from the start time and the random instance of its first member. */
+export function newFleetId(instance: string, startedAtMs: number): string {
+  const hashes = [1, 2].map((seed) => digits(hash32(instance, seed), 7))
+  return digits(startedAtMs, 9) + hashes.join('')
 }
 
 function digits(value: number, length: number): string {

@@ -475,8 +475,7 @@ export class Membership {
     if (this.self.status !== 'joining') return
     // An outage during the fill has broken its streams, so it cannot have left any outdated entries.
     this.#core.partition.forget()
-    if (this.#core.fleetIds.length === 0)
-      this.#core.fleetIds = [newFleetId(this.self, this.view.values(), this.#startedAtWallMs)]
+    if (this.#core.fleetIds.length === 0) this.#core.fleetIds = [newFleetId(this.self.instance, this.#startedAtWallMs)]
     this.#ownRecord.update({ status: 'alive' })
     this.#core.effects.push({ type: 'joined' })
   }

@@ -90,7 +90,6 @@ export class PeerLink<Request, Reply> {
   /** The number of the batch of requests that are buffered but not yet sent, and how many requests it has. */
   #batch = 0
   #unsent = 0
-  #capabilities = 0
   #numbers = 0
   #connection: Connection | undefined
   #sessionKeys: SessionKeys | undefined
@@ -114,11 +113,7 @@ export class PeerLink<Request, Reply> {
 
   constructor(options: PeerLinkOptions<Request, Reply>) {
     this.#options = options
-    const { newWriter, extensions } = options.protocol
-    this.#writer = newWriter()
-    // Until the first handshake, encode requests for the oldest supported Ringhold version.
-    this.#capabilities = extensions?.required ?? 0
-    this.#writer.peerCapabilities = this.#capabilities
+    this.#writer = options.protocol.newWriter()
   }
 
   /** The number of requests in flight. */
@@ -129,11 +124,6 @@ export class PeerLink<Request, Reply> {
   /** True if the link has a connection, or has pending requests that will open one. */
   get isOpen(): boolean {
     return this.#connection !== undefined || this.#pending.size > 0
-  }
-
-  /** The capabilities that the peer announced in the last handshake, or before it those that every peer has. */
-  get capabilities(): number {
-    return this.#capabilities
   }
 
   get url(): string {
@@ -234,13 +224,7 @@ export class PeerLink<Request, Reply> {
     const { declined } = this.#options.protocol
     const upgraded = await this.#upgrade()
     this.#isConnecting = false
-    if (upgraded.type === 'upgraded') {
-      // Fail the buffered requests if they were encoded with protocol features that this peer turns out to lack.
-      if ((this.#capabilities & ~upgraded.knows) !== 0) this.#giveUpUnsent('failed')
-      this.#capabilities = upgraded.knows
-      this.#writer.peerCapabilities = upgraded.knows
-      return this.#open(upgraded)
-    }
+    if (upgraded.type === 'upgraded') return this.#open(upgraded)
     if (!isRefused(upgraded.error)) this.#options.onProblem(upgraded.error)
     const type = upgraded.type === 'declined' ? declined : isRefused(upgraded.error) ? 'refused' : 'failed'
     this.#failure = { type, at: performance.now() }

@@ -113,22 +113,17 @@ export class PeerServer<Request, Reply> {
       refusal(request) ??
       protocol.extensions?.refuseIfTooOld(peerCapabilities, request.socket.remoteAddress) ?? {
         headers: { ...(supported > 0 && { 'Ringhold-Knows': String(supported) }), ...accepted?.headers },
-        open: (socket, head) => this.#open(socket, head, { peerCapabilities, sessionKeys: accepted?.sessionKeys }),
+        open: (socket, head) => this.#open(socket, head, accepted?.sessionKeys),
       }
     )
   }
 
-  #open(
-    socket: Socket,
-    head: Buffer,
-    { peerCapabilities, sessionKeys }: { peerCapabilities: number; sessionKeys: SessionKeys | undefined },
-  ): void {
+  #open(socket: Socket, head: Buffer, sessionKeys: SessionKeys | undefined): void {
     const { protocol, pool, onProblem } = this.#options
     socket.setKeepAlive(true, keepAliveMs)
     const firstRequestTimer = sessionKeys && setTimeout(() => socket.destroy(), firstRequestTimeoutMs)
     const reader = protocol.newReader('RINGHOLD_BAD_REQUEST')
     const writer = protocol.newWriter()
-    writer.peerCapabilities = peerCapabilities
     const connection = new Connection({
       socket,
       reader,

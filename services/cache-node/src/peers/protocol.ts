@@ -26,11 +26,6 @@ export interface MessageReader<Request, Reply> extends FrameReader {
 
 /** Appends messages to a write buffer. Its methods return false, and write nothing, if a message is too large. */
 export interface MessageWriter<Request, Reply> extends FrameWriter {
-  /**
-   * The peer's capability bits, which decide how messages are encoded. Undefined if the encoding is the same for all
-   * peers.
-   */
-  peerCapabilities?: number
   request(id: number, request: Request): boolean
   reply(id: number, reply: Reply): boolean
 }
@@ -39,8 +34,6 @@ export interface MessageWriter<Request, Reply> extends FrameWriter {
 export interface ProtocolExtensions {
   /** All capability bits that this node supports, as sent in the `ringhold-knows` header of the upgrade response. */
   readonly supported: number
-  /** The capability bits that every peer must have. */
-  readonly required: number
   /**
    * Returns the error with which to refuse a peer that announced these capability bits, or undefined if its version is
    * supported. `address` identifies the peer in the log.

@@ -5,15 +5,15 @@
  *       Upgrade: ringhold-peer/1
  *       Ringhold-Fleet: ringhold
  *       Ringhold-To: node-2
- *       Ringhold-Knows: 262143
+ *       Ringhold-Knows: 63963135
  *
  * The caller names the fleet and the node that it wants to reach, because addresses get reused and a write replicated
  * to the wrong node must not count as a copy. Both sides announce their capabilities in `Ringhold-Knows`, because a
- * fleet may run two versions at once (see sdk/src/protocol/capabilities.ts). Peers older than version 0.4.0 are
+ * fleet may run two versions at once (see sdk/src/protocol/capabilities.ts). Peers older than version 0.5.0 are
  * refused.
  */
 import type { IncomingHttpHeaders } from 'node:http'
-import { allCapabilities, capabilities, type Limits, RingholdError } from '@ringhold/sdk/protocol'
+import { allCapabilities, type Limits, RingholdError } from '@ringhold/sdk/protocol'
 import type { BufferPool } from '../memory/buffer-pool.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest } from '../replication/wire/messages.ts'
 import { PeerReader } from '../replication/wire/peer-reader.ts'
@@ -36,15 +36,12 @@ export interface ReplicationProtocolOptions {
   readonly self: string
   readonly limits: Limits
   readonly pool: BufferPool
-  /** Called when a peer older than version 0.4.0 is refused, at most once a minute. */
+  /** Called when a peer older than version 0.5.0 is refused, at most once a minute. */
   readonly onPeerTooOld: (error: RingholdError, address: string | undefined) => void
 }
 
-/**
- * The bit mask of the protocol features that every peer must support: those of version 0.4.0, whose highest bit is
- * `capabilities.combinedDigests`.
- */
-export const requiredCapabilities = 2 * capabilities.combinedDigests - 1
+/** The capabilities that every peer must have. This is the bit mask that version 0.5.0 announces. */
+const requiredCapabilities = 63_963_135
 const tooOldReportGapMs = 60_000
 
 export function replicationProtocol({
@@ -64,13 +61,12 @@ export function replicationProtocol({
     declined: 'refused',
     extensions: {
       supported: allCapabilities,
-      required: requiredCapabilities,
       refuseIfTooOld: (peerCapabilities, address) => {
         if ((peerCapabilities & requiredCapabilities) === requiredCapabilities) return undefined
         const error = new RingholdError('RINGHOLD_UNSUPPORTED', {
           detail:
-            'the peer is older than version 0.4.0; stop that node, because it can still join the ring, ' +
-            'and upgrade the fleet to version 0.4.0 (commit 0a330bd5) first',
+            'the peer is older than version 0.5.0; stop that node, because it can still join the ring, ' +
+            'and upgrade the fleet to version 0.5.0 (commit 03965f00) first',
         })
         const now = performance.now()
         if (now - reportedAt >= tooOldReportGapMs) {

@@ -32,7 +32,6 @@ import {
   type ReplicationReply,
   type ReplicationRequest,
   replicationProtocol,
-  requiredCapabilities,
 } from './replication-protocol.ts'
 
 export interface ReplicatorOptions {
@@ -147,11 +146,6 @@ export class Replicator {
       this.#batchTimer = undefined
       this.#perform(this.#options.engine.takeEffects())
     }, batchDelayMs)
-  }
-
-  /** Returns the capabilities that a member is known to have. */
-  capabilitiesOf(member: string): number {
-    return this.#links.get(member)?.capabilities ?? requiredCapabilities
   }
 
   viewChanged(change: ViewChange): void {

@@ -1,5 +1,5 @@
 /** Creates and connects the parts of the replication engine. */
-import { allCapabilities, type Limits } from '@ringhold/sdk/protocol'
+import type { Limits } from '@ringhold/sdk/protocol'
 import type { LargeCollections } from '../observability/large-collections.ts'
 import type { SlowLog } from '../observability/slow-log.ts'
 import { Scan } from '../scans/scan.ts'
@@ -46,8 +46,6 @@ export interface ReplicationEngineOptions {
   /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly readiness: (now: number) => Readiness
-  /** Returns the capabilities that a peer is known to have. Default: all. */
-  readonly capabilitiesOf?: (member: string) => number
   /** Allocates buffers for large writes that are waiting for replicas. Default: garbage-collected memory. */
   readonly memory?: RecordMemory
   /** Runs encoded Redis commands on one key's entry (see commands/operation.ts). */
@@ -71,7 +69,7 @@ export type EngineParts = Readonly<ReturnType<typeof engineParts>>
 export function engineParts(options: ReplicationEngineOptions, parts: PartsFactory, callbacks: EngineCallbacks) {
   const { isReady, execute, tryExecute, onFenceLifted } = callbacks
   const { self, fleet, store, clock, counters, random, readiness, limits, memory = heapMemory } = options
-  const { operate, largeCollections, capabilitiesOf = () => allCapabilities } = options
+  const { operate, largeCollections } = options
   const settings = { ...defaultReplicationSettings, ...options.settings }
   const base = sharedParts({ self, seed: fleet.seed, store, clock, settings, random, slowLog: options.slowLog })
   const { context } = base
@@ -87,7 +85,7 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const claims = new Claims({ ...shared, sync, invalidator })
   const hints = new HintedHandoff({ ...shared, repair, onMissed: (replica) => permits.missed(replica) })
   const permits: Permits = new Permits({ ...shared, onFenceLifted })
-  const replicas = new ReplicaLogs({ ...shared, hints, memory, capabilitiesOf })
+  const replicas = new ReplicaLogs({ ...shared, hints, memory })
   const queues: KeyQueues = new KeyQueues({ ...shared, replicas, resume: (pending) => routing.resume(pending) })
   const operations = new Operations({ ...shared, operate, largeCollections })
   const writes = new Writes({ ...shared, replicas, operations, evictions, sync, followers, permits, queues })
@@ -99,7 +97,7 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const scan = new Scan({ ...shared, isReady })
   const common = { ...shared, data, claims, invalidator, waiting, execution, failovers, permits, replicaReads, scan }
   const routing: Routing = new Routing({ ...common, sync, hedges, batch: (pending) => batches.addOrdered(pending) })
-  const batches = new ForwardBatches({ ...shared, replicas, waiting, hedges, routing, capabilitiesOf })
+  const batches = new ForwardBatches({ ...shared, replicas, waiting, hedges, routing })
   const batchExecution = new BatchExecution({ context, tryExecute })
   const replicaWrites = new ReplicaWrites({ ...shared, claims, fill: data.fill, limits, memory })
   const requests = new RequestDispatcher({ ...common, batchExecution, replicaWrites, execute })

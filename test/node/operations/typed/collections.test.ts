@@ -12,9 +12,7 @@ import {
 import fc from 'fast-check'
 import { test } from 'tap'
 import { operate } from '#node/operations/operate.js'
-import { attachOperation, operationResultOf } from '#node/operations/typed/commands.js'
-import { CommandError } from '#node/operations/wire/errors.js'
-import { encodeResult } from '#node/operations/wire/program.js'
+import { attachOperation } from '#node/operations/typed/commands.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { sampledRuns } from '../../../sample.ts'
 import { contextAt } from '../context.ts'
@@ -155,12 +153,6 @@ test('an operation on another type or on a damaged collection is an error, and c
       t.equal(key.writes, 1)
     }
   }
-})
-
-test('the reply of an older coordinator, which does not know the operation, is RINGHOLD_UNSUPPORTED', async (t) => {
-  const value = encodeResult([new CommandError("ERR unknown command 'typed'", 'other')], 100)
-  const outcome = { type: 'hit', value, contentType: '', version: 0 } as const
-  t.throws(() => operationResultOf({ type: 'hash.getAll' }, outcome), { code: 'RINGHOLD_UNSUPPORTED', executed: 'no' })
 })
 
 test("a client's damaged request is refused with a code or runs, and a read cannot carry a write", async (t) => {

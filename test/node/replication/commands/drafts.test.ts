@@ -1,13 +1,5 @@
 /** Tests how changes to large values are replicated as patches, and how much of a value a command touches. */
-import {
-  allCapabilities,
-  capabilities,
-  collectionTypes,
-  type Hit,
-  highestLimits,
-  packTags,
-  RingholdError,
-} from '@ringhold/sdk/protocol'
+import { collectionTypes, type Hit, packTags, RingholdError } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
 import { test } from 'tap'
 import { operate } from '#node/operations/operate.js'
@@ -392,14 +384,6 @@ test('a write whose base leaves both stores while it is in flight still stores i
   t.strictSame([replyOf(box), stored(a).value.length, areEqual()], [0, value.length, true])
 })
 
-test('a peer that is not known to apply patches gets whole values', async (t) => {
-  const { net, a, write, requests, areEqual } = fleet({ capabilities: allCapabilities & ~capabilities.patches })
-  a.pipeline(range(3).map((at) => write(increment, at + 1)))
-  net.run(4)
-  t.strictSame(requests(), ['whole', 'whole receipt'])
-  t.ok(areEqual())
-})
-
 test('a replica that has missed many patches gets the value once, and a receipt for each other write', async (t) => {
   const { net, link, a, b, write, requests, areEqual } = fleet()
   link.fate = 'lost'
@@ -470,14 +454,17 @@ test('the replies of its writes fill a draft, even if they are not saved for ret
   t.strictSame(requests(), ['patch', 'patch', 'patch', 'patch'])
 })
 
-test('a patch names a size that no value can have, so a node of version 0.4.0 does not store it', async (t) => {
+test('a patch is marked by the top bit of its size, as nodes of version 0.5.0 expect', async (t) => {
   const { net, write, run } = fleet()
   net.sent.length = 0
   run(write(increment))
   const sizes = net.sent.flatMap(({ request }) =>
     request.type === 'apply' ? Buffer.from(request.records).readUInt32LE(5) : [],
   )
-  t.ok(sizes.length === 1 && (sizes[0] as number) > highestLimits.valueBytesMax)
+  t.strictSame(
+    sizes.map((size) => size >>> 31),
+    [1],
+  )
 })
 
 test('beyond the memory for indexes, the least recently used collection is read whole again', async (t) => {

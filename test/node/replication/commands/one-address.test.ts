@@ -1,7 +1,6 @@
 /** Tests the commands of an SDK client that sends all of them through one node. */
 import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { requiredCapabilities } from '#node/peers/replication-protocol.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { commandsIn } from '../operations.ts'
@@ -84,17 +83,12 @@ test('a batched write that reaches its coordinator after its deadline is not exe
   t.equal(net.node('a').storedValue(key), 'in time')
 })
 
-test('the pipelined writes of a hot key travel together, unless the coordinator could reorder them', async (t) => {
-  for (const [options, expected] of [
-    [{}, [3, 1, 2, 1]],
-    [{ capabilities: requiredCapabilities }, [1, 1, 1, 1, 1, 1, 1]],
-  ] as const) {
-    const { net, get, set, increment, forwards, c } = fleet(options)
-    const boxes = c.pipeline([increment(), increment(), increment(), get(), set('first'), set('second'), get()])
-    net.run(40)
-    t.strictSame(boxes.map(said), ['1', '2', '3', '3', 'replaced', 'replaced', 'second'])
-    t.strictSame(forwards(), expected)
-  }
+test('the pipelined writes of a hot key travel together', async (t) => {
+  const { net, get, set, increment, forwards, c } = fleet()
+  const boxes = c.pipeline([increment(), increment(), increment(), get(), set('first'), set('second'), get()])
+  net.run(40)
+  t.strictSame(boxes.map(said), ['1', '2', '3', '3', 'replaced', 'replaced', 'second'])
+  t.strictSame(forwards(), [3, 1, 2, 1])
 })
 
 test('a write does not overtake an earlier one of its batch that the coordinator declines or refuses', async (t) => {

@@ -90,22 +90,6 @@ test('a node does not repeat a write that it has forwarded to an owner that has 
   t.equal(net.node('b').storedValue(key), undefined)
 })
 
-test('a peer of version 0.4.0 counts as having all records', async (t) => {
-  const { net, retry, start } = fleet(['a'], 1)
-  const { engine } = net.node('a')
-  const receive = engine.receive.bind(engine)
-  engine.receive = (...input) =>
-    receive(...input).map((effect) => {
-      if (effect.type !== 'reply' || effect.reply.type !== 'released') return effect
-      const { coveredMs: _, ...reply } = effect.reply
-      return { ...effect, reply }
-    })
-  start('b')
-  net.setView({ a: 'leaving', b: 'alive' })
-  net.run(300)
-  t.equal(retry('b'), 'counted')
-})
-
 test('a retry that is older than the watermarks has an unknown outcome', async (t) => {
   const { net, retry } = fleet(['a'], 1)
   net.now += 2 * watermarkKeptMs

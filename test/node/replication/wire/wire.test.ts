@@ -9,7 +9,6 @@ import { PeerReader } from '#node/replication/wire/peer-reader.js'
 import { PeerWriter } from '#node/replication/wire/peer-writer.js'
 import { RecordReader, RecordView } from '#node/replication/wire/records.js'
 import {
-  allCapabilities,
   type ByteCommand,
   capabilities,
   capabilityOf,
@@ -34,12 +33,7 @@ const id = fc.nat({ max: 0xffff_ffff })
 const fault = 'RINGHOLD_BAD_REQUEST'
 const envelope = { from: 'node-1', incarnation: 1, clock: 2 }
 const newReader = () => new PeerReader({ limits: defaultLimits, fault })
-
-function newWriter(): PeerWriter {
-  const writer = new PeerWriter()
-  writer.peerCapabilities = allCapabilities
-  return writer
-}
+const newWriter = () => new PeerWriter()
 
 /**
  * Converts a message to plain JSON data, so that typed arrays, bitmaps and class instances can be compared by content.
@@ -105,18 +99,14 @@ test('a forwarded write carries its reserved version', (t) => {
   t.end()
 })
 
-test('the age of a retry is forwarded, and covered times go only to a peer that reads them', async (t) => {
+test('the age of a retry is forwarded', async (t) => {
   const command = Object.assign(NodeCommand.of({ type: 'take', cache: 'c', key: Buffer.from('k') }), { client: 7 })
   const writer = newWriter()
   writer.request(1, { envelope, request: { type: 'command', command, inDoubtMs: 250 } })
-  writer.peerCapabilities = allCapabilities & ~capabilities.retryAges
-  writer.reply(2, { envelope, reply: { type: 'released', held: new TokenSet(), digests: [], coveredMs: [5] } })
   const reader = newReader()
   reader.feed(writer.take())
   reader.next()
   t.match(reader.request(), { request: { inDoubtMs: 250 } })
-  reader.next()
-  t.strictSame(Object.keys(reader.reply().reply), ['type', 'held', 'digests'])
 })
 
 test('an operation keeps its program, and the other commands of its batch get none', async (t) => {

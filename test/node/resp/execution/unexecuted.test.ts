@@ -1,4 +1,4 @@
-/** Tests the translation of outcomes that hand a command back. Their bytes are those of version 0.4.0. */
+/** Tests the translation of outcomes that hand a command back. Their bytes are those of version 0.5.0. */
 import type { Outcome } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { Unexecuted } from '#node/operations/wire/program.js'

@@ -48,7 +48,7 @@ export interface GossipEnvelope {
   readonly copies: number
   /** Identifies the caches that have `groupByHashTag`, if any. All nodes must agree on them. */
   readonly grouping?: number
-  /** The fleet IDs that the sender answers to. Absent if it has none yet, and up to version 0.4.0. */
+  /** The fleet IDs that the sender answers to. Absent if it has none yet. */
   readonly fleetIds?: readonly string[]
   readonly from: Member
   readonly heartbeat: number

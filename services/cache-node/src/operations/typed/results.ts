@@ -41,8 +41,7 @@ export function failureOf(outcome: Outcome, node?: string): RingholdError | unde
   if (outcome.type !== 'hit') return undefined
   const { value } = outcome
   if (value[0] === resultTags.present || value[0] === resultTags.absent) return undefined
-  // A coordinator of version 0.4.0 takes the operation for a Redis command, and replies that it is unknown.
-  const { code, ...facts } = value[0] === resultTags.failed ? factsIn(value) : tooOld
+  const { code, ...facts } = factsIn(value)
   return new RingholdError(code, { ...facts, ...(node !== undefined && { node }) })
 }
 
@@ -50,11 +49,6 @@ interface Facts {
   readonly code: ErrorCode
   readonly detail?: string
   readonly advice?: string
-}
-
-const tooOld: Facts = {
-  code: 'RINGHOLD_UNSUPPORTED',
-  detail: "the key's coordinator runs a version without hashes, sets and rate limiters for the SDK and HTTP",
 }
 
 function factsIn(result: Uint8Array): Facts {

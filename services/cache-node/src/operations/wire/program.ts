@@ -66,8 +66,8 @@ export const scriptFlags = { hasScripts: 1, hasSources: 2, wasPostponed: 4 } as 
 export const transactionFlag = 8
 /** The flag of a batch whose commands are on the members of a group. */
 export const groupFlag = 32
-/** The flags without which a coordinator of version 0.4.0 returns neither refusal codes nor messages. */
-const fullResultFlags = 128 | 64
+/** Nodes of version 0.5.0 also set the flags 64 and 128, which have no meaning. */
+const scriptFlagsMask = scriptFlags.hasScripts | scriptFlags.hasSources | scriptFlags.wasPostponed
 
 const settingsBytes = 19
 const protocolAt = 16
@@ -161,7 +161,7 @@ function beginProgram(settings: CommonSettings, protocol: number, flags: number,
   writer.u32(settings.valueBytesMax)
   writer.u53(settings.defaultTtlMs ?? 0)
   writer.u8(protocol)
-  writer.u8(flags | fullResultFlags)
+  writer.u8(flags)
   writer.u8(settings.cache.length)
   writer.latin1(settings.cache)
   return writer
@@ -218,7 +218,7 @@ export class Program implements ProgramSettings {
     this.protocol = bytes[protocolAt] === 3 ? 3 : 2
     this.isTyped = bytes[protocolAt] === typedProtocol
     const flags = bytes[settingsBytes - 2] as number
-    this.scriptFlags = flags & ~(transactionFlag | groupFlag | fullResultFlags)
+    this.scriptFlags = flags & scriptFlagsMask
     this.isTransaction = (flags & transactionFlag) !== 0
     this.isGroup = (flags & groupFlag) !== 0
     this.#bytes = bytes

@@ -12,7 +12,7 @@
  * They come from routing.ts, once they are first in the client's queue for their key. The writes that are queued
  * behind such a write travel along with it, because a hot key's queue would otherwise never drain.
  */
-import { capabilities, FrameReader, FrameWriter, RingholdError, readAnswer, type Version } from '@ringhold/sdk/protocol'
+import { FrameReader, FrameWriter, RingholdError, readAnswer, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
 import type { NodeCommand } from '../node-command.ts'
@@ -100,7 +100,6 @@ export interface ForwardBatchesOptions {
   readonly hedges: HedgedForwards
   readonly counters: Counters
   readonly readiness: (now: number) => Readiness
-  readonly capabilitiesOf: (member: string) => number
 }
 
 export class ForwardBatches {
@@ -241,10 +240,10 @@ export class ForwardBatches {
   }
 
   #send(batch: Batch): void {
-    const { rpc, capabilitiesOf } = this.#options
+    const { rpc } = this.#options
     const { now, wallMs, clock } = this.#context
     const { owner, isWrite, client, leftMs, commands, pending } = batch
-    if (isWrite && client !== 0 && (capabilitiesOf(owner) & capabilities.orderedBatches) !== 0) this.#addQueued(batch)
+    if (isWrite && client !== 0) this.#addQueued(batch)
     if (isWrite) {
       batch.sequences = new Array(commands.length)
       batch.reserved = new Array(commands.length)

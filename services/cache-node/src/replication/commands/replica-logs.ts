@@ -15,7 +15,7 @@
  * misses.
  */
 
-import { capabilities, FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
+import { FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { keysAheadMax } from '../../store/prefetcher.ts'
 import { type Change, nowhere, valueLengthOf } from '../../store/store.ts'
@@ -130,8 +130,6 @@ export interface ReplicasOptions {
   readonly peers: PeerStates
   readonly hints: HintedHandoff
   readonly memory: RecordMemory
-  /** Returns the capabilities that a peer is known to have. */
-  readonly capabilitiesOf: (member: string) => number
 }
 
 export class ReplicaLogs {
@@ -292,9 +290,8 @@ export class ReplicaLogs {
     const { location, idempotencyKey } = write
     const change = write.change as Change & { type: 'entry' }
     const patch = draft.sentPatch as Uint8Array
-    const takesPatches = (this.#options.capabilitiesOf(replica.name) & capabilities.patches) !== 0
-    const isPatch = wanted === 'patch' && takesPatches && patch.length < change.value.length
-    if (takesPatches && !isPatch) draft.restartChecksum()
+    const isPatch = wanted === 'patch' && patch.length < change.value.length
+    if (!isPatch) draft.restartChecksum()
     const content = isPatch ? { ...change, value: patch } : change
     const keys = draft.earlier.filter((earlier) => earlier.idempotencyKey !== undefined)
     let bytes = encodedBytes(location, content, idempotencyKey)

@@ -59,15 +59,12 @@ export class Coverage {
     })
   }
 
-  /**
-   * Adds the coverage that a peer has handed over. A peer of version 0.4.0 reports none and is trusted to have all of
-   * it, so that an upgrade causes no unknown outcomes.
-   */
-  takeOver(tokens: TokenSet, coveredMs: readonly number[] | undefined): void {
+  /** Adds the coverage that a peer has handed over. */
+  takeOver(tokens: TokenSet, coveredMs: readonly number[]): void {
     const { context, ownership } = this.#options
     let at = 0
     for (const token of tokens) {
-      const ms = coveredMs?.[at++] ?? watermarkKeptMs
+      const ms = coveredMs[at++] ?? 0
       if (ownership.isOwner(token)) this.#since[token] = Math.min(this.#since[token] as number, context.now - ms)
     }
   }

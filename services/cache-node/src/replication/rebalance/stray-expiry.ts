@@ -9,7 +9,7 @@
  * because a syncing coordinator does not pull the keys that it has written or deleted.
  *
  * To ask a coordinator, this node sends it a comparison of empty digests, which leaves nothing to pull. The reply lists
- * the tokens that must be kept as `known`. A node of version 0.4.0 refuses instead, for as long as it copies any token.
+ * the tokens that must be kept as `known`.
  */
 import type { ReplicationContext } from '../context.ts'
 import type { PeerRpc } from '../rpc.ts'

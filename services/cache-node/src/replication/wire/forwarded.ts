@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes forwarded commands, each as a frame of the client protocol. Redis commands travel in an extra
  * frame (the program) before a get or set. Only peers may send that frame, because permissions are checked by the node
- * that the client is connected to. Its flag `reportCopies` marks a typed write, and version 0.4.0 ignores it.
+ * that the client is connected to. Its flag `reportCopies` marks a typed write.
  */
 import {
   type ByteCommand,

@@ -6,7 +6,7 @@
  *
  *      command           [client u53] · [guard version u53 · guard time u32] · forwarded (flags: failover, hedge). Its
  *                        send time holds the envelope's clock minus the write's reserved version, or 0 for none. Its
- *                        id is the age of an attempt that may have run, or 0; nodes of version 0.4.0 ignore it
+ *                        id is the age of an attempt that may have run, or 0
  *      answer            the complete frame of the command's outcome or error
  *      commands          client u53 · forwarded …
  *      answers           the complete frame of an outcome or error …
@@ -129,10 +129,7 @@ export const frameFlags = {
 /** The flag bits of an encoded record. */
 export const recordFlags = { tombstone: 1, ttl: 2, idempotencyKey: 4, savedReply: 8, tags: 16 } as const
 
-/**
- * The bit that marks a record's value as a patch. It is the top bit of the value's size, so a node of version 0.4.0 that
- * has replaced a newer one refuses the record. It would ignore a flag, and store the patch as the value.
- */
+/** The bit that marks a record's value as a patch. It is the top bit of the value's size. */
 export const patchBit = 0x8000_0000
 
 /** The flag bits of an encoded invalidation. */

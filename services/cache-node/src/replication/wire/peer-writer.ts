@@ -1,5 +1,5 @@
 /** Encodes peer requests and replies into one buffer, so that they can be sent with a single socket write. */
-import { capabilities, FrameWriter, type WriterMemory, writeError, writeOutcome } from '@ringhold/sdk/protocol'
+import { FrameWriter, type WriterMemory, writeError, writeOutcome } from '@ringhold/sdk/protocol'
 import { halved } from '../dedup/dedup-table.ts'
 import { NodeCommand } from '../node-command.ts'
 import type { TokenSet } from '../token-set.ts'
@@ -52,11 +52,6 @@ const withoutIdempotencyKey = { client: 0, sequence: 0, leftMs: 0, reserved: 0 }
 const noEnvelope: PeerEnvelope = { from: '', incarnation: 0, clock: 0 }
 
 export class PeerWriter extends FrameWriter {
-  /**
-   * The protocol features that the peer supports, as bits (see capabilities.ts). Check them before writing a field that
-   * older versions cannot read.
-   */
-  peerCapabilities = 0
   /** The request id and sender header (envelope) of the message being encoded. */
   #id = 0
   #envelope = noEnvelope
@@ -229,8 +224,7 @@ export class PeerWriter extends FrameWriter {
    * be too long.
    */
   #released(reply: Extract<PeerReply, { type: 'released' }>): boolean {
-    const { held, digests, dedupEntries: entries = [], invalidations = [], invalidationLogEnd } = reply
-    const coveredMs = (this.peerCapabilities & capabilities.retryAges) === 0 ? undefined : reply.coveredMs
+    const { held, digests, dedupEntries: entries = [], invalidations = [], invalidationLogEnd, coveredMs } = reply
     const coverageBytes = coveredMs === undefined ? 0 : countBytes + 4 * coveredMs.length
     const entriesBytes = entries.reduce(
       (sum, entry) => sum + dedupEntryBytes + savedReplyBytes(entry),

@@ -43,7 +43,7 @@ const stepsAt = u53Bytes + 4
 
 /**
  * The content of a receipt, which is a record that carries only the idempotency key and the reply of a write that a
- * later value includes. A node of version 0.4.0 takes it for an outdated entry with a TTL of 0, and also keeps only those.
+ * later value includes.
  */
 export const receipt = {
   type: 'entry',

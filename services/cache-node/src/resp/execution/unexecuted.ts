@@ -1,6 +1,6 @@
 /**
  * Names the reasons for which a coordinator hands a command back to the Redis port without executing it. Between nodes
- * they travel inside ordinary outcomes, as nodes of version 0.4.0 expect, and this file translates them.
+ * they travel inside ordinary outcomes, as nodes of version 0.5.0 expect, and this file translates them.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 import { type Unexecuted, unexecutedIn } from '../../operations/wire/program.ts'

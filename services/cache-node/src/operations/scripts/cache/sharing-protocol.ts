@@ -2,7 +2,7 @@
  * The wire protocol with which nodes share scripts. Requests and replies have the same form:
  *
  *      clock u53 · flushed at u53 · count u16 · wanted SHA-1 in hex … · count u16 · script …
- *      script     stamp u53 · is loaded u8 · bytes u32 · source · owners
+ *      script     stamp u53 · unused u8 · bytes u32 · source · owners
  *      owners     count u16 · (is loaded u8 · name chars u8 · name) …
  */
 import {
@@ -25,8 +25,6 @@ export interface ScriptMessage extends Stamps {
 }
 
 const messageType = 129
-/** Every frame has this flag. A node of version 0.4.0 reads and sends owners only if it is set. */
-const ownersFlag = 1
 /** The most bytes of scripts in one message: both shares of an access token. */
 export const messageScriptBytesMax = 2 * cachedScriptBytesMax
 
@@ -56,7 +54,7 @@ class ScriptReader extends FrameReader implements MessageReader<ScriptMessage, S
     const [clock, flushedAt] = [this.#stamp(), this.#stamp()]
     const wanted = Array.from({ length: this.u16() }, () => this.latin1(shaChars))
     const scripts = Array.from({ length: this.u16() }, () => {
-      // The skipped byte is redundant, and is kept for version 0.4.0. It says whether any owner has loaded the script.
+      // Nodes of version 0.5.0 send and expect the unused byte.
       const [stamp, , script] = [this.#stamp(), this.u8(), this.#script()]
       return { stamp, script, owners: this.#owners() }
     })
@@ -97,7 +95,7 @@ class ScriptReader extends FrameReader implements MessageReader<ScriptMessage, S
 class ScriptWriter extends FrameWriter implements MessageWriter<ScriptMessage, ScriptMessage> {
   request(id: number, { clock, flushedAt, wanted, scripts }: ScriptMessage): boolean {
     const scriptBytes = scripts.reduce((sum, script) => sum + encodedBytesOf(script), 0)
-    this.begin(messageType, id, ownersFlag, 20 + shaChars * wanted.length + scriptBytes)
+    this.begin(messageType, id, 0, 20 + shaChars * wanted.length + scriptBytes)
     this.u53(clock)
     this.u53(flushedAt)
     this.u16(wanted.length)
@@ -105,7 +103,7 @@ class ScriptWriter extends FrameWriter implements MessageWriter<ScriptMessage, S
     this.u16(scripts.length)
     for (const { stamp, script, owners } of scripts) {
       this.u53(stamp)
-      this.u8(Number([...owners.values()].includes(true)))
+      this.u8(0)
       this.u32(script.source.length)
       this.raw(script.source)
       this.#owners(owners)
