@@ -87,6 +87,25 @@ function copiesOf({ store }: SmallNode): { read: number; written: number } {
   return copies
 }
 
+/** Returns the total size of the byte arrays that `run` constructs, apart from views of existing memory. */
+function bytesAllocatedBy(run: () => unknown): number {
+  const original = Uint8Array
+  let bytes = 0
+  globalThis.Uint8Array = new Proxy(original, {
+    construct(target, given) {
+      const array: Uint8Array = Reflect.construct(target, given)
+      if (array.buffer !== given[0]) bytes += array.length
+      return array
+    },
+  })
+  try {
+    run()
+  } finally {
+    globalThis.Uint8Array = original
+  }
+  return bytes
+}
+
 const increment: RedisCommand = ['HINCRBY', 'count', '1']
 
 test('commands on large collections and groups give the replies and the bytes of a plain copy, on every owner', async (t) => {
@@ -271,6 +290,36 @@ test('the commands after a change share one more buffer, and their replies survi
     [],
   )
   t.strictSame([areEqual(), borrowed.size], [true, 0])
+})
+
+test('a command that follows a change copies a large field only if it replies with that field', async (t) => {
+  const { a, net, place, write, run } = fleet()
+  const fieldBytes = 50_000
+  run(write(['HSET', 'large', 'x'.repeat(fieldBytes)]))
+  const costOf = (reads: RedisCommand[]) => {
+    const command = operationOf(place, [increment, ...reads])
+    const bytes = bytesAllocatedBy(() => a.execute(command))
+    net.run(5)
+    return bytes
+  }
+  const times = (count: number, name: string) => range(count).map((): RedisCommand => [name, 'large'])
+  const once = costOf(times(1, 'HEXISTS'))
+  t.ok(costOf([...times(10, 'HEXISTS'), ...times(10, 'HSTRLEN')]) < once + fieldBytes, 'the field is not copied')
+  t.ok(costOf(times(2, 'HGET')) > once + 2 * fieldBytes, 'the copies for replies are counted')
+})
+
+test('a preview returns its buffer before the next draft borrows one', async (t) => {
+  const { a, net, place, write, borrowed, areEqual } = fleet()
+  a.execute(write(increment))
+  const counts: number[] = []
+  borrowed.add = (buffer) => {
+    counts.push(borrowed.size + 1)
+    return Set.prototype.add.call(borrowed, buffer)
+  }
+  const box = a.execute(operationOf(place, [increment, ['HGET', 'count']]))
+  t.strictSame(counts, [2, 2], 'the preview, and then the open draft, is the only buffer beside the sent draft')
+  net.run(5)
+  t.strictSame([replyOf(box), areEqual(), borrowed.size], [2, true, 0])
 })
 
 test('a collection with tags is changed in place too, and keeps them', async (t) => {

@@ -10,7 +10,7 @@
  * A hot value alternates between two buffers. A draft that ends leaves its buffer to the next one, whose patch brings it
  * up to date for the draft after that.
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import { assert, type Version, violated } from '@ringhold/sdk/protocol'
 import type { Entry, WriteResult } from '../../store/store.ts'
 import { notedBytesMin, type ValueNote } from '../../store/value-notes.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -22,12 +22,22 @@ import type { LargeValue } from './large-values.ts'
 /** A draft takes no more writes once its patch, and the keys and replies of its writes, have this size. */
 export const draftRecordBytesMax = 65_536
 
+/**
+ * The state of a draft. It passes through all three, in this order.
+ *
+ *      open    Writes change its value in place. It may receive a spare buffer, when the draft before it ends.
+ *      sent    Its value is final. One open draft may build on it, and takes the spare buffer if there is one.
+ *      ended   It owns no buffer. Its value has become the spare of the open draft, or has returned to the pool.
+ */
+type DraftState = 'open' | 'sent' | 'ended'
+
 export class Draft {
   value: LargeValue
   /** The writes before the last one, oldest first. */
   readonly earlier: Write[] = []
   /** The patch as replicas get it. It is undefined while the draft is open. */
   sentPatch: Uint8Array | undefined
+  #state: DraftState = 'open'
   #last: Write
   #steps: Uint8Array
   #receiptBytes = 0
@@ -39,6 +49,11 @@ export class Draft {
 
   /** Applies a write's patch to the stored value, or to the `pending` draft. Returns the draft that has the write. */
   static with(write: Write, patch: Patch, baseVersion: Version, pending: Draft | undefined): Draft {
+    if (pending !== undefined) {
+      assert(pending.#state !== 'ended', 'no write builds on a draft that has ended')
+      assert(pending.#next === undefined, 'only one draft builds on a sent draft')
+      assert(patch.base === pending.value, 'a patch is based on the value of the pending draft')
+    }
     patch.trim()
     if (pending === undefined || !pending.isOpen) return new Draft(write, patch, baseVersion, pending)
     pending.#add(write, patch)
@@ -59,11 +74,11 @@ export class Draft {
 
   /** Whether the next write would need another buffer of the value's size. */
   get needsCopy(): boolean {
-    return !this.isOpen && this.#spare === undefined
+    return this.#state === 'sent' && this.#spare === undefined
   }
 
   get isOpen(): boolean {
-    return this.sentPatch === undefined
+    return this.#state === 'open'
   }
 
   get isFull(): boolean {
@@ -72,6 +87,8 @@ export class Draft {
 
   /** Ends the changes to the draft, because it is about to be sent. */
   close(): void {
+    if (this.#state !== 'open') return void violated('only an open draft is sent')
+    this.#state = 'sent'
     const { version, note } = this.#base
     const checksum = note.checksum as number
     this.sentPatch = encodePatch({ version, checksum, steps: this.#steps })
@@ -80,11 +97,16 @@ export class Draft {
 
   /** Gives the value the checksum of its bytes, because a replica that gets it whole can compute no other. */
   restartChecksum(): void {
+    if (this.#state !== 'sent') return void violated('only a sent draft goes to a replica')
     this.value.note.checksum = checksumOf(this.value.value)
   }
 
-  /** Stores the entry of the last write. If the base is still there and the value fits in its place, only the changes are copied. */
+  /**
+   * Stores the entry of the last write. If the base is still there and the value fits in its place, only the changes are
+   * copied. The draft may still be open, if that write does not wait for replicas.
+   */
   store({ store, now }: ReplicationContext, entry: Entry): WriteResult | 'stale' {
+    assert(this.#state !== 'ended', 'a draft is stored before it ends')
     const { location } = this.#last
     const isInPlace =
       store.noteOf(location, now) === this.#base.note &&
@@ -98,9 +120,21 @@ export class Draft {
 
   /** Ends the draft, and returns its buffers unless the next draft can use one. */
   release(): void {
+    if (this.#state === 'ended') return void violated('a draft ends only once')
+    if (this.#state === 'open') violated('a draft is sent before it ends')
+    this.#state = 'ended'
     this.#spare?.release()
     if (this.#next === undefined) this.value.release()
-    else this.#next.#spare = this.value
+    else this.#next.#takeSpare(this.value)
+  }
+
+  /** Takes over the value of the draft before this one, which has ended. */
+  #takeSpare(base: LargeValue): void {
+    if (this.#state === 'open') this.#spare = base
+    else {
+      violated('a draft stays open until the draft before it has ended')
+      base.release()
+    }
   }
 
   /** Registers the draft that builds on this one. Returns a second copy of the value, if the spare buffer provides one. */
