@@ -20,6 +20,8 @@ for (const transport of ['stream', 'post']) {
         env: { ...process.env, ALL_CASES: '', ONE_ADDRESS: transport },
         flags: [],
         limits: { stallMs: 110_000, graceMs: 5_000 },
+        // The gate runs the tests that need direct routing.
+        allowsSkips: true,
         signal: new AbortController().signal,
       },
     )

@@ -29,6 +29,7 @@ for (const file of files) await runFile(file)
 async function runFile(file: string): Promise<void> {
   const since = { wallMs: now(), cpuMs: cpuMs() }
   const errors: unknown[] = []
+  const assertionsBefore = assertions()
   await import(pathToFileURL(file).href).catch((error) => errors.push(error))
   // tap runs one test at a time, so this one starts when those of the file have ended.
   await test(`${file} loads and ends`, async (t) => {
@@ -36,9 +37,14 @@ async function runFile(file: string): Promise<void> {
       await Promise.resolve()
         .then(teardown)
         .catch((error) => errors.push(error))
+    if (assertions() === assertionsBefore) errors.push(new Error('the file made no assertion'))
     t.error(errors[0], 'without an error')
   })
   tap.comment(`cost: ${Math.round(now() - since.wallMs)} ${Math.round(cpuMs() - since.cpuMs)} ${file}`)
+}
+
+function assertions(): number {
+  return tap.assertTotals.pass + tap.assertTotals.fail
 }
 
 /** Returns the CPU time of this process. On Linux, it includes that of the child processes that have exited. */

@@ -9,8 +9,9 @@ import { constants } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import {
+  defaultFiles,
   filesOfArea,
-  filesOfTier,
+  filesOfStep,
   type Group,
   groupsOf,
   isListed,
@@ -19,8 +20,15 @@ import {
   PlanError,
   testFilesIn,
 } from './plan.ts'
-import { runGroup } from './run-group.ts'
+import { type Cost, runGroup } from './run-group.ts'
 import { schedule } from './schedule.ts'
+
+interface Run {
+  /** The folder of the run's logs. */
+  readonly name: string
+  readonly groups: readonly Group[]
+  readonly isSampled: boolean
+}
 
 const usage = `Usage: npm test -- [options] [folder or file below test/ ...]
 
@@ -28,7 +36,7 @@ Without a folder or file, the quick tests run, and the slowest properties check 
 With one, all of its tests run with all cases. So do the quick tests if ALL_CASES is set.
 
   --all          also run the slow tests, as npm run test:all does
-  --rest         run what CI adds to npm test: the slow tests, the long tests and the planted bugs
+  --step NAME    run the tests of a step of .ci/run: ${Object.keys(schedule.steps).join(', ')}
   --lane NAME    run only one lane: ${lanes.join(', ')}
   --list         print the files instead of running them`
 
@@ -44,11 +52,14 @@ const stallMs = 110_000
 const graceMs = 5_000
 /** The same for the tests that the schedule lists as quiet. */
 const quietStallMs = 480_000
+/** The number of files whose cost a run prints. */
+const slowestFiles = 15
 
 const root = resolve(import.meta.dirname, '../../..')
-const { groups, isSampled } = planOrExit()
+const { name: runName, groups, isSampled } = planOrExit()
 const interruption = new AbortController()
-const totals = { pass: 0, fail: 0, skip: 0 }
+const totals = { pass: 0, fail: 0 }
+const costs: Cost[] = []
 const failed: string[] = []
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
@@ -61,7 +72,8 @@ process.chdir(root)
 await runLane('exclusive')
 await Promise.all([runLane('real-time'), runLane('virtual-time')])
 
-const counts = Object.entries({ total: totals.pass + totals.fail + totals.skip, ...totals })
+if (costs.length > 1) printSlowest()
+const counts = Object.entries({ total: totals.pass + totals.fail, ...totals })
 console.log(`\n# { ${counts.flatMap(([name, count]) => (count > 0 ? `${name}: ${count}` : [])).join(', ')} }`)
 console.log(`# ${failed.length > 0 ? `failed: ${failed.join(', ')}` : 'passed'} after ${secondsSince(0)} s`)
 process.exitCode = failed.length > 0 ? 1 : 0
@@ -74,15 +86,12 @@ async function runLane(lane: Lane): Promise<void> {
   await Promise.all(Array.from({ length: jobs[lane] }, work))
 }
 
-/**
- * Prints one line for a group, its failures, and its comments that begin with `missed:` or `skipped:`, which `.ci/run`
- * collects. The only group of a run prints all of its output.
- */
+/** Prints one line for a group, and its failures. The only group of a run prints all of its output. */
 async function runAndReport(group: Group): Promise<void> {
   const isOnly = groups.length === 1
   const sinceMs = performance.now()
-  const log = join('.tap/logs', group.lane, `${group.name}.log`)
-  const { pass, fail, skip, output } = await runGroup(group, {
+  const log = join('.tap/logs', runName, group.lane, `${group.name}.log`)
+  const { pass, fail, output, ...result } = await runGroup(group, {
     compiled: 'test/dist',
     log,
     env: { ...process.env, SAMPLED_TESTS: isSampled ? '1' : undefined },
@@ -92,18 +101,23 @@ async function runAndReport(group: Group): Promise<void> {
   })
   totals.pass += pass
   totals.fail += fail
-  totals.skip += skip
+  costs.push(...result.costs)
   if (fail > 0) failed.push(group.name)
   if (isOnly) console.log(output)
-  else if (fail > 0) console.log(output.replace(/^ *(ok \d|1\.\.\d|# Subtest|# \{ total|$).*\n/gm, ''))
-  for (const [, remark] of output.matchAll(/^ *# ((?:missed|skipped): .*)$/gm)) console.log(remark)
-  const notes = [`${pass} passed`, skip > 0 && `${skip} skipped`, fail > 0 && `${fail} failed; see ${log}`]
-  console.log(
-    `${fail > 0 ? 'not ok' : 'ok'} - ${group.name} (${secondsSince(sinceMs)} s, ${notes.filter(Boolean).join(', ')})`,
-  )
+  else if (fail > 0) console.log(output.replace(/^ *(ok \d|1\.\.\d|# Subtest|# \{ total|# cost:|$).*\n/gm, ''))
+  const counts = `${pass} passed${fail > 0 ? `, ${fail} failed; see ${log}` : ''}`
+  console.log(`${fail > 0 ? 'not ok' : 'ok'} - ${group.name} (${secondsSince(sinceMs)} s, ${counts})`)
 }
 
-function planOrExit(): { groups: Group[]; isSampled: boolean } {
+/** Prints the files that took the most CPU time. `.ci/run` repeats these lines in its summary. */
+function printSlowest(): void {
+  const seconds = (ms: number) => (ms / 1_000).toFixed(1).padStart(6)
+  console.log()
+  for (const { file, wallMs, cpuMs } of costs.sort((a, b) => b.cpuMs - a.cpuMs).slice(0, slowestFiles))
+    console.log(`# slow: ${seconds(cpuMs)} s of CPU time in ${seconds(wallMs)} s  test/${file}.ts`)
+}
+
+function planOrExit(): Run {
   try {
     return plan()
   } catch (error) {
@@ -114,10 +128,10 @@ function planOrExit(): { groups: Group[]; isSampled: boolean } {
   }
 }
 
-function plan(): { groups: Group[]; isSampled: boolean } {
+function plan(): Run {
   const flag = { type: 'boolean' } as const
   const { values, positionals: areas } = parseArgs({
-    options: { all: flag, rest: flag, list: flag, help: flag, lane: { type: 'string' } },
+    options: { all: flag, list: flag, help: flag, step: { type: 'string' }, lane: { type: 'string' } },
     allowPositionals: true,
   })
   if (values.help) exitWith(usage)
@@ -125,15 +139,16 @@ function plan(): { groups: Group[]; isSampled: boolean } {
     throw new PlanError(`there is no lane ${JSON.stringify(values.lane)}; use one of ${lanes.join(', ')}`)
   const paths = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
   const files = testFilesIn(paths)
-  const tier = values.rest ? 'rest' : values.all ? 'all' : 'quick'
-  const chosen =
-    areas.length === 0
-      ? filesOfTier(files, tier, schedule)
-      : areas.flatMap((area) => filesOfArea(files, area.startsWith(root) ? relative(root, area) : area))
+  const named = [
+    ...areas.flatMap((area) => filesOfArea(files, area.startsWith(root) ? relative(root, area) : area)),
+    ...(values.step === undefined ? [] : filesOfStep(files, values.step, schedule)),
+  ]
+  const isQuick = areas.length === 0 && values.step === undefined && !values.all
+  const chosen = isQuick || (values.all && named.length === 0) ? defaultFiles(files, schedule, values.all) : named
   const groups = groupsOf(chosen, schedule).filter(({ lane }) => lane === (values.lane ?? lane))
   if (groups.length === 0) throw new PlanError(`none of the chosen tests runs in the lane ${values.lane}`)
   if (values.list) exitWith(groups.flatMap(({ files }) => files.map((file) => `test/${file}.ts`)).join('\n'))
-  return { groups, isSampled: areas.length === 0 && tier === 'quick' && !process.env.ALL_CASES }
+  return { name: values.step ?? 'test', groups, isSampled: isQuick && !process.env.ALL_CASES }
 }
 
 function exitWith(text: string): never {

@@ -13,10 +13,13 @@ export type Lane = (typeof lanes)[number]
  * the rest of its top folder. Each entry is a folder, or a file without its extensions.
  */
 export interface Schedule {
-  /** Tests that `npm test` leaves to `npm run test:all`. */
+  /** Tests that `npm test` leaves to `npm run test:all` and the gate. */
   readonly slow: readonly string[]
-  /** Long tests that CI does not run. */
-  readonly manual: readonly string[]
+  /**
+   * The steps of `.ci/run`, each with the files that it runs. They cover every file that is not a `.test.ts` file. If
+   * several entries name a file, the longest one counts. The step `gate` also runs the slow tests.
+   */
+  readonly steps: Readonly<Record<string, readonly string[]>>
   /** Tests that need the machine to themselves, because nodes must react in time. Long tests do by default. */
   readonly exclusive: readonly string[]
   /** Long tests that may share the machine. */
@@ -30,9 +33,6 @@ export interface Schedule {
   /** Tests that start before the others of their lane, so that no core is idle at the end. */
   readonly first: readonly string[]
 }
-
-/** `quick` is `npm test`, and `all` is `npm run test:all`. `rest` is what CI runs in addition to `npm test`. */
-export type Tier = 'quick' | 'all' | 'rest'
 
 /** The test files that run in one process. */
 export interface Group {
@@ -59,12 +59,24 @@ export function testFilesIn(paths: readonly string[]): string[] {
   })
 }
 
-export function filesOfTier(files: readonly string[], tier: Tier, schedule: Schedule): string[] {
-  return files.filter((file) => {
-    const kind = kindOf(file)
-    if (kind === 'test') return tier === 'all' || isListed(file, schedule.slow) === (tier === 'rest')
-    return tier === 'rest' && commonKinds.includes(kind) && !isListed(file, schedule.manual)
-  })
+/** Returns the files that `npm test` runs, or with `withSlow` those of `npm run test:all`. */
+export function defaultFiles(files: readonly string[], schedule: Schedule, withSlow = false): string[] {
+  return files.filter((file) => kindOf(file) === 'test' && (withSlow || !isListed(file, schedule.slow)))
+}
+
+/** Returns the files that a step of `.ci/run` adds to `npm test`. Throws if there is no such step. */
+export function filesOfStep(files: readonly string[], step: string, schedule: Schedule): string[] {
+  const steps = Object.keys(schedule.steps)
+  if (!steps.includes(step))
+    throw new PlanError(`there is no step ${JSON.stringify(step)}; use one of ${steps.join(', ')}`)
+  return files.filter((file) => stepOf(file, schedule) === step)
+}
+
+/** Returns the step of `.ci/run` that runs a file: `test` for `npm test`, or undefined if none does. */
+export function stepOf(file: string, schedule: Schedule): string | undefined {
+  if (kindOf(file) === 'test') return isListed(file, schedule.slow) ? 'gate' : 'test'
+  const entry = innermostEntry(file, Object.values(schedule.steps).flat())
+  return Object.keys(schedule.steps).find((step) => entry !== undefined && schedule.steps[step]?.includes(entry))
 }
 
 /** Returns the tests of a folder or file, given by its source path or compiled path. Throws if there are none. */
@@ -114,9 +126,13 @@ function laneOf(file: string, schedule: Schedule): Lane {
 }
 
 function processOf(file: string, schedule: Schedule): string {
-  const entries = schedule.ownProcess.filter((entry) => isListed(file, [entry]))
-  const [innermost] = entries.sort((a, b) => b.length - a.length)
-  return innermost ?? (file.includes('/') ? file.slice(0, file.indexOf('/')) : 'project')
+  return (
+    innermostEntry(file, schedule.ownProcess) ?? (file.includes('/') ? file.slice(0, file.indexOf('/')) : 'project')
+  )
+}
+
+function innermostEntry(file: string, entries: readonly string[]): string | undefined {
+  return entries.filter((entry) => isListed(file, [entry])).sort((a, b) => b.length - a.length)[0]
 }
 
 function withoutKind(file: string): string {

@@ -16,16 +16,26 @@ export interface RunOptions {
   /** Command-line flags for Node.js. */
   readonly flags: readonly string[]
   readonly limits: WatchdogLimits
+  /** Whether tests may be skipped, because another run covers them. Default: false. */
+  readonly allowsSkips?: boolean
   /** Aborting this signal ends the process. */
   readonly signal: AbortSignal
 }
 
 export interface Result {
   readonly pass: number
-  /** At least 1 if the process crashed, hung or asserted nothing. */
+  /** At least 1 if the process crashed, hung or asserted nothing. A skipped test counts as failed. */
   readonly fail: number
-  readonly skip: number
   readonly output: string
+  /** The costs of the files that have ended. */
+  readonly costs: readonly Cost[]
+}
+
+export interface Cost {
+  readonly file: string
+  readonly wallMs: number
+  /** On Linux, this includes the processes that the file has started. */
+  readonly cpuMs: number
 }
 
 /** The limit for a whole process. It catches a test that makes progress forever, which the watchdog does not. */
@@ -33,7 +43,7 @@ const timeoutSeconds = 1_800
 const lowPriority = 10
 
 export async function runGroup({ name, files, lane }: Group, options: RunOptions): Promise<Result> {
-  const { compiled, log, env, flags, limits, signal } = options
+  const { compiled, log, env, flags, limits, allowsSkips = false, signal } = options
   const paths = files.map((file) => join(compiled, `${file}.js`))
   const words = [join(import.meta.dirname, 'group.js'), lane, name]
   mkdirSync(dirname(log), { recursive: true })
@@ -55,7 +65,15 @@ export async function runGroup({ name, files, lane }: Group, options: RunOptions
   const output = readFileSync(log, 'utf8')
   const totals = output.match(/^# \{ total: .*$/gm)?.at(-1) ?? ''
   const count = (figure: string) => Number(new RegExp(`${figure}: (\\d+)`).exec(totals)?.[1] ?? 0)
-  const counts = { pass: count('pass'), fail: count('fail'), skip: count('skip') + count('todo') }
+  const costs = Array.from(output.matchAll(/^# cost: (\d+) (\d+) /gm), ([, wallMs, cpuMs], at) => {
+    return { file: files[at] as string, wallMs: Number(wallMs), cpuMs: Number(cpuMs) }
+  })
+  const counts = { pass: count('pass'), fail: count('fail'), costs }
+  const skipped = allowsSkips ? [] : (output.match(/(?<=^ *ok \d+ - ).* # (SKIP|TODO)\b.*/gim) ?? [])
+  if (skipped.length > 0) {
+    const lines = skipped.map((title) => `not ok - a test was skipped: ${title}\n`)
+    return { ...counts, fail: counts.fail + lines.length, output: output + lines.join('') }
+  }
   if (watchdog.hang !== undefined)
     return { ...counts, fail: counts.fail + 1, output: `${output}\nnot ok - ${name} ${watchdog.hang}\n` }
   if (counts.fail > 0 || (code === 0 && count('total') > 0)) return { ...counts, output }

@@ -111,17 +111,42 @@ export const schedule: Schedule = {
     'sim/replication/joins',
     'sim/replication/locks',
   ],
-  manual: [
-    // These have time limits that only a fast, idle machine meets.
-    'long/million-keys',
-    'long/slow-clients',
-    // This is a longer version of a test in end-to-end/changes.
-    'long/cpu-load',
-    // This needs more than 10,000 open files in each of two processes.
-    'long/event-streams',
-    // This takes over a minute and 13 processes. sdk/locking checks the same rules in virtual time.
-    'long/locks',
-  ],
+  steps: {
+    gate: [
+      'long/examples',
+      'long/upgrade-under-load',
+      'packages/adapters',
+      'redis/differential',
+      'redis/pubsub',
+      'redis/script-corpus',
+      'redis/transactions',
+    ],
+    faults: ['long/faults'],
+    overload: [],
+    'planted-bugs': ['node/memory/planted-bugs', 'sdk/call/planted-bugs', 'sim/replication/planted-bugs'],
+    simulator: ['long/simulator'],
+    'old-releases': ['long/upgrade'],
+    fleets: [
+      'long/classic-exercise',
+      'long/endings',
+      'long/interfaces',
+      'long/locks',
+      'long/messages',
+      'long/one-address',
+      'long/secret',
+    ],
+    limits: ['long/connections', 'long/cpu-load', 'long/event-streams', 'long/million-keys', 'long/slow-clients'],
+    backup: ['long/backup', 'long/backup-faults'],
+    benchmarks: ['long/benchmarks'],
+    redis: ['redis'],
+    contract: ['contract'],
+    packages: ['packages'],
+    docker: ['docker'],
+    browser: ['browser'],
+    helm: ['helm'],
+    alerts: ['monitoring'],
+    kubernetes: ['kubernetes'],
+  },
   exclusive: ['chaos/under-load', 'end-to-end/changes', 'redis/script-failover'],
   tolerant: [
     'contract',

@@ -1,8 +1,19 @@
+import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve, sep } from 'node:path'
 import { type Test, test } from 'tap'
 import { patienceMs } from '#support/until.js'
-import { filesOfArea, filesOfTier, groupsOf, isListed, kindOf, type Schedule, testFilesIn } from './plan.ts'
+import { seedOf } from '../seed.ts'
+import {
+  defaultFiles,
+  filesOfArea,
+  filesOfStep,
+  groupsOf,
+  isListed,
+  type Schedule,
+  stepOf,
+  testFilesIn,
+} from './plan.ts'
 import { type Result, runGroup } from './run-group.ts'
 import { schedule } from './schedule.ts'
 import type { WatchdogLimits } from './watchdog.ts'
@@ -14,7 +25,7 @@ const paths = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8
 
 const example: Schedule = {
   slow: ['a/slow'],
-  manual: ['long/manual'],
+  steps: { gate: ['long/quick'], long: ['long'], docker: ['docker'] },
   exclusive: [],
   tolerant: [],
   virtualTime: ['b'],
@@ -24,31 +35,34 @@ const example: Schedule = {
 }
 const files = testFilesIn([
   ...['a/new.test.ts', 'a/slow.test.ts', 'a/slower.test.ts', 'a/timers.test.ts', 'a/fake.ts', 'b/c/d.test.ts'],
-  ...['b/bugs.proof.ts', 'long/new.long.ts', 'long/manual.long.ts', 'docker/tls.docker.ts'],
+  ...['b/bugs.proof.ts', 'long/new.long.ts', 'long/quick.long.ts', 'docker/tls.docker.ts'],
   ...['dist/a/deleted.test.js', 'dist/a/deleted.test.d.ts'],
 ])
 
-test('a test runs unless it is listed, and CI runs each test that is not manual exactly once', async (t) => {
-  t.strictSame(filesOfTier(files, 'quick', example), ['a/new.test', 'a/slower.test', 'a/timers.test', 'b/c/d.test'])
-  t.strictSame(filesOfTier(files, 'rest', example), ['a/slow.test', 'b/bugs.proof', 'long/new.long'])
+test('a test runs unless it is listed, and a file belongs to the step with the longest entry for it', async (t) => {
+  t.strictSame(defaultFiles(files, example), ['a/new.test', 'a/slower.test', 'a/timers.test', 'b/c/d.test'])
   t.strictSame(
-    filesOfTier(files, 'all', example),
+    defaultFiles(files, example, true),
     files.filter((file) => file.endsWith('.test')),
   )
+  t.strictSame(filesOfStep(files, 'gate', example), ['a/slow.test', 'long/quick.long'])
+  t.strictSame(filesOfStep(files, 'long', example), ['long/new.long'])
+  t.equal(stepOf('b/bugs.proof', example), undefined)
+  t.throws(() => filesOfStep(files, 'gates', example), /there is no step "gates"; use one of gate, long, docker/)
   t.throws(() => testFilesIn(['a/new.spec.ts']), /no command runs test\/a\/new\.spec\.ts/)
 })
 
 test('an area is a folder or a file in any spelling, and an unknown area is an error', async (t) => {
   for (const area of ['b', 'b/c/', './test/b', 'b/c/d', 'test/b/c/d.test.ts', 'test/dist/b/c/d.test.js'])
     t.strictSame(filesOfArea(files, area), ['b/c/d.test'], area)
-  t.strictSame(filesOfArea(files, 'long'), ['long/manual.long', 'long/new.long'])
+  t.strictSame(filesOfArea(files, 'long'), ['long/new.long', 'long/quick.long'])
   t.strictSame(filesOfArea(files, 'b/bugs.proof'), ['b/bugs.proof'])
   for (const area of ['', 'a/ne', 'a/fake.ts', 'test/dist/a/deleted.test.js'])
     t.throws(() => filesOfArea(files, area), /there are no tests in .*: a, b, docker, long$/, area)
 })
 
 test('the tests of a folder share a process, and a new long test has the machine to itself', async (t) => {
-  t.strictSame(groupsOf([...filesOfTier(files, 'quick', example), 'long/new.long'], example), [
+  t.strictSame(groupsOf([...defaultFiles(files, example), 'long/new.long'], example), [
     { name: 'b', lane: 'virtual-time', files: ['b/c/d.test'] },
     { name: 'a', lane: 'real-time', files: ['a/new.test', 'a/slower.test'] },
     { name: 'a/timers', lane: 'real-time', files: ['a/timers.test'] },
@@ -58,7 +72,8 @@ test('the tests of a folder share a process, and a new long test has the machine
 
 test('every entry of the schedule names existing tests', async (t) => {
   const existing = testFilesIn(paths)
-  const entries: string[] = Object.values(schedule).flat()
+  const { steps, ...lists } = schedule
+  const entries: string[] = Object.values({ ...lists, steps: Object.values(steps).flat() }).flat()
   t.strictSame(
     entries.filter((entry) => !existing.some((file) => isListed(file, [entry]))),
     [],
@@ -72,32 +87,82 @@ test('every file that declares tests is run by a command', async (t) => {
     /^(await )?(t\.)?test\(/m.test(readFileSync(join(root, 'test', path), 'utf8')),
   )
   t.strictSame(declaring, [], 'end these names in .test.ts')
-  const commands = readFileSync(join(root, 'CONTRIBUTING.md'), 'utf8')
-  const kinds = new Set(testFilesIn(paths).map(kindOf))
+})
+
+test('the gate or a release step runs every test file, and CONTRIBUTING.md describes every release step', async (t) => {
+  const script = readFileSync(join(root, '.ci/run'), 'utf8')
+  const stepsOf = (name: string): string[] =>
+    new RegExp(`^readonly ${name}=\\(([^)]+)\\)`, 'm').exec(script)?.[1]?.match(/\S+/g) ?? []
+  const [gate, release] = [stepsOf('gate_steps'), stepsOf('release_steps')]
   t.strictSame(
-    [...kinds].filter((kind) => !['test', 'proof', 'long'].includes(kind) && !commands.includes(`npm test -- ${kind}`)),
+    testFilesIn(paths).filter((file) => ![...gate, ...release].includes(stepOf(file, schedule) ?? '')),
     [],
-    'list a command for these kinds of test in CONTRIBUTING.md',
+    'add these to a step in test/suite/schedule.ts, and a new step to .ci/run',
   )
+  const guide = readFileSync(join(root, 'CONTRIBUTING.md'), 'utf8')
+  const table = /^\| step \|.*?\n\n/ms.exec(guide)?.[0] ?? ''
+  const described = table.split('\n').flatMap((row) => row.split('|')[1]?.match(/(?<=`)[\w-]+(?=`)/g) ?? [])
+  t.strictSame(described, release)
+})
+
+test('.ci/run refuses an unknown step before it runs any', async (t) => {
+  const run = (...words: string[]) => spawnSync('bash', ['.ci/run', ...words], { cwd: root, encoding: 'utf8' })
+  t.match(run('lint'), { status: 2, stdout: /^$/, stderr: /the argument "lint" is unknown/ })
+  t.match(run('release', 'k6', 'sock'), { status: 2, stdout: /^$/, stderr: /there is no step "sock"; use faults / })
+})
+
+test('the seed is 1 unless SEED names another integer', async (t) => {
+  t.strictSame([undefined, '', '0', '42'].map(seedOf), [1, 1, 0, 42])
+  for (const text of ['-1', '1e3', 'new', '1234567890']) t.throws(() => seedOf(text), /SEED must be an integer/, text)
 })
 
 /** Runs the sources as the files of one group. */
-function runWith(t: Test, limits: WatchdogLimits, sources: readonly string[]): Promise<Result> {
+function runWith(t: Test, limits: WatchdogLimits, sources: readonly string[], env = {}): Promise<Result> {
   const compiled = t.testdir(Object.fromEntries(sources.map((source, at) => [`${at}.test.js`, source])))
   const group = { name: 'group', lane: 'real-time', files: sources.map((_, at) => `${at}.test`) } as const
   const { signal } = new AbortController()
-  return runGroup(group, { compiled, log: join(compiled, 'log'), env: {}, flags: [], limits, signal })
+  return runGroup(group, { compiled, log: join(compiled, 'log'), env, flags: [], limits, signal })
 }
 
 const passing = "import { test } from 'tap'; test('a', async (t) => t.pass())"
 
-test('a group fails if an assertion fails, if its process crashes, or if it asserts nothing', async (t) => {
-  const run = (t: Test, ...sources: string[]) => runWith(t, { stallMs: patienceMs, graceMs: 5_000 }, sources)
+const patientLimits = { stallMs: patienceMs, graceMs: 5_000 }
+
+test('a group fails if an assertion fails, if its process crashes, or if a file asserts nothing or skips', async (t) => {
+  const run = (t: Test, ...sources: string[]) => runWith(t, patientLimits, sources)
+  // Each file has one more assertion, which says that it loads and ends.
   t.match(await run(t, passing, passing.replace('pass', 'fail')), { pass: 3, fail: 1 })
   t.match(await run(t, 'console.log("# { total: 1, pass: 1 }"); process.exit(3)'), { fail: 1, output: /ended with 3/ })
-  const withFolder = passing.replace('t.pass()', 't.ok(t.testdir())')
-  t.match(await run(t, withFolder, '', '', ''), { pass: 5, fail: 0 }, 'a large group can use t.testdir()')
-  t.match(await run(t, ''), { fail: 1, output: /made no assertion/ })
+  t.match(await run(t, passing, ''), { fail: 1, output: /not ok .* the file made no assertion/ })
+  t.match(await run(t, 'throw new Error("broken")', passing), { pass: 2, fail: 1, output: /not ok .* broken/ })
+  const skipping = `${passing}; test('b', { skip: 'no tool' }, async (t) => t.pass())`
+  t.match(await run(t, skipping), { fail: 1, output: /not ok - a test was skipped: b # SKIP no tool/ })
+})
+
+test('a file ends, with its teardowns, before the next one loads', async (t) => {
+  const sourceOf = (name: string) => `
+    import tap, { test } from 'tap'
+    const note = (event) => (globalThis.events ??= []).push('${name} ' + event)
+    note('loads')
+    tap.teardown(async () => note(await new Promise((resolve) => setImmediate(resolve, 'ends'))))
+    test('runs', async (t) => t.ok(t.testdir() && note('runs')))`
+  const last = "import { test } from 'tap'; test('c', async (t) => t.pass(events.join()))"
+  const { output, fail, costs } = await runWith(t, patientLimits, [sourceOf('a'), sourceOf('b'), last])
+  t.equal(fail, 0, 'no test fails', { output })
+  t.match(output, 'a loads,a runs,a ends,b loads,b runs,b ends')
+  t.strictSame(
+    costs.map(({ file }) => file),
+    ['0.test', '1.test', '2.test'],
+  )
+})
+
+test('a property draws the same values in every run, unless SEED is set', async (t) => {
+  const source = `import fc from 'fast-check'; import { test } from 'tap'
+    test('a', async (t) => t.pass('drawn ' + fc.sample(fc.nat(), 8)))`
+  const drawn = async (env = {}) => /drawn .*/.exec((await runWith(t, patientLimits, [source], env)).output)?.[0]
+  const first = await drawn()
+  t.equal(await drawn({ SEED: '1' }), first)
+  t.not(await drawn({ SEED: '2' }), first)
 })
 
 test('a hung test fails and names itself, unless it declares a longer time', async (t) => {
@@ -113,7 +178,7 @@ test('a hung test fails and names itself, unless it declares a longer time', asy
          t.teardown(() => clearInterval(timer))
        }))
        test('next', async (t) => t.pass())`,
-      { pass: 1, fail: 1, output: /not ok 1 - the test hung: waits/ },
+      { pass: 2, fail: 1, output: /not ok 1 - the test hung: waits/ },
     ],
     'it continues after it has failed, and the next tests still run one at a time': [
       `let running = 0
@@ -123,7 +188,7 @@ test('a hung test fails and names itself, unless it declares a longer time', asy
        }))
        for (const name of ['a', 'b'])
          test(name, async (t) => { running++; await pause(50); t.equal(running--, 1) })`,
-      { pass: 2, fail: 1 },
+      { pass: 3, fail: 1 },
     ],
     'it blocks the event loop': [
       "test('outer', (t) => t.test('spins', async () => { for (;;); }))",
@@ -131,19 +196,19 @@ test('a hung test fails and names itself, unless it declares a longer time', asy
     ],
     'it keeps the process alive': [
       "test('leaks', async (t) => t.ok(setInterval(() => {}, 1000)))",
-      { fail: 1, output: /not ok - group hung for \d+ s after "leaks"/ },
+      { fail: 1, output: /not ok - group hung for \d+ s after ".*0.test.js loads and ends"/ },
     ],
     'it declares a timeout': [
       "test('a', { timeout: 60000 }, (t) => t.test('b', (t) => t.resolves(pause(2000))))",
-      { pass: 1, fail: 0 },
+      { pass: 2, fail: 0 },
     ],
     'it waits with a deadline': [
       "test('a', (t) => t.resolves(until(() => pause(2000).then(() => true), 'the pause has ended')))",
-      { pass: 1, fail: 0 },
+      { pass: 2, fail: 0 },
     ],
     'it keeps making assertions': [
       "test('a', async (t) => { for (let n = 0; n < 40; n++) await t.resolves(pause(50)) })",
-      { pass: 40, fail: 0 },
+      { pass: 41, fail: 0 },
     ],
   }
   t.jobs = 2
