@@ -23,7 +23,8 @@ const releasedLinks = [
   ...['getting-started.md#other-ways-to-install', 'getting-started.md#use-it-from-nodejs', 'http-api.md', 'loading.md'],
   ...['migrating-from-redis.md', 'operations.md', 'sdk.md', 'sdk.md#client-options', 'testing.md', 'values.md'],
   ...['values.md#codecs', 'deploy.md', 'monitoring.md', 'redis-clients.md#haproxy', 'using-the-sdk.md'],
-  ...['internals/file-formats.md', 'internals/redis-port.md'],
+  ...['internals/file-formats.md', 'internals/redis-port.md', 'access.md#enable-tls-without-downtime'],
+  ...['access.md#replace-the-ca', 'using-the-sdk.md#take-a-best-effort-lock'],
 ].map((link) => `docs/${link}`)
 
 /** Returns a document's text without its code blocks. */

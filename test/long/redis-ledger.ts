@@ -26,7 +26,7 @@ interface Kind {
 }
 
 const idLength = 8
-/** Makes a collection so large that new nodes replicate its changes as patches, and keep an index of it. */
+/** Makes a collection so large that nodes replicate its changes as patches, and keep an index of it. */
 const padding = '.'.repeat(17_000)
 
 const kinds: Record<string, Kind> = {

@@ -1,7 +1,7 @@
 /** Builds a released version from the history of this repository, and keeps the build in the user's cache folder. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp, readFile, rename, rm } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -20,10 +20,12 @@ export const releases = {
   withTags: '1fa058695483d3f4c4ed16e3795f3906b02ec7c6',
   /** Version 0.2.0. The CLI can still back up a fleet of this version. */
   withRedis: 'bbf6fac3d30a0538d7c6e4941c476fb40d69041e',
-  /** Version 0.3.0, the newest whose nodes are refused as peers. */
+  /** Version 0.3.0. */
   withScripts: '9ea77fb3e79ae719af62611776a6acbb70fe2945',
-  /** Version 0.4.0, from which a fleet can upgrade node by node. */
-  previous: '0a330bd581ee88bb026bdc5f5b4439e7167884e2',
+  /** Version 0.4.0, the newest whose nodes are refused as peers. */
+  withPubSub: '0a330bd581ee88bb026bdc5f5b4439e7167884e2',
+  /** Version 0.5.0, from which a fleet can upgrade node by node. */
+  previous: '03965f00a7fba0e2f9e478285360037244110c9e',
 }
 
 /** Returns the client class of a released version. */
@@ -63,5 +65,8 @@ async function build(release: string, cwd: string): Promise<void> {
   await run('tar', ['-xf', archive], { cwd })
   await rm(archive)
   await run('npm', ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'], { cwd })
-  await run('npm', ['run', 'build'], { cwd })
+  // A release needs neither its tests nor another type check, which would take most of the time.
+  const { scripts } = JSON.parse(await readFile(join(cwd, 'package.json'), 'utf8'))
+  const script = scripts.build.replace('tsc -b', 'tsc -b --noCheck services/cache-node cli')
+  await run('npm', ['exec', '--call', script], { cwd })
 }

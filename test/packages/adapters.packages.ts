@@ -10,7 +10,7 @@ const root = resolve(import.meta.dirname, '../../..')
 const withoutSdk = ['http-api.md', 'redis-clients.md']
 
 test("the adapters pass the libraries' own test suites, and the manual's examples compile", async (t) => {
-  process.env.RELEASED_SDK = join(await releasedBuild(releases.previous), 'sdk/dist')
+  process.env.RELEASED_SDK = join(await releasedBuild(releases.withPubSub), 'sdk/dist')
   const folder = await FreshFolder.with(t, 'test/packages/adapters', '@ringhold/cache-node')
   for (const suite of ['vitest run --testTimeout=60000 --no-file-parallelism', 'node bentocache.js']) {
     const output = await folder.run(suite)

@@ -97,7 +97,7 @@ test('a `deleteMany` of 100,000 keys reaches the memory of the other processes',
   await expect.poll(() => all('get', 'product:7'), patience).toEqual([undefined, undefined, undefined])
 })
 
-test('a process with the adapters of the previous release shares the channels', async () => {
+test('a process with the adapters of version 0.4.0 shares the channels', async () => {
   const old = await start(fleet.nodes['node-1'], 'socket.io', process.env.RELEASED_SDK)
   await expect.poll(async () => (await old('state')).servers, patience).toBe(4)
   const { socket, news } = await browserOf(old, 'old', 'red')
