@@ -9,9 +9,8 @@ import type { Order, Report } from './loader.ts'
 const program = fileURLToPath(new URL('loader.js', import.meta.url))
 const processes = 8
 const callers = 25
-/** A lease that is not renewed expires after `leaseMs`, and the next waiter gets it within `passOnMs`. */
-const leaseMs = 2_000
-const passOnMs = 100
+/** A caller that waited for a load with these options to time out would make the test hang. */
+const endless = { timeoutMs: 10 * patienceMs, loadTimeoutMs: 10 * patienceMs }
 
 class Application {
   readonly child: ChildProcess
@@ -88,13 +87,11 @@ test('getOrSet runs one loader across all application processes', { timeout: 5 *
     const [one] = applications as [Application]
     // Store the value from one process only. A second process would find the value already stale and take the lease to
     // refresh it. The next step of the test needs that lease to be free.
-    ask({ key: 'stale', loadMs: 0, options: { ttlMs: 1, staleMs: 60_000 } }, [one])
+    ask({ key: 'stale', loadMs: 0, options: { ttlMs: 1, staleMs: 10 * patienceMs } }, [one])
     const stored = await until(() => one.of('done')[0], 'the value is stored')
     await until(() => performance.now() > stored.at + 2, 'the value is stale')
-    ask({ key: 'stale', loadMs: 10_000, options: { ttlMs: 60_000, staleMs: 60_000 } })
-    const waitedMs = Math.max(...(await results()).map(({ ms }) => ms))
-    t.comment(`the slowest caller got its value after ${Math.round(waitedMs)} ms`)
-    t.ok(waitedMs < 10_000, `${waitedMs} ms`)
+    ask({ key: 'stale', loadMs: 0, isHeld: true, options: { ttlMs: 60_000, staleMs: 60_000, ...endless } })
+    t.strictSame([...new Set((await results()).flatMap(({ values }) => values))], stored.values)
     await until(() => loads().length > 0, 'a load starts')
     t.equal(loads().length, 1)
   })
@@ -102,24 +99,18 @@ test('getOrSet runs one loader across all application processes', { timeout: 5 *
   await t.test(
     'if the loading process is killed, exactly one other process loads after the lease expires',
     async (t) => {
-      ask({ key: 'killed', loadMs: 1_000, options: { ttlMs: 60_000 } })
-      const first = await until(() => loads()[0], 'a load starts')
-      const at = applications.findIndex((each) => loadsOf(each).length > 0)
-      const [winner] = applications.splice(at, 1) as [Application]
-      winner.child.kill('SIGKILL')
-      let latestMs = 0
-      await until(async () => {
-        const askedMs = performance.now()
-        await fetch(`${fleet.node(0).url}/livez`)
-        latestMs = Math.max(latestMs, performance.now() - askedMs)
-        return loads().length > 0
-      }, 'another process starts loading')
+      ask({ key: 'killed', loadMs: 1_000, isHeld: true, options: { ttlMs: 60_000, ...endless } })
+      const loader = (what: string) => until(() => applications.find((each) => loadsOf(each).length > 0), what)
+      const first = await loader('a load starts')
+      applications.splice(applications.indexOf(first), 1)
+      first.child.kill('SIGKILL')
+      const killedMs = performance.now()
+      const second = await loader('another process starts loading')
+      // test/sdk/loading checks the length of a lease, and test/node/leases checks in virtual time when it passes on.
+      t.comment(`another process started loading ${Math.round(performance.now() - killedMs)} ms after the kill`)
+      second.child.kill('SIGUSR2')
       await results()
       t.equal(loads().length, 1, 'exactly one further load runs')
-      const ms = (loads()[0]?.at ?? Number.NaN) - first.at
-      t.comment(`after ${Math.round(ms)} ms; the slowest answer of a node meanwhile took ${Math.round(latestMs)} ms`)
-      // Widen the bound by the response delays that were observed, to allow for a busy machine.
-      t.ok(ms <= leaseMs + passOnMs + 4 * latestMs, `${ms} ms`)
     },
   )
 })

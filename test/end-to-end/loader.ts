@@ -1,4 +1,5 @@
 /** An application process for get-or-set.test.ts. It reports each load and its callers' results to the parent. */
+import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type LoadOptions, Ringhold } from '@ringhold/sdk'
 
@@ -7,6 +8,8 @@ export interface Order {
   readonly key: string
   readonly callers: number
   readonly loadMs: number
+  /** Whether a load first waits until this process receives SIGUSR2. */
+  readonly isHeld?: boolean
   readonly options: LoadOptions
   /** If present, each caller passes these keys to `getOrSetMany` instead. */
   readonly keys?: readonly string[]
@@ -16,18 +19,19 @@ export interface Order {
 export type Report =
   | { readonly type: 'ready' }
   | { readonly type: 'loading'; readonly key: string }
-  /** The distinct values that the callers received, and how long the slowest caller waited. */
-  | { readonly type: 'done'; readonly values: readonly unknown[]; readonly ms: number }
+  /** The distinct values that the callers received. */
+  | { readonly type: 'done'; readonly values: readonly unknown[] }
 
 const tell = (report: Report) => process.send?.(report)
 const cache = await Ringhold.connect({ nodes: process.argv[2] as string, connectTimeoutMs: 30_000 })
-process.on('message', async ({ key, keys, callers, loadMs, options }: Order) => {
+process.on('message', async ({ key, keys, callers, loadMs, isHeld, options }: Order) => {
   const load = async (key: string) => {
+    const released = isHeld && once(process, 'SIGUSR2')
     tell({ type: 'loading', key })
+    await released
     await pause(loadMs)
     return `loaded by ${process.pid}`
   }
-  const begunMs = performance.now()
   // Use a long timeout, so that a busy machine does not make `getOrSet` bypass the cache.
   const call = { timeoutMs: 60_000, ...options }
   const get = async () =>
@@ -39,7 +43,7 @@ process.on('message', async ({ key, keys, callers, loadMs, options }: Order) => 
           call,
         )
   const values = (await Promise.all(Array.from({ length: callers }, get))).flat()
-  tell({ type: 'done', values: [...new Set(values)], ms: performance.now() - begunMs })
+  tell({ type: 'done', values: [...new Set(values)] })
 })
 process.on('disconnect', () => process.exit())
 tell({ type: 'ready' })

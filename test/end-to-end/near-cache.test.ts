@@ -1,60 +1,64 @@
 /**
- * Checks the near cache's staleness bound under concurrent writes, including when the node that sends the invalidations
- * is killed. Each key has one writer that stores an increasing counter, so a value reveals when it was overwritten.
+ * Checks that a near cache sees every concurrent write, including when the node that sends the invalidations is killed,
+ * and prints its longest lag. test/sdk/near-cache/invalidation-stream.test.ts asserts the bound, in virtual time.
  */
+import { setTimeout as pause } from 'node:timers/promises'
 import { type Test, test } from 'tap'
 import { Fleet } from '#chaos/fleet.js'
 import { Ringhold } from '#sdk/index.js'
-import { staleMsMax } from '#sdk/transport/invalidation-stream.js'
 import { patienceMs, until } from '#support/until.js'
+import { seed } from '../seed.ts'
+import { seededRandom } from '../sim/random.ts'
 
 const keys = Array.from({ length: 10 }, (_, index) => `key-${index}`)
 /** A run continues until it has exceeded these numbers of near-cache hits and writes. */
 const hitsMin = 5_000
 const writesMin = 200
 
-/** Writes and reads concurrently while `meanwhile` runs, and asserts that no read exceeded the staleness bound. */
+/** Writes and reads concurrently while `meanwhile` runs. Each key's writer waits until the reader has seen its value. */
 async function compare(t: Test, fleet: Fleet, meanwhile: () => Promise<void>): Promise<void> {
   const options = { nodes: fleet.urls, timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
   await using writer = await Ringhold.connect(options)
-  await using reader = await Ringhold.connect({ ...options, nearCache: {} })
-  /** For each key, the time at which each counter value was acknowledged. */
-  const written = new Map(keys.map((key) => [key, [] as number[]]))
+  // The entries outlive the test, so a lost invalidation is never made up for.
+  await using reader = await Ringhold.connect({ ...options, nearCache: { ttlMs: 10 * patienceMs } })
+  const hits = () => reader.stats().nearCache.hits
+  const seen = new Map<string, unknown>()
   let writes = 0
+  let lagMs = 0
+  let isEnough = false
   let isOver = false
-  const write = async (key: string) => {
-    const times = written.get(key) as number[]
-    while (!isOver) {
-      await writer.set(key, times.length)
-      times.push(performance.now())
-      writes++
-      await new Promise((resolve) => setTimeout(resolve, 100 * Math.random()))
+  const write = async (key: string, index: number) => {
+    const random = seededRandom(seed + index)
+    while (!isEnough) {
+      const value = `${t.name} ${++writes}`
+      await writer.set(key, value)
+      const writtenMs = performance.now()
+      await until(() => seen.get(key) === value, `the reader sees "${value}" in ${key}`)
+      lagMs = Math.max(lagMs, performance.now() - writtenMs)
+      await pause(100 * random())
     }
   }
-  const stale: string[] = []
   const read = async () => {
     while (!isOver) {
-      for (const key of keys) {
-        const begunMs = performance.now()
-        const count = (await reader.get<number>(key)) ?? -1
-        const overwrittenMs = (written.get(key) as number[])[count + 1] ?? Number.POSITIVE_INFINITY
-        if (begunMs - overwrittenMs > staleMsMax) stale.push(`${key}: ${count}, ${begunMs - overwrittenMs} ms`)
-      }
-      await new Promise((resolve) => setTimeout(resolve, 1))
+      for (const key of keys) seen.set(key, await reader.get(key))
+      await pause(1)
     }
   }
-  const work = Promise.all([...keys.map(write), read()])
-  await meanwhile()
-  await until(
-    () => writes > writesMin && reader.stats().nearCache.hits > hitsMin,
-    'there are enough writes and near-cache hits',
-  )
-  isOver = true
-  await work
-  t.strictSame(stale, [])
+  const direct = async () => {
+    await until(() => hits() > keys.length, 'the near cache is in use')
+    await meanwhile()
+    await until(() => writes > writesMin && hits() > hitsMin, 'there are enough writes and near-cache hits')
+    isEnough = true
+  }
+  const writing = Promise.all([...keys.map(write), direct()]).finally(() => {
+    isEnough = true
+    isOver = true
+  })
+  await t.resolves(Promise.all([writing, read()]), 'the reader sees every value')
+  t.comment(`the longest lag was ${Math.round(lagMs)} ms`)
 }
 
-test('near-cache reads never exceed the documented staleness bound', { timeout: 5 * patienceMs }, async (t) => {
+test('a near cache sees every write of another client', { timeout: 5 * patienceMs }, async (t) => {
   const fleet = await Fleet.start({ size: 3 })
   t.teardown(() => fleet.end())
   await t.test('with concurrent writers', (t) => compare(t, fleet, async () => {}))

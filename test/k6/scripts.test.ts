@@ -9,6 +9,7 @@ import { promisify } from 'node:util'
 import { test } from 'tap'
 import { Fleet } from '#chaos/fleet.js'
 import { plainNode } from '#support/plain-node.js'
+import { patienceMs } from '#support/until.js'
 
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../../..')
@@ -23,7 +24,7 @@ test('all k6 scripts pass against a fleet, including failover with a killed node
   await run('env', [...plainNode, tsc, '-p', join(root, 'k6'), ...options])
   const fleet = await Fleet.start({ size: 3, spare: 0 })
   t.teardown(() => fleet.end())
-  const load = { KEYS: '50', RATE: '50', DURATION: '1s', P99_MS: '5000', FACTOR: '2', HOLD_SECONDS: '1' }
+  const load = { KEYS: '50', RATE: '50', DURATION: '1s', P99_MS: `${patienceMs}`, FACTOR: '2', HOLD_SECONDS: '1' }
   const env = { ...process.env, NODES: fleet.urls.join(','), TTL_MS: '50', LIMIT: '1', PERIOD_MS: '600000', ...load }
   for (const name of ['smoke', 'steady', 'spike', 'hot-key', 'limiter', 'soak', 'failover']) {
     // Kill the last node, so that the first URL in NODES stays reachable.

@@ -1,9 +1,10 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { text } from 'node:stream/consumers'
 import type { Test } from 'tap'
-import { Ringhold, type RingholdError } from '#sdk/index.js'
-import { until } from '#support/until.js'
-import { stopwatch } from '../stopwatch.ts'
+import { Ringhold, type RingholdError, type RingholdOptions } from '#sdk/index.js'
+import { patienceMs, until } from '#support/until.js'
+import { settlesBeforeTimers } from './event-order.ts'
 import { fakeFleet, testEachTransport } from './fake-fleet.ts'
 import { silent } from './fake-node.ts'
 
@@ -52,9 +53,7 @@ testEachTransport('close waits at most timeoutMs, and then rejects the remaining
   fleet.node('node-1').onCommand = silent
   const call = codeOf(cache.set('a', 1))
   await t.rejects(cache.close({ timeoutMs: Number.NaN }), { code: 'RINGHOLD_BAD_OPTION' })
-  const tookMs = stopwatch(t)
-  await cache.close({ timeoutMs: 100 })
-  t.ok(tookMs() < 400)
+  t.ok(await settlesBeforeTimers(cache.close({ timeoutMs: 100 }), 400))
   t.equal(await call, 'RINGHOLD_CLOSED')
 })
 
@@ -92,45 +91,37 @@ testEachTransport('await using closes the client', async (t, transport) => {
   t.equal(client.status, 'closed')
 })
 
-async function exitOf(
-  t: Test,
-  { url, transport }: { readonly url: string; readonly transport: string },
-  code: string,
-): Promise<{ code: number | null; output: string; tookMs: number }> {
+/** Runs code with a connected client in a child process. Resolves with the exit code and the output. */
+async function exitOf(t: Test, options: RingholdOptions, code: string): Promise<{ code: unknown; output: string }> {
   const program = `import { Ringhold } from '@ringhold/sdk'
-    const cache = await Ringhold.connect({ transport: ${JSON.stringify(transport)}, nodes: ${JSON.stringify(url)} })
-    ${code}
-    globalThis.start = Date.now()
-    process.on('exit', () => console.log(Date.now() - start))`
+    const cache = await Ringhold.connect(${JSON.stringify(options)})
+    ${code}`
   const child = spawn(process.execPath, ['--input-type=module', '-e', program], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   t.teardown(() => child.kill('SIGKILL'))
-  let output = ''
-  child.stdout.setEncoding('utf8').on('data', (text: string) => {
-    output += text
-  })
-  const [exitCode] = await once(child, 'close')
-  const lines = output.trim().split('\n')
-  return { code: exitCode as number | null, output: lines.slice(0, -1).join(), tookMs: Number(lines.at(-1)) }
+  const [output, [exitCode]] = await Promise.all([text(child.stdout), once(child, 'close')])
+  return { code: exitCode, output: output.trim() }
 }
+
+/** Code that prints the timers and sockets which keep the process alive, after the next tick of the deadlines. */
+const printResources = `
+  await new Promise((resolve) => setTimeout(() => setImmediate(resolve), 20))
+  const resources = process.getActiveResourcesInfo().filter((name) => /Timeout|Immediate|TCP/.test(name))
+  console.log(JSON.stringify(resources))
+  if (resources.length > 0) process.exit()`
 
 testEachTransport(
   'an idle, closed or destroyed client does not keep the process alive, but a call in flight does',
   async (t, transport) => {
     const fleet = await fakeFleet(t, 3)
-    const node = fleet.node('node-1')
+    const options = { transport, nodes: fleet.node('node-1').url, timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
     const use = "await cache.set('a', 1); await cache.getMany(['a', 'b', 'c'])"
     for (const end of ['', 'await cache.close()', 'await cache.destroy()']) {
-      const { code, tookMs } = await exitOf(t, { url: node.url, transport }, `${use}; ${end}`)
-      t.equal(code, 0)
-      t.ok(tookMs < 2000, `${end || 'idle'}: ${tookMs} ms`)
+      const exit = await exitOf(t, options, `${use}; ${end}; ${printResources}`)
+      t.strictSame(exit, { code: 0, output: '[]' }, end || 'idle')
     }
-    const late = await exitOf(
-      t,
-      { url: node.url, transport },
-      "cache.get('a', { timeoutMs: 300 }).then((value) => console.log('got', value))",
-    )
-    t.match(late, { code: 0, output: 'got 1' })
+    const late = await exitOf(t, options, "cache.get('a').then((value) => console.log('got', value))")
+    t.strictSame(late, { code: 0, output: 'got 1' })
   },
 )

@@ -3,7 +3,7 @@ import type { Test } from 'tap'
 import { Ringhold, type RingholdError } from '#sdk/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { patienceMs, until } from '#support/until.js'
-import { stopwatch } from '../stopwatch.ts'
+import { settlesAtOnce, settlesBeforeTimers } from './event-order.ts'
 import { fakeFleet, testEachTransport } from './fake-fleet.ts'
 
 /** Returns the URL of a local port that accepts connections but never responds. */
@@ -31,16 +31,12 @@ testEachTransport(
       response.end('<html>')
       return true
     }
-    const tookMs = stopwatch(t)
-    const error: RingholdError = await Ringhold.connect({
-      transport,
-      nodes: [dead, silent, node.url],
-      connectTimeoutMs: 300,
-    }).then(
+    const connecting = Ringhold.connect({ transport, nodes: [dead, silent, node.url], connectTimeoutMs: 300 })
+    t.ok(await settlesBeforeTimers(connecting, 450))
+    const error: RingholdError = await connecting.then(
       () => t.fail('connected'),
       (reason) => reason,
     )
-    t.ok(tookMs() < 450)
     t.match(error, { code: 'RINGHOLD_NO_NODES', retryable: true })
     t.ok(error.message.includes(`${silent} (no response within 300 ms)`), error.message)
     t.ok(error.message.includes(`${node.url} (the topology response is not valid JSON)`))
@@ -50,9 +46,9 @@ testEachTransport(
 
 testEachTransport('connect rejects as soon as every seed has refused the connection', async (t, transport) => {
   const nodes = [await deadUrl(), await deadUrl(), await deadUrl()]
-  const tookMs = stopwatch(t)
-  await t.rejects(Ringhold.connect({ transport, nodes, connectTimeoutMs: 5000 }), { code: 'RINGHOLD_NO_NODES' })
-  t.ok(tookMs() < 1000)
+  // A client that waited for this timeout would make the test hang.
+  const connectTimeoutMs = 10 * patienceMs
+  await t.rejects(Ringhold.connect({ transport, nodes, connectTimeoutMs }), { code: 'RINGHOLD_NO_NODES' })
 })
 
 testEachTransport('one responding seed is enough to connect', async (t, transport) => {
@@ -121,9 +117,9 @@ testEachTransport(
     await node.crash()
     await using cache = new Ringhold({ transport, nodes: fleet.urls })
     await t.rejects(cache.get('a'), { code: 'RINGHOLD_NO_NODES' })
-    const tookMs = stopwatch(t)
-    await t.rejects(cache.get('a'), { code: 'RINGHOLD_NO_NODES' })
-    t.ok(tookMs() < 50, 'calls fail fast for a second after the failure')
+    const next = cache.get('a')
+    t.ok(await settlesAtOnce(next), 'calls fail fast for a second after the failure')
+    await t.rejects(next, { code: 'RINGHOLD_NO_NODES' })
     await node.listen(port)
     await t.rejects(cache.get('a'), { code: 'RINGHOLD_NO_NODES' }, 'but each call starts another topology fetch')
     await until(() => cache.status === 'ready', 'the connection')

@@ -44,19 +44,15 @@ test('the slow log and the client list cover all nodes and interfaces', async (t
 
   /** Repeats a pause until the log has the wanted lines, because a busy machine can stall the other nodes too. */
   const logged = (node: RespNode, send: () => Promise<unknown>[], wanted: readonly string[]) =>
-    until(
-      async () => {
-        await whilePaused(node, send)
-        const lineOf = (slow: SlowCommand) =>
-          `${slow.node} ${slow.client.interface} ${slow.command} ${slow.key}: ${waitText(slow)}`
-        const commands = (await slowLog()).commands.filter(({ durationMs }) => durationMs >= 150)
-        const found = wanted.map((line) => commands.find((slow) => lineOf(slow) === line))
-        if (found.includes(undefined)) throw new Error(commands.map(lineOf).join('\n'))
-        return found
-      },
-      `the slow log has ${wanted}`,
-      { withinMs: 30_000 },
-    )
+    until(async () => {
+      await whilePaused(node, send)
+      const lineOf = (slow: SlowCommand) =>
+        `${slow.node} ${slow.client.interface} ${slow.command} ${slow.key}: ${waitText(slow)}`
+      const commands = (await slowLog()).commands.filter(({ durationMs }) => durationMs >= 150)
+      const found = wanted.map((line) => commands.find((slow) => lineOf(slow) === line))
+      if (found.includes(undefined)) throw new Error(commands.map(lineOf).join('\n'))
+      return found
+    }, `the slow log has ${wanted}`)
 
   await t.test('writes name the replica that was paused for 300 ms', async (t) => {
     const found = await logged(third, write, [

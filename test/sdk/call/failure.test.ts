@@ -2,7 +2,7 @@ import { test } from 'tap'
 import { Ringhold, RingholdError } from '#sdk/index.js'
 import { capabilities } from '#sdk/protocol/index.js'
 import { patienceMs, until } from '#support/until.js'
-import { stopwatch } from '../../stopwatch.ts'
+import { settlesAtOnce, settlesBeforeTimers } from '../event-order.ts'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
 import { type CommandHook, type FakeNode, silent } from '../fake-node.ts'
 import type { Exchange } from '../fake-session.ts'
@@ -137,11 +137,11 @@ testEachTransport(
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 200 })
     fleet.node('node-1').onCommand = silent
     const start = performance.now()
-    const awakeMs = stopwatch(t)
-    const error = await caught(cache.get('a'))
+    const call = cache.get('a')
+    t.ok(await settlesBeforeTimers(call, 300))
     const tookMs = performance.now() - start
-    t.match(error, { code: 'RINGHOLD_TIMEOUT', executed: 'unknown', message: /within 200 ms/ })
-    t.ok(tookMs >= 200 && awakeMs() < 300, `${tookMs} ms`)
+    t.match(await caught(call), { code: 'RINGHOLD_TIMEOUT', executed: 'unknown', message: /within 200 ms/ })
+    t.ok(tookMs >= 200, `${tookMs} ms`)
     await t.rejects(cache.get('a', { timeoutMs: 50 }), { message: /within 50 ms/ })
     t.equal(cache.stats().timeouts, 2)
     t.equal(cache.stats().retryTokens, 480)
@@ -314,9 +314,9 @@ testEachTransport(
     t.equal(error.code, 'RINGHOLD_NO_NODES')
     for (const { name } of fleet.members) t.ok(error.message.includes(name))
     t.notOk(error.message.includes('(timed out)'), 'the error gives the real cause')
-    const tookMs = stopwatch(t)
-    await t.rejects(cache.get('a'), { code: 'RINGHOLD_NO_NODES' })
-    t.ok(tookMs() < 50, 'at once')
+    const next = cache.get('a')
+    t.ok(await settlesAtOnce(next), 'at once')
+    await t.rejects(next, { code: 'RINGHOLD_NO_NODES' })
     await Promise.all(fleet.members.map((node, index) => node.listen(ports[index])))
     await until(() => Object.values(cache.stats().nodes).some(({ breaker }) => breaker !== 'open'), 'a probe')
     t.equal((await cache.set('a', 1)).stored, true)

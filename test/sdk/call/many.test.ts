@@ -4,7 +4,7 @@ import { batchInFlightMax } from '#sdk/call/batch.js'
 import { Ringhold, RingholdPartialError } from '#sdk/index.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { patienceMs } from '#support/until.js'
-import { stopwatch } from '../../stopwatch.ts'
+import { settlesBeforeTimers } from '../event-order.ts'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
 import { silent } from '../fake-node.ts'
 
@@ -155,12 +155,12 @@ testEachTransport(
     await cache.setMany(keys.map((key) => [key, key]))
     const frozen = fleet.owner('key-7')
     frozen.onCommand = silent
-    const tookMs = stopwatch(t)
-    const error: RingholdPartialError = await cache.getMany(keys, { timeoutMs: 200 }).then(
+    const call = cache.getMany(keys, { timeoutMs: 200 })
+    t.ok(await settlesBeforeTimers(call, 350))
+    const error: RingholdPartialError = await call.then(
       () => t.fail('no failure'),
       (reason) => reason,
     )
-    t.ok(tookMs() < 350)
     t.equal(error.failures.get('key-7')?.code, 'RINGHOLD_TIMEOUT')
     t.strictSame(
       error.values.filter((value) => value !== undefined),

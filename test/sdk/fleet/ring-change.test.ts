@@ -1,7 +1,7 @@
 import { Ringhold } from '#sdk/index.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
-import { stopwatch } from '../../stopwatch.ts'
+import { settlesBeforeTimers } from '../event-order.ts'
 import { type FakeFleet, fakeFleet, testEachTransport } from '../fake-fleet.ts'
 
 /** Returns `count` keys that the named node coordinates on the fleet's current ring. */
@@ -150,9 +150,9 @@ testEachTransport(
     fleet.node('node-1').aliveNames = ['node-2']
     fleet.node('node-2').aliveNames = ['node-1']
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-    const tookMs = stopwatch(t)
-    await t.rejects(cache.get('a', { timeoutMs: 1000 }), { code: 'RINGHOLD_TIMEOUT', message: /previous error/ })
-    t.ok(tookMs() < 1200)
+    const call = cache.get('a', { timeoutMs: 1000 })
+    t.ok(await settlesBeforeTimers(call, 1200))
+    await t.rejects(call, { code: 'RINGHOLD_TIMEOUT', message: /previous error/ })
     const requests = fleet.requests('GET', '/v1/caches') + fleet.requests('GET', '/v1/topology')
     t.ok(requests < 60, `${requests} requests`)
   },

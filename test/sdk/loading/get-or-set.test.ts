@@ -3,7 +3,7 @@ import { test } from 'tap'
 import { type LoadOptions, Ringhold, type RingholdError } from '#sdk/index.js'
 import { failedLoadsMax, Loads } from '#sdk/loading/singleflight.js'
 import { allCapabilities } from '#sdk/protocol/index.js'
-import { until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
 import { type FakeFleet, fakeFleet, testEachTransport } from '../fake-fleet.ts'
 import { silent } from '../fake-node.ts'
 
@@ -382,6 +382,22 @@ test('the type of a result comes from the loader, whatever the options declare',
   t.strictSame([one.id, two.id, three.id, four.id, many[0]?.id], [1, 2, 3, 4, 5])
 })
 
+test('a lease is taken and renewed for 2 s, so that another client can take over that soon', async (t) => {
+  const fleet = await fakeFleet(t, 1)
+  const node = fleet.node('node-1')
+  const leases: unknown[] = []
+  node.knows = allCapabilities
+  node.onCommand = (exchange) => {
+    if (exchange.command.type !== 'lease') return false
+    leases.push(exchange.command.ttlMs)
+    exchange.answer({ type: 'accepted' })
+    return true
+  }
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: patienceMs })
+  await cache.getOrSet('a', () => until(() => leases.length > 1, 'a renewal'))
+  t.strictSame(leases.slice(0, 2), [2_000, 2_000])
+})
+
 test('a batch keeps renewing its granted leases while another node is slow to answer', async (t) => {
   const fleet = await fakeFleet(t)
   const slowKey = Array.from({ length: 50 }, (_, at) => `key-${at}`).find(
@@ -402,9 +418,9 @@ test('a batch keeps renewing its granted leases while another node is slow to an
       return true
     }
   }
-  await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 60_000 })
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 10 * patienceMs })
   const values = cache.getOrSetMany(['a', slowKey as string], (keys) => keys.map(() => keys.length))
-  await until(() => renewals > 0 && delayed.length > 0, 'a renewal', { withinMs: 30_000 })
+  await until(() => renewals > 0 && delayed.length > 0, 'a renewal')
   for (const accept of delayed) accept()
   t.strictSame(await values, [2, 2])
 })

@@ -48,15 +48,11 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
 
   await t.test('keeps an array with more elements than a call can take as arguments', async (t) => {
     await near.set('long', new Array(400_000).fill(0))
-    await until(
-      async () => {
-        const before = asked()
-        t.equal((await near.get<number[]>('long'))?.length, 400_000)
-        return asked() === before
-      },
-      'the near cache serves it',
-      { withinMs: 30_000 },
-    )
+    await until(async () => {
+      const before = asked()
+      t.equal((await near.get<number[]>('long'))?.length, 400_000)
+      return asked() === before
+    }, 'the near cache serves it')
   })
 
   await t.test('serves getMany, and fetches only the keys that it lacks', async (t) => {
@@ -188,11 +184,18 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
   })
 
   await t.test('serves no value beyond its TTL', async (t) => {
-    await other.set('short', 1, { ttlMs: 300 })
-    const storedMs = performance.now()
-    t.equal(await near.get('short'), 1)
-    await until(async () => (await near.get('short')) === undefined, 'it has expired')
-    t.ok(performance.now() - storedMs < 2_000)
+    const hits = () => near.stats().nearCache.hits
+    await until(async () => {
+      await other.set('short', 1, { ttlMs: 300 })
+      await near.get('short')
+      const before = hits()
+      return (await near.get('short')) === 1 && hits() > before
+    }, 'the near cache serves it')
+    const expiredMs = performance.now() + 300
+    await until(() => performance.now() > expiredMs, 'the TTL has passed')
+    const before = hits()
+    await until(async () => (await near.get('short')) === undefined, 'it has expired on the node')
+    t.equal(hits(), before)
   })
 
   await t.test('revalidates by version after nearCache.ttlMs, without transferring the value again', async (t) => {

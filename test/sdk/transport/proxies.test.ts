@@ -94,19 +94,21 @@ test('a client stays on streams if its node is down behind a proxy, and sends no
 
 test('an upgrade is soon tried again after a passing refusal, but not after a lasting one', async (t) => {
   const start = async (refusal: Refusal) => {
-    const { node, proxy, cache } = await proxied(t)
+    const node = (await fakeFleet(t, 1)).node('node-1')
+    const proxy = await new FakeProxy([node]).listen(t)
+    const connection = connectionTo(t, proxy, { declinedMs: 10 * patienceMs })
     proxy.upgradeRefusal = refusal
-    await cache.get('a')
+    t.equal(await answerOf(connection, 'a'), 'outcome', `${refusal}`)
     proxy.upgradeRefusal = undefined
-    return { node, proxy, cache }
+    return { node, proxy, connection }
   }
   const lasting = await start(426)
   const passing = await Promise.all(([408, 429, 503, 'reset'] as const).map(start))
   const haveStreams = async () => {
-    for (const { cache } of [lasting, ...passing]) await cache.get('a')
+    for (const { connection } of [lasting, ...passing]) await answerOf(connection, 'a')
     return passing.every(({ node }) => node.streams === 1)
   }
-  await until(haveStreams, 'the upgrades', { everyMs: 100, withinMs: 25_000 })
+  await until(haveStreams, 'the upgrades', { everyMs: 100 })
   t.equal(lasting.proxy.counts.upgrades, 1)
 })
 

@@ -334,8 +334,9 @@ test('a declined upgrade is retried later, and the stream is used once it succee
   t.equal(await get(), 'outcome')
   t.equal(node.streams, 0)
   node.upgrades = true
-  const end = performance.now() + 5_000
-  while (node.streams === 0 && performance.now() < end) t.equal(await get(), 'outcome')
+  const outcomes = new Set<unknown>()
+  await until(async () => outcomes.add(await get()) && node.streams > 0, 'the upgrade')
+  t.strictSame([...outcomes], ['outcome'])
   t.equal(node.streams, 1)
   const before = node.reads
   await until(() => node.streams === 1, 'the stream')
