@@ -57,7 +57,7 @@ test('doctor shows a notice for a node with an empty access token file, although
   }
   const open = await start('open', 'anonymous read publish=a#b stock:none', [])
   const locked = await start('locked', '# no entries yet\n', [open.peerUrl])
-  await until(async () => (await fetch(`${locked.clientUrl}/readyz`)).ok, 'the second node is ready')
+  await until(async () => (await fetch(`${locked.clientUrl}/readyz`)).ok, 'the second node is ready', { everyMs: 50 })
   const doctor = (seed: string, ...words: string[]) => called(['doctor', '--seeds', seed, ...words], {})
   const stdout = /notice +locked: the access token file \(RINGHOLD_TOKENS\) is empty.*\n.*ringhold token/
   t.match(await doctor(locked.clientUrl), { code: 1, stdout, stderr: /RINGHOLD_UNAUTHORIZED/ })
@@ -65,8 +65,9 @@ test('doctor shows a notice for a node with an empty access token file, although
     isHealthy: false,
     findings: [{ code: 'no-access-tokens', level: 'notice', nodes: ['locked'] }],
   })
-  t.match(await doctor(open.clientUrl), { code: 4, stdout }, 'the notice also appears if only one member refuses')
-  t.match((await doctor(open.clientUrl)).stdout, /notice +open: the access token file .* "#" inside a word in line 1,/)
+  const ofOpen = await doctor(open.clientUrl)
+  t.match(ofOpen, { code: 4, stdout }, 'the notice also appears if only one member refuses')
+  t.match(ofOpen.stdout, /notice +open: the access token file .* "#" inside a word in line 1,/)
 })
 
 test('certs --client issues a certificate for client authentication only, and never overwrites the CA', async (t) => {
@@ -90,8 +91,8 @@ test('a local fleet uses the TLS files passed to up, and the console and other c
   })
   t.match(fleet.node('node-2'), { url: /^https:/, peerUrl: /^https:/ })
   t.match(await fleet.run(['set', 'k', 'v']), { code: 0 })
-  t.match(await fleet.run(['get', 'k']), { code: 0, stdout: 'v' })
-  t.match(await fleet.run(['members', '--nodes', fleet.node('node-2').url]), { code: 0 })
+  t.match(await fleet.call(['get', 'k']), { code: 0, stdout: 'v' })
+  t.match(await fleet.call(['members', '--nodes', fleet.node('node-2').url]), { code: 0 })
   const { console } = fleet.events.find(({ event }) => event === 'ready') as unknown as { console: string }
   t.equal((await fetch(new URL('/v1/caches', console))).status, 403, 'a client certificate needs the console key')
   const headers = { [keyHeader]: console.split('key=')[1] as string }

@@ -59,11 +59,15 @@ export async function called(words: readonly string[], env: NodeJS.ProcessEnv): 
 }
 
 /** Runs a CLI command inside the test process, with the given bytes as its stdin. Do not run several at once. */
-export async function calledWithInput(words: readonly string[], input: string | Uint8Array): Promise<Ran> {
+export async function calledWithInput(
+  words: readonly string[],
+  input: string | Uint8Array,
+  env: NodeJS.ProcessEnv = {},
+): Promise<Ran> {
   const original = Object.getOwnPropertyDescriptor(process, 'stdin') as PropertyDescriptor
   Object.defineProperty(process, 'stdin', { configurable: true, value: new PassThrough().end(input) })
   try {
-    return await called(words, {})
+    return await called(words, env)
   } finally {
     Object.defineProperty(process, 'stdin', original)
   }
@@ -139,9 +143,10 @@ export class FleetUnderTest {
     return node
   }
 
-  /** Runs a command against this fleet, inside the test process. */
-  call(words: readonly string[]): Promise<Ran> {
-    return called(words, { RINGHOLD_STATE_DIR: this.folder })
+  /** Runs a command against this fleet, inside the test process. Only one at a time may have an input. */
+  call(words: readonly string[], input?: string | Uint8Array): Promise<Ran> {
+    const env = { RINGHOLD_STATE_DIR: this.folder }
+    return input === undefined ? called(words, env) : calledWithInput(words, input, env)
   }
 
   /** Runs a command against this fleet, in a child process. */

@@ -42,9 +42,9 @@ test('the help leads with examples and lists the exit codes; without a command i
     stdout: /^Examples:\n {2}ringhold up\n[\s\S]*Exit codes:\n[\s\S]*4 {2}the fleet is degraded/,
     stderr: '',
   })
-  const ofCommand = await ringhold(['kill', '-h'])
+  const ofCommand = await called(['kill', '-h'], {})
   t.match(ofCommand, { code: 0, stdout: /^Examples:\n {2}ringhold kill[\s\S]*--json/ })
-  t.match(await ringhold([]), { code: 2, stdout: '', stderr: /^Examples:/ })
+  t.match(await called([], {}), { code: 2, stdout: '', stderr: /^Examples:/ })
   t.match(await ringhold(['--version']), { code: 0, stdout: /^\d+\.\d+\.\d+\n$/ })
 })
 
@@ -87,7 +87,7 @@ test('up reports a port conflict before it starts any node', async (t) => {
   await new Promise<void>((resolve) => blocker.listen(peerPort + 2, '127.0.0.1', resolve))
   t.teardown(() => blocker.close())
   const env = { RINGHOLD_STATE_DIR: stateFolder(t) }
-  const { code, stdout, stderr } = await ringhold(['up', '--port', `${port}`, '--peer-port', `${peerPort}`], { env })
+  const { code, stdout, stderr } = await called(['up', '--port', `${port}`, '--peer-port', `${peerPort}`], env)
   t.match({ code, stdout }, { code: 1, stdout: '' })
   t.match(stderr, new RegExp(`^ringhold: RINGHOLD_PORT_IN_USE: port ${peerPort + 2} .*peer port of node-3.*\\n$`))
 })

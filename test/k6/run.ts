@@ -6,6 +6,8 @@
 import { readFileSync } from 'node:fs'
 import { register } from 'node:module'
 import { pathToFileURL } from 'node:url'
+import { seed } from '../seed.ts'
+import { seededRandom } from '../sim/random.ts'
 import { scenario } from './execution.ts'
 // Start the HTTP worker before registering module hooks. Otherwise loading it would depend on the main thread.
 import './http.ts'
@@ -35,6 +37,8 @@ Object.assign(globalThis, {
   __ENV: process.env,
   open: (path: string) => readFileSync(new URL(path, source), 'utf8'),
 })
+// The scripts draw their keys and operations with it.
+Math.random = seededRandom(seed)
 const iterations = new Counter('iterations')
 new Counter('dropped_iterations')
 
@@ -48,10 +52,11 @@ const {
 } = (await import(name.endsWith('.js') ? pathToFileURL(name).href : `./scripts/k6/${name}.js`)) as Script
 // k6 passes the result of `setup` to virtual users as JSON.
 const data = JSON.stringify(setup())
+const dataOfUser = JSON.parse(data)
 for (const { iterations: count, rate: target = 1, duration = '1s', stages } of Object.values(options.scenarios)) {
   const requests = (stages ?? [{ target, duration }]).map((stage) => stage.target * Number.parseFloat(stage.duration))
   for (let left = count ?? requests.reduce((sum, each) => sum + each); left > 0; left--) {
-    iterate(JSON.parse(data))
+    iterate(dataOfUser)
     iterations.add(1)
     scenario.iterationInTest++
   }

@@ -1,8 +1,9 @@
+import { monitorEventLoopDelay } from 'node:perf_hooks'
+import { test } from 'tap'
 import type { CacheNode } from '#node/index.js'
 import { Ringhold } from '#sdk/index.js'
-import { until } from '#support/until.js'
-import { addNode, agree, settle, startFleet } from '../integration/in-process-fleet.ts'
-import { measureStalls } from '../stopwatch.ts'
+import { patienceMs, until } from '#support/until.js'
+import { addNode, agree, sharedFleet, startFleet } from '../integration/in-process-fleet.ts'
 import { testEachTransport } from './fake-fleet.ts'
 
 const urlsOf = (nodes: readonly CacheNode[]) => nodes.map(({ clientUrl }) => clientUrl)
@@ -13,9 +14,10 @@ const keys = Array.from({ length: 200 }, (_, index) => `key-${index}`)
 testEachTransport(
   'every valid key and every kind of value round-trips through real nodes without redirects',
   async (t, transport) => {
-    const nodes = await startFleet(t, 3)
-    await settle(nodes)
-    const stalledMs = measureStalls(t)
+    const nodes = await sharedFleet(3)
+    const delays = monitorEventLoopDelay()
+    delays.enable()
+    t.teardown(() => delays.disable())
     await using cache = await Ringhold.connect({ transport, nodes: urlsOf(nodes).slice(0, 1) })
     t.equal(cache.ring?.checksum, nodes[0]?.ring.checksum)
     const special = [
@@ -62,7 +64,8 @@ testEachTransport(
     t.ok(entry?.ttlMs && entry.ttlMs > 50_000 && entry.ttlMs <= 60_000)
     const { retries } = cache.stats()
     t.match(cache.stats(), { redirects: 0, failures: 0 })
-    t.ok(retries === 0 || stalledMs() > fencedMs, `${retries} retries, and this process stalled for ${stalledMs()} ms`)
+    const stalledMs = delays.max / 1e6
+    t.ok(retries === 0 || stalledMs > fencedMs, `${retries} retries, and this process stalled for ${stalledMs} ms`)
     t.equal(
       nodes.reduce((sum, node) => sum + node.ring.members.length, 0),
       9,
@@ -74,7 +77,7 @@ testEachTransport(
 testEachTransport(
   'conditional writes work on real nodes, and exactly one concurrent writer wins',
   async (t, transport) => {
-    const nodes = await startFleet(t, 1)
+    const nodes = await sharedFleet(3)
     await using cache = await Ringhold.connect({ transport, nodes: urlsOf(nodes) })
     const races = await Promise.all(Array.from({ length: 20 }, (_, index) => cache.set('a', index, { ifAbsent: true })))
     t.equal(races.filter(({ stored }) => stored).length, 1)
@@ -87,72 +90,63 @@ testEachTransport(
   },
 )
 
-testEachTransport('no call fails while a node joins or leaves', async (t, transport) => {
+test('clients of both transports follow the changes of one fleet', async (t) => {
   const nodes = await startFleet(t, 3)
-  // The timeout is long because the client and all nodes share one event loop. A starting node blocks that loop while
+  const [, lost, staying] = nodes as [CacheNode, CacheNode, CacheNode]
+  // The timeout is long because the clients and all nodes share one event loop. A starting node blocks that loop while
   // its code warms up, which can take seconds on a busy machine.
-  await using cache = await Ringhold.connect({ transport, nodes: urlsOf(nodes), timeoutMs: 30_000 })
-  const errors: unknown[] = []
-  let isOver = false
-  t.teardown(() => {
-    isOver = true
-  })
-  let calls = 0
-  const work = async (worker: number) => {
-    for (let turn = 0; !isOver; turn++, calls++) {
-      const key = `key-${worker}-${turn % 50}`
-      const call = turn % 3 === 0 ? cache.set(key, turn) : cache.get(key)
-      await call.catch((error: unknown) => errors.push(error))
-    }
-  }
-  const workers = Promise.all(Array.from({ length: 8 }, (_, worker) => work(worker)))
-  const joined = await addNode(t, nodes, 'n4')
-  await agree([...nodes, joined])
-  await until(() => cache.nodeUrl('n4') !== undefined, 'the client to know n4')
-  const [leaving, ...rest] = nodes as [CacheNode, ...CacheNode[]]
-  await leaving.stop()
-  await agree([...rest, joined])
-  await until(() => cache.nodeUrl('n1') === undefined, 'the client to know that n1 has left')
-  const enough = calls + 100
-  await until(() => calls > enough, 'more calls')
-  isOver = true
-  await workers
-  t.strictSame(errors, [])
-  t.equal(cache.ring?.checksum, joined.ring.checksum)
-})
+  const options = { nodes: urlsOf(nodes), timeoutMs: patienceMs }
+  await using streaming = await Ringhold.connect({ ...options, transport: 'stream', cache: 'stream' })
+  await using posting = await Ringhold.connect({ ...options, transport: 'post', cache: 'post' })
+  const clients = [streaming, posting]
+  const fleetTest = t
 
-testEachTransport(
-  'calls to a crashed node fail over within the time that the fleet needs to replace it',
-  async (t, transport) => {
-    const nodes = await startFleet(t, 4)
-    await using cache = await Ringhold.connect({ transport, nodes: urlsOf(nodes).slice(0, 2) })
-    // The nodes may still be claiming their tokens, which takes seconds on a busy machine.
-    await cache.setMany(
-      keys.map((key) => [key, key]),
-      { timeoutMs: 30_000 },
-    )
-    const [lost, ...rest] = nodes as [CacheNode, ...CacheNode[]]
-    const names = new Set(rest.map(({ config }) => config.name))
-    const survivors = keys.filter((key) => names.has(cache.ownerOf(key) ?? ''))
-    t.ok(survivors.length < keys.length)
+  await t.test('no call fails while a node joins or leaves', async (t) => {
+    const errors: unknown[] = []
+    let isOver = false
+    t.teardown(() => {
+      isOver = true
+    })
+    const work = async (cache: Ringhold, worker: number) => {
+      for (let turn = 0; !isOver; turn++) {
+        const key = `key-${worker}-${turn % 50}`
+        const call = turn % 3 === 0 ? cache.set(key, turn) : cache.get(key)
+        await call.catch((error: unknown) => errors.push({ transport: cache.name, error }))
+      }
+    }
+    const workers = clients.flatMap((cache) => Array.from({ length: 8 }, (_, worker) => work(cache, worker)))
+    nodes.push(await addNode(fleetTest, nodes, 'n4'))
+    await agree(nodes)
+    await until(() => clients.every((cache) => cache.nodeUrl('n4') !== undefined), 'the clients know n4')
+    await nodes.shift()?.stop()
+    await agree(nodes)
+    await until(() => clients.every((cache) => cache.nodeUrl('n1') === undefined), 'the clients know that n1 has left')
+    for (const cache of clients) {
+      const enough = cache.stats().requests + 100
+      await until(() => cache.stats().requests > enough, 'more calls')
+    }
+    isOver = true
+    await Promise.all(workers)
+    t.strictSame(errors, [])
+    for (const cache of clients) t.equal(cache.ring?.checksum, staying.ring.checksum, cache.name)
+  })
+
+  await t.test('calls to a crashed node fail over', async (t) => {
+    const write = (value: string) => Promise.all(clients.map((cache) => cache.setMany(keys.map((key) => [key, value]))))
+    await write('first')
+    t.ok(keys.some((key) => streaming.ownerOf(key) === lost.config.name))
     await lost.cut()
     const start = performance.now()
-    const results = await cache.setMany(
-      keys.map((key) => [key, 'again']),
-      { timeoutMs: 10_000 },
-    )
-    t.comment(`all ${keys.length} keys written ${Math.round(performance.now() - start)} ms after the crash`)
-    t.ok(results.every(({ stored }) => stored))
-    await agree(rest)
-    t.strictSame(
-      await cache.getMany(keys),
-      keys.map(() => 'again'),
-    )
-  },
-)
+    const results = await write('again')
+    t.comment(`all keys were written ${Math.round(performance.now() - start)} ms after the crash`)
+    t.ok(results.flat().every(({ stored }) => stored))
+    await agree(nodes.filter((node) => node !== lost))
+    for (const cache of clients) t.strictSame(await cache.getMany(keys), Array(keys.length).fill('again'), cache.name)
+  })
+})
 
 testEachTransport('the client and a node reject an oversized value with the same code', async (t, transport) => {
-  const [node] = (await startFleet(t, 1)) as [CacheNode]
+  const [node] = (await sharedFleet(3)) as [CacheNode]
   await using strict = await Ringhold.connect({ transport, nodes: node.clientUrl })
   await using lenient = await Ringhold.connect({ transport, nodes: node.clientUrl, valueBytesMax: 10_000_000 })
   const tooLarge = new Uint8Array(1_048_577)
@@ -162,10 +156,9 @@ testEachTransport('the client and a node reject an oversized value with the same
 })
 
 testEachTransport('increment, touch and take work on real nodes', async (t, transport) => {
-  const nodes = await startFleet(t, 2)
-  await settle(nodes)
+  const nodes = await sharedFleet(3)
   await using client = await Ringhold.connect({ transport, nodes: urlsOf(nodes) })
-  const cache = client.cache('numbers', { ttlMs: 60_000 })
+  const cache = client.cache(`numbers-${transport}`, { ttlMs: 60_000 })
   t.match(await cache.increment('visits'), { value: 1, created: true, ttlMs: 60_000 })
   await Promise.all(Array.from({ length: 199 }, () => cache.increment('visits', 1, { timeoutMs: 60_000 })))
   t.equal(await cache.get('visits'), 200)
@@ -205,8 +198,7 @@ testEachTransport('increment, touch and take work on real nodes', async (t, tran
 testEachTransport(
   'two clients load a missing value only once, and a load is not stored after a concurrent delete',
   async (t, transport) => {
-    const nodes = await startFleet(t, 2)
-    await settle(nodes)
+    const nodes = await sharedFleet(3)
     await using one = await Ringhold.connect({ transport, nodes: urlsOf(nodes) })
     await using other = await Ringhold.connect({ transport, nodes: urlsOf(nodes) })
     let loads = 0

@@ -82,7 +82,7 @@ test('a file that is cut or changed anywhere is refused, or still has the same e
   const compressed = write(path, samples)
   const damage = fc.record({ isPlain: fc.boolean(), isCut: fc.boolean(), at: fc.nat(), bit: fc.nat(7) })
   const outcomes = new Set<string>()
-  for (const { isPlain, isCut, at, bit } of fc.sample(damage, { seed: 1, numRuns: 400 })) {
+  for (const { isPlain, isCut, at, bit } of fc.sample(damage, 400)) {
     const file = isPlain ? gunzipSync(compressed) : Buffer.from(compressed)
     const offset = at % (file.length - 1)
     if (!isCut) file[offset] = (file[offset] as number) ^ (1 << bit)

@@ -173,7 +173,7 @@ test('commands work against a running fleet', async (t) => {
 
   t.test('restore loads a dump in any supported encoding, and reports invalid lines', async (t) => {
     const bytes = Uint8Array.from({ length: 256 }, (_, at) => at)
-    await fleet.run(['set', 'bytes', '-', '--cache', 'kept', '--content-type', 'image/png'], { input: bytes })
+    await fleet.call(['set', 'bytes', '-', '--cache', 'kept', '--content-type', 'image/png'], bytes)
     await fleet.call(['set', 'größe 🧊', '"é"', '--cache', 'kept', '--ttl-ms', '60000'])
     const { stdout, stderr } = await fleet.call(['dump', '--cache', 'kept'])
     t.equal(stderr, 'dumped 2 entries from cache "kept"\n')
@@ -185,7 +185,7 @@ test('commands work against a running fleet', async (t) => {
       withWrongLines: Buffer.from(`${first}\nnothing\n{"key":"a"}\n${second}\n`),
     }
     for (const [name, input] of Object.entries(files)) {
-      const ran = await fleet.run(['restore', '--cache', name.toLowerCase(), '--json'], { input })
+      const ran = await fleet.call(['restore', '--cache', name.toLowerCase(), '--json'], input)
       const wrong = name === 'withWrongLines' ? [{ line: 2 }, { line: 3 }] : []
       t.match(JSON.parse(ran.stdout), { stored: 2, failed: wrong.length, wrong }, name)
       t.equal(ran.code, wrong.length > 0 ? 1 : 0)

@@ -5,12 +5,25 @@ import { parseDuration } from '#cli/arguments.js'
 import { onQuitKey } from '#cli/commands/top.js'
 import { type CacheTotals, cacheTotalsOf } from '#cli/fleet/cache-totals.js'
 import { durationText } from '#cli/output/format.js'
-import { called, startFleet, stateFolder } from '../ringhold.ts'
+import type { CacheNode } from '#node/index.js'
+import { addNode, agree, settle } from '../../integration/in-process-fleet.ts'
+import { called, stateFolder } from '../ringhold.ts'
 
 test('the everyday commands work on a fleet', async (t) => {
   const settings = { sessions: { ttlMs: 1_800_000, memoryShare: 0.2 } }
-  const fleet = await startFleet(t, ['--nodes', '3'], { RINGHOLD_CACHES: JSON.stringify(settings) })
-  const call = (line: string) => fleet.call([...line.split(' '), '--timeout', '30s'])
+  const nodes: CacheNode[] = []
+  const config = { caches: new Map(Object.entries(settings)) }
+  for (const name of ['node-1', 'node-2', 'node-3']) nodes.push(await addNode(t, nodes, name, config))
+  await agree(nodes)
+  await settle(nodes)
+  const [first, second, third] = nodes as [CacheNode, CacheNode, CacheNode]
+  const run = (words: readonly string[]) => called([...words, '--timeout', '30s'], { RINGHOLD_NODES: first.clientUrl })
+  const call = (line: string) => run(line.split(' '))
+  const json = async <T>(line: string): Promise<T> => {
+    const { code, stdout } = await call(`${line} --json`)
+    if (code !== 0) throw new Error(`ringhold ${line} ended with ${code}`)
+    return JSON.parse(stdout)
+  }
 
   await t.test(
     'caches adds up the keys and reads of all nodes, including nodes without entries of a cache',
@@ -19,7 +32,7 @@ test('the everyday commands work on a fleet', async (t) => {
       await call('set only value --cache constructor')
       for (const key of ['only', 'a', 'b', 'c']) await call(`get ${key} --cache constructor`)
       await call('get a --cache unknown')
-      const { caches } = await fleet.json<CacheTotals>(['caches'])
+      const { caches } = await json<CacheTotals>('caches')
       t.strictSame(
         caches.map(({ name }) => name),
         ['constructor', 'pages', 'sessions', 'unknown'],
@@ -58,8 +71,8 @@ test('the everyday commands work on a fleet', async (t) => {
   })
 
   await t.test('del deletes several keys, and none if one of them is invalid', async (t) => {
-    t.match(await fleet.call(['del', 'a', '']), { code: 2 })
-    t.strictSame(await fleet.json(['del', 'a', 'b', 'a', 'e']), {
+    t.match(await run(['del', 'a', '']), { code: 2 })
+    t.strictSame(await json('del a b a e'), {
       cache: 'default',
       keys: ['a', 'b', 'e'],
       deleted: true,
@@ -69,7 +82,7 @@ test('the everyday commands work on a fleet', async (t) => {
   })
 
   await t.test('--nodes selects the fleet before or after the command, and a peer port is named as such', async (t) => {
-    const { url, peerUrl } = fleet.node('node-2')
+    const { clientUrl: url, peerUrl } = second
     const env = { RINGHOLD_STATE_DIR: stateFolder(t), RINGHOLD_NODES: peerUrl }
     t.match(await called(['--nodes', url, 'get', 'd'], env), { code: 0, stdout: '1' })
     t.match(await called(['members', `--nodes=${url}`], env), { code: 0, stdout: /node-3/ })
@@ -82,7 +95,7 @@ test('the everyday commands work on a fleet', async (t) => {
 
   await t.test('ping and caches report a node that is down', async (t) => {
     t.match(await call('ping'), { code: 0, stdout: /(node-\d +http\S+ +[\d.,]+ ms +PONG\n){3}/ })
-    await call('kill node-3')
+    await third.cut()
     t.match(await call('ping'), { code: 4, stdout: /node-3 +http\S+ +- +connection refused/ })
     t.match(await call('caches'), { code: 4, stderr: /leave out node-3/ })
   })

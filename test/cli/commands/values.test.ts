@@ -7,7 +7,7 @@ import { test } from 'tap'
 import { run } from '#cli/program.js'
 import { settle, startFleet } from '../../integration/in-process-fleet.ts'
 import { send } from '../../node/http/wire.ts'
-import { called, ringhold } from '../ringhold.ts'
+import { called, calledWithInput } from '../ringhold.ts'
 
 interface Stored {
   readonly value: Buffer
@@ -50,7 +50,7 @@ test('values pass through a fleet unchanged', async (t) => {
     },
     cli: (key, { value, contentType, tags }) => {
       const words = ['set', '--content-type', contentType, ...tags.map((tag) => `--tag=${tag}`), key]
-      if (contentType.startsWith('image/')) return ringhold([...words, '-'], { env, input: value })
+      if (contentType.startsWith('image/')) return calledWithInput([...words, '-'], value, env)
       return called([...words, String(value)], env)
     },
   }
@@ -80,9 +80,9 @@ test('values pass through a fleet unchanged', async (t) => {
 
   await t.test('every interface reads the bytes, content type and tags that any other wrote', async (t) => {
     const samples = [
-      ...fc.sample(storedOf(jsonText, 'application/json', 'application/ld+json; v=1'), { seed: 1, numRuns: 3 }),
-      ...fc.sample(storedOf(text, 'text/plain; charset=utf-8', 'Text/CSV'), { seed: 2, numRuns: 2 }),
-      ...fc.sample(storedOf(fc.uint8Array({ minLength: 64 }), 'image/png'), { seed: 3, numRuns: 1 }),
+      ...fc.sample(storedOf(jsonText, 'application/json', 'application/ld+json; v=1'), 3),
+      ...fc.sample(storedOf(text, 'text/plain; charset=utf-8', 'Text/CSV'), 2),
+      ...fc.sample(storedOf(fc.uint8Array({ minLength: 64 }), 'image/png'), 1),
     ]
     for (const [at, stored] of samples.entries()) {
       for (const [writer, write] of Object.entries(writers)) {
@@ -140,7 +140,7 @@ test('values pass through a fleet unchanged', async (t) => {
       ['get', `--${bad}`],
       [bad],
     ]
-    const runs = [await ringhold(['restore'], { env, input: `${bad}\n` })]
+    const runs = [await calledWithInput(['restore'], `${bad}\n`, env)]
     for (const words of commands) runs.push(await called(words, env), await called([...words, '--json'], env))
     const printed = runs.map(({ stdout, stderr }) => stdout + stderr).join('')
     t.match(printed, '\\u202e')

@@ -1,7 +1,7 @@
 /** Starts a local fleet with the commands of the guide "Try access tokens and TLS", as a user would type them. */
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -21,6 +21,14 @@ export interface GuidedFleet {
   readonly stop: () => Promise<void>
 }
 
+/** Returns a PATH whose `npx ringhold` runs the checkout's CLI from any directory, and without starting npm. */
+export function pathWithNpx(t: Test): string {
+  const folder = stateFolder(t)
+  const npx = `#!/bin/sh -e\n[ "$1" = ringhold ]\nshift\nexec '${process.execPath}' '${root}cli/bin/ringhold.js' "$@"\n`
+  writeFileSync(join(folder, 'npx'), npx, { mode: 0o700 })
+  return `${folder}:${process.env.PATH}`
+}
+
 /** Starts two nodes on the given ports. `extra` is a shell command that runs just before `ringhold up`. */
 export async function guidedFleet(
   t: Test,
@@ -29,11 +37,7 @@ export async function guidedFleet(
 ): Promise<GuidedFleet> {
   const cwd = stateFolder(t)
   const env = { RINGHOLD_STATE_DIR: join(cwd, 'my state') }
-  // This `npx` runs the checkout's CLI from the temporary directory.
-  const npx = `#!/bin/sh\nshift\nexec '${process.execPath}' '${root}cli/bin/ringhold.js' "$@"\n`
-  mkdirSync(join(cwd, 'bin'))
-  writeFileSync(join(cwd, 'bin/npx'), npx, { mode: 0o700 })
-  const path = { PATH: `${join(cwd, 'bin')}:${process.env.PATH}` }
+  const path = { PATH: pathWithNpx(t) }
 
   const guide = readFileSync(join(root, 'docs/getting-started.md'), 'utf8')
   const [, script = ''] = /## Try access tokens and TLS\n.*?```sh\n(.*?)\n```/s.exec(guide) ?? []

@@ -18,6 +18,8 @@ async function statusOf(fleet: FleetUnderTest, name: string): Promise<string | u
 
 test('nodes stop and start on command, and restart automatically after a crash', async (t) => {
   const fleet = await startFleet(t, ['--nodes', '3'])
+  const agreement = () =>
+    until(async () => (await fleet.call(['members'])).code === 0, 'all three nodes agree', { everyMs: 200 })
 
   await t.test('a node that is killed from outside is restarted', async (t) => {
     const { pid } = fleet.node('node-2')
@@ -29,7 +31,7 @@ test('nodes stop and start on command, and restart automatically after a crash',
       { event: 'died', node: 'node-2', exit: { signal: 'SIGKILL' } },
       { event: 'restarted' },
     ])
-    await until(async () => (await fleet.call(['members'])).code === 0, 'all three nodes agree')
+    await agreement()
     t.not(fleet.node('node-2').pid, pid)
   })
 
@@ -41,7 +43,7 @@ test('nodes stop and start on command, and restart automatically after a crash',
     t.equal(await statusOf(fleet, 'node-2'), 'dead')
     t.match(await fleet.run(['members']), { code: 4, stdout: /node-2 +dead.*connection refused/ })
     t.match(await fleet.call(['stats']), { code: 4, stdout: /node-2 +dead( +-){7}\n/ })
-    t.match(await fleet.run(['ring']), { code: 4 })
+    t.match(await fleet.call(['ring']), { code: 4 })
     t.match(await fleet.json(['kill', 'node-2']), { changed: false })
     t.equal(fleet.events.filter(({ event }) => event === 'died').length, 1, 'no restart was tried')
   })
@@ -81,7 +83,7 @@ test('nodes stop and start on command, and restart automatically after a crash',
     } finally {
       process.kill(pid, 'SIGCONT')
     }
-    await until(async () => (await fleet.call(['members'])).code === 0, 'all three nodes agree')
+    await agreement()
   })
 
   await t.test('a frozen node is reported as dead, and start resumes it', async (t) => {
@@ -110,7 +112,7 @@ test('nodes stop and start on command, and restart automatically after a crash',
   })
 
   await t.test('a second fleet in the same state directory is rejected', async (t) => {
-    const second = await fleet.run(['up'])
+    const second = await fleet.call(['up'])
     t.match(second, {
       code: 1,
       stdout: '',

@@ -1,9 +1,6 @@
 import { test } from 'tap'
-import { Ring, tokenCount } from '#sdk/ring/index.js'
-import { nameSchemes, namesBy, numbersFrom } from './names.ts'
-
-const ringOf = (names: readonly string[], copies = 2): Ring =>
-  new Ring({ members: names.map((name) => ({ name })), seed: 7, copies })
+import { type Ring, tokenCount } from '#sdk/ring/index.js'
+import { nameSchemes, namesBy, numbersFrom, ringOf } from './names.ts'
 
 const fullest = (counts: ReadonlyMap<string, number>): number => Math.max(...counts.values())
 
@@ -39,15 +36,20 @@ test('with a million random keys on five members, no member holds more than 1.06
   const keys = 1_000_000
   const random = numbersFrom(2026)
   const rings = nameSchemes.slice(0, 5).map((scheme) => ringOf(namesBy(scheme, 5)))
-  const counts = rings.map(() => new Map<string, number>())
+  // The rings have the same seed, so a key has the same token in all of them.
+  const keysOfToken = new Array<number>(tokenCount).fill(0)
   for (let made = 0; made < keys; made++) {
-    const key = `user:${Math.floor(random() * 2 ** 32).toString(36)}:${made & 7}`
-    for (const [at, ring] of rings.entries()) {
-      const owner = ring.coordinator(ring.token(key)) as string
-      const count = counts[at] as Map<string, number>
-      count.set(owner, (count.get(owner) ?? 0) + 1)
-    }
+    const token = (rings[0] as Ring).token(`user:${Math.floor(random() * 2 ** 32).toString(36)}:${made & 7}`)
+    keysOfToken[token] = (keysOfToken[token] as number) + 1
   }
+  const counts = rings.map((ring) => {
+    const count = new Map<string, number>()
+    for (const [token, held] of keysOfToken.entries()) {
+      const owner = ring.coordinator(token) as string
+      count.set(owner, (count.get(owner) ?? 0) + held)
+    }
+    return count
+  })
   const shares = counts.map((count) => fullest(count) / (keys / 5))
   t.comment(`fullest ${mean(shares).toFixed(4)} × the mean, worst names ${Math.max(...shares).toFixed(4)}`)
   for (const share of shares) t.ok(share <= 1.06, String(share))

@@ -1,8 +1,6 @@
 import { test } from 'tap'
 import { Ring, tokenCount } from '#sdk/ring/index.js'
-import { commonSchemes, namesBy, randomSchemes } from './names.ts'
-
-const ringOf = (names: readonly string[]): Ring => new Ring({ members: names.map((name) => ({ name })), seed: 7 })
+import { commonSchemes, namesBy, randomSchemes, ringOf } from './names.ts'
 
 /**
  * How many ring tokens change coordinator when a node joins. Each field divides that number by a different estimate of
@@ -72,7 +70,11 @@ for (const { members, bar } of bars) {
 
 test('a member that joins and leaves again changes nothing', async (t) => {
   const before = ringOf(['a', 'b', 'c'])
-  t.equal(ringOf(['a', 'b', 'c', 'd'].filter((name) => name !== 'd')).checksum, before.checksum)
+  const joined = ringOf(['a', 'b', 'c', 'd'])
+  t.equal(
+    new Ring({ members: joined.members.filter(({ name }) => name !== 'd'), seed: joined.seed }).checksum,
+    before.checksum,
+  )
 })
 
 test('adding a sixth member moves about one key in six, while modulo hashing moves over 80%', async (t) => {
@@ -89,8 +91,8 @@ function failoverShare(before: Ring, after: Ring, leaver: string): number {
   let tokens = 0
   let toReplica = 0
   for (let token = 0; token < tokenCount; token++) {
-    const [coordinator, replica] = before.owners(token)
-    if (coordinator !== leaver) continue
+    if (before.coordinator(token) !== leaver) continue
+    const [, replica] = before.owners(token)
     tokens++
     if (after.coordinator(token) === replica) toReplica++
   }

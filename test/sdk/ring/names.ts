@@ -1,3 +1,4 @@
+import { Ring } from '#sdk/ring/index.js'
 import { sampledCases } from '../../sample.ts'
 
 /** Common naming schemes for nodes. A constant in the ring's scores.ts was tuned with schemes like these. */
@@ -35,6 +36,15 @@ export const nameSchemes = [...commonSchemes, ...randomSchemes]
 /** Returns the first `count` names of a scheme. */
 export function namesBy(scheme: (index: number) => string, count: number): string[] {
   return Array.from({ length: count }, (_, index) => scheme(index + 1))
+}
+
+const rings = new Map<string, Ring>()
+
+/** Returns the ring of the named members. Each is computed once, because several tests examine the same large rings. */
+export function ringOf(names: readonly string[], copies = 2): Ring {
+  const id = JSON.stringify([names, copies])
+  if (!rings.has(id)) rings.set(id, new Ring({ members: names.map((name) => ({ name })), seed: 7, copies }))
+  return rings.get(id) as Ring
 }
 
 /** Returns twelve hexadecimal digits, like a Docker container ID. */

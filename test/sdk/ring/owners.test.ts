@@ -141,7 +141,7 @@ test('every token has min(copies, members) distinct owners', async (t) => {
     const names = new Set(members.map(({ name }) => name))
     const expected = Math.min(copies, members.length)
     return every(ring, (owners) => {
-      return owners.length === expected && new Set(owners).size === expected && owners.every((name) => names.has(name))
+      return owners.length === expected && owners.every((name, at) => names.has(name) && owners.indexOf(name) === at)
     })
   })
   holds(t, 'distinct owners, all of them members', property, sampledRuns(150))

@@ -5,6 +5,7 @@ import { calmChecks } from '#sdk/transport/send-window.js'
 import { checkMs } from '#sdk/transport/stream.js'
 import { patienceMs } from '#support/until.js'
 import { fakeFleet } from '../fake-fleet.ts'
+import type { Exchange } from '../fake-session.ts'
 
 test('a process lags if its event loop is saturated, and it stalls or keeps receiving replies', async (t) => {
   const rows = [
@@ -36,11 +37,9 @@ test('the errors of a saturated process name it as the cause, and not the node',
   const node = fleet.owner('k')
   await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: patienceMs, connectTimeoutMs: patienceMs })
   // The node sends large replies but no pongs, which is what a process sees while it works through a backlog.
-  const held: (() => void)[] = []
+  const held: Exchange[] = []
   const value = new Uint8Array(100_000)
-  node.onCommand = (exchange) =>
-    exchange.command.key === 'held' &&
-    held.push(() => exchange.answer({ type: 'hit', value, contentType: 'application/octet-stream', version: 1 })) > 0
+  node.onCommand = (exchange) => exchange.command.key === 'held' && held.push(exchange) > 0
   const calls: Promise<unknown>[] = Array.from({ length: 500 }, () => cache.get('held'))
   await cache.get('k')
   node.deaf = true
@@ -48,13 +47,16 @@ test('the errors of a saturated process name it as the cause, and not the node',
   const errors: RingholdError[] = []
   const hasBothCodes = () => new Set(errors.map(({ code }) => code)).size > 1
   for (let step = 0; !hasBothCodes() && held.length > 0; step++) {
-    held.pop()?.()
-    for (const end = performance.now() + checkMs / 4; performance.now() < end; );
+    held.pop()?.answer({ type: 'hit', value, contentType: 'application/octet-stream', version: 1 })
+    // This blocks the event loop as work would, but takes no CPU time.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, checkMs / 4)
+    // After the first timeout, the next pong makes the client shed the calls that have waited too long.
+    if (errors.length > 0) node.deaf = false
     await new Promise((resolve) => setImmediate(resolve))
     if (step >= 16) calls.push(cache.get(`late-${step}`, { timeoutMs: 400 }).catch((error) => errors.push(error)))
   }
   node.deaf = false
-  for (const answer of held) answer()
+  for (const exchange of held) exchange.answer({ type: 'miss' })
   await Promise.all(calls)
   t.strictSame([...new Set(errors.map(({ code }) => code))], ['RINGHOLD_TIMEOUT', 'RINGHOLD_QUEUE_FULL'])
   t.ok(errors.every(({ advice }) => advice.includes('event loop of this process')))
