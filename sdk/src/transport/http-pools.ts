@@ -53,10 +53,12 @@ let undici: Promise<typeof Pool | RingholdError> | undefined
 
 /** Returns undici's pool class, or the reason why it cannot be loaded. */
 export function loadUndici(): Promise<typeof Pool | RingholdError> {
-  // Import the file rather than the package, because Bun replaces `undici` with a built-in module that lacks the API
-  // used here. The magic comment stops webpack from emitting a separate chunk.
-  undici ??= import(/* webpackMode: "eager" */ 'undici/index.js').then(
-    ({ Pool }) => Pool,
+  // Import only the pool's file. The package's entry point installs a global dispatcher, which the application's
+  // `fetch` would then use, and Bun replaces it with a built-in module that lacks the API used here. The magic comment
+  // stops webpack from emitting a separate chunk.
+  // @ts-expect-error: undici declares types only for its entry point.
+  undici ??= import(/* webpackMode: "eager" */ 'undici/lib/dispatcher/pool.js').then(
+    (file: { readonly default: typeof Pool }) => file.default,
     (cause) =>
       new RingholdError('RINGHOLD_UNSUPPORTED', {
         detail: `this call needs the HTTP client undici, which cannot be loaded: ${cause?.message ?? cause}`,

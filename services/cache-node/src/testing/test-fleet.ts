@@ -8,6 +8,8 @@
  *      await fleet.freeze('node-1')    // like SIGSTOP: it accepts connections, but does not answer until thaw()
  */
 import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import { json } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { RingholdError, type Topology } from '@ringhold/sdk/protocol'
@@ -198,13 +200,26 @@ export class TestFleet {
 }
 
 async function hasNodeConverged(url: string, names: string): Promise<boolean> {
-  const { members } = (await (await fetch(`${url}/v1/topology`)).json()) as Partial<Topology>
+  const { members } = (await getJson(`${url}/v1/topology`)) as Partial<Topology>
   const serving = members?.filter(({ status }) => status === 'alive' || status === 'suspect') ?? []
   const found = serving.map(({ name }) => name).sort()
   if (found.join() !== names) return false
-  const { copies } = (await (await fetch(`${url}/v1/stats`)).json()) as NodeStats
+  const { copies } = (await getJson(`${url}/v1/stats`)) as NodeStats
   const { tokens, underReplicatedTokens, syncingTokens } = copies
   return tokens.claiming + tokens.provisional + underReplicatedTokens + syncingTokens === 0
+}
+
+/**
+ * Returns the JSON body at a URL. Both `fetch` and, since Node 22, an import of node:http would install a global
+ * dispatcher in the application's process.
+ */
+async function getJson(url: string): Promise<unknown> {
+  const { get } = url.startsWith('https:')
+    ? process.getBuiltinModule('node:https')
+    : process.getBuiltinModule('node:http')
+  return json(
+    await new Promise<IncomingMessage>((resolve, reject) => get(url, { agent: false }, resolve).on('error', reject)),
+  )
 }
 
 /**
