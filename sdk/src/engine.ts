@@ -251,8 +251,10 @@ export class Engine implements CallDependencies {
   #run<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
     return new Promise((resolve, reject) => {
       new Call(this, command, decoder.read).begin(settings, resolve, (error) => {
+        const isKeyBusy = error instanceof RingholdError && error.facts.keyBusy
+        const answer = (isKeyBusy ? decoder.whenKeyBusy : undefined) ?? decoder.whenUnreachable
         try {
-          resolve(this.failOpen(error, decoder.whenUnreachable, { ack: ackOf(command), failOpen: settings.failOpen }))
+          resolve(this.failOpen(error, answer, { ack: ackOf(command), failOpen: settings.failOpen }))
         } catch (reason) {
           reject(reason)
         }

@@ -1,6 +1,6 @@
 /** The result types of the SDK's methods, and the decoders that convert command outcomes into those results. */
 
-import type { ResultDecoder } from './call/result-decoder.ts'
+import { keyBusyMark, type ResultDecoder } from './call/result-decoder.ts'
 import { type Codec, copyOf, decodeHit } from './codecs/codec.ts'
 import type { CountedSet, WithMinCopies } from './commands.ts'
 import type { CopyRole } from './own-copy.ts'
@@ -225,6 +225,7 @@ export const countDecoder: ResultDecoder<IncrementCommand, Count> = {
     return { value: Number.isSafeInteger(number) ? number : String(value), ttlMs, created }
   },
   whenUnreachable: unknownCount,
+  whenKeyBusy: Object.defineProperty({ ...unknownCount }, keyBusyMark, { value: true }),
 }
 export const touchDecoder: ResultDecoder<WithMinCopies<TouchCommand>, boolean> = {
   read: (outcome, { minCopies }) => {

@@ -4,6 +4,7 @@
  * A refused request is not counted, and only the one that starts a block writes anything.
  */
 import type { Cache } from '../cache.ts'
+import { keyBusyMark, keyBusyRetryMs } from '../call/result-decoder.ts'
 import { type RingholdError, ttlMsMax } from '../protocol/index.ts'
 import { oneCall, withTtl } from './writes.ts'
 
@@ -37,6 +38,7 @@ export function nestThrottlerStorage(cache: Cache, { prefix = 'rate-limit:' } = 
           const counted = await withTtl(cache, Math.max(windowMs, 1), (ttlMs) =>
             cache.increment(key, 1, { ttlMs, max }),
           )
+          if (keyBusyMark in counted) return denial(max, keyBusyRetryMs)
           // NaN means that the fleet is unreachable and the call failed open. Treat the request as the first one.
           const totalHits = Number(counted.value) || 1
           return {
@@ -48,8 +50,7 @@ export function nestThrottlerStorage(cache: Cache, { prefix = 'rate-limit:' } = 
         } catch (error) {
           if ((error as RingholdError).code !== 'RINGHOLD_OUT_OF_RANGE') throw error
         }
-        const seconds = secondsOf(await block(cache, key, max, blockMs))
-        return { totalHits: max + 1, timeToExpire: seconds, isBlocked: true, timeToBlockExpire: seconds }
+        return denial(max, await block(cache, key, max, blockMs))
       }),
   }
 }
@@ -69,6 +70,11 @@ async function block(cache: Cache, key: string, max: number, blockMs: number): P
   const condition = entry === undefined ? { ifAbsent: true } : { ifVersion: entry.version }
   await withTtl(cache, blockMs, (ttlMs) => cache.set(key, blockedCount, { ttlMs, ...condition }))
   return blockMs
+}
+
+function denial(max: number, waitMs: number): ThrottlerRecord {
+  const seconds = secondsOf(waitMs)
+  return { totalHits: max + 1, timeToExpire: seconds, isBlocked: true, timeToBlockExpire: seconds }
 }
 
 function secondsOf(durationMs: number): number {

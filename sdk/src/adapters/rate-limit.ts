@@ -7,9 +7,10 @@
  *      ThrottlerModule.forRoot({ throttlers: [{ ttl: 60_000, limit: 100 }], storage: nestThrottlerStorage(cache) })
  *
  * If the cache has `failOpen` set (see `client.cache(name, options)`), all requests are allowed while the fleet is
- * unreachable.
+ * unreachable. A request that fails open only because its counter's key is busy is denied.
  */
 import type { Cache } from '../cache.ts'
+import { keyBusyMark, keyBusyRetryMs } from '../call/result-decoder.ts'
 import { type RingholdError, ttlMsMax } from '../protocol/index.ts'
 import { oneCall, withTtl } from './writes.ts'
 
@@ -23,11 +24,14 @@ interface WindowCount {
 
 const noWindow: WindowCount = { current: 0, ttl: 0 }
 
-/** Adds to a rate limit counter. A new counter expires after `windowMs`, but lasts at least one millisecond. */
+/**
+ * Adds to a rate limit counter. A new counter expires after `windowMs`, but lasts at least one millisecond. Returns
+ * undefined if the request was not counted because the key is busy, in which case it must be denied.
+ */
 async function count(cache: Cache, key: string, { by = 1, windowMs }: { by?: number; windowMs: number }) {
-  const { value, ttlMs, created } = await withTtl(cache, Math.max(windowMs, 1), (ttlMs) =>
-    cache.increment(key, by, { ttlMs }),
-  )
+  const counted = await withTtl(cache, Math.max(windowMs, 1), (ttlMs) => cache.increment(key, by, { ttlMs }))
+  if (keyBusyMark in counted) return undefined
+  const { value, ttlMs, created } = counted
   // NaN means that the fleet is unreachable and the call failed open. Treat the request as the first in its window.
   if (Number.isNaN(value)) return { current: 1, ttl: Math.min(windowMs, ttlMsMax), created: true }
   return { current: Number(value), ttl: ttlMs ?? -1, created }
@@ -63,7 +67,7 @@ interface ExpressRateLimitInfo {
 export interface ExpressRateLimitStore {
   readonly prefix: string
   readonly localKeys: false
-  init(options: { readonly windowMs: number }): void
+  init(options: { readonly windowMs: number; readonly skipFailedRequests?: boolean | undefined }): void
   get(key: string): Promise<ExpressRateLimitInfo | undefined>
   increment(key: string): Promise<ExpressRateLimitInfo>
   decrement(key: string): Promise<void>
@@ -76,6 +80,9 @@ export interface ExpressRateLimitStore {
  */
 export function expressRateLimitStore(cache: Cache, { prefix = 'rate-limit:' } = {}): ExpressRateLimitStore {
   let windowMs = 60_000
+  let refundsDenials = false
+  /** The number of denied requests of each key that were not counted, and whose refunds are yet to be ignored. */
+  const uncounted = new Map<string, number>()
   const info = ({ current, ttl }: WindowCount) => ({
     totalHits: current,
     resetTime: ttl < 0 ? undefined : new Date(Date.now() + ttl),
@@ -85,16 +92,24 @@ export function expressRateLimitStore(cache: Cache, { prefix = 'rate-limit:' } =
     localKeys: false,
     init(options) {
       windowMs = options.windowMs
+      refundsDenials = options.skipFailedRequests === true
     },
     async get(key) {
       const counted = await readCount(cache, prefix + key)
       return counted && info(counted)
     },
     async increment(key) {
-      return info(await count(cache, prefix + key, { windowMs }))
+      const counted = await count(cache, prefix + key, { windowMs })
+      if (counted !== undefined) return info(counted)
+      if (refundsDenials) uncounted.set(key, (uncounted.get(key) ?? 0) + 1)
+      // The store does not know the limit, which can differ for each request.
+      return info({ current: Number.MAX_SAFE_INTEGER, ttl: keyBusyRetryMs })
     },
     async decrement(key) {
-      await refund(cache, prefix + key)
+      const ignored = uncounted.get(key)
+      if (ignored === undefined) await refund(cache, prefix + key)
+      else if (ignored > 1) uncounted.set(key, ignored - 1)
+      else uncounted.delete(key)
     },
     async resetKey(key) {
       await cache.delete(prefix + key)
@@ -168,7 +183,9 @@ export function fastifyRateLimitStore(
     }
 
     async #count(key: string, windowMs: number, max: number): Promise<WindowCount> {
-      const { current, ttl: leftMs } = await count(cache, key, { windowMs })
+      const counted = await count(cache, key, { windowMs })
+      if (counted === undefined) return { current: max + 1, ttl: keyBusyRetryMs }
+      const { current, ttl: leftMs } = counted
       const { continueExceeding, exponentialBackoff } = this.#options
       if (current <= max || !(continueExceeding || exponentialBackoff)) return { current, ttl: leftMs }
       // The client is still over the limit, so extend its block. `continueExceeding` restarts the full window.
@@ -242,7 +259,11 @@ export function flexibleRateLimiter<Limiter extends object>(
       // A duration of zero means that the counter never expires. Use the longest TTL for it, because a write without a
       // TTL would get the cache's default TTL.
       const windowMs = durationMs > 0 ? durationMs : Number.POSITIVE_INFINITY
-      if (!isSet) return count(cache, key, { by: points, windowMs })
+      if (!isSet) {
+        // The library starts a `blockDuration` for a count that these points have taken over the limit, so stay above that.
+        const denied = { current: this.points + Math.max(points, 0) + 1, ttl: keyBusyRetryMs }
+        return (await count(cache, key, { by: points, windowMs })) ?? denied
+      }
       await withTtl(cache, windowMs, (ttlMs) => cache.set(key, points, { ttlMs }))
       return { current: points, ttl: windowMs }
     }

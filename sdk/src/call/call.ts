@@ -72,6 +72,8 @@ export interface CallDependencies {
     /** Number of keys on which a new call may have to queue behind an earlier write. */
     readonly queuedKeys: number
     mustQueue(call: Call): boolean
+    shedBusyKeys(): void
+    busyKeyRefusal(call: Call): RingholdError | undefined
     route(call: Call): Promise<void>
     recover(call: Call, failure: AttemptFailure): Promise<void>
     requeue(call: Call): Promise<void>
@@ -192,6 +194,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     this.#state = 'ended'
     const { fleet, admission, deadlines, busyWait, recovery, counters, lateDeletes, near, hedging } = this.#dependencies
     const { order, backlog } = this.#dependencies
+    if (recovery.queuedKeys > 0 && !inBatch && !admission.hasCapacityFor(this.bytes)) recovery.shedBusyKeys()
     if (backlog.size > 0 && !inBatch && !this.skipsQueue) backlog.startBefore(this.command)
     this.settings = settings
     this.#resolve = resolve
@@ -207,7 +210,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
       return
     }
     if (!inBatch && !admission.hasCapacityFor(this.bytes)) {
-      this.#failed(admission.refusal())
+      this.#failed(recovery.busyKeyRefusal(this as unknown as Call) ?? admission.refusal())
       return
     }
     this.#state = 'running'

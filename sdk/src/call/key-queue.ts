@@ -10,10 +10,12 @@
  *       C  D      │ x             x is of another kind, so it waits for both. When it is sent, the queue ends.
  *
  * A write waits for all earlier reads and writes, and a read only for earlier writes. No call waits for a lease request,
- * which may itself be waiting for a write. The client's limit on calls in flight also bounds its queues.
+ * which may itself be waiting for a write. The key's capacity (key-capacity.ts) and the client's limit on calls in
+ * flight bound a queue.
  */
 
 import type { Command, RingholdError, Version } from '../protocol/index.ts'
+import { KeyCapacity } from './key-capacity.ts'
 import { canPipeline, isWrite } from './key-order.ts'
 
 /** The fields of a call that are needed to keep calls on the same key in order. */
@@ -41,6 +43,8 @@ export class KeyQueue<C extends QueuedCall> {
   lastError: RingholdError | undefined = undefined
   /** The version of the write in this queue that succeeded last, or 0. */
   version: Version = 0
+  /** How fast the key's calls complete. A queue takes it over from the one before, if their calls overlap. */
+  capacity = new KeyCapacity()
   readonly #readsInFlight = new Set<C>()
   readonly #writesInFlight = new Set<C>()
   /** The writes whose attempt has failed, and which have neither been queued for a retry nor ended yet. */
@@ -60,6 +64,16 @@ export class KeyQueue<C extends QueuedCall> {
   /** `onDrained` is called once, when no call has to wait any more and the queue can be discarded. */
   constructor(onDrained: () => void) {
     this.#onDrained = onDrained
+  }
+
+  /** The number of waiting calls. */
+  get length(): number {
+    return this.#waiting.length
+  }
+
+  /** Returns the waiting calls, oldest first. */
+  waitingCalls(): C[] {
+    return this.#waiting.map(({ call }) => call)
   }
 
   /** Registers a call as in flight. Conflicting calls on the key wait until it ends or is queued for a retry. */
@@ -130,6 +144,7 @@ export class KeyQueue<C extends QueuedCall> {
   #drain(): void {
     if (this.#isDrained) return
     this.#isDrained = true
+    this.capacity.stopShedding()
     this.#onDrained()
   }
 

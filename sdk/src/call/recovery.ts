@@ -7,6 +7,9 @@
  * Retries are charged to the retry budget. Calls that are queued behind a retried write to the same key, and then sent
  * to the node that answered it, are not charged separately. A call that has meanwhile timed out or been aborted is not
  * retried.
+ *
+ * Time that a call has spent inside the client is never blamed on a node. An attempt that was sent with little time left
+ * says nothing about the node, so its timeout costs no tokens, and affects neither the breaker nor the connection.
  */
 
 import type { Endpoint, Fleet } from '../fleet/fleet.ts'
@@ -35,9 +38,10 @@ import {
 } from '../protocol/index.ts'
 import { now, soon } from '../time/timers.ts'
 import { commandNameOf, retryChannel } from '../tracing/channels.ts'
-import type { AttemptFailure } from '../transport/attempt.ts'
+import { type AttemptFailure, cancel } from '../transport/attempt.ts'
 import { readLagAdvice } from '../transport/read-lag.ts'
 import type { Call, Counters } from './call.ts'
+import { busyKeyError, remainingMsOf, responseMsOf } from './key-capacity.ts'
 import { isWrite, type KeyOrder, keyIdOf, mustWait, overwrittenOutcome } from './key-order.ts'
 import { KeyQueue, type KnownRoute } from './key-queue.ts'
 import type { FailedDelete, LateDeletes } from './late-deletes.ts'
@@ -58,6 +62,8 @@ export interface RecoveryOptions {
  * while its writes wait for a paused replica.
  */
 const bypassAfterMs = 600
+/** How often a client at its in-flight limit searches all of its queues for calls that cannot finish in time. */
+const shedEveryMs = 10
 
 export class Recovery {
   readonly #options: RecoveryOptions
@@ -69,6 +75,7 @@ export class Recovery {
   queuedKeys = 0
   /** The latest refusal because of the access token's rate limit, and when it arrived. */
   #rateLimit: { readonly error: RingholdError; readonly atMs: number } | undefined
+  #shedMs = Number.NEGATIVE_INFINITY
 
   constructor(options: RecoveryOptions) {
     this.#options = options
@@ -119,15 +126,16 @@ export class Recovery {
       return
     }
     call.attempts = decision.attempts
+    const isFree = decision.isFree || (isExpiry(failure.error) && wasSentLate(call))
     const waited = (await queue?.wait(call)) ?? 'alone'
     if (waited === 'ended') return
     if (failure.error.code === 'RINGHOLD_WRONG_OWNER') counters.redirects++
-    else if (decision.isFree || waited === 'sent') this.#countRetry(call)
+    else if (isFree || waited === 'sent') this.#countRetry(call)
     if (waited === 'sent' || this.#endIfOverwritten(call)) return
     // If the node responded with an error, fetch the topology from that node first, because its view of the ring caused
     // the error. Do not prefer a node that did not respond.
     await this.#perform(
-      decision,
+      { ...decision, isFree },
       call,
       failure.type === 'reply' || isOtherFleet(failure.error) ? endpoint.url : undefined,
     )
@@ -145,7 +153,27 @@ export class Recovery {
     const isInDoubt = fleet.coordinatorOf(call.command.key)?.breaker.failures !== 0
     const isBlocked = this.mustQueue(call) || mustWait(call) || lateDeletes.precedes(call.command)
     const isQueued = !call.skipsQueue && (isInDoubt || isBlocked)
-    await (isQueued ? this.requeue(call) : this.#sendWhenPossible(call))
+    const queue = isQueued ? this.#queues.get(keyIdOf(call.command)) : undefined
+    if (queue?.capacity.sheds(call, queue.length, now())) refuse(call)
+    else await (isQueued ? this.requeue(call) : this.#sendWhenPossible(call))
+  }
+
+  /**
+   * Frees the places of the calls that their keys' queues cannot complete in time. The client calls this at its
+   * in-flight limit, which a busy key would otherwise take from all other keys.
+   */
+  shedBusyKeys(): void {
+    if (now() - this.#shedMs < shedEveryMs) return
+    this.#shedMs = now()
+    for (const queue of this.#queues.values())
+      if (queue.capacity.roundTripMs > 0 && queue.capacity.shedUpTo(Number.POSITIVE_INFINITY)) shed(queue)
+  }
+
+  /** Returns the error for a call that the in-flight limit does not admit, if the call's own key is busy. */
+  busyKeyRefusal(call: Call): RingholdError | undefined {
+    const queue = this.queuedKeys > 0 ? this.#queues.get(keyIdOf(call.command)) : undefined
+    const isBusy = queue !== undefined && queue.length > 0 && queue.capacity.isAnswered(call, now())
+    return isBusy ? busyKeyError('RINGHOLD_QUEUE_FULL', call, 'no') : undefined
   }
 
   /** Makes new calls wait for the calls in flight on their key, which take another path and could be overtaken. */
@@ -162,6 +190,8 @@ export class Recovery {
 
   /** Removes an ended call from its key's queue. `answeredBy` is the node that sent a result or a permanent error. */
   leave(call: Call, answeredBy: Endpoint | undefined): void {
+    // A lease request may have waited for another client, so its duration is not a round trip.
+    if (answeredBy !== undefined && call.command.type !== 'lease') call.queue?.capacity.answered(call.sentMs, now())
     call.queue?.leave(call, answeredBy && this.#routeOf(call, answeredBy))
   }
 
@@ -296,22 +326,30 @@ export class Recovery {
    */
   timedOut(call: Call, isSent: boolean): RingholdError {
     const { budget, counters } = this.#options
-    const { endpoint, lastError: cause, settings } = call
-    const delay = cause ?? call.queue?.lastError
+    const { endpoint, lastError: cause, settings, queue } = call
+    const isLate = wasSentLate(call)
+    const isKeyBusy = this.#isKeyBusy(call, isLate)
+    const delay = isKeyBusy ? undefined : (cause ?? queue?.lastError)
     // If rate limiting delayed the call, report that instead of a timeout, unless the last attempt still had at least
     // half of the timeout left.
     if (isRateLimit(delay) && (endpoint === undefined || call.leftMs < settings.timeoutMs / 2))
       return isSent ? withUnknownOutcome(delay) : delay
     // Failing over from a node that has merely fallen behind would add forwarding to the fleet's load.
-    if (endpoint !== undefined && !endpoint.connection.noteTimeout(settings.timeoutMs)) {
+    if (endpoint !== undefined && !isLate && !endpoint.connection.noteTimeout(settings.timeoutMs)) {
       this.#noteSilence(endpoint, call.sentMs)
       endpoint.connection.distrust(call.sentMs)
       if (!isSent) this.#options.routing.doubt()
     }
     counters.timeouts++
-    if (isSent) budget.timedOut()
+    if (isSent && !isLate) budget.timedOut()
+    if (queue !== undefined) {
+      const beginsShedding = isKeyBusy && queue.capacity.shedUpTo(settings.timeoutMs)
+      if (beginsShedding || (isKeyBusy && isLate)) shed(queue)
+      if (isLate && (endpoint !== undefined || isExpiry(cause))) expireHopeless(queue, call)
+    }
+    if (isKeyBusy) return busyKeyError('RINGHOLD_TIMEOUT', call, isSent ? 'unknown' : 'no')
     const node = endpoint?.name ?? endpoint?.url ?? cause?.facts.node ?? 'any node'
-    const waited = call.queue?.isWaiting(call) ? '; the call was still waiting for earlier calls on its key' : ''
+    const waited = queue?.isWaiting(call) ? '; the call was still waiting for earlier calls on its key' : ''
     const before = cause ? `; previous error: ${cause.facts.detail ?? cause.code}` : waited
     const detail = `no response from ${node} within ${settings.timeoutMs} ms${before}`
     return new RingholdError('RINGHOLD_TIMEOUT', {
@@ -321,6 +359,15 @@ export class Recovery {
       executed: isSent ? 'unknown' : 'no',
       cause,
     })
+  }
+
+  /** Returns whether a call has timed out only because it waited for calls on its key that the node has answered. */
+  #isKeyBusy(call: Call, isLate: boolean): boolean {
+    const { queue, endpoint, lastError, settings } = call
+    if (queue === undefined || (endpoint !== undefined && !isLate)) return false
+    if (lastError !== undefined && !(isLate && isExpiry(lastError))) return false
+    const isRateLimited = isRateLimit(queue.lastError) && this.rateLimitSince(now() - settings.timeoutMs) !== undefined
+    return !isRateLimited && queue.capacity.isAnswered(call, now())
   }
 
   /** Updates the node's circuit breaker and the fleet's availability after a failed attempt. */
@@ -408,6 +455,7 @@ export class Recovery {
     // Add the call to its key's queue. If the queue is new, also add the other calls in flight on that key, because
     // they may need a retry too.
     for (const each of known === undefined ? [call, ...this.#options.order.callsOn(call.command, call.list)] : [call]) {
+      if (known === undefined && each.queue !== undefined) queue.capacity = each.queue.capacity
       queue.enter(each)
       each.queue = queue
     }
@@ -472,6 +520,48 @@ export class Recovery {
       cause: call.lastError,
       executed: call.mayHaveRun ? 'unknown' : 'no',
     })
+  }
+}
+
+/** Returns whether a call's latest attempt had too little time left to show whether the node responds. */
+function wasSentLate({ leftMs, settings, queue }: Call): boolean {
+  return leftMs < responseMsOf(settings.timeoutMs, queue?.capacity)
+}
+
+/** Returns whether a node has refused a command because its deadline had passed. */
+function isExpiry(error: RingholdError | undefined): boolean {
+  return error?.code === 'RINGHOLD_TIMEOUT'
+}
+
+/** Refuses the waiting calls that exceed their key's capacity. A call that waits for its retry keeps its place. */
+function shed(queue: KeyQueue<Call>): void {
+  const nowMs = now()
+  let ahead = 0
+  for (const call of queue.waitingCalls()) {
+    if (call.isCancelled) continue
+    if (call.lastError === undefined && !call.mayHaveRun && queue.capacity.sheds(call, ahead, nowMs)) refuse(call)
+    else ahead++
+  }
+}
+
+function refuse(call: Call): void {
+  cancel(call)
+  call.end(busyKeyError('RINGHOLD_QUEUE_FULL', call, 'no'))
+}
+
+/**
+ * After an attempt that was sent late has timed out, ends the waiting calls that have less than twice its time. Each
+ * attempt then has more time than the last, until one is answered, or has had long enough to count against the node.
+ */
+function expireHopeless(queue: KeyQueue<Call>, late: Call): void {
+  const nowMs = now()
+  const { timeoutMs } = late.settings
+  // The margin keeps the next attempt from counting as late because of the moment that it takes to send it.
+  const neededMs = Math.min(2 * (nowMs - late.sentMs), 1.1 * responseMsOf(timeoutMs, queue.capacity))
+  for (const call of queue.waitingCalls()) {
+    if (call.isCancelled || call.lastError !== undefined || call.settings.timeoutMs !== timeoutMs) continue
+    if (remainingMsOf(call, nowMs) >= neededMs) return
+    call.expire()
   }
 }
 

@@ -1,5 +1,5 @@
 /** The handle of a rate limiter, and the HTTP headers for its results. */
-import type { ResultDecoder } from '../call/result-decoder.ts'
+import { keyBusyRetryMs, type ResultDecoder } from '../call/result-decoder.ts'
 import { type CallOptions, type CallSettings, checkNames, givenSettings, noOptions } from '../call-options.ts'
 import { type CacheContext, type CountedSet, deleteCommand, minCopiesOf, storedKeyOf } from '../commands.ts'
 import { checkOperation, RingholdError } from '../protocol/index.ts'
@@ -67,12 +67,14 @@ export class Limiter {
     this.#name = name
     this.#policy = { limit, periodMs, burst }
     const open = { allowed: true, limit, remaining: burst, retryAfterMs: 0, resetAfterMs: 0, reason: 'unreachable' }
-    this.#decoder = writeDecoder(Object.freeze(open) as LimitResult)
+    const busy = { allowed: false, limit, remaining: 0, retryAfterMs: keyBusyRetryMs, resetAfterMs: keyBusyRetryMs }
+    this.#decoder = { ...writeDecoder(Object.freeze(open) as LimitResult), whenKeyBusy: Object.freeze(busy) }
   }
 
   /**
    * Takes tokens from an ID's bucket if it has enough. A denial is a result, and takes nothing. An outage rejects the
-   * call, or with `failOpen` allows the request.
+   * call, or with `failOpen` allows the request. More calls for one ID than the client can complete in time are not an
+   * outage: the excess rejects, or with `failOpen` is denied.
    */
   async consume(id: string, options: ConsumeOptions = noOptions): Promise<LimitResult> {
     const call = { context: this.#context, key: this.#keyOf(id), settings: this.#settingsOf(options, consumeNames) }
@@ -80,7 +82,8 @@ export class Limiter {
     const { cost = 1 } = options
     const operation = { type: 'limiter.consume', limit, periodMs, burst, cost } as const
     const minCopies = minCopiesOf(options)
-    if (cost === 0) return await sendRead(call, operation, unchanged<LimitResult>, this.#decoder.whenUnreachable)
+    const { whenUnreachable, whenKeyBusy } = this.#decoder
+    if (cost === 0) return await sendRead(call, operation, unchanged<LimitResult>, whenUnreachable, whenKeyBusy)
     return await sendWrite(call, operation, this.#decoder, minCopies)
   }
 

@@ -33,11 +33,12 @@ export function sendRead<Type extends OperationType, Result>(
   operation: Operation<Type> & { readonly type: Type },
   convert: (result: OperationResults[Type]) => Result,
   whenUnreachable: Result,
+  whenKeyBusy?: Result,
 ): Promise<Result> {
   const typed = requestOf(context, operation as Operation)
   const command: GetCommand = { type: 'get', cache: context.target.cache, key, typed }
   const read = (outcome: Outcome) => convert(readOperationResult<Type>(operation, hitIn(outcome)))
-  return context.engine.run(command, settings, { read, whenUnreachable })
+  return context.engine.run(command, settings, { read, whenUnreachable, whenKeyBusy })
 }
 
 /** Returns the decoder for writes that have the given result when they fail open. */

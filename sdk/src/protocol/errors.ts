@@ -364,6 +364,11 @@ export interface ErrorFacts {
    * of this write would get the same error.
    */
   readonly outcomeForgotten?: true
+  /**
+   * For `RINGHOLD_QUEUE_FULL` and `RINGHOLD_TIMEOUT`: the node answers, but the client has more calls on this key than
+   * it can complete in time.
+   */
+  readonly keyBusy?: true
   /** How long to wait before retrying, in milliseconds. */
   readonly retryAfterMs?: number
   /**
