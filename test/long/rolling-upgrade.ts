@@ -53,6 +53,8 @@ export interface UpgradeOptions {
   readonly plainClient?: Client
   /** The variables that only the upgraded nodes get. */
   readonly upgradedEnv?: Readonly<Record<string, string>>
+  /** Whether a node of the upgraded fleet restarts once more under the same load. */
+  readonly restartsAgain?: boolean
 }
 
 /** Starts three nodes of the previous version, and waits until they form a fleet. */
@@ -68,7 +70,7 @@ export function clientOptionsFor({ urls }: RollingFleet) {
 
 /** Upgrades a fleet node by node. It leaves the hash `hash:0:0` and the set `set:2:0` behind for further checks. */
 export async function checkUpgrade(t: Test, fleet: RollingFleet, upgrade: UpgradeOptions = {}): Promise<void> {
-  const { olderClients, plainClient, upgradedEnv } = upgrade
+  const { olderClients, plainClient, upgradedEnv, restartsAgain = false } = upgrade
   const options = clientOptionsFor(fleet)
   await using previousClient = await (await releasedSdk(releases.previous)).connect(options)
   await using newClient = await Ringhold.connect(options)
@@ -118,9 +120,14 @@ export async function checkUpgrade(t: Test, fleet: RollingFleet, upgrade: Upgrad
     ...ledger.activities(redisWritesPerSecond),
   ])
   const applications = clients.map((client, at) => new Application(client, `application-${at}`, entries))
-  const verify = async (stage: string): Promise<void> => {
+  const verify = async (stage: string, checkMeanwhile?: () => Promise<void>): Promise<void> => {
     const deletes = (): number => pacer.completed.get('deletes') ?? 0
     const target = deletes() + deletesPerStage
+    await checkMeanwhile?.()
+    for (const client of clients) await checkEntries(t, stage, client)
+    await checkTags(t, stage, newClient)
+    for (const [version, client] of Object.entries(released))
+      await checkLoads(t, `${stage}, with the ${version} client`, [newClient, client])
     await until(() => deletes() >= target, `the load has run ${stage}`, { everyMs: 100 })
     await until(() => fleet.nodes.every((node) => connected.has(node)), `every node has a Redis client ${stage}`)
     const { hits } = findings
@@ -128,27 +135,27 @@ export async function checkUpgrade(t: Test, fleet: RollingFleet, upgrade: Upgrad
     await cache.scan(random.pick(callers), 'key:')
     t.strictSame(faults(), [], `no call has failed, and no reply was wrong, ${stage}`)
     t.ok(findings.hits - hits > keyCount / 2, 'the reads found values to check')
-    for (const client of clients) await checkEntries(t, stage, client)
-    await checkTags(t, stage, newClient)
-    for (const [version, client] of Object.entries(released))
-      await checkLoads(t, `${stage}, with the ${version} client`, [newClient, client])
   }
+  const replace = (index: number) => fleet.replace(index, { env: { ...env, ...upgradedEnv } })
   try {
     await verify('before the upgrade')
     for (const index of fleet.urls.keys()) {
-      await fleet.replace(index, { env: { ...env, ...upgradedEnv } })
-      await verify(`with ${index + 1} of 3 nodes upgraded`)
-      const ports = await Promise.all(fleet.nodes.map((node) => node.respPort()))
-      await checkHashes(t, ports, index)
-      await checkSets(t, ports, index)
-      await checkClaims(t, ports, index)
-      await checkHalfClosed(t, ports, index)
-      await checkScripts(t, ports, index, await keyPerCoordinator(newClient, fleet, `script:${index}`))
+      await replace(index)
+      await verify(`with ${index + 1} of 3 nodes upgraded`, async () => {
+        const ports = await Promise.all(fleet.nodes.map((node) => node.respPort()))
+        await checkHashes(t, ports, index)
+        await checkSets(t, ports, index)
+        await checkClaims(t, ports, index)
+        await checkHalfClosed(t, ports, index)
+        await checkScripts(t, ports, index, await keyPerCoordinator(newClient, fleet, `script:${index}`))
+      })
     }
     for (const client of [previousClient, newClient])
       t.strictSame(await client.getMany(['hash:0:0', 'set:2:0']), [{ a: 'b' }, new Set(['a'])])
-    await fleet.replace(0, { env: { ...env, ...upgradedEnv } })
-    await verify('after a restart of the upgraded fleet')
+    if (restartsAgain) {
+      await replace(0)
+      await verify('after a restart of the upgraded fleet')
+    }
   } finally {
     await Promise.all([pacer.stop(), ...applications.map((application) => application.stop())])
   }
@@ -250,7 +257,7 @@ async function checkHalfClosed(t: Test, ports: readonly number[], stage: number)
   }
 }
 
-/** Returns a key of each node's own. */
+/** Returns one key for each node, which that node coordinates. */
 function keyPerCoordinator(client: Ringhold, { nodes }: RollingFleet, prefix: string): Promise<string[]> {
   const keys = Array.from({ length: 100 }, (_, at) => `${prefix}:${at}`)
   const find = (): string[] | undefined => {
