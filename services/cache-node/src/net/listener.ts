@@ -11,6 +11,7 @@ import { acceptBurst } from './accept-burst.ts'
 import type { Admission, RequestHandler } from './admission.ts'
 import { beginReply, hasNewReply, lastReplyOf, repliesSent } from './connection-end.ts'
 import type { ConnectionLimit } from './connection-limit.ts'
+import { compileSchemasLazily } from './lazy-schemas.ts'
 import {
   answerProblems,
   answerUnknownRoutes,
@@ -101,9 +102,6 @@ export function newListener(options: ListenerOptions): FastifyInstance {
     logController: new LogController({ disableRequestLogging: true }),
     childLoggerFactory: (parent) => parent,
     routerOptions: { maxParamLength: paramCharsMax },
-    // The schemas are already type-checked, and validating them against the meta-schema would be the slowest step of a
-    // node's startup. `verbose` adds the offending value and its schema to each error, for validation-errors.ts.
-    ajv: { customOptions: { removeAdditional: false, coerceTypes: false, validateSchema: false, verbose: true } },
     serverFactory: (routes) => newServer(routes, options),
     forceCloseConnections: 'idle',
     // During shutdown, keep serving requests on open connections. The node has already announced that it is leaving.
@@ -122,6 +120,7 @@ export function newListener(options: ListenerOptions): FastifyInstance {
       socket.end(rawProblem(parserError(error), self))
     },
   })
+  compileSchemasLazily(app)
   app.addHook('onRequest', ({ raw }, _reply, done) => {
     checkHead(raw)
     done()
