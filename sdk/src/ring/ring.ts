@@ -177,8 +177,8 @@ function assignTokens(members: readonly Required<RingMember>[], ownersPerToken: 
   const lastTokenOfZone = new Int32Array(members.length).fill(-1)
   const table = new Uint16Array(tokenCount * ownersPerToken)
   // Fast path for a node that has just started and is alone: the zero-filled table already assigns every token to
-  // member 0.
-  if (members.length === 1) return table
+  // member 0. The table of a ring without members is empty.
+  if (members.length <= 1) return table
   const candidates = { token: 0, scores: scores.of(0), zones, lastTokenOfZone }
   lastComputation.objects = [scores, candidates]
   for (let token = 0; token < tokenCount; token++) {
