@@ -13,6 +13,7 @@ import { tagHash } from '#node/store/tag-log.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
 import { encodeTag, packTags } from '#sdk/protocol/index.js'
 import { tokenCount } from '#sdk/ring/index.js'
+import { withoutPoison } from '#support/self-checks.js'
 import { holds } from '../../property.ts'
 import { sampledRuns } from '../../sample.ts'
 import { removeEntry, writeEntry } from './entries.ts'
@@ -464,6 +465,8 @@ function play(limits: Limits, list: readonly Operation[]): Machine {
 }
 
 test('with small values, the store loses no entries', (t) => {
+  // This store has one large arena, as in production. The other tests have several small ones.
+  withoutPoison(t)
   const property = fc.property(operations(1_000, sizesUpTo(1_024, 10)), (list) => {
     const machine = play(defaultLimits, list)
     equal(machine.store.evictions, machine.evictedByOrder, 'evictions')

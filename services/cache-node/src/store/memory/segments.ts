@@ -21,6 +21,7 @@
  *
  * The reserve above the limit covers points 3 and 4. It is address space that costs no memory until it is used.
  */
+import { selfChecks } from '@ringhold/sdk/protocol'
 
 /**
  * The maximum number of bytes wasted at the end of a memory segment. An entry starts in the next segment if its header
@@ -37,6 +38,11 @@ const slackSegments = 15
 /** The number of extra segments beyond the limit, for temporary use while entries are moved or the index grows. */
 const reserveSegments = 16
 const arenaShiftMax = 28
+/**
+ * While poisoning is on, arenas are small, so that tests cross their borders as only large stores would otherwise. V8
+ * also counts the untouched pages of an arena, and would collect all garbage for every second store that a test creates.
+ */
+const poisonedArenaShift = 20
 const smallSegmentBytes = 2 ** 18
 const largeSegmentBytes = 2 ** 20
 /** The number of 32-bit words in a CPU cache line. */
@@ -96,7 +102,9 @@ export class Segments {
     this.#capacity = this.#limit + reserveSegments + 1
     const spaceBytes = this.#capacity * this.bytes
     this.unitShift = Math.max(2, Math.ceil(Math.log2(spaceBytes)) - 32)
-    this.#arenaShift = Math.min(arenaShiftMax, Math.max(this.#segmentShift, Math.ceil(Math.log2(spaceBytes))))
+    const arenaShift = selfChecks.poisons ? poisonedArenaShift : arenaShiftMax
+    // An arena has at least two segments, because the first segment of the first one is never allocated.
+    this.#arenaShift = Math.max(this.#segmentShift + 1, Math.min(arenaShift, Math.ceil(Math.log2(spaceBytes))))
     this.#addressToArena = this.#arenaShift - this.unitShift
     this.#addressToSegment = this.#segmentShift - this.unitShift
     this.#arenaMask = 2 ** this.#addressToArena - 1
