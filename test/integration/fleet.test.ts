@@ -3,9 +3,8 @@ import { connect } from 'node:net'
 import { keyPath, ringOf, type Topology } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import type { CacheNode, Explanation, NodeStats } from '#node/index.js'
-import { until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
 import { send } from '../node/http/wire.ts'
-import { stopwatch } from '../stopwatch.ts'
 import { addNode, agree, settle, startFleet } from './in-process-fleet.ts'
 
 const json = async <T>(node: CacheNode, path: string): Promise<T> =>
@@ -126,15 +125,16 @@ test('a long poll for the topology is answered when the topology changes', async
   t.ok(JSON.parse(changed.body.toString()).members.some(({ name }: { name: string }) => name === 'n2'))
   await agree([node, second])
   const settled = String((await send(second.clientUrl, { path: '/v1/topology' })).headers.etag)
-  const tookMs = stopwatch(t)
+  // This poll does not time out, so a shutdown that waited for it would never end.
+  const nextChange = second.topologyFeed.nextChange.bind(second.topologyFeed)
+  second.topologyFeed.nextChange = (_waitMs, signal) => nextChange(100 * patienceMs, signal)
   const parked = send(second.clientUrl, {
     path: '/v1/topology',
     headers: { 'if-none-match': settled, prefer: 'wait=30' },
   })
   await until(() => second.topologyFeed.waiting > 0, 'the long poll is waiting')
-  await second.stop()
+  await t.resolves(second.stop(), 'shutdown does not wait for long polls')
   t.ok([200, 304].includes((await parked).status))
-  t.ok(tookMs() < 10_000, 'shutdown does not wait for long polls')
 })
 
 test('a leaving node fails its readiness check but passes its liveness check', async (t) => {
@@ -177,10 +177,10 @@ test('a stopping node waits only a limited time for an incomplete request', asyn
   const { hostname, port } = new URL(node.clientUrl)
   const socket = connect({ host: hostname, port: Number(port) })
   t.teardown(() => socket.destroy())
+  // Without the listener's timeouts, only the shutdown can end the request.
+  Object.assign(node.clientServer, { requestTimeout: 0, headersTimeout: 0, timeout: 0 })
   const request = once(node.clientServer, 'request')
   socket.write('PUT /v1/caches/default/keys/k HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\nha')
   await request
-  const tookMs = stopwatch(t)
-  await node.stop()
-  t.ok(tookMs() < 5_000)
+  await t.resolves(node.stop())
 })

@@ -125,7 +125,7 @@ async function violationsOf(
     const cache = caches[0] as Cache<Row>
     // A batch rejects as soon as one key fails, while its other keys may still be being stored.
     if (!isStale && (loadedAt.get(key) ?? 0) > (invalidatedAt.get(key) ?? 0)) {
-      await until(() => cache.has(key), key, { withinMs: 20_000 }).catch(() => violations.push(`${key} was not stored`))
+      await until(() => cache.has(key), key).catch(() => violations.push(`${key} was not stored`))
     }
     const kept = await cache
       .getOrSet<Row>(key, () => Promise.reject(failure), { ttlMs: 1, staleIfErrorMs: 60_000 })

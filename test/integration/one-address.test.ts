@@ -37,9 +37,9 @@ for (const transport of transports) {
   test(`the first call succeeds although the members' addresses drop packets (${transport})`, async (t) => {
     const warnings = warningsOf(t)
     const { clientOf, balancer } = await hiddenFleet(t, 'silent')
-    // The call must not wait for the connect timeout, which is longer than its own.
-    const client = clientOf({ transport, timeoutMs: 4_000, connectTimeoutMs: patienceMs })
-    t.match(await client.increment(`first:${transport}`), { value: 1 })
+    // The client tries the members for a part of its shorter timeout. The call would not outlast the connect timeout.
+    const client = clientOf({ transport, timeoutMs: 4_000, connectTimeoutMs: 10 * patienceMs })
+    t.match(await client.increment(`first:${transport}`, 1, { timeoutMs: patienceMs }), { value: 1 })
     t.equal(client.stats().routing, 'forwarded')
     await client.destroy()
     await until(() => warnings.length > 0, 'the warning')

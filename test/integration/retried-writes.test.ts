@@ -56,8 +56,8 @@ for (const transport of transports) {
 
 test('a write meets its deadline after the machine was suspended', async (t) => {
   const node = await addNode(t, [], 'n1')
-  await using client = await Ringhold.connect({ nodes: [node.clientUrl], timeoutMs: 5_000 })
+  await using client = await Ringhold.connect({ nodes: [node.clientUrl], timeoutMs: patienceMs })
   await client.set('key', 1)
-  node.clock.skip(60_000)
+  node.clock.skip(2 * patienceMs)
   t.match(await client.set('key', 2), { stored: true })
 })

@@ -4,12 +4,16 @@ import type { FastifyInstance } from 'fastify'
 import { pino } from 'pino'
 import { type Test, test } from 'tap'
 import { type ListenerTimeouts, newListener } from '#node/net/listener.js'
+import { patienceMs } from '#support/until.js'
 import { sendBytes } from '../http/wire.ts'
 
 /** A reply that is too large for the kernel's socket buffers, so it blocks if the client does not read. */
 const large = Buffer.alloc(32 * 1_048_576)
 
-const timeouts: ListenerTimeouts = { headMs: 150, requestMs: 300, silenceMs: 60_000, checkMs: 20 }
+/** No timeout passes unless the test shortens it. */
+const endlessMs = 10 * patienceMs
+const timeouts: ListenerTimeouts = { headMs: endlessMs, requestMs: endlessMs, silenceMs: endlessMs, checkMs: 20 }
+const hurried = { headMs: 150, requestMs: 300 }
 
 async function listenerUrl(t: Test, more: Partial<ListenerTimeouts> = {}): Promise<string> {
   return urlOf(await startListener(t, more))
@@ -37,13 +41,13 @@ function urlOf(app: FastifyInstance): string {
 }
 
 test('a request that arrived in time is answered, even if the process was paused', async (t) => {
-  const app = await startListener(t, {})
+  const app = await startListener(t, hurried)
   const accepted = once(app.server, 'connection')
   const socket = connect((app.server.address() as AddressInfo).port, '127.0.0.1')
   t.teardown(() => socket.destroy())
   await accepted
   socket.write('PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n')
-  const until = performance.now() + 3 * timeouts.headMs
+  const until = performance.now() + 3 * hurried.headMs
   while (performance.now() < until);
   const [reply] = await once(socket, 'data')
   t.match(String(reply), /^HTTP\/1.1 200 /)
@@ -52,7 +56,7 @@ test('a request that arrived in time is answered, even if the process was paused
 })
 
 test('a client that sends nothing, or stalls within a request, gets 408 and is disconnected', async (t) => {
-  const url = await listenerUrl(t)
+  const url = await listenerUrl(t, hurried)
   const rows: [what: string, bytes: string][] = [
     ['nothing at all', ''],
     ['half a head', 'PUT / HTTP/1.1\r\nHost: x\r\nX-Slow: '],

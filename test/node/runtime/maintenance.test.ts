@@ -3,7 +3,6 @@ import { Maintenance } from '#node/runtime/maintenance.js'
 import { SharedTimer } from '#node/runtime/shared-timer.js'
 
 const sliceMs = 4
-const deadlineMs = 10_000
 
 test('maintenance idles three times as long as each slice takes, however much work is pending', async (t) => {
   const begunAt = performance.now()
@@ -62,8 +61,8 @@ test('pending work continues without waiting for the next poll, and compaction c
 })
 
 test('a poll during the idle period does nothing', (t) => {
-  let poll = () => {}
-  let slices = 0
+  let [now, poll] = [0, () => {}]
+  const startedAt: number[] = []
   const timer = {
     every: (_: number, run: () => void) => {
       poll = run
@@ -71,23 +70,22 @@ test('a poll during the idle period does nothing', (t) => {
     },
   }
   const compact = () => {
-    const until = performance.now() + sliceMs
-    while (performance.now() < until);
-    slices++
+    startedAt.push(now)
+    now += sliceMs
     return false
   }
   const maintenance = new Maintenance(
     { sweep: () => 0, cleanUp: () => false, compact, isFragmented: true, needsMaintenance: () => true },
     timer,
-    performance,
+    { now: () => now },
   )
   t.teardown(() => maintenance.stop())
   maintenance.start()
   poll()
-  const endedAt = performance.now()
-  while (slices === 1 && performance.now() < endedAt + deadlineMs) poll()
-  t.equal(slices, 2, 'work resumes after the idle period')
-  t.ok(performance.now() - endedAt >= 3 * sliceMs)
+  const endedAt = now
+  for (; startedAt.length === 1 && now < 10_000; now++) poll()
+  t.equal(startedAt.length, 2, 'work resumes after the idle period')
+  t.ok((startedAt[1] as number) - endedAt >= 3 * sliceMs)
   t.end()
 })
 

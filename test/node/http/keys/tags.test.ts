@@ -1,6 +1,7 @@
 import { Ringhold } from '@ringhold/sdk'
 import { parseTags } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
+import { patienceMs } from '#support/until.js'
 import { settle, startFleet } from '../../../integration/in-process-fleet.ts'
 import { send } from '../wire.ts'
 
@@ -12,7 +13,7 @@ test('tags over HTTP', async (t) => {
   await settle(nodes)
   const urls = nodes.map(({ clientUrl }) => clientUrl)
   const [url] = urls as [string]
-  await using cache = await Ringhold.connect({ nodes: urls })
+  await using cache = await Ringhold.connect({ nodes: urls, timeoutMs: patienceMs, connectTimeoutMs: patienceMs })
   const put = (path: string, headers: Record<string, string>) =>
     send(url, { method: 'PUT', path, headers, body: Buffer.from('v') })
   const batchGet = async (node: string, key: string, headers = {}) => {

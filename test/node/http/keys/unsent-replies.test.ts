@@ -69,7 +69,7 @@ test('replies that are queued behind a busy event stream make way for others', a
   const read = 'GET /v1/caches/c/keys/large HTTP/1.1\r\nhost: a\r\n\r\n'
   const socket = open(eventStream + read.repeat(8)).resume()
   const publish = () => send(node.clientUrl, { method: 'POST', path: '/v1/channels/news', body: 'news' })
-  await until(async () => (await publish()) && socket.closed, 'the connection is closed', { withinMs: 30_000 })
+  await until(async () => (await publish()) && socket.closed, 'the connection is closed')
   t.match(await send(node.clientUrl, { path: '/v1/caches/c/keys/large' }), { status: 200 })
 })
 
@@ -80,6 +80,6 @@ test('a refused upload returns its buffer, even if its reply is queued behind an
   const requests = eventStream + upload('') + upload('?ack=some')
   const socket = open(requests).resume()
   const isReturned = () => accepted[0]?.bytesRead === requests.length && node.accounts.input.bytes === 0
-  await until(isReturned, 'the uploads have been read and returned', { withinMs: 10_000 })
+  await until(isReturned, 'the uploads have been read and returned')
   t.notOk(socket.closed)
 })
