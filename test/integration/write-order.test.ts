@@ -81,7 +81,7 @@ test('the order of commands on a real node', async (t) => {
           results.map(([, expected]) => expected),
         )
       })
-      await fc.assert(property, { seed: 1, numRuns: Number(process.env.ORDER_RUNS ?? 8), endOnFailure: true })
+      await fc.assert(property, { numRuns: Number(process.env.ORDER_RUNS ?? 8), endOnFailure: true })
       t.ok(client.stats().retries > 0, 'commands were refused')
     })
 

@@ -21,5 +21,5 @@ test('a binary key of any length has the documented stored form', async (t) => {
     const key = new Key('default', bytes, 0, bytes.length)
     return Buffer.from(key.bytes.subarray(key.from, key.to)).toString() === documentedFormOf(bytes)
   }
-  holds(t, 'any bytes', fc.property(fc.uint8Array({ minLength: 1 }), lengths, isDocumented), 200, { seed: 60 })
+  holds(t, 'any bytes', fc.property(fc.uint8Array({ minLength: 1 }), lengths, isDocumented), 200)
 })

@@ -51,7 +51,7 @@ test('the source text of each value is found, whatever surrounds it', async (t) 
       return value === null ? !('value' in found) : Buffer.from(storedOf(found).value).toString() === value
     })
   })
-  holds(t, 'JSON values', property, 300, { seed: 1 })
+  holds(t, 'JSON values', property, 300)
 })
 
 test('a deeply nested value does not fail its batch', async (t) => {

@@ -67,7 +67,7 @@ test('a sorted set that is written and trimmed equals a sorted list, and its ran
       deepStrictEqual(found, [...expected, inRange.length, inRange, sorted.length > 0])
     }
   })
-  t.doesNotThrow(() => fc.assert(property, { seed: 88, numRuns: sampledRuns(500) }))
+  t.doesNotThrow(() => fc.assert(property, { numRuns: sampledRuns(500) }))
 })
 
 test('a full collection refuses a new element, unless the write also trims it', async (t) => {

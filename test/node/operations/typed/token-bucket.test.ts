@@ -80,7 +80,7 @@ test('the limiter gives the results of an exact token bucket, and only an allowe
       outcomes.add(result.allowed)
     }
   })
-  fc.assert(property, { seed: 88, numRuns: sampledRuns(500) })
+  fc.assert(property, { numRuns: sampledRuns(500) })
   t.equal(outcomes.size, 2, 'some calls were allowed, and some denied')
 })
 

@@ -8,6 +8,7 @@ import { NodeCommand } from '#node/replication/node-command.js'
 import { pooledObjects } from '#node/replication/object-pool.js'
 import { copyBytes } from '#node/store/memory/copy-bytes.js'
 import { withoutPoison } from '#support/self-checks.js'
+import { seed as firstSeed } from '../../../seed.ts'
 import { seededRandom } from '../../../sim/random.ts'
 import { SmallNet } from '../small-net.ts'
 
@@ -69,7 +70,7 @@ class Client {
 
 for (const copies of [1, 2, 3])
   test(`with ${copies} copies and late or lost replies, every owner keeps the newest acknowledged value`, async (t) => {
-    for (let seed = 1; seed <= 8; seed++) {
+    for (let seed = firstSeed; seed < firstSeed + 8; seed++) {
       const random = seededRandom(seed)
       const below = (bound: number) => Math.floor(random() * bound)
       const client = new Client(copies)

@@ -13,6 +13,7 @@ import type { RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { fleetOf } from '../../../cli/backup/backup-fleet.ts'
 import { sampledRuns } from '../../../sample.ts'
+import { seed as firstSeed } from '../../../seed.ts'
 import { seededRandom } from '../../../sim/random.ts'
 import { RedisClient, type Value } from '../redis-client.ts'
 
@@ -190,9 +191,8 @@ async function check(t: Test, key: string, calls: readonly Call[]): Promise<void
 }
 
 test('replies and final values equal some order of the commands, however clients close and commands wait', async (t) => {
-  const first = Number(process.env.FIRST_SEED ?? 1)
-  const seeds = Array.from({ length: sampledRuns(Number(process.env.SEEDS ?? 200)) }, (_, at) => first + at)
-  for (const [at, node] of nodes.entries()) delayCommands(t, node, seededRandom(first + at))
+  const seeds = Array.from({ length: sampledRuns(Number(process.env.SEEDS ?? 200)) }, (_, at) => firstSeed + at)
+  for (const [at, node] of nodes.entries()) delayCommands(t, node, seededRandom(firstSeed + at))
   const calls: Call[] = []
   while (seeds.length > 0)
     calls.push(...(await Promise.all(seeds.splice(0, 40).map((seed) => runClients(t, seed)))).flat())
