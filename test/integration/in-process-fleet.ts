@@ -56,9 +56,10 @@ export async function agree(nodes: readonly CacheNode[]): Promise<void> {
  * the ring.
  */
 export async function settle(nodes: readonly CacheNode[]): Promise<void> {
-  const isSettled = ({ tokens, entries, ...rest }: CacheNode['replication']): boolean =>
-    tokens.claiming + tokens.provisional + entries.strays + rest.strayTokens + rest.syncingTokens === 0 &&
-    rest.underReplicatedTokens === 0
-  // Reading `copies` visits every ring token, so frequent polling would slow down the nodes.
+  const isSettled = (status: CacheNode['replication']): boolean =>
+    status.tokens.claiming + status.tokens.provisional + status.syncingTokens === 0 &&
+    status.underReplicatedTokens === 0 &&
+    status.strayTokens + status.entries.strays === 0
+  // The last fields visit every ring token, so frequent polling would slow down the nodes.
   await until(() => nodes.every((node) => isSettled(node.replication)), 'rebalancing has finished', { everyMs: 25 })
 }

@@ -2,7 +2,8 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
-import { connect as connectTls } from 'node:tls'
+import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls'
+import type { CacheNode } from '#node/node.js'
 import {
   type Command,
   channelProtocol,
@@ -25,8 +26,18 @@ export function isValueOf(key: string, value: Uint8Array): boolean {
 export interface Target {
   readonly port: number
   readonly respPort: number
-  readonly ca: Buffer | undefined
+  readonly secureContext: SecureContext | undefined
+  /** The latest TLS session of each port. Resuming it skips the certificates, which cost more than most requests. */
+  readonly sessions: Map<number, Buffer>
   readonly token: string | undefined
+}
+
+export function targetOf(
+  node: CacheNode,
+  { ca, token }: { ca: Buffer | undefined; token: string | undefined },
+): Target {
+  const ports = { port: Number(new URL(node.clientUrl).port), respPort: node.respPort ?? 0 }
+  return { ...ports, secureContext: ca && createSecureContext({ ca }), sessions: new Map(), token }
 }
 
 type Random = () => number
@@ -93,7 +104,7 @@ function requestsOf(random: Random, token: string | undefined): Record<string, (
   }
 }
 
-export const kinds = Object.keys(requestsOf(Math.random, undefined))
+export const kinds = Object.keys(requestsOf(() => 0, undefined))
 
 /** Sends all or a part of a request, reads all, a part or none of the reply, and closes the connection. */
 export async function abandon(target: Target, kind: string, random: Random): Promise<void> {
@@ -101,10 +112,16 @@ export async function abandon(target: Target, kind: string, random: Random): Pro
   const sent = random() < 0.6 ? request : request.slice(0, Math.floor(random() * request.length))
   const [waitMs, readBytes] = [pick(random, [0, 1, 10, 60]), pick(random, [0, 1, 200_000, 1e9])]
   const ending = pick(random, ['close', 'reset', 'half-close'] as const)
-  const tcp = connect(kind.startsWith('Redis') ? target.respPort : target.port, '127.0.0.1').on('error', () => {})
+  const { secureContext, sessions } = target
+  const port = kind.startsWith('Redis') ? target.respPort : target.port
+  const tcp = connect(port, '127.0.0.1').on('error', () => {})
   await once(tcp, 'connect')
-  const socket: Socket = target.ca ? connectTls({ socket: tcp, ca: target.ca, servername: 'localhost' }) : tcp
-  if (target.ca) await once(socket, 'secureConnect')
+  let socket: Socket = tcp
+  if (secureContext !== undefined) {
+    socket = connectTls({ socket: tcp, secureContext, session: sessions.get(port), servername: 'localhost' })
+    socket.on('session', (session) => sessions.set(port, session))
+    await once(socket, 'secureConnect')
+  }
   socket.on('error', () => {})
   if (readBytes > 0) socket.on('data', () => socket.bytesRead >= readBytes && socket.pause())
   socket.write(sent, 'latin1')

@@ -10,13 +10,13 @@ import { CacheNode } from '#node/node.js'
 import { Ringhold } from '#sdk/index.js'
 import { leaksOf } from '#support/balances.js'
 import { agree, settle } from '../../integration/in-process-fleet.ts'
+import { seed } from '../../seed.ts'
 import { seededRandom } from '../../sim/random.ts'
 import { loansIn, loansOfEngine } from '../end-node.ts'
-import { abandon, isValueOf, keys, kinds, type Target } from './abandoned-requests.ts'
+import { abandon, isValueOf, keys, kinds, type Target, targetOf } from './abandoned-requests.ts'
 import { fill } from './small-accounts.ts'
 
 const rounds = 12
-const seed = Number(process.env.SEED ?? 1)
 
 async function startNodes(t: Test, hasTls: boolean, hasTokens: boolean) {
   const folder = t.testdir()
@@ -66,10 +66,11 @@ for (const [hasTls, hasTokens] of [
         if (value !== undefined && !isValueOf(key, Buffer.from(value))) wrongKeys.push(key)
       }
     }
+    const targets = nodes.map((node) => targetOf(node, access))
     for (let round = 0; round < rounds; round++) {
       await storeAll()
       const node = nodes[round % 2] as CacheNode
-      const target: Target = { port: Number(new URL(node.clientUrl).port), respPort: node.respPort ?? 0, ...access }
+      const target = targets[round % 2] as Target
       // In half of the rounds an account is full, so that the requests are abandoned while they wait for memory.
       const full = [undefined, node.accounts.input, undefined, node.accounts.output][round % 4]
       const release = full && fill(full, { freeTurns: round % 3 === 0 ? 1 : 0 })

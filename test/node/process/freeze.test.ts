@@ -29,7 +29,8 @@ test('a frozen node that resumes after being declared dead never serves stale va
   for (const key of keys) t.equal((await put(key, 'old')).status, 201)
 
   frozen.signal('SIGSTOP')
-  await until(async () => (await statusOf(first.client, 'b')) === 'dead', 'node a declares the frozen node dead')
+  const isDead = async () => (await statusOf(first.client, 'b')) === 'dead'
+  await until(isDead, 'node a declares the frozen node dead', { everyMs: 100 })
   for (const key of keys) {
     await until(async () => (await put(key, 'new')).status < 300, 'a surviving node accepts the write')
   }

@@ -182,7 +182,7 @@ export class Peers {
   }
 
   place(key: string): KeyLocation {
-    const bytes = new TextEncoder().encode(key)
+    const bytes = new Uint8Array(Buffer.from(key))
     return {
       token: this.node([...this.nodes.keys()][0] as string).core.ring.tokenOfBytes(bytes),
       cache: 'default',

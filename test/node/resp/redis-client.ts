@@ -30,6 +30,8 @@ export class RedisClient {
   unread = ''
   readonly #waiting: ((value: Value) => void)[] = []
   #at = 0
+  /** The length of `unread` that completes a long string. Parsing each chunk before that would take quadratic time. */
+  #awaitedLength = 0
 
   constructor(t: Pick<Test, 'teardown'>, to: number | undefined | Socket) {
     this.socket = typeof to === 'object' ? to : connect(to as number, '127.0.0.1')
@@ -67,8 +69,9 @@ export class RedisClient {
 
   #receive(text: string): void {
     this.unread += text
-    while (this.#waiting.length > 0) {
+    while (this.#waiting.length > 0 && this.unread.length >= this.#awaitedLength) {
       this.#at = 0
+      this.#awaitedLength = 0
       const value = this.#parse()
       if (value === undefined) return
       this.unread = this.unread.slice(this.#at)
@@ -87,7 +90,9 @@ export class RedisClient {
     if (number < 0) return null
     if (type === '$' || type === '=') {
       this.#at += number + 2
-      return this.#at > this.unread.length ? undefined : this.unread.slice(end + 2, this.#at - 2)
+      if (this.#at <= this.unread.length) return this.unread.slice(end + 2, this.#at - 2)
+      this.#awaitedLength = this.#at
+      return undefined
     }
     const values: Value[] = []
     while (values.length < number * (type === '%' ? 2 : 1)) {

@@ -35,6 +35,8 @@ const defaultEnv = {
 const nodesMax = 16
 /** How long to wait for all nodes to agree on membership. It is generous, so that a slow machine does not reach it. */
 const convergeMsMax = 60_000
+/** The statistics of a node visit every ring token, so more frequent polls would slow down the convergence. */
+const convergePollMs = 25
 
 interface Thread {
   readonly worker: Worker
@@ -188,7 +190,7 @@ export class TestFleet {
         throw new RingholdError('RINGHOLD_TIMEOUT', {
           detail: `the nodes of the test fleet did not converge within ${convergeMsMax} ms`,
         })
-      await pause(5)
+      await pause(convergePollMs)
     }
   }
 
