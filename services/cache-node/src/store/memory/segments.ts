@@ -40,7 +40,7 @@ const reserveSegments = 16
 const arenaShiftMax = 28
 /**
  * While poisoning is on, arenas are small, so that tests cross their borders as only large stores would otherwise. V8
- * also counts the untouched pages of an arena, and would collect all garbage for every second store that a test creates.
+ * also counts the untouched pages of an arena, and would collect all garbage for every second store of a test.
  */
 const poisonedArenaShift = 20
 const smallSegmentBytes = 2 ** 18
