@@ -7,25 +7,29 @@ import { join } from 'node:path'
 /** Each benchmark's name, with its program, its summary, and any flags that it needs from Node.js. */
 const benchmarks = new Map([
   ['peers', ['peers/main.js', 'the SDK against the clients of Valkey or Redis, and memcached (the default)']],
-  ['access', ['access.js', 'the cost of authentication and TLS over HTTP']],
   ['backup', ['backup.js', 'the time and memory of a backup and its restore']],
-  ['calls', ['calls.js', 'the client without network I/O']],
   ['collections', ['collections.js', 'small commands on hashes, sets and groups of several sizes']],
-  ['commands', ['commands.js', 'the node without network I/O']],
   ['connections', ['connections/main.js', 'many connections to one node']],
   ['costs', ['costs.js', 'allocated bytes and messages per call, against their recorded values']],
   ['idle', ['idle.js', 'the CPU use of idle nodes that hold many keys']],
   ['memory', ['memory/main.js', "a node's peak size against its documented bound"]],
-  ['near', ['near-cache.js', 'near cache hits']],
   ['pubsub', ['pubsub.js', 'publish and subscribe against Valkey or Redis']],
   ['resp', ['resp.js', 'the Redis port against Valkey or Redis']],
-  ['ring', ['ring.js', "building the ring, and finding a key's owner"]],
   ['scripts', ['scripts.js', 'the Lua runtime without a node']],
   ['sizes', ['key-sizes.js', 'the time of `ringhold keys --biggest`, and its effect on other clients']],
   [
     'store',
     ['dist/store/main.js', "the store's memory, pauses and hit ratio", '--expose-gc', '--max-old-space-size=8000'],
   ],
+])
+
+/** The benchmarks that earlier versions had, each with the command that comes closest to it. */
+const removed = new Map([
+  ['access', 'npm run bench -- --parts security'],
+  ['calls', 'npm run bench -- --parts throughput'],
+  ['commands', 'npm run bench -- --parts cpu'],
+  ['near', 'npm test -- end-to-end/near-cache'],
+  ['ring', 'npm test -- sdk/ring'],
 ])
 
 const usage = `Usage: npm run bench -- [name] [options]
@@ -38,7 +42,10 @@ const words = process.argv.slice(2)
 if (words[0] === '--help' || words[0] === '-h') console.log(usage)
 else if (words.length === 0 || words[0].startsWith('-')) run('peers', words)
 else if (benchmarks.has(words[0])) run(words[0], words.slice(1))
-else {
+else if (removed.has(words[0])) {
+  console.error(`The benchmark "${words[0]}" was removed in 0.6.0. Use \`${removed.get(words[0])}\` instead.`)
+  process.exitCode = 2
+} else {
   console.error(`There is no benchmark named ${JSON.stringify(words[0])}.\n\n${usage}`)
   process.exitCode = 2
 }

@@ -8,14 +8,14 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 
-export const frames = { get: 0, set: 1, miss: 2, hit: 3, done: 4 }
+const frames = { get: 0, set: 1, miss: 2, hit: 3, done: 4 }
 const lengthBytes = 4
 const headBytes = 10
 const host = '127.0.0.1'
 const bufferBytes = 2 ** 20
 
 /** Writes a frame header and returns the offset at which the key or value starts. */
-export function writeHead(out, at, { id, type, keyBytes, valueBytes }) {
+function writeHead(out, at, { id, type, keyBytes, valueBytes }) {
   out.writeUInt32LE(headBytes - lengthBytes + keyBytes + valueBytes, at)
   out.writeUInt32LE(id, at + 4)
   out[at + 8] = type
@@ -27,7 +27,7 @@ export function writeHead(out, at, { id, type, keyBytes, valueBytes }) {
  * Returns a function that splits incoming chunks into frames and calls `visit` for each complete frame. Like a `reduce`
  * callback, `visit` receives its own previous result. That accumulator starts at 0 for each chunk.
  */
-export function eachFrame(visit) {
+function eachFrame(visit) {
   let rest
   return (chunk) => {
     const bytes = rest === undefined ? chunk : Buffer.concat([rest, chunk])

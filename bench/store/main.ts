@@ -1,7 +1,7 @@
 /**
  * Benchmarks the store and compares each result with its target.
  *
- *       npm run bench -- store                 everything: about ten minutes and 12 GiB of memory
+ *       npm run bench -- store                 everything: several minutes and 2 GiB of memory
  *       npm run bench -- store --quick         one million entries and short runs: about two minutes
  *       npm run bench -- store --only=memory,hits,pauses,roles,fuzz,flood     selected parts
  *       npm run bench -- store --traces=<folder>     also replays traces of gzipped 32-bit big-endian object IDs
@@ -11,7 +11,6 @@ import { giveUp, optionsOf } from '#chaos/options.js'
 import { runIsolated } from './alone.ts'
 import { flood } from './flood.ts'
 import { hitRatios } from './hit-ratios.ts'
-import { sideBySide } from './sides.ts'
 import { fileTrace, syntheticTraces } from './traces.ts'
 
 const usage = 'npm run bench -- store [--quick] [--only=memory,hits,pauses,roles,fuzz,flood] [--traces=<folder>]'
@@ -36,33 +35,10 @@ for (const name of options.only.split(',')) {
 
 async function memory(): Promise<void> {
   for (const entries of isQuick ? [1e6] : [1e6, 1e7]) {
-    const sides = await sideBySide(['ringhold', 'map', 'lru-cache'], entries)
-    const [ours, map] = sides
-    if (ours === undefined || map === undefined) throw new Error('nothing was measured')
-    heading(`${entries / 1e6} M entries, 19-byte keys, 100-byte values, from request bytes to response bytes`)
-    console.table(
-      Object.fromEntries(
-        sides.map(({ name, bytesPerEntry, getNs, batchNs, setNs, collectionMs }) => [
-          name,
-          {
-            'bytes per entry': Math.round(bytesPerEntry),
-            'get, ns': Math.round(getNs),
-            'get ÷ map': round(getNs / map.getNs),
-            'batched get, ns': Math.round(batchNs),
-            'batched ÷ map': round(batchNs / map.batchNs),
-            'set, ns': Math.round(setNs),
-            'set ÷ map': round(setNs / map.setNs),
-            'full GC, ms': round(collectionMs),
-          },
-        ]),
-      ),
-    )
-    checkTarget('bytes per entry', ours.bytesPerEntry, 165)
-    checkTarget('full GC, ms', ours.collectionMs, 20)
-    if (entries < 1e7) continue
-    checkTarget('get ÷ map, single', ours.getNs / map.getNs, 1 / 3)
-    checkTarget('get ÷ map, in batches of 32', ours.batchNs / map.batchNs, 1 / 3)
-    checkTarget('set ÷ map', ours.setNs / map.setNs, 1 / 2)
+    heading(`${entries / 1e6} M entries, 19-byte keys, 100-byte values`)
+    const { bytesPerEntry, collectionMs } = await runIsolated('memory', { entries })
+    checkTarget('bytes per entry', bytesPerEntry, 165)
+    checkTarget('full GC, ms', collectionMs, 20)
   }
 }
 

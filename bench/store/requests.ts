@@ -1,4 +1,4 @@
-/** The binary request format that all benchmarked stores receive: a 2-byte token followed by a 19-byte key. */
+/** The binary request format of the store's benchmarks: a 2-byte token followed by a 19-byte key. */
 
 export const keyBytes = 19
 export const valueBytes = 100
@@ -16,16 +16,8 @@ export class Request {
     this.bytes.write('key:000000000000000', headBytes, 'latin1')
   }
 
-  /** The key's start and end offsets in `bytes`. */
-  readonly from = headBytes
-  readonly to = headBytes + keyBytes
-  readonly cache = 'default'
-  /** The handle that the store returned when it prefetched this request's key, or -1 if the key was not prefetched. */
-  ticket = -1
-
   /** Overwrites the buffer with the key and token for the given key number. */
   setKey(number: number): void {
-    this.ticket = -1
     let rest = number
     for (let at = headBytes + keyBytes - 1; at > headBytes + 10; at--) {
       const next = (rest / 10) | 0
@@ -39,16 +31,5 @@ export class Request {
 
   get token(): number {
     return ((this.bytes[0] as number) << 8) | (this.bytes[1] as number)
-  }
-
-  /** The key as a string. */
-  text(): string {
-    return this.bytes.latin1Slice(headBytes, headBytes + keyBytes)
-  }
-}
-
-declare global {
-  interface Buffer {
-    latin1Slice(start: number, end: number): string
   }
 }

@@ -34,7 +34,7 @@ export function roleChange({ bytesMax }: { bytesMax: number }): RoleChangeResult
   // Squaring the random number makes some keys hot. Overwriting them leaves gaps between entries of all ages.
   for (let version = 1; version <= keys * 2.5; version++) {
     request.setKey(Math.floor(next() ** 2 * keys))
-    const place = { token: request.token, cache: request.cache, key: request.key }
+    const place = { token: request.token, cache: 'default', key: request.key }
     const bytes = value.subarray(0, Math.floor(next() * valueBytesMax))
     store.writeIfNewer(
       place.token,

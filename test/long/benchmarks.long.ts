@@ -13,16 +13,12 @@ const timeout = 300_000
 t.setTimeout(1_800_000)
 
 const benchmarks = {
-  access: ['--rounds', '1'],
-  calls: [],
   collections: ['--sizes', '100', '--rounds', '1', '--seconds', '0.05', '--warm-up', '0'],
-  commands: [],
   connections: ['--connections', '100', '--rounds', '5'],
   memory: ['--seconds', '1', '--memory', '64MiB', '--case', 'over 4 streams'],
   pubsub: ['--rounds', '1', '--seconds', '0.05', '--subscribers', '300'],
-  ring: [],
   scripts: [],
-  store: ['--quick', '--only=flood'],
+  store: ['--quick', '--only=memory,flood'],
 }
 
 for (const [name, words] of Object.entries(benchmarks)) {
