@@ -14,6 +14,7 @@ const benchmarks = new Map([
   ['idle', ['idle.js', 'the CPU use of idle nodes that hold many keys']],
   ['memory', ['memory/main.js', "a node's peak size against its documented bound"]],
   ['pubsub', ['pubsub.js', 'publish and subscribe against Valkey or Redis']],
+  ['replication', ['dist/replication.js', 'two copies against one, and the rate at which a new node is filled']],
   ['resp', ['resp.js', 'the Redis port against Valkey or Redis']],
   ['scripts', ['scripts.js', 'the Lua runtime without a node']],
   ['sizes', ['key-sizes.js', 'the time of `ringhold keys --biggest`, and its effect on other clients']],

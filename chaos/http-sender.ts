@@ -5,7 +5,8 @@
  */
 import { connect, type Socket } from 'node:net'
 import { keyPath } from '@ringhold/sdk/protocol'
-import { oneOf, type RequestOutcome, type RequestSender, value } from './request-load.ts'
+import { type RequestOutcome, type RequestSender, value } from './request-load.ts'
+import type { Random } from './soak/random.ts'
 
 interface Connection {
   readonly socket: Socket
@@ -37,11 +38,11 @@ export class HttpSender implements RequestSender {
     for (const { all } of this.#pools) for (const { socket } of all) socket.destroy()
   }
 
-  async send(action: 'read' | 'write'): Promise<RequestOutcome> {
-    const pool = oneOf(this.#pools)
+  async send(action: 'read' | 'write', random: Random): Promise<RequestOutcome> {
+    const pool = random.pick(this.#pools)
     const connection = pool.idle.pop() ?? (pool.all.size < this.#connectionsMax ? open(pool) : undefined)
     if (connection === undefined) return 'unsent'
-    const head = `${oneOf(this.#paths)} HTTP/1.1\r\nHost: ${pool.url.host}\r\n`
+    const head = `${random.pick(this.#paths)} HTTP/1.1\r\nHost: ${pool.url.host}\r\n`
     const body = `Content-Type: text/plain\r\nContent-Length: ${value.length}\r\n\r\n${value}`
     connection.socket.write(action === 'read' ? `GET ${head}\r\n` : `PUT ${head}${body}`)
     const timer = setTimeout(() => connection.socket.destroy(), timeoutMs)

@@ -1,21 +1,35 @@
 /**
- * `npm run chaos [-- --only=NAME,NAME] [--short] [--list]` runs the fault scenarios against real processes. It prints
- * progress to stderr and one line of JSON per scenario to stdout. The exit code is 1 if any check fails.
+ * `npm run chaos` runs the fault scenarios against real processes. It prints progress to stderr and one line of JSON
+ * per scenario to stdout. The exit code is 1 if any check fails.
  */
-import { Network } from './network.ts'
-import { giveUp, optionsOf } from './options.ts'
+import { defaultSeed, giveUp, optionsOf } from './options.ts'
 import { tableOf } from './per-second.ts'
 import { runScenario, type Scenario } from './scenario.ts'
 import { scenarios } from './scenarios/index.ts'
 
-const usage = 'npm run chaos [-- --only=NAME,NAME] [--short] [--list]'
-const values = optionsOf(usage, { only: { type: 'string' }, short: { type: 'boolean' }, list: { type: 'boolean' } })
+/** Where the work of the scenarios of earlier versions is done now. */
+const moved = new Map([
+  ['cost', 'npm run bench -- replication --only=throughput'],
+  ['sync-rate', 'npm run bench -- replication --only=fill'],
+  ['messages-restart', 'npm run chaos -- --only=rolling-restart'],
+])
+
+const usage = 'npm run chaos [-- --only=NAME,NAME] [--short] [--seed=N] [--list]'
+const values = optionsOf(usage, {
+  only: { type: 'string' },
+  short: { type: 'boolean' },
+  seed: { type: 'string', default: defaultSeed },
+  list: { type: 'boolean' },
+})
+if (!/^\d{1,9}$/.test(values.seed))
+  giveUp(usage, `The seed must be an integer of at most 9 digits, not "${values.seed}".`)
 const chosen = values.only === undefined ? scenarios : values.only.split(',').map(findScenario)
 
 if (values.list) for (const { name, title } of chosen) process.stdout.write(`${name.padEnd(26)}${title}\n`)
 else process.exitCode = (await runAll()) ? 0 : 1
 
 function findScenario(name: string): Scenario {
+  if (moved.has(name)) giveUp(usage, `The scenario ${name} has moved. Use \`${moved.get(name)}\`.`)
   return (
     scenarios.find((each) => each.name === name) ??
     giveUp(usage, `Unknown scenario ${name}. Use --list to see all scenarios.`)
@@ -23,15 +37,10 @@ function findScenario(name: string): Scenario {
 }
 
 async function runAll(): Promise<boolean> {
-  const hasNetwork = await Network.isPossible()
   let isKept = true
   for (const scenario of chosen) {
-    if (scenario.needsNetwork && !hasNetwork) {
-      log(`\n${scenario.name}: skipped, because it requires root, ip and iptables`)
-      continue
-    }
     log(`\n${scenario.name}: ${scenario.title}`)
-    const run = await runScenario(scenario, { isLong: !values.short, log })
+    const run = await runScenario(scenario, { isLong: !values.short, seed: Number(values.seed), log })
     if (run.seconds.length > 0) log(tableOf(run.seconds))
     for (const { second, code, why, count } of run.failures)
       log(`${String(second).padStart(6)}  ${count} × ${code}: ${why}`)

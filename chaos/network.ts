@@ -18,7 +18,6 @@ const numbers = 250
 
 export class Network {
   static #made = 0
-  static #tried = 0
   readonly #number: number
   readonly #namespaces: string[] = []
 
@@ -26,44 +25,18 @@ export class Network {
     this.#number = number
   }
 
-  /** Returns whether this process is allowed to create network namespaces and firewall rules. */
-  static async isPossible(): Promise<boolean> {
-    if (process.getuid?.() !== 0) return false
-    const name = `rh-try-${process.pid}-${Network.#tried++}`
-    try {
-      await run('ip', ['netns', 'add', name])
-      await run('ip', [
-        'netns',
-        'exec',
-        name,
-        'iptables',
-        '-A',
-        'INPUT',
-        '-m',
-        'statistic',
-        ...lossOf(0.1),
-        '-j',
-        'DROP',
-      ])
-      return true
-    } catch {
-      return false
-    } finally {
-      await run('ip', ['netns', 'del', name]).catch(() => undefined)
-    }
-  }
-
   /** Creates a network for `hosts` nodes. */
   static async create(hosts: number): Promise<Network> {
     if (hosts > hostsMax) throw new TypeError(`a network supports at most ${hostsMax} hosts, got ${hosts}`)
-    const network = await Network.#claim()
+    let network: Network | undefined
     try {
+      network = await Network.#claim()
       await network.#open(hosts)
-    } catch (error) {
-      await network.remove()
-      throw error
+      return network
+    } catch (cause) {
+      await network?.remove()
+      throw new Error('could not create a virtual network, which requires root, ip and iptables', { cause })
     }
-    return network
   }
 
   /** Reserves a free network number by creating its bridge. Only one process can create a bridge with a given name. */
@@ -102,7 +75,20 @@ export class Network {
   /** Randomly drops the given fraction of the packets that each node receives from other nodes. */
   async dropPackets(share: number): Promise<void> {
     const subnet = `10.77.${this.#number}.0/27`
-    const rule = ['-A', 'INPUT', '-s', subnet, '-m', 'statistic', ...lossOf(share), '-j', 'DROP']
+    const rule = [
+      '-A',
+      'INPUT',
+      '-s',
+      subnet,
+      '-m',
+      'statistic',
+      '--mode',
+      'random',
+      '--probability',
+      `${share}`,
+      '-j',
+      'DROP',
+    ]
     await Promise.all(this.#namespaces.map((name) => inside(name, ['iptables', '-w', ...rule])))
   }
 
@@ -157,8 +143,4 @@ export class Network {
 
 async function inside(namespace: string, words: readonly string[]): Promise<void> {
   await run('ip', ['netns', 'exec', namespace, ...words])
-}
-
-function lossOf(share: number): string[] {
-  return ['--mode', 'random', '--probability', String(share)]
 }

@@ -3,6 +3,7 @@
  * loop would send fewer requests exactly when the fleet is slow, and so hide the latency (coordinated omission).
  */
 import type { Client, Operation } from './operation.ts'
+import type { Random } from './soak/random.ts'
 
 export interface OpenLoadOptions {
   readonly clients: readonly Client[]
@@ -22,12 +23,14 @@ export class OpenLoad {
   /** Number of operations that were skipped because too many were in flight. */
   skipped = 0
   readonly #options: OpenLoadOptions
+  readonly #random: Random
   readonly #inFlight = new Set<Promise<Operation>>()
   #timer: NodeJS.Timeout | undefined
   #begunMs = 0
   #count = 0
 
-  constructor(options: OpenLoadOptions) {
+  constructor(options: OpenLoadOptions, random: Random) {
+    this.#random = random
     this.#options = options
   }
 
@@ -55,8 +58,8 @@ export class OpenLoad {
   #begin(dueMs: number): void {
     const { clients, keys, reads = 0.8, writer = 'load' } = this.#options
     const client = clients[this.#count % clients.length] as Client
-    const key = keys[Math.floor(Math.random() * keys.length)] as string
-    const isRead = Math.random() < reads
+    const key = this.#random.pick(keys)
+    const isRead = this.#random.chance(reads)
     const run = isRead ? client.get(key, dueMs) : client.set(key, `${key} ${writer}:${this.#count}`, dueMs)
     this.#inFlight.add(run)
     void run.finally(() => this.#inFlight.delete(run))

@@ -4,6 +4,9 @@ import { type ParseArgsConfig, parseArgs } from 'node:util'
 const usageExitCode = 2
 const helpOptions = ['--help', '-h']
 
+/** The default of `--seed`. Like the seed of the tests, it is the same in every run unless SEED sets another. */
+export const defaultSeed = process.env.SEED || '1'
+
 type Options = NonNullable<ParseArgsConfig['options']>
 /** The option values that `parseArgs` returns. Options with a default are always present. */
 export type Values<Chosen extends Options> = ReturnType<typeof parseArgs<{ options: Chosen }>>['values']

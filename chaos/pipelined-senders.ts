@@ -2,7 +2,7 @@
 import { Ringhold, RingholdError } from '@ringhold/sdk'
 import { Connection } from '#support/resp-connection.js'
 import type { Fleet } from './fleet.ts'
-import { oneOf, type RequestOutcome, type RequestSender, value } from './request-load.ts'
+import { type RequestOutcome, type RequestSender, value } from './request-load.ts'
 
 const sdkClients = 4
 /** The most unanswered commands of a Redis connection, like `commandsQueueMaxLength` in node-redis. */
@@ -17,8 +17,8 @@ export async function sdkSender(fleet: Fleet, keys: readonly string[]): Promise<
     return error.code === 'RINGHOLD_OVERLOADED' ? 'refused' : 'unanswered'
   }
   return {
-    send(action) {
-      const [client, key] = [oneOf(clients), oneOf(keys)]
+    send(action, random) {
+      const [client, key] = [random.pick(clients), random.pick(keys)]
       return (action === 'read' ? client.get(key) : client.set(key, value)).then(() => 'served', outcomeOf)
     },
     close: () => Promise.all(clients.map((client) => client.close())),
@@ -29,8 +29,8 @@ export async function sdkSender(fleet: Fleet, keys: readonly string[]): Promise<
 export async function redisSender(ports: readonly number[], keys: readonly string[]): Promise<RequestSender> {
   const clients = await Promise.all(ports.map(async (port) => ({ connection: await Connection.open(port), queued: 0 })))
   return {
-    async send(action) {
-      const [client, key] = [oneOf(clients), oneOf(keys)]
+    async send(action, random) {
+      const [client, key] = [random.pick(clients), random.pick(keys)]
       if (client.queued >= redisQueueLength) return 'unsent'
       client.queued++
       const reply = await client.connection.send(...(action === 'read' ? ['GET', key] : ['SET', key, value]))

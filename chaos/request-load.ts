@@ -1,5 +1,6 @@
 /** Generates load in a closed or an open loop, through any client interface, and counts the outcomes. */
 import { setTimeout as pause } from 'node:timers/promises'
+import type { Random } from './soak/random.ts'
 
 /**
  * A 'refused' request got an error, an 'unanswered' one timed out or lost its connection, and an 'unsent' one found the
@@ -13,7 +14,7 @@ export type OfferResult = RequestCounts & { readonly medianMs: number }
 
 export interface RequestSender {
   /** Reads or writes a random key. */
-  send(action: 'read' | 'write'): Promise<RequestOutcome>
+  send(action: 'read' | 'write', random: Random): Promise<RequestOutcome>
   close(): Promise<unknown>
 }
 
@@ -27,8 +28,10 @@ export class RequestLoad {
   /** The number of writes among them. */
   servedWrites = 0
   readonly #sender: RequestSender
+  readonly #random: Random
 
-  constructor(sender: RequestSender) {
+  constructor(sender: RequestSender, random: Random) {
+    this.#random = random
     this.#sender = sender
   }
 
@@ -64,8 +67,8 @@ export class RequestLoad {
 
   async #request(tally: RequestCounts, latenciesMs?: number[]): Promise<void> {
     const sentAt = performance.now()
-    const action = Math.random() < writeShare ? 'write' : 'read'
-    const outcome = await this.#sender.send(action)
+    const action = this.#random.chance(writeShare) ? 'write' : 'read'
+    const outcome = await this.#sender.send(action, this.#random)
     tally[outcome]++
     if (outcome !== 'served') return
     this.served++
@@ -76,8 +79,4 @@ export class RequestLoad {
 
 function newCounts(): RequestCounts {
   return { served: 0, refused: 0, unanswered: 0, unsent: 0 }
-}
-
-export function oneOf<T>(items: readonly T[]): T {
-  return items[Math.floor(Math.random() * items.length)] as T
 }

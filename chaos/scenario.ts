@@ -1,13 +1,11 @@
 /** Defines and runs chaos scenarios. A scenario injects a fault and checks the guarantees that must hold during it. */
 import type { FailureGroup } from './failures.ts'
 import type { Second } from './per-second.ts'
-import { type Check, Stage } from './stage.ts'
+import { type Check, Stage, type StageOptions } from './stage.ts'
 
 export interface Scenario {
   readonly name: string
   readonly title: string
-  /** Whether the scenario needs a virtual network, which only root can create. */
-  readonly needsNetwork?: boolean
   readonly play: (stage: Stage) => Promise<void>
 }
 
@@ -15,6 +13,7 @@ export interface Scenario {
 export interface Run {
   readonly scenario: string
   readonly length: 'short' | 'long'
+  readonly seed: number
   readonly passed: boolean
   readonly ms: number
   readonly checks: readonly Check[]
@@ -24,14 +23,9 @@ export interface Run {
   readonly failures: readonly FailureGroup[]
 }
 
-export interface RunOptions {
-  readonly isLong: boolean
-  readonly log: (text: string) => void
-}
-
 /** Runs a scenario and then stops all its processes. An exception in the scenario is recorded as a failed check. */
-export async function runScenario(scenario: Scenario, { isLong, log }: RunOptions): Promise<Run> {
-  const stage = new Stage({ isLong, log })
+export async function runScenario(scenario: Scenario, options: StageOptions): Promise<Run> {
+  const stage = new Stage(options)
   const since = performance.now()
   try {
     await scenario.play(stage)
@@ -48,10 +42,11 @@ export async function runScenario(scenario: Scenario, { isLong, log }: RunOption
   }
   const { checks, figures, seconds, failures } = stage
   const passed = checks.length > 0 && checks.every(({ isKept }) => isKept)
-  const length = isLong ? 'long' : 'short'
+  const length = options.isLong ? 'long' : 'short'
   return {
     scenario: scenario.name,
     length,
+    seed: options.seed,
     passed,
     ms: Math.round(performance.now() - since),
     checks,

@@ -1,6 +1,7 @@
 /** The context of a running scenario. It owns the fleets and clients, and collects checks and measurements. */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { selfChecks } from '@ringhold/sdk/protocol'
+import { patienceMs } from '#support/until.js'
 import { CpuLimit } from './cpu-limit.ts'
 import { CpuSampler } from './cpu-sampler.ts'
 import { type FailureGroup, failuresOf } from './failures.ts'
@@ -11,14 +12,20 @@ import { Client, type Operation } from './operation.ts'
 import { perSecond, type Second } from './per-second.ts'
 import { checkRegisters, countViolations, type Violation } from './register-checker.ts'
 import { checkSet, type Verdict } from './set-checker.ts'
+import { Random } from './soak/random.ts'
+
+export interface StageOptions {
+  readonly isLong: boolean
+  /** The seed of the loads' random choices. */
+  readonly seed: number
+  readonly log: (text: string) => void
+}
 
 /** The result of checking one guarantee, with the observed values. */
 export interface Check {
   readonly promise: string
   readonly isKept: boolean
   readonly seen: unknown
-  /** Whether the check bounds a rate or a duration, so that its result depends on the machine. */
-  readonly isSpeed: boolean
 }
 
 /** Client timeout in short runs. It is long so that calls do not fail merely because other tests share the CPU. */
@@ -35,13 +42,15 @@ export class Stage {
   seconds: Second[] = []
   failures: FailureGroup[] = []
   readonly #log: (text: string) => void
+  readonly #seeds: Random
   readonly #fleets: Fleet[] = []
   readonly #cleanups: (() => Promise<unknown>)[] = []
   readonly #cores = new CpuSampler(() => this.#fleets.flatMap((fleet) => fleet.pids))
   readonly #failuresBefore = selfChecks.failures
   readonly #delay = monitorEventLoopDelay({ resolution: 10 })
 
-  constructor({ isLong, log }: { readonly isLong: boolean; readonly log: (text: string) => void }) {
+  constructor({ isLong, seed, log }: StageOptions) {
+    this.#seeds = new Random(seed)
     this.isLong = isLong
     this.#log = log
     this.#delay.enable()
@@ -53,21 +62,18 @@ export class Stage {
 
   /** Records and logs whether a guarantee held. */
   check(promise: string, isKept: boolean, seen: unknown): void {
-    this.#add({ promise, isKept, seen, isSpeed: false })
+    this.checks.push({ promise, isKept, seen })
+    this.#log(`${isKept ? 'PASS' : 'FAIL'}  ${promise}: ${JSON.stringify(seen)}`)
   }
 
-  /** Records and logs whether a rate or a duration met its bound. A miss fails `npm run chaos`, but not the tests. */
-  checkSpeed(promise: string, isKept: boolean, seen: unknown): void {
-    this.#add({ promise, isKept, seen, isSpeed: true })
-  }
-
-  #add(check: Check): void {
-    this.checks.push(check)
-    this.#log(`${check.isKept ? 'PASS' : 'FAIL'}  ${check.promise}: ${JSON.stringify(check.seen)}`)
-  }
-
+  /** Records a figure that depends on the machine, such as a rate or a duration. It cannot fail a run. */
   record(name: string, value: unknown): void {
     this.figures[name] = value
+  }
+
+  /** Returns a new generator, so that the choices of one load do not depend on the timing of another. */
+  random(): Random {
+    return new Random(this.#seeds.below(2 ** 31))
   }
 
   async fleet(options: FleetOptions): Promise<Fleet> {
@@ -105,7 +111,7 @@ export class Stage {
   }
 
   load(options: OpenLoadOptions): OpenLoad {
-    const load = new OpenLoad(options)
+    const load = new OpenLoad(options, this.random())
     this.#cleanups.push(() => load.stop())
     load.start()
     return load
@@ -123,7 +129,7 @@ export class Stage {
 
   /** Reads every key with a new client and checks for lost, resurrected and phantom values. */
   async checkFinalState(fleet: Fleet, keys: readonly string[], history: readonly Operation[]): Promise<Verdict> {
-    const reader = await this.client(fleet.urls, { timeoutMs: 10_000 })
+    const reader = await this.client(fleet.urls, { timeoutMs: patienceMs })
     const verdict = checkSet(history, await this.readAll(reader, keys))
     const counts = Object.fromEntries(Object.entries(verdict).map(([what, found]) => [what, found.length]))
     const examples = Object.values(verdict).flat().slice(0, 3)

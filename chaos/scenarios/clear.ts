@@ -10,7 +10,6 @@ const batchSize = 10_000
 export const clearThroughSplit: Scenario = {
   name: 'clear-through-split',
   title: 'a cache is cleared during a partition; then the partition heals, a node joins and another restarts',
-  needsNetwork: true,
   async play(stage) {
     const network = await stage.network(4)
     const fleet = await stage.fleet({ size: 3, memory: '1GiB', network })

@@ -15,7 +15,6 @@ export const deletes: Scenario = {
 export const deletesThroughSplit: Scenario = {
   name: 'deletes-through-split',
   title: 'keys are deleted while nodes join, leave and crash, and one node is partitioned',
-  needsNetwork: true,
   play: async (stage) => runDeletes(stage, await stage.network(6)),
 }
 

@@ -1,38 +1,36 @@
 /** Node crash scenarios: one node under load, every node in sequence, and two nodes at once. */
+import { patienceMs } from '#support/until.js'
 import type { Scenario } from '../scenario.ts'
 import { checkFailures, keysOf, sizeOf, traffic, wait } from './steps.ts'
 
 const entries = 5_000
 const repairWithinMs = 30_000
-const graceMs = 300
 
 export const killOne: Scenario = {
   name: 'kill-one',
   title: 'fill 5,000 keys, kill one node under load',
   async play(stage) {
+    // The short run must pass on a busy machine, so none of its waits or timeouts bounds a latency.
+    const clientOptions = stage.isLong ? {} : { timeoutMs: patienceMs }
     const fleet = await stage.fleet({ size: 5 })
     const keys = keysOf(entries)
-    const filler = await stage.client(fleet.urls)
+    const filler = await stage.client(fleet.urls, clientOptions)
     const filled = await stage.fill(filler, keys)
     // A replica that has just started may respond late. The write then reports one copy, and the second copy follows
     // asynchronously.
     stage.record('acknowledgedWithOne', filled.filter(({ copies }) => copies !== 2).length)
-    await fleet.settle(repairWithinMs)
+    await fleet.settle()
     await stage.checkCopies(fleet, entries)
-    const { stop } = await traffic(stage, fleet, { keys })
+    const { stop } = await traffic(stage, fleet, { keys, clientOptions })
     await wait(stage, 2, 60)
-    const faultMs = performance.now()
     await fleet.kill(1)
-    const repairedMs = await fleet.settle(repairWithinMs)
-    stage.checkSpeed('every key has two copies again within 30 s', repairedMs <= repairWithinMs, {
-      ms: Math.round(repairedMs),
-    })
-    stage.record('repairedMs', Math.round(repairedMs))
+    stage.record('repairedMs', Math.round(await fleet.settle()))
     await wait(stage, 2, 60)
     const operations = [...filled, ...(await stop())]
-    checkFailures(stage, operations, { faultMs, graceMs })
+    checkFailures(stage, operations)
     stage.checkHistory(operations)
     await stage.checkFinalState(fleet, keys, operations)
+    await fleet.settle()
     await stage.checkCopies(fleet, entries)
   },
 }

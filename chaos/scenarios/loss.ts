@@ -8,7 +8,6 @@ const share = 0.1
 export const loss: Scenario = {
   name: 'loss',
   title: '10% of the packets between nodes are dropped, under load',
-  needsNetwork: true,
   async play(stage) {
     const size = sizeOf(stage, 3)
     const network = await stage.network(size + 1)

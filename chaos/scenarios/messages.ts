@@ -17,31 +17,19 @@ const perSecond = 1_000
 const indexes = [0, 1, 2]
 const respPort = 7201
 
-export const messagesThroughRestarts: Scenario = {
-  name: 'messages-restart',
-  title: 'SDK subscribers receive numbered messages during a rolling restart',
-  async play(stage) {
-    const fleet = await stage.fleet({ size: indexes.length })
-    const { verdicts, codes } = await whilePublishing(stage, fleet, [], async () => {
-      for (const index of stage.isLong ? [...indexes, ...indexes, ...indexes] : indexes) {
-        await fleet.node(index).end('SIGTERM')
-        fleet.spawn(index)
-        await fleet.settle(60_000)
-      }
-    })
-    const isClean = Object.values(verdicts).every(({ misordered, lost }) => misordered + lost === 0)
-    stage.check('no message is lost, repeated or reordered', isClean, verdicts)
-    stage.check('no publish fails', codes.length === 0, codes)
-    // A node that is starved of CPU for a second looks like a failed one.
-    const gaps = Object.values(verdicts).reduce((sum, verdict) => sum + verdict.gaps, 0)
-    stage.checkSpeed('no subscriber gets a gap', gaps === 0, { gaps })
-  },
+/** Publishes to SDK subscribers while `restart` runs, and checks that they notice nothing of it. */
+export async function checkMessagesDuring(stage: Stage, fleet: Fleet, restart: () => Promise<void>): Promise<void> {
+  const { verdicts, codes } = await whilePublishing(stage, fleet, [], restart)
+  const isClean = Object.values(verdicts).every(({ misordered, lost }) => misordered + lost === 0)
+  stage.check('no message is lost, repeated or reordered', isClean, verdicts)
+  stage.check('no publish fails', codes.length === 0, codes)
+  const gaps = Object.values(verdicts).reduce((sum, verdict) => sum + verdict.gaps, 0)
+  stage.check('no subscriber gets a gap', gaps === 0, { gaps })
 }
 
 export const messagesThroughFaults: Scenario = {
   name: 'messages-faults',
   title: 'SDK, HTTP and Redis subscribers receive numbered messages while nodes are killed, paused and partitioned',
-  needsNetwork: true,
   async play(stage) {
     const network = await stage.network(indexes.length + 1)
     const envOf = () => ({ RINGHOLD_RESP_PORT: String(respPort) })

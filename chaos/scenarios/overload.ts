@@ -1,10 +1,11 @@
 /** Sends more requests than the nodes have CPU time for, through each client interface. */
-import { get } from 'node:http'
 import { setTimeout as pause } from 'node:timers/promises'
 import { freePorts } from '#support/free-ports.js'
+import { patienceMs } from '#support/until.js'
 import type { Fleet } from '../fleet.ts'
 import { HttpSender } from '../http-sender.ts'
 import { redisSender, sdkSender } from '../pipelined-senders.ts'
+import { probeReadiness, probeTimeoutMs } from '../readiness-probes.ts'
 import { type RequestCounts, RequestLoad, type RequestSender, value, writeShare } from '../request-load.ts'
 import type { Scenario } from '../scenario.ts'
 import { Resources } from '../soak/resources.ts'
@@ -23,15 +24,11 @@ interface Plan {
   readonly concurrency: number
   /** V8 has compiled the nodes' hot code after about this many requests, however fast the machine is. */
   readonly warmUpRequests: number
-  /** The throughput that the overloaded fleet must keep, as a fraction of its capacity. */
-  readonly servedMin: number
-  /** The Redis port has no such bound, because the length of the client's queue decides the latency. */
-  readonly medianMsMax?: number
   /** The share of writes among the served requests must be at least this fraction of their share of the load. */
   readonly writesMin?: number
   /**
-   * Whether the client that generates the load needs more than a core on a slow machine. It then delays the probes and
-   * its own recovery, so their time limits are checks of speed.
+   * Whether the client that generates the load needs more than a core on a slow machine. It is then still failing the
+   * excess after the overload, so the scenario waits for the recovery instead of requiring it at once.
    */
   readonly isClientBound?: boolean
 }
@@ -40,8 +37,6 @@ const times = 3
 const normalAfterS = 2
 const warmUpSecondsMax = 60
 const recoverySecondsMax = 30
-/** Matches the probe timeout in deploy/kubernetes. */
-const probeTimeoutMs = 3_000
 
 /** Returns the plan for HTTP clients whose pool has the given number of connections for each node. */
 function overHttp(connectionsMax: number): Plan {
@@ -50,9 +45,6 @@ function overHttp(connectionsMax: number): Plan {
     coreShare: 1 / 3,
     concurrency: 48,
     warmUpRequests: 75_000,
-    servedMin: 0.6,
-    // Medians are whole milliseconds, and this one must be below 500.
-    medianMsMax: 499,
     writesMin: 0.5,
   }
 }
@@ -69,12 +61,12 @@ export const unboundedOverload: Scenario = {
   play: (stage) => play(stage, overHttp(Number.POSITIVE_INFINITY)),
 }
 
-const pipelined = { coreShare: 1 / 4, concurrency: 1_024, warmUpRequests: 500_000, servedMin: 0.7 }
+const pipelined = { coreShare: 1 / 4, concurrency: 1_024, warmUpRequests: 500_000 }
 
 export const sdkOverload: Scenario = {
   name: 'overload-sdk',
   title: 'three nodes that share a quarter of a core receive three times their capacity through the SDK',
-  play: (stage) => play(stage, { ...pipelined, connect: sdkSender, medianMsMax: 1_600, isClientBound: true }),
+  play: (stage) => play(stage, { ...pipelined, connect: sdkSender, isClientBound: true }),
 }
 
 export const redisOverload: Scenario = {
@@ -84,7 +76,7 @@ export const redisOverload: Scenario = {
 }
 
 async function play(stage: Stage, plan: Plan): Promise<void> {
-  const { coreShare, concurrency, servedMin, medianMsMax, writesMin } = plan
+  const { coreShare, concurrency, writesMin } = plan
   const [measureS, overloadS] = stage.isLong ? [15, 60] : [6, 20]
   const respPorts = await freePorts(3)
   const fleet = await stage.fleet({ size: 3, envOf: (index) => ({ RINGHOLD_RESP_PORT: String(respPorts[index]) }) })
@@ -93,7 +85,7 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
   const filler = await stage.client(fleet.urls)
   const filled = await Promise.all(keys.map((key) => filler.set(key, value)))
   const sender = await plan.connect(fleet, keys, respPorts)
-  const load = new RequestLoad(sender)
+  const load = new RequestLoad(sender, stage.random())
   await warmUp(load, plan)
   const limit = stage.limit(fleet, coreShare)
   // Do not measure the first second, in which the limit takes effect.
@@ -107,7 +99,12 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
     performance.now(),
   ]
   const resources = new Resources(() => fleet.running)
-  const [during, probes] = await Promise.all([load.offer(times * capacity, overloadS), probe(fleet, overloadS)])
+  const [during, probes, servedByHalf] = await Promise.all([
+    load.offer(times * capacity, overloadS),
+    probeReadiness({ peerUrls: fleet.running.map(({ peerUrl }) => peerUrl), seconds: overloadS }),
+    pause((overloadS * 1_000) / 2).then(() => load.served),
+  ])
+  const servedLate = load.served - servedByHalf
   const [served, servedWrites] = [load.served - servedBefore, load.servedWrites - writesBefore]
   const servedPerS = (1_000 * served) / (performance.now() - begunMs)
   resources.stop()
@@ -116,26 +113,21 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
     [...resources.samples.values()].map((samples) => Math.round(samples.at(-1)?.peakMiB ?? 0)),
   )
   stage.record('coresOfNodes', Math.round((limit.usedMs - usedMs) / overloadS) / 1_000)
-  await load.offer(capacity / 3, normalAfterS)
-  const after = await (await load.offer(capacity / 3, measureS / 2)).tally
+  const retryForMs = plan.isClientBound ? patienceMs : 0
+  const after = await offerNormalLoad(load, { perSecond: capacity / 3, periodS: measureS / 2, retryForMs })
   await limit.lift()
   const hasRecovered = await recovers(load, concurrency)
   await sender.close()
 
   const tally = await during.tally
-  const share = Math.round((100 * servedPerS) / capacity) / 100
-  stage.checkSpeed(`at least ${servedMin} × the capacity is served`, share >= servedMin, { share, capacity, ...tally })
-  const { medianMs } = tally
-  if (medianMsMax !== undefined)
-    stage.checkSpeed(`served requests take a median of at most ${medianMsMax} ms`, medianMs <= medianMsMax, {
-      medianMs,
-    })
+  stage.record('overload', { shareOfCapacity: Math.round((100 * servedPerS) / capacity) / 100, capacity, ...tally })
+  stage.check('requests are still served in the second half of the overload', servedLate > 0, { servedLate })
   const writes = Math.round((100 * servedWrites) / (writeShare * served)) / 100
   if (writesMin !== undefined)
-    stage.checkSpeed(`writes get at least ${writesMin} × their share`, writes >= writesMin, { writes, servedWrites })
-  const checkTime = plan.isClientBound ? 'checkSpeed' : 'check'
-  stage[checkTime](`no request fails ${normalAfterS} s after the overload ends`, isAllServed(after), after)
-  stage[checkTime](`every readiness probe succeeds within ${probeTimeoutMs} ms`, probes.failed === 0, probes)
+    stage.check(`writes get at least ${writesMin} × their share`, writes >= writesMin, { writes, servedWrites })
+  const when = plan.isClientBound ? 'once the client has caught up' : `${normalAfterS} s after the overload ends`
+  stage.check(`no request fails ${when}`, isAllServed(after), after)
+  stage.check(`every readiness probe succeeds within ${probeTimeoutMs} ms`, probes.failed === 0, probes)
   stage.check('the same clients are served in full once the nodes have CPU time again', hasRecovered, { hasRecovered })
   const deaths = (await fleet.reports()).reduce((sum, { gossip }) => sum + gossip.deaths, 0)
   stage.check('no member is declared dead', deaths === 0, { deaths })
@@ -148,6 +140,33 @@ async function warmUp(load: RequestLoad, { concurrency, warmUpRequests }: Plan):
     served += (await load.saturate(concurrency, 1)).served
 }
 
+/**
+ * Offers a load that the limited nodes can serve, and counts the outcomes of a period that begins after `normalAfterS`.
+ * For up to `retryForMs`, further periods follow until one has no failure. The load never pauses, because a pause would
+ * end an overload that sustains itself. Returns the counts of the first good period, or else those of the last period.
+ */
+async function offerNormalLoad(
+  load: RequestLoad,
+  { perSecond, periodS, retryForMs }: Readonly<Record<'perSecond' | 'periodS' | 'retryForMs', number>>,
+): Promise<RequestCounts & { readonly afterMs: number }> {
+  const begunMs = performance.now()
+  await load.offer(perSecond, normalAfterS)
+  const periods: ReturnType<typeof offerNormalLoad>[] = []
+  let isNormal = false
+  do {
+    const afterMs = Math.round(performance.now() - begunMs)
+    const { tally } = await load.offer(perSecond, periodS)
+    periods.push(
+      tally.then((counts) => {
+        isNormal ||= isAllServed(counts)
+        return { afterMs, ...counts }
+      }),
+    )
+  } while (!isNormal && performance.now() - begunMs < retryForMs)
+  const all = await Promise.all(periods)
+  return all.find(isAllServed) ?? (all.at(-1) as (typeof all)[number])
+}
+
 /** Returns whether a second of full load passes without a failure, within `recoverySecondsMax`. */
 async function recovers(load: RequestLoad, concurrency: number): Promise<boolean> {
   for (let second = 0; second < recoverySecondsMax; second++)
@@ -157,22 +176,4 @@ async function recovers(load: RequestLoad, concurrency: number): Promise<boolean
 
 function isAllServed({ served, refused, unanswered, unsent }: RequestCounts): boolean {
   return served > 0 && refused + unanswered + unsent === 0
-}
-
-/** Sends each node a readiness probe once a second, on a new connection each time. */
-async function probe(fleet: Fleet, seconds: number): Promise<{ readonly asked: number; readonly failed: number }> {
-  const answers: Promise<boolean>[] = []
-  for (let second = 0; second < seconds; second++) {
-    await pause(second === 0 ? 0 : 1_000)
-    answers.push(...fleet.running.map(({ peerUrl }) => isReady(peerUrl)))
-  }
-  return { asked: answers.length, failed: (await Promise.all(answers)).filter((isGood) => !isGood).length }
-}
-
-function isReady(url: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    get(`${url}/readyz`, { agent: false, signal: AbortSignal.timeout(probeTimeoutMs) })
-      .on('response', (reply) => resolve(reply.resume().statusCode === 200))
-      .on('error', () => resolve(false))
-  })
 }

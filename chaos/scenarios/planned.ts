@@ -4,6 +4,7 @@ import { readThroughAnyNode } from '../any-node.ts'
 import type { Fleet } from '../fleet.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
+import { checkMessagesDuring } from './messages.ts'
 import { checkFailures, keysOf, sizeOf, traffic, wait } from './steps.ts'
 
 const entries = 5_000
@@ -76,7 +77,7 @@ async function topologyOf(fleet: Fleet): Promise<Topology> {
 
 export const rollingRestart: Scenario = {
   name: 'rolling-restart',
-  title: 'rolling restart of all nodes with SIGTERM, under load',
+  title: 'rolling restart of all nodes with SIGTERM, under reads, writes and numbered messages',
   async play(stage) {
     const size = sizeOf(stage, 3)
     const fleet = await stage.fleet({ size })
@@ -85,17 +86,20 @@ export const rollingRestart: Scenario = {
     const filled = await stage.fill(filler, keys)
     const { stop } = await traffic(stage, fleet, { keys })
     // Warm up first, because clients and nodes are slow right after startup.
-    await wait(stage, 2, 5)
+    await wait(stage, 1, 2)
     const nodes: { stopMs: number; backMs: number }[] = []
-    for (let index = 0; index < size; index++) {
-      const since = performance.now()
-      const code = await fleet.node(index).end('SIGTERM')
-      const stopMs = Math.round(performance.now() - since)
-      if (code !== 0)
-        stage.check(`node-${index + 1} leaves with exit code 0`, false, { code, output: fleet.node(index).output })
-      fleet.spawn(index)
-      nodes.push({ stopMs, backMs: Math.round(await fleet.settle(60_000)) })
-    }
+    await checkMessagesDuring(stage, fleet, async () => {
+      for (let turn = 0; turn < (stage.isLong ? 2 : 1) * size; turn++) {
+        const index = turn % size
+        const since = performance.now()
+        const code = await fleet.node(index).end('SIGTERM')
+        const stopMs = Math.round(performance.now() - since)
+        if (code !== 0)
+          stage.check(`node-${index + 1} leaves with exit code 0`, false, { code, output: fleet.node(index).output })
+        fleet.spawn(index)
+        nodes.push({ stopMs, backMs: Math.round(await fleet.settle(60_000)) })
+      }
+    })
     await wait(stage, 1, 10)
     const operations = [...filled, ...(await stop())]
     stage.record('nodes', nodes)

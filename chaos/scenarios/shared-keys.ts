@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Ringhold, RingholdError } from '@ringhold/sdk'
 import { until } from '#support/until.js'
 import type { Scenario } from '../scenario.ts'
+import type { Random } from '../soak/random.ts'
 import type { Stage } from '../stage.ts'
 import { crashAndRestartAll, keysOf, wait } from './steps.ts'
 
@@ -39,13 +40,18 @@ export const sharedKeys: Scenario = {
     const board = new Increments(players, (client, player) => client.sortedSet(boardKey).increment(player))
     const limiter = new Admissions(id)
     await limiter.drain(first)
-    const callers = new Callers(clients, [cart, board, limiter], stage.isLong ? 0 : shortRunPauseMs)
+    const callers = new Callers(stage, clients, [cart, board, limiter])
     try {
       await until(() => callers.calls > 1_000 || callers.failures.size > 0, 'the callers make progress')
       await wait(stage, 0, 15)
       await crashAndRestartAll(stage, fleet, victim, clients)
       const restartedMs = performance.now()
       await until(() => limiter.lastDeniedMs > restartedMs || callers.failures.size > 0, 'the bucket is empty')
+      // Each failover delays the refill by the transit time of a message, which is long on a busy machine. That loss
+      // stays the same while the run goes on, so only a refill that is too slow keeps the shortfall above its bound.
+      const isOver = () => limiter.isShortfallSmall || callers.failures.size > 0
+      await until(isOver, 'the limiter has allowed nearly all that is due', { everyMs: 100 }).catch(() => {})
+      limiter.checkShortfall(stage)
     } finally {
       await callers.stop()
     }
@@ -55,7 +61,7 @@ export const sharedKeys: Scenario = {
     cart.check(stage, 'cart', await first.hash(cartKey, 'number').getAll())
     const ranked = await first.sortedSet(boardKey).range()
     board.check(stage, 'leaderboard', Object.fromEntries(ranked.map(({ member, score }) => [member, score])))
-    limiter.check(stage)
+    limiter.checkExcess(stage)
   },
 }
 
@@ -69,10 +75,12 @@ class Callers {
   /** The number of failed calls by error code. */
   readonly failures = new Map<string, number>()
   #isOver = false
+  readonly #pauseMs: number
   readonly #loops: readonly Promise<void>[]
 
-  constructor(clients: readonly Ringhold[], activities: readonly Activity[], pauseMs: number) {
-    this.#loops = clients.flatMap((client) => activities.map((activity) => this.#loop(client, activity, pauseMs)))
+  constructor(stage: Stage, clients: readonly Ringhold[], activities: readonly Activity[]) {
+    this.#pauseMs = stage.isLong ? 0 : shortRunPauseMs
+    this.#loops = clients.flatMap((client) => activities.map((each) => this.#loop(client, each, stage.random())))
   }
 
   async stop(): Promise<void> {
@@ -80,11 +88,11 @@ class Callers {
     await Promise.all(this.#loops)
   }
 
-  async #loop(client: Ringhold, activity: Activity, pauseMs: number): Promise<void> {
+  async #loop(client: Ringhold, activity: Activity, random: Random): Promise<void> {
     try {
       for (; !this.#isOver; this.calls++) {
         await activity.call(client)
-        if (pauseMs > 0) await pause(2 * pauseMs * Math.random())
+        if (this.#pauseMs > 0) await pause(2 * this.#pauseMs * random.next())
       }
     } catch (error) {
       const { code } = error as RingholdError
@@ -154,13 +162,27 @@ class Admissions implements Activity {
     } else this.lastDeniedMs = Math.max(this.lastDeniedMs, sentMs)
   }
 
-  check(stage: Stage): void {
-    const tokensIn = (ms: number) => Math.floor((ms * policy.limit) / policy.periodMs)
+  /** Whether the limiter has allowed nearly all the requests for which its policy had tokens. */
+  get isShortfallSmall(): boolean {
+    return this.#allowed >= this.#due * (1 - shortfallMax)
+  }
+
+  get #due(): number {
+    return tokensIn(this.lastDeniedMs - this.#drain.repliedMs)
+  }
+
+  checkExcess(stage: Stage): void {
     const allowed = this.#allowed
     const most = tokensIn(this.#lastAllowedMs - this.#drain.sentMs)
-    const due = tokensIn(this.lastDeniedMs - this.#drain.repliedMs)
     stage.check('the limiter allows no more than its policy', allowed <= most, { allowed, most })
-    // A failover delays the refill by the transit time of a message, which depends on the machine.
-    stage.checkSpeed('the limiter allows at most 2 % fewer', allowed >= due * (1 - shortfallMax), { allowed, due })
   }
+
+  checkShortfall(stage: Stage): void {
+    const seen = { allowed: this.#allowed, due: this.#due }
+    stage.check('the limiter allows at most 2 % fewer requests than its policy', this.isShortfallSmall, seen)
+  }
+}
+
+function tokensIn(ms: number): number {
+  return Math.floor((ms * policy.limit) / policy.periodMs)
 }

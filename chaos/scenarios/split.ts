@@ -14,14 +14,11 @@ const sides = [
   [0, 1],
   [2, 3, 4],
 ] as const
-const ringWithinMs = 15_000
 const partitionedWithinMs = 60_000
-const settledWithinMs = 30_000
 
 export const split: Scenario = {
   name: 'split',
   title: 'a partition into two and three nodes with conflicting writes and deletes, which then heals',
-  needsNetwork: true,
   async play(stage) {
     const network = await stage.network(6)
     const fleet = await stage.fleet({ size: 5, network })
@@ -52,15 +49,9 @@ export const split: Scenario = {
 
     const since = performance.now()
     await network.heal()
-    const oneRingMs = await fleet.agree(60_000)
-    stage.checkSpeed('all nodes agree on one ring within 15 s after the partition heals', oneRingMs <= ringWithinMs, {
-      ms: Math.round(oneRingMs),
-    })
+    stage.record('oneRingMs', Math.round(await fleet.agree(60_000)))
     await fleet.settle(60_000)
-    const settledMs = performance.now() - since
-    stage.checkSpeed('the fleet converges within 30 s after the partition heals', settledMs <= settledWithinMs, {
-      ms: Math.round(settledMs),
-    })
+    stage.record('settledMs', Math.round(performance.now() - since))
     await stage.checkFinalState(fleet, keys, history)
     await stage.checkCopies(fleet, both.length + untouched.length)
   },

@@ -43,6 +43,11 @@ export async function crashAndRestartAll(
   }
 }
 
+interface TrafficOptions extends Partial<OpenLoadOptions> {
+  readonly keys: readonly string[]
+  readonly clientOptions?: Parameters<Stage['client']>[1]
+}
+
 export interface Traffic {
   readonly load: OpenLoad
   readonly clients: readonly Client[]
@@ -54,9 +59,9 @@ export interface Traffic {
 export async function traffic(
   stage: Stage,
   fleet: Fleet,
-  options: Pick<OpenLoadOptions, 'keys'> & Partial<OpenLoadOptions>,
+  { clientOptions, ...options }: TrafficOptions,
 ): Promise<Traffic> {
-  const clients = await Promise.all([1, 2, 3].map(() => stage.client(fleet.urls)))
+  const clients = await Promise.all([1, 2, 3].map(() => stage.client(fleet.urls, clientOptions)))
   const load = stage.load({ clients, perSecond: stage.isLong ? perSecond.long : perSecond.short, ...options })
   const stop = async () => {
     await load.stop()
@@ -65,20 +70,11 @@ export async function traffic(
   return { load, clients, stop }
 }
 
-/** Checks that every operation that started more than `graceMs` after the fault succeeded. */
-export function checkFailures(
-  stage: Stage,
-  operations: readonly Operation[],
-  { faultMs = 0, graceMs = 0 }: { readonly faultMs?: number; readonly graceMs?: number } = {},
-): void {
+/** Checks that every operation succeeded. */
+export function checkFailures(stage: Stage, operations: readonly Operation[]): void {
   const failed = operations.filter(({ result }) => result !== 'done')
-  const late = failed.filter(({ beganMs }) => beganMs > faultMs + graceMs)
   const codes = new Map<string, number>()
   for (const { code = '' } of failed) codes.set(code, (codes.get(code) ?? 0) + 1)
-  const promise =
-    graceMs > 0 ? `no operation fails if it starts more than ${graceMs} ms after the fault` : 'no operation fails'
-  stage.check(promise, late.length === 0, {
-    ...{ failed: late.length, before: failed.length - late.length, of: operations.length },
-    codes: Object.fromEntries(codes),
-  })
+  const seen = { failed: failed.length, of: operations.length, codes: Object.fromEntries(codes) }
+  stage.check('no operation fails', failed.length === 0, seen)
 }

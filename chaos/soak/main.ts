@@ -1,14 +1,14 @@
 /** `npm run soak`: runs three real nodes under sustained, mixed load. Exits with 1 if a requirement is not met. */
 import { selfChecks } from '@ringhold/sdk/protocol'
-import { giveUp, optionsOf } from '../options.ts'
+import { defaultSeed, giveUp, optionsOf } from '../options.ts'
 import { type SoakOptions, SoakRun } from './run.ts'
 import { valueBytesMax } from './values.ts'
 import { rowsOf, tableOf } from './verdict.ts'
 
 const usage = `npm run soak [-- OPTIONS]
 
-  --duration=3m    time under load, in s, m or h
-  --seed=N         seed of the workload (default: random)
+  --duration=3m    time under load, in s, m or h; from 10m, growing RSS fails the run
+  --seed=N         seed of the workload (default: the variable SEED, or 1)
   --memory=64MiB   memory of each node
   --largest=8MiB   size of the largest values
   --deletes=10000  deletes per second
@@ -16,15 +16,14 @@ const usage = `npm run soak [-- OPTIONS]
   --load=1         factor for the rates of all other operations
   --timeout=30s    time after which a call fails (10s in a strict run)
   --poison         let the nodes destroy returned buffers and objects, so that a later use fails
-  --strict         also fail on low rates, slow restarts and growing RSS (implied by a duration of 10m or more)`
+  --strict         also fail on low rates, slow restarts and growing RSS; needs a fast, idle machine`
 
-const strictFromMs = 10 * 60_000
 const timeUnits = { s: 1_000, m: 60_000, h: 3_600_000 }
 const sizeUnits = { KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 }
 
 const values = optionsOf(usage, {
   duration: { type: 'string', default: '3m' },
-  seed: { type: 'string', default: String(Math.floor(Math.random() * 1e9)) },
+  seed: { type: 'string', default: defaultSeed },
   memory: { type: 'string', default: '64MiB' },
   largest: { type: 'string', default: '8MiB' },
   deletes: { type: 'string', default: '10000' },
@@ -34,11 +33,10 @@ const values = optionsOf(usage, {
   poison: { type: 'boolean', default: false },
   strict: { type: 'boolean', default: false },
 })
-const durationMs = quantityOf('duration', timeUnits)
-const isStrict = values.strict || durationMs >= strictFromMs
+const isStrict = values.strict
 values.timeout ??= isStrict ? '10s' : '30s'
 const options: SoakOptions = {
-  durationMs,
+  durationMs: quantityOf('duration', timeUnits),
   seed: quantityOf('seed'),
   memoryBytes: Math.round(quantityOf('memory', sizeUnits)),
   largestBytes: Math.round(quantityOf('largest', sizeUnits)),
@@ -66,10 +64,6 @@ if (failed.length > 0) {
   if (result.abortedBy !== undefined) print(`\nThe run was aborted: ${result.abortedBy}`)
 }
 print(`\n${tableOf(rows)}\n`)
-const missed = rows.filter(({ status }) => status === 'missed')
-// `.ci/run` repeats these lines at its end.
-for (const { name, value, requirement } of missed) print(`missed: soak: ${name}: ${value} (required: ${requirement})`)
-if (missed.length > 0) print('Requirements marked "missed" fail only with --strict.')
 print(failed.length === 0 ? 'soak: passed' : `soak: FAILED: ${failed.map(({ name }) => name).join('; ')}`)
 // Exit explicitly once the output is written, because an aborted run may still be waiting for a node that is gone.
 process.stdout.write('', () => process.exit(failed.length === 0 ? 0 : 1))

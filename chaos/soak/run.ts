@@ -152,7 +152,10 @@ export class SoakRun {
       const samples = this.#resources.between(node, steadyMs)
       return { growthMiB: growthMiB(samples), cores: coresOf(samples) }
     })
-    this.#result.evictions = (await this.#fleet.reports()).reduce((sum, { evictions }) => sum + evictions, 0)
+    // A slow machine may need longer than the duration to fill the memory.
+    const countEvictions = async () => (await this.#fleet.reports()).reduce((sum, { evictions }) => sum + evictions, 0)
+    this.#result.evictions = await until(countEvictions, 'the nodes evict', { everyMs: 1_000 }).catch(() => 0)
+    this.#ended.signal.throwIfAborted()
     restartsMs.loaded.push(await this.#restart(0, 'SIGTERM'))
 
     await this.#stopLoad()

@@ -7,11 +7,8 @@ export interface Row {
   readonly name: string
   readonly value: string
   readonly requirement?: string
-  /**
-   * Whether the requirement was met. `missed` marks an unmet requirement that depends on the machine's speed. It occurs
-   * only in non-strict runs, and does not fail the run.
-   */
-  readonly status?: 'ok' | 'FAILED' | 'missed'
+  /** Whether the requirement was met. A row without a status is only a figure. */
+  readonly status?: 'ok' | 'FAILED'
 }
 
 /**
@@ -19,14 +16,19 @@ export interface Row {
  * collection makes RSS fluctuate.
  */
 const growthShareMax = 0.03
+/** In a shorter run, the nodes' heaps and buffer pools are still growing to their working size. */
+const growthFromMs = 10 * 60_000
 /** Under load, a leave and a fill each yield to clients for up to 30 s. */
 const restartMsMax = 60_000
+/** RSS is read from /proc. */
+const hasProc = process.platform === 'linux'
 
-/** Returns the table. Requirements on rates, restart times and RSS growth fail only if `isStrict`. */
+/** Returns the table. Rates and restart times depend on the machine, so they are only figures unless `isStrict`. */
 export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boolean): Row[] {
   const { findings, restartsMs, steady } = result
   const always = (isMet: boolean) => (isMet ? 'ok' : 'FAILED')
-  const ifStrict = (isMet: boolean) => (isMet || isStrict ? always(isMet) : 'missed')
+  const requiredIf = (applies: boolean, requirement: string, isMet: boolean): Partial<Row> =>
+    applies ? { requirement, status: always(isMet) } : {}
   const none = (name: string, count: number): Row => ({
     name,
     value: String(count),
@@ -43,13 +45,17 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
   const rates = [...result.completed].map(([name, count]): Row => {
     const [rate, least] = [(count * 1000) / result.loadMs, required[name]]
     const row = { name: `${name} per second`, value: rate.toFixed(rate < 10 ? 2 : 0) }
-    return least === undefined ? row : { ...row, requirement: `at least ${least}`, status: ifStrict(rate >= least) }
+    if (least === undefined) return row
+    if (isStrict) return { ...row, requirement: `at least ${least}`, status: always(rate >= least) }
+    return { ...row, ...requiredIf(least > 0, 'more than 0', count > 0) }
   })
   // The load has scripts.
   const luaRuntimeMiB = 10
   const boundMiB = rssBoundMiB(options.memoryBytes / 2 ** 20, options.largestBytes / 2 ** 20) + luaRuntimeMiB
   const peaks = [...result.peakMiB.values()]
   const growths = steady.map(({ growthMiB }) => growthMiB)
+  const growthMaxMiB = boundMiB * growthShareMax
+  const judgesGrowth = isStrict || options.durationMs >= growthFromMs
   const seconds = (times: readonly number[]): string =>
     listOf(
       times.map((ms) => ms / 1000),
@@ -64,7 +70,7 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     { name: 'Redis calls with unknown outcome', value: String(findings.unknownOutcomes) },
     some('hits checked', findings.hits),
     { name: 'misses checked', value: String(findings.misses) },
-    { ...some('evictions', result.evictions), status: ifStrict(result.evictions > 0) },
+    some('evictions', result.evictions),
     { name: 'writes with one copy', value: String(findings.singleCopyWrites) },
     { name: 'loads not stored', value: String(findings.unstoredLoads) },
     { name: 'slowest call, s', value: `${seconds([findings.slowestCall.ms])} (${findings.slowestCall.name})` },
@@ -72,8 +78,8 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     none('failed assertions', selfChecks.failures),
     none('leaks', result.leaks.length),
     none('failed calls', failed),
-    { ...none('retried HTTP requests', findings.httpRetries), status: ifStrict(findings.httpRetries === 0) },
-    { ...none('retryable Redis errors', findings.retryableReplies), status: ifStrict(findings.retryableReplies === 0) },
+    none('retried HTTP requests', findings.httpRetries),
+    none('retryable Redis errors', findings.retryableReplies),
     none('stale values', stale),
     none('resurrected or expired values', resurrected + expired),
     none('foreign or corrupt values', foreign + corrupt),
@@ -84,14 +90,12 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     {
       name: 'peak RSS by node, MiB',
       value: listOf(peaks, 0),
-      requirement: `at most ${boundMiB.toFixed(0)}`,
-      status: peaks.length === 0 ? ifStrict(false) : always(Math.max(...peaks) <= boundMiB),
+      ...requiredIf(isStrict || hasProc, `at most ${boundMiB.toFixed(0)}`, areAtMost(peaks, boundMiB)),
     },
     {
       name: 'RSS growth in the second half, MiB',
       value: listOf(growths, 1),
-      requirement: `at most ${(boundMiB * growthShareMax).toFixed(1)}`,
-      status: ifStrict(growths.length > 0 && Math.max(...growths) <= boundMiB * growthShareMax),
+      ...requiredIf(judgesGrowth, `at most ${growthMaxMiB.toFixed(1)}`, areAtMost(growths, growthMaxMiB)),
     },
     {
       name: 'cores used in the second half',
@@ -104,8 +108,7 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     {
       name: 'planned restarts under load, s',
       value: seconds(restartsMs.loaded),
-      requirement: `median ≤ ${restartMsMax / 1000}`,
-      status: ifStrict(median(restartsMs.loaded) <= restartMsMax),
+      ...requiredIf(isStrict, `median ≤ ${restartMsMax / 1000}`, median(restartsMs.loaded) <= restartMsMax),
     },
     { name: 'planned restarts when idle, s', value: seconds(restartsMs.idle) },
   ]
@@ -115,6 +118,11 @@ export function tableOf(rows: readonly Row[]): string {
   const line = ({ name, value, requirement = '', status = '' }: Omit<Row, 'status'> & { status?: string }): string =>
     `${name.padEnd(36)}${value.padEnd(22)}${requirement.padEnd(16)}${status}`.trimEnd()
   return [{ name: 'measurement', value: 'result', requirement: 'requirement' }, ...rows].map(line).join('\n')
+}
+
+/** Returns whether there are measurements, and none exceeds the bound. */
+function areAtMost(numbers: readonly number[], bound: number): boolean {
+  return numbers.length > 0 && Math.max(...numbers) <= bound
 }
 
 function listOf(numbers: readonly number[], digits: number): string {

@@ -1,7 +1,17 @@
-import { readdirSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import { test } from 'tap'
+import type { Client } from '#chaos/operation.js'
 import type { Scenario } from '#chaos/scenario.js'
-import { scenarios } from '#chaos/scenarios/index.js'
+import { scenarios, subjects } from '#chaos/scenarios/index.js'
+import { Stage } from '#chaos/stage.js'
+import { until } from '#support/until.js'
+
+function chaos(env: NodeJS.ProcessEnv, ...words: string[]) {
+  const main = fileURLToPath(new URL('../../../chaos/dist/main.js', import.meta.url))
+  return spawnSync(process.execPath, [main, ...words], { env, encoding: 'utf8' })
+}
 
 test('every scenario is listed once', async (t) => {
   const defined: string[] = []
@@ -11,4 +21,37 @@ test('every scenario is listed once', async (t) => {
   }
   t.ok(defined.includes('overload'), 'the scenarios are found')
   t.strictSame(scenarios.map(({ name }) => name).sort(), defined.sort(), 'list them in chaos/scenarios/index.ts')
+})
+
+test('the scenarios of each subject run in exactly one long test', async (t) => {
+  const folder = new URL('../../../test/long/faults/', import.meta.url)
+  const played = readdirSync(folder).flatMap(
+    (file) => readFileSync(new URL(file, folder), 'utf8').match(/(?<=^testScenarios\(\.\.\.subjects\.)\w+/gm) ?? [],
+  )
+  t.strictSame(played.sort(), Object.keys(subjects).sort())
+})
+
+test('a scenario fails if it cannot create its virtual network', async (t) => {
+  const { status, stdout } = chaos({ PATH: t.testdir(), SEED: '7' }, '--only=split', '--short')
+  t.equal(status, 1)
+  t.match(JSON.parse(stdout), { seed: 7, checks: [{ isKept: false, seen: /requires root, ip and iptables/ }] })
+})
+
+test('a scenario that has moved, or a bad seed, gets an explanation', async (t) => {
+  t.match(chaos({}, '--only=cost'), { status: 2, stderr: /has moved\. Use `npm run bench -- replication/ })
+  t.match(chaos({}, '--seed=x'), { status: 2, stderr: /seed must be an integer.*"x"/ })
+})
+
+test('the seed decides the calls of a load', async (t) => {
+  const callsOf = async (seed: number): Promise<string[]> => {
+    const calls: string[] = []
+    const recorder = (kind: string) => async (key: string) => calls.push(`${kind} ${key}`)
+    const client = { get: recorder('get'), set: recorder('set') } as unknown as Client
+    const stage = new Stage({ isLong: false, seed, log: () => {} })
+    stage.load({ clients: [client], keys: [...'abcdefgh'], perSecond: 10_000 })
+    await until(() => calls.length >= 50, 'the load has made its calls').finally(() => stage.end())
+    return calls.slice(0, 50)
+  }
+  t.strictSame(await callsOf(1), await callsOf(1))
+  t.strictNotSame(await callsOf(1), await callsOf(2))
 })

@@ -239,9 +239,9 @@ test('a lost Redis connection fails a call, unless its node was told to stop', a
   }
 })
 
-test('wrong results fail every run, and slowness fails only a strict one', async (t) => {
+test('a broken promise fails every run, and slowness fails only a strict one', async (t) => {
   const options = { memoryBytes: 64 * 2 ** 20, deletesPerSecond: 10, tagsPerSecond: 0 } as SoakOptions
-  const failedRows = (changes: Partial<SoakResult>): number[] => {
+  const failedRows = (changes: Partial<SoakResult>, durationMs = 180_000): number[] => {
     const result: SoakResult = {
       ...{
         findings: new Findings(),
@@ -258,7 +258,7 @@ test('wrong results fail every run, and slowness fails only a strict one', async
       ...changes,
     }
     result.findings.hits++
-    const rows = [false, true].map((isStrict) => rowsOf(result, options, isStrict))
+    const rows = [false, true].map((isStrict) => rowsOf(result, { ...options, durationMs }, isStrict))
     return rows.map((each) => each.filter(({ status }) => status === 'FAILED').length)
   }
   t.strictSame(failedRows({}), [0, 0])
@@ -269,7 +269,12 @@ test('wrong results fail every run, and slowness fails only a strict one', async
   }
   const findings = new Findings()
   findings.addFailure('get', new RetryableReply('overloaded'))
-  t.strictSame(failedRows({ findings }), [0, 1])
+  t.strictSame(failedRows({ findings }), [1, 1])
+  const retried = new Findings()
+  retried.addHttpRetry('GET', 'overloaded')
+  t.strictSame(failedRows({ findings: retried }), [1, 1])
+  t.strictSame(failedRows({ evictions: 0 }), [1, 1])
+  t.strictSame(failedRows({ completed: new Map([['deletes', 0]]) }), [1, 1])
   t.strictSame(failedRows({ redisKeys: 0 }), [1, 1])
   t.strictSame(failedRows({ crashes: 1 }), [1, 1])
   t.strictSame(failedRows({ leaks: ['node-1 pool: 4096 bytes'] }), [1, 1])
@@ -278,5 +283,7 @@ test('wrong results fail every run, and slowness fails only a strict one', async
   t.strictSame(failedRows({ loadMs: 2_000 }), [0, 1])
   t.strictSame(failedRows({ restartsMs: { loaded: [60_001], idle: [1], killed: [1] } }), [0, 1])
   const growing = [150, 155, 160].map((rssMiB) => ({ atMs: 0, rssMiB, peakMiB: rssMiB, cpuMs: 0 }))
-  t.strictSame(failedRows({ steady: [{ growthMiB: growthMiB(growing), cores: 1 }] }), [0, 1])
+  const steady = [{ growthMiB: growthMiB(growing), cores: 1 }]
+  t.strictSame(failedRows({ steady }, 599_999), [0, 1])
+  t.strictSame(failedRows({ steady }, 600_000), [1, 1], 'growth fails every run of ten minutes')
 })

@@ -1,3 +1,4 @@
+import { killOne } from '#chaos/scenarios/kills.js'
 import { testScenarios } from './scenario-tests.ts'
 
-testScenarios('kill-one')
+testScenarios(killOne)

@@ -1,4 +1,4 @@
-/** Checks that each benchmark runs to completion. Its results are not checked, because they need an idle machine. */
+/** Checks that each benchmark runs to completion. Its figures are not checked, because they need an idle machine. */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -41,6 +41,12 @@ async function peers(t: Test, folder: string, words: readonly string[]): Promise
   t.match(stdout, /op\/s +client µs\/op +server µs\/op +p50 ms +p99 ms/)
   return JSON.parse(readFileSync(json, 'utf8')).compared[0]
 }
+
+test('npm run bench -- replication loses no call or entry, and prints its figures', { timeout }, async (t) => {
+  const { stdout } = await run('env', [...plainNode, 'bench/main.js', 'replication', '--quick'], { cwd: root })
+  t.match(stdout, /PASS {2}no call fails or misses with a replication factor of 2.*ratio: \d/s)
+  t.match(stdout, /PASS {2}each key is stored on exactly its coordinator and replicas.*mebibytesPerSecond: \d/s)
+})
 
 test('npm run bench measures the chosen rows and draws a chart', { timeout }, async (t) => {
   const folder = t.testdir()

@@ -1,26 +1,25 @@
-/** Measures the cost of replication: throughput with two copies compared with one, and the rebalancing rate. */
+/**
+ * `npm run bench -- replication` measures the throughput with two copies against one, and the rate at which a new node
+ * is filled. It also checks the calls and the stored entries, and exits with 1 if one of those checks fails.
+ */
+import type { Fleet } from '#chaos/fleet.js'
+import type { Operation } from '#chaos/operation.js'
+import { giveUp, optionsOf } from '#chaos/options.js'
+import { percentile } from '#chaos/per-second.js'
+import { runScenario, type Scenario } from '#chaos/scenario.js'
+import { checkFailures, keysOf, wait } from '#chaos/scenarios/steps.js'
+import { median } from '#chaos/soak/resources.js'
+import type { Stage } from '#chaos/stage.js'
 import { until } from '#support/until.js'
-import type { Fleet } from '../fleet.ts'
-import type { Operation } from '../operation.ts'
-import { percentile } from '../per-second.ts'
-import type { Scenario } from '../scenario.ts'
-import type { Stage } from '../stage.ts'
-import { checkFailures, keysOf, wait } from './steps.ts'
 
 const inFlight = 1_024
-const costMin = 0.45
 const mebibyte = 1_048_576
-const syncRateMin = 80
 const valueBytes = 10_240
-/**
- * The client load during rebalancing, in operations per second, and the factor by which the clients' p99 latency may
- * rise.
- */
+/** The client load during rebalancing, in operations per second. */
 const foregroundPerSecond = 300
-const foregroundFactorMax = 2
 
-export const cost: Scenario = {
-  name: 'cost',
+const cost: Scenario = {
+  name: 'throughput',
   title: 'throughput with two copies compared with one, at concurrency 1,024',
   async play(stage) {
     const rounds = stage.isLong ? 3 : 1
@@ -29,17 +28,12 @@ export const cost: Scenario = {
       for (const copies of [1, 2] as const) rates[copies].push(await throughput(stage, copies))
     }
     const [one, two] = [median(rates[1]), median(rates[2])]
-    const ratio = Math.round((two / one) * 100) / 100
-    stage.checkSpeed('two acknowledged copies reach at least 45% of the throughput of one copy', ratio >= costMin, {
-      one,
-      two,
-      ratio,
-    })
+    stage.record('perSecond', { one, two, ratio: Math.round((two / one) * 100) / 100 })
   },
 }
 
-export const syncRate: Scenario = {
-  name: 'sync-rate',
+const fill: Scenario = {
+  name: 'fill',
   title: 'a second node joins and replicates all entries of the first, under load',
   async play(stage) {
     const bytes = (stage.isLong ? 1_024 : 64) * mebibyte
@@ -77,18 +71,26 @@ export const syncRate: Scenario = {
     await stage.checkFinalState(fleet, used, client.operations)
     const rate = Math.round(bytes / mebibyte / fillSeconds)
     await stage.checkCopies(fleet, keys.length + used.length)
-    stage.checkSpeed('entries are rebalanced at 80 MiB/s or more', rate >= syncRateMin, {
-      mebibytesPerSecond: rate,
-      fillSeconds,
-      joinSeconds,
-    })
-    // The baseline is the higher of the p99 latencies before and after the join. They differ because a write stores one
-    // copy before the join and two copies afterwards.
-    const restMs = Math.max(beforeMs, afterMs)
-    stage.checkSpeed('p99 latency at most doubles during rebalancing', movingMs <= foregroundFactorMax * restMs, {
-      ...{ beforeMs, movingMs, claimingMs, afterMs },
-    })
+    stage.record('fill', { mebibytesPerSecond: rate, fillSeconds, joinSeconds })
+    // The latencies before and after the join differ, because a write stores one copy before it and two afterwards.
+    stage.record('p99', { beforeMs, movingMs, claimingMs, afterMs })
   },
+}
+
+const usage = `npm run bench -- replication [--only=throughput,fill] [--quick]
+
+  --quick   one short round, and 64 MiB instead of 1 GiB; it ends before V8 has compiled the nodes' code`
+const options = optionsOf(usage, {
+  only: { type: 'string', default: 'throughput,fill' },
+  quick: { type: 'boolean', default: false },
+})
+const partOf = (name: string): Scenario =>
+  [cost, fill].find((part) => part.name === name) ?? giveUp(usage, `Unknown part ${name} in --only.`)
+for (const part of options.only.split(',').map(partOf)) {
+  console.log(`\n${part.name}: ${part.title}`)
+  const { figures, passed } = await runScenario(part, { isLong: !options.quick, seed: 1, log: console.log })
+  console.log(figures)
+  if (!passed) process.exitCode = 1
 }
 
 /** Returns the p99 latency in milliseconds, measured from each operation's actual start. */
@@ -129,10 +131,6 @@ async function throughput(stage: Stage, copies: 1 | 2): Promise<number> {
   stage.check(`no call fails or misses with a replication factor of ${copies}`, isClean, errors)
   await fleet.end()
   return rate
-}
-
-function median(values: readonly number[]): number {
-  return [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)] as number
 }
 
 /** Waits until a node pulls entries. Returns the last time at which none was known to have any. */
