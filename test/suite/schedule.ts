@@ -147,7 +147,7 @@ export const schedule: Schedule = {
     alerts: ['monitoring'],
     kubernetes: ['kubernetes'],
   },
-  exclusive: ['chaos/under-load', 'end-to-end/changes', 'redis/script-failover'],
+  exclusive: ['chaos/under-load', 'end-to-end/changes', 'redis/failover'],
   tolerant: [
     'contract',
     'helm',
