@@ -1,6 +1,6 @@
 /**
- * Runs the marked code blocks of the docs against a local fleet on other ports, and checks that they print the text
- * after each `→`, in order.
+ * Follows the README's quick start, from `npm start` to Ctrl-C. In between, it runs the marked code blocks of all docs
+ * against that fleet, and checks that they print the text after each `→`, in order.
  *
  * A block under `<!-- runs as printed -->` is a complete `sh`, `js` or `python` program. A `js` block under
  * `<!-- runs with a client -->` is a fragment that gets a connected client named `cache`, with an empty cache.
@@ -9,10 +9,12 @@ import { execFile } from 'node:child_process'
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { basename, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { test } from 'tap'
+import t, { type Test, test } from 'tap'
+import { isFree } from '#support/free-ports.js'
 import { plainNode } from '#support/plain-node.js'
+import { requirePrograms } from '#support/programs.js'
 import { patienceMs } from '#support/until.js'
-import { startFleet } from '../cli/ringhold.ts'
+import { npmStart } from './npm-start.ts'
 
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../../..')
@@ -51,33 +53,66 @@ function commandFor(language: string, code: string, file: string): string[] {
   return ['-u', 'NODE_OPTIONS', 'bash', '-c', `${untilFailure}${code}`]
 }
 
+requirePrograms('curl', 'python3', 'redis-cli')
+const readme = (await readFile(join(root, 'README.md'), 'utf8')).replace(/\s+/g, ' ')
+const fleet = await npmStart(t)
+// A program in this folder resolves the SDK in the same way as an application that has installed it.
+const folder = join(root, 'test/dist/examples')
+await mkdir(folder, { recursive: true })
+t.teardown(() => rm(folder, { recursive: true, force: true }))
+
+async function check(t: Test, { page, language, text }: Example): Promise<void> {
+  const code = fleet.moved(text)
+  const program = join(folder, 'example.mjs')
+  await writeFile(program, code)
+  const options = { cwd: root, env: fleet.env, timeout: patienceMs }
+  const { stdout } = await run('env', commandFor(language, code, program), options)
+  let at = 0
+  for (const [, expected = ''] of text.matchAll(/→ (.+)/g)) {
+    const found = stdout.indexOf(expected, at)
+    t.ok(found >= 0, `${page}: ${expected}`, found < 0 ? { stdout } : {})
+    if (found >= 0) at = found + expected.length
+  }
+}
+
+/** Returns the ports of the nodes that `npm start` has listed. */
+function clientPorts(): number[] {
+  return [...fleet.output().matchAll(/^node-\d+ .*?127\.0\.0\.1:(\d+)/gm)].map(([, port]) => Number(port))
+}
+
+test("`npm start` starts five nodes on the README's ports, and prints the address of their console", async (t) => {
+  t.match(readme, '```sh npm ci && npm start ```')
+  const redisPorts = /^Redis protocol: ports (.+)/m.exec(fleet.output())?.[1]?.split(', ') ?? []
+  t.strictSame([clientPorts().length, redisPorts.length], [5, 5])
+  t.strictSame(
+    readme.match(/ports \d+ to \d+/g)?.map(fleet.moved),
+    [clientPorts(), redisPorts].map((ports) => `ports ${ports[0]} to ${ports.at(-1)}`),
+  )
+  const page = await fetch(/^Console: (\S+)/m.exec(fleet.output())?.[1] ?? '')
+  t.match(await page.text(), /<title>.*Ringhold/)
+})
+
+test("the README's commands for curl and redis-cli and its SDK example run as printed", async (t) => {
+  const examples = await examplesOf('README.md')
+  t.match(examples, [{ text: /^curl .*→/s }, { text: /^import .*→/s }])
+  const [redisCli] = /(?<=`)redis-cli [^`]+/.exec(readme) ?? []
+  examples.push({ page: 'README.md', language: 'sh', text: `${redisCli} # → hello` })
+  for (const example of examples) await check(t, example)
+})
+
 test('the examples in the docs run as printed', { timeout: 5 * patienceMs }, async (t) => {
   const ofPackages = ['sdk', 'services/cache-node', 'cli'].map((folder) => `${folder}/README.md`)
   const files = await readdir(join(root, 'docs'), { recursive: true })
   const pages = files.flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : []))
-  const examples = (await Promise.all(['README.md', ...ofPackages, ...pages].map(examplesOf))).flat()
+  const examples = (await Promise.all([...ofPackages, ...pages].map(examplesOf))).flat()
   t.ok(examples.length > 5, 'there are examples')
   const client = 'examples/http-client.py'
   examples.push({ page: client, language: 'python', text: await readFile(join(root, client), 'utf8') })
-  const fleet = await startFleet(t)
-  const port = Number(new URL(fleet.node('node-1').url).port)
-  const env = { ...process.env, RINGHOLD_STATE_DIR: fleet.folder, NO_COLOR: '1' }
-  // A program in this folder resolves the SDK in the same way as an application that has installed it.
-  const folder = join(root, 'test/dist/examples')
-  await mkdir(folder, { recursive: true })
-  t.teardown(() => rm(folder, { recursive: true, force: true }))
+  for (const example of examples) await check(t, example)
+})
 
-  for (const { page, language, text } of examples) {
-    const here = text.replace(/127\.0\.0\.1:700(\d)/g, (_, digit) => `127.0.0.1:${port + Number(digit) - 1}`)
-    const program = join(folder, 'example.mjs')
-    await writeFile(program, here)
-    const words = commandFor(language, here, program)
-    const { stdout } = await run('env', words, { cwd: root, env, timeout: patienceMs })
-    let at = 0
-    for (const [, expected = ''] of text.matchAll(/→ (.+)/g)) {
-      const found = stdout.indexOf(expected, at)
-      t.ok(found >= 0, `${page}: ${expected}`, found < 0 ? { stdout } : {})
-      at = Math.max(at, found)
-    }
-  }
+test('Ctrl-C stops the nodes of `npm start`', async (t) => {
+  await fleet.interrupt()
+  t.match(fleet.output(), 'All nodes stopped.')
+  t.strictSame(await Promise.all(clientPorts().map(isFree)), Array(5).fill(true))
 })

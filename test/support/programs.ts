@@ -1,0 +1,22 @@
+/** Checks for the programs that tests need and do not install. A missing program fails a test, and never skips it. */
+import { spawnSync } from 'node:child_process'
+
+/** For each program, its Debian package and the arguments with which it exits at once. */
+const programs = {
+  curl: ['curl', '--version'],
+  haproxy: ['haproxy', '-v'],
+  nginx: ['nginx-light', '-v'],
+  python3: ['python3-venv', '-c', 'import ensurepip, venv'],
+  'redis-benchmark': ['redis-tools', '--version'],
+  'redis-cli': ['redis-tools', '--version'],
+  'redis-server': ['redis-server', '--version'],
+} as const
+
+/** Throws an error that names the package to install, unless all of the programs run. */
+export function requirePrograms(...names: readonly (keyof typeof programs)[]): void {
+  for (const name of names) {
+    const [debianPackage, ...args] = programs[name]
+    if (spawnSync(name, args, { stdio: 'ignore' }).status === 0) continue
+    throw new Error(`this test needs ${name}; install it, on Debian with: apt-get install ${debianPackage}`)
+  }
+}
