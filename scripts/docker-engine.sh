@@ -87,15 +87,10 @@ make_base_image() {
 
 # Installs Node.js from its npm package, and copies the host's npm.
 install_node() {
-  local root=$1 arch modules=/usr/local/lib/node_modules
-  case $(uname -m) in
-    x86_64) arch=x64 ;;
-    aarch64) arch=arm64 ;;
-    *) give_up "no Node for $(uname -m)" ;;
-  esac
-  mkdir -p "$work/node" "$root$modules"
-  (cd "$work/node" && npm pack --silent "node-linux-$arch@24" >/dev/null && tar -xzf ./*.tgz)
-  install -m 755 "$work/node/package/bin/node" "$root/usr/local/bin/node"
+  local root=$1 node modules=/usr/local/lib/node_modules
+  node=$(node "$(dirname "$0")/image-node.js") || give_up "no Node for $(uname -m)"
+  mkdir -p "$root$modules"
+  install -m 755 "$node" "$root/usr/local/bin/node"
   cp -R "$(npm root --global)/npm" "$root$modules/"
   ln -s "$modules/npm/bin/npm-cli.js" "$root/usr/local/bin/npm"
   ln -s "$modules/npm/bin/npx-cli.js" "$root/usr/local/bin/npx"

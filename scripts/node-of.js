@@ -3,16 +3,17 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { nodePackage, nodeVersion } from './program-versions.js'
 
 /** Returns the path of the `node` binary for a major version, installing it first if necessary. */
 export function nodeOf(major) {
-  const name = `node-${process.platform}-${process.arch}`
+  const version = nodeVersion(major)
   const caches = process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache')
-  const folder = join(caches, 'ringhold-nodes', major)
-  const node = join(folder, 'node_modules', name, 'bin/node')
+  const folder = join(caches, 'ringhold-nodes', version)
+  const node = join(folder, 'node_modules', nodePackage, 'bin/node')
   if (existsSync(node)) return node
-  const options = ['--prefix', folder, '--no-save', '--no-audit', '--no-fund']
-  spawnSync('npm', ['install', ...options, `${name}@${major}`], { stdio: ['ignore', process.stderr, 'inherit'] })
+  const args = ['install', '--prefix', folder, '--no-save', '--no-audit', '--no-fund', `${nodePackage}@${version}`]
+  spawnSync('npm', args, { stdio: ['ignore', process.stderr, 'inherit'] })
   if (existsSync(node)) return node
-  throw new Error(`could not install Node.js ${major} from the npm package ${name}`)
+  throw new Error(`could not install Node.js ${version} from the npm package ${nodePackage}`)
 }

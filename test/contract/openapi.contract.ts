@@ -10,6 +10,8 @@ import { test } from 'tap'
 import { lineOf } from '#node/auth/token-list.js'
 import { Ringhold } from '#sdk/index.js'
 import { addNode, agree, settle } from '../integration/in-process-fleet.ts'
+import { pipInstall } from '../lockfiles/install.ts'
+import { seed } from '../seed.ts'
 
 const sources = resolve(import.meta.dirname, '../../contract')
 const token = 'the-access-token-of-this-test'
@@ -31,8 +33,7 @@ test('outside tools can use a fleet through its OpenAPI document', async (t) => 
         error ? reject(new Error(`${error.message}\n${stdout}`)) : resolve(stdout + stderr),
       )
     })
-  await run('python3', '-m', 'venv', 'venv')
-  await run('pip', 'install', '--quiet', '--no-compile', '--no-deps', '-r', join(sources, 'requirements.txt'))
+  await pipInstall('contract', folder)
 
   const tokens = join(folder, 'tokens')
   writeFileSync(tokens, lineOf('test', token, ['admin']))
@@ -70,7 +71,7 @@ test('outside tools can use a fleet through its OpenAPI document', async (t) => 
     const report = await run(
       'schemathesis',
       ...['run', document, '--header', `Authorization: Bearer ${token}`, '--checks', checks.join()],
-      ...['--phases', 'coverage,fuzzing', '--max-examples', '10', '--seed', '1'],
+      ...['--phases', 'coverage,fuzzing', '--max-examples', '10', '--seed', `${seed}`],
       ...['--suppress-health-check', 'all', '--request-timeout', '60', '--no-shrink'],
       // Event streams never end. test/node/http/openapi.test.ts checks their replies.
       ...['streamEvents', 'subscribe', 'subscribeMany'].flatMap((id) => ['--exclude-operation-id', id]),

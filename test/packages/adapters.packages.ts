@@ -1,22 +1,35 @@
 /** Tests the SDK's adapters with the real libraries that they integrate with, and compiles the manual's examples. */
-import { readdirSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { test } from 'tap'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t, { test } from 'tap'
+import { root } from '../lockfiles/projects.ts'
 import { releasedBuild, releases } from '../long/released-build.ts'
-import { FreshFolder } from './fresh-folder.ts'
+import { FreshFolder, printedBy } from './fresh-folder.ts'
 
-const root = resolve(import.meta.dirname, '../../..')
 /** The pages whose JavaScript is for browsers or other clients. */
 const withoutSdk = ['http-api.md', 'redis-clients.md']
 
-test("the adapters pass the libraries' own test suites, and the manual's examples compile", async (t) => {
-  process.env.RELEASED_SDK = join(await releasedBuild(releases.withPubSub), 'sdk/dist')
-  const folder = await FreshFolder.with(t, 'test/packages/adapters', '@ringhold/cache-node')
-  for (const suite of ['vitest run --testTimeout=60000 --no-file-parallelism', 'node bentocache.js']) {
-    const output = await folder.run(suite)
+const folder = await FreshFolder.with(t, 'adapters')
+
+test("the README names the SDK's tarball, and its example runs where that is installed", async (t) => {
+  const readme = readFileSync(join(root, 'README.md'), 'utf8')
+  t.equal(/^npm install \.\/(\S+)/m.exec(readme)?.[1], folder.sdk)
+  const [, example = ''] = /`node example\.mjs`.*?```js\n(.*?)```/s.exec(readme) ?? []
+  t.match(example, '→')
+  writeFileSync(join(folder.path, 'example.mjs'), example.replace(/http:\/\/127\.0\.0\.1:\d+/g, folder.node))
+  t.equal(await folder.run('node example.mjs'), printedBy(example))
+})
+
+test("the adapters pass the libraries' own test suites", async (t) => {
+  const variables = { RELEASED_SDK: join(await releasedBuild(releases.previous), 'sdk/dist') }
+  for (const suite of ['vitest run', 'node bentocache.js']) {
+    const output = await folder.run(suite, variables)
     t.match(output, /passed/i, suite)
-    t.notMatch(output, /failed/i, suite)
+    t.notMatch(output, /failed|skipped/i, suite)
   }
+})
+
+test("the manual's examples compile", async (t) => {
   const manual = readdirSync(join(root, 'docs')).filter((name) => name.endsWith('.md') && !withoutSdk.includes(name))
   const pages = ['README.md', 'sdk/README.md', ...manual.map((name) => `docs/${name}`)]
   t.match(await folder.run(`node snippets.js ${root} ${pages.join(' ')}`), /^\d\d+ snippets compile\n$/)

@@ -32,7 +32,7 @@ const rows: Record<string, readonly string[]> = {
 }
 
 test('the SDK loads everywhere', async (t) => {
-  const folder = await FreshFolder.with(t, 'test/packages/consumers')
+  const folder = await FreshFolder.with(t, 'consumers')
   for (const [name, commands] of Object.entries(rows)) {
     const outputs: string[] = []
     for (const command of commands) outputs.push(await folder.run(command))
@@ -40,5 +40,8 @@ test('the SDK loads everywhere', async (t) => {
   }
   t.match(await folder.run('jest'), /1 passed/, 'Jest with its default configuration')
   t.match(await folder.run('publint node_modules/@ringhold/sdk --strict'), /All good/, 'publint')
-  t.notMatch(await folder.run(`attw ${folder.sdk}`), /❌|🐛|⚠️|error/i, 'are the types wrong')
+  // attw cannot see the default exports in esbuild's CommonJS output, so the test loads them instead.
+  const report = await folder.run(`attw ${folder.sdk} --ignore-rules false-export-default`)
+  t.notMatch(report, /❌|🐛|⚠️|error/i, 'are the types wrong')
+  t.equal(await folder.run('node defaults.cjs'), './unstorage function\n./fastify function\n', 'the default exports')
 })

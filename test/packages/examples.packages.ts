@@ -17,7 +17,7 @@ async function nodeWith(module: string): Promise<string> {
 }
 
 test('every example prints the output that its comments show', async (t) => {
-  const folder = await FreshFolder.with(t, 'examples', '@ringhold/cache-node')
+  const folder = await FreshFolder.with(t, 'examples')
   const examples = (await readdir(folder.path)).filter((file) => file.endsWith('.js'))
   t.ok(examples.length > 5, 'the examples were found')
   for (const file of examples) {
@@ -32,7 +32,7 @@ test('every example prints the output that its comments show', async (t) => {
 })
 
 test('two NestJS instances share cached responses and invalidations', async (t) => {
-  const folder = await FreshFolder.with(t, 'examples/nest')
+  const folder = await FreshFolder.with(t, 'nest')
   t.equal(await folder.run('tsc'), '', 'the example compiles')
   const text = await readFile(join(folder.path, 'src/two-instances.ts'), 'utf8')
   t.equal(await folder.run('node dist/two-instances.js'), printedBy(text), 'two-instances.js')

@@ -5,13 +5,14 @@
 import { execFile } from 'node:child_process'
 import { cp, mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { basename, join, resolve } from 'node:path'
-import { promisify } from 'node:util'
+import { join, resolve } from 'node:path'
+import { stripVTControlCharacters } from 'node:util'
 import type { Test } from 'tap'
 import { patienceMs } from '#support/until.js'
+import { npmInstall } from '../lockfiles/install.ts'
+import { type NpmProjectName, npmProjects, root } from '../lockfiles/projects.ts'
 import { RunningFleet } from '../release/running-fleet.ts'
-
-const root = resolve(import.meta.dirname, '../../..')
+import { seed } from '../seed.ts'
 
 export class FreshFolder {
   readonly path: string
@@ -27,33 +28,33 @@ export class FreshFolder {
   }
 
   /**
-   * Copies a repository folder to a temporary directory, installs the SDK and any other named Ringhold packages there,
-   * and starts a fleet.
+   * Copies a project to a temporary directory, installs its libraries and its Ringhold packages there, and starts a
+   * fleet. It changes no file of the checkout, so other tests can run meanwhile.
    */
-  static async with(t: Test, files: string, ...others: readonly string[]): Promise<FreshFolder> {
-    const path = await mkdtemp(join(tmpdir(), `ringhold-${basename(files)}-`))
+  static async with(t: Test, project: NpmProjectName): Promise<FreshFolder> {
+    const { folder, workspaces } = npmProjects[project]
+    const path = await mkdtemp(join(tmpdir(), `ringhold-${project}-`))
     t.teardown(() => rm(path, { recursive: true, force: true }))
-    await cp(join(root, files), path, { recursive: true, filter: (file) => !file.endsWith('node_modules') })
-    const workspaces = ['@ringhold/sdk', ...others].flatMap((name) => ['--workspace', name])
+    // A user who has tried the examples leaves these in their folder.
+    const filter = (file: string) => !/(node_modules|package-lock\.json|\.tgz)$/.test(file)
+    await cp(join(root, folder), path, { recursive: true, filter })
+    const selection = workspaces.flatMap((workspace) => ['--workspace', workspace])
     // The test run has built the packages, and installed.packages.ts checks their `prepack` scripts.
-    await unhooked('npm', ['pack', '--ignore-scripts', ...workspaces, '--pack-destination', path], root)
+    await unhooked('npm', ['pack', '--ignore-scripts', ...selection, '--pack-destination', path], root)
     const packed = (await readdir(path)).filter((file) => file.endsWith('.tgz'))
     const sdk = packed.find((file) => file.includes('sdk')) as string
-    const options = ['--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline']
-    await unhooked('npm', ['install', ...options, ...packed.map((file) => `./${file}`)], path)
+    await npmInstall(project, path, ['--ignore-scripts', ...packed.map((file) => `./${file}`)])
     const fleet = await RunningFleet.start(join(root, 'cli/dist/main.js'))
     t.teardown(() => fleet.stop())
     const { nodes: [node] = [] } = await fleet.until('ready')
     return new FreshFolder(path, sdk, node?.url ?? '')
   }
 
-  /** Runs a command in the folder with `NODES` set to the fleet. Returns its stdout and stderr, even if it fails. */
-  async run(command: string): Promise<string> {
+  /** Runs a command in the folder, with `NODES` and `SEED` set. Returns its stdout and stderr, or rejects with them. */
+  run(command: string, variables: Readonly<Record<string, string>> = {}): Promise<string> {
     const [program = '', ...args] = command.split(' ')
     const file = program === 'node' ? process.execPath : resolve(this.path, 'node_modules/.bin', program)
-    const ended = unhooked(file, args, this.path, { NODES: this.node })
-    const { stdout, stderr } = await ended.catch((error) => error as { stdout: string; stderr: string })
-    return stdout + stderr
+    return unhooked(file, args, this.path, { NODES: this.node, SEED: `${seed}`, ...variables })
   }
 }
 
@@ -63,7 +64,11 @@ export function printedBy(text: string): string {
 }
 
 /** Runs a program without tap's loader hooks, which break the TypeScript compiler and add their own output. */
-function unhooked(program: string, args: readonly string[], cwd: string, variables: Record<string, string> = {}) {
-  const env = { ...process.env, ...variables }
-  return promisify(execFile)('env', ['-u', 'NODE_OPTIONS', program, ...args], { cwd, env, timeout: patienceMs * 5 })
+function unhooked(program: string, args: readonly string[], cwd: string, variables = {}): Promise<string> {
+  const options = { cwd, env: { ...process.env, ...variables }, timeout: patienceMs * 5 }
+  return new Promise((resolve, reject) => {
+    execFile('env', ['-u', 'NODE_OPTIONS', program, ...args], options, (error, stdout, stderr) =>
+      error ? reject(new Error(`${error.message}\n${stdout}`)) : resolve(stripVTControlCharacters(stdout + stderr)),
+    )
+  })
 }

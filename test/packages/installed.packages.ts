@@ -6,35 +6,30 @@ import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { type Test, test } from 'tap'
+import { installerEnv, npmInstall } from '../lockfiles/install.ts'
 import { RunningFleet } from '../release/running-fleet.ts'
 
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../../..')
 const names = ['@ringhold/sdk', '@ringhold/cache-node', '@ringhold/cli']
 
-/** Creates an empty npm project in a temporary directory. */
+/** Creates a temporary directory. */
 async function emptyFolder(t: Test): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'ringhold-packages-'))
   t.teardown(() => rm(folder, { recursive: true, force: true }))
-  await writeFile(join(folder, 'package.json'), '{ "private": true }')
   return folder
 }
 
-/**
- * Installs packages in a folder, and fails if a dependency does not support this version of Node.js. NODE_OPTIONS is
- * unset because tap's loader hooks break the TypeScript compiler.
- */
-async function install(folder: string, packages: readonly string[]): Promise<void> {
-  const options = ['--no-audit', '--no-fund', '--prefer-offline', '--engine-strict']
-  await run('env', ['-u', 'NODE_OPTIONS', 'npm', 'install', ...options, ...packages], { cwd: folder })
+/** Installs packages in a folder, and fails if a dependency does not support this version of Node.js. */
+function install(folder: string, packages: readonly string[]): Promise<void> {
+  return npmInstall('installed', folder, ['--engine-strict', ...packages])
 }
 
 /** Builds and packs the Ringhold packages, installs them in an empty project and returns its path. */
 async function installed(t: Test): Promise<string> {
   const folder = await emptyFolder(t)
   const workspaces = names.flatMap((name) => ['--workspace', name])
-  const pack = ['-u', 'NODE_OPTIONS', 'npm', 'pack', ...workspaces, '--pack-destination', folder]
-  await run('env', pack, { cwd: root })
+  await run('npm', ['pack', ...workspaces, '--pack-destination', folder], { cwd: root, env: installerEnv })
   const packed = (await readdir(folder)).filter((file) => file.endsWith('.tgz')).map((file) => `./${file}`)
   t.equal(packed.length, names.length)
   await install(folder, packed)

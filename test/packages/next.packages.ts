@@ -98,8 +98,8 @@ async function deploy(t: Test, folder: FreshFolder) {
 const polling = { everyMs: 50, withinMs: 30_000 }
 
 test("a Next.js application responds alike with the fleet and with Next.js's own cache", async (t) => {
-  const folder = await FreshFolder.with(t, 'test/packages/next')
-  const filter = (path: string) => !/(node_modules|package\.json)$/.test(path)
+  const folder = await FreshFolder.with(t, 'next')
+  const filter = (path: string) => !/(node_modules|package(-lock)?\.json)$/.test(path)
   await cp(resolve(import.meta.dirname, '../../../examples/next'), folder.path, { recursive: true, filter })
   const client = await Ringhold.connect({ nodes: folder.node })
   t.teardown(() => client.close())

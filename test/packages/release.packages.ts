@@ -10,15 +10,15 @@ import { test } from 'tap'
 import { freePorts } from '#support/free-ports.js'
 import { startProcess } from '#support/node-process.js'
 import { patienceMs, until } from '#support/until.js'
+import { checkLocked, installerEnv, writeNpmProject } from '../lockfiles/install.ts'
 
 const root = resolve(import.meta.dirname, '../../..')
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string }
 const guide = readFileSync(join(root, 'docs/production.md'), 'utf8')
 
-/** Runs shell commands until one fails, and returns their stdout. tap's loader hooks would break the compiler. */
+/** Runs shell commands until one fails, and returns their stdout. */
 async function run(commands: string, cwd: string): Promise<string> {
-  const options = { cwd, env: { ...process.env, NODE_OPTIONS: '', npm_config_prefer_offline: 'true' } }
-  return (await promisify(execFile)('bash', ['-ec', commands], options)).stdout
+  return (await promisify(execFile)('bash', ['-ec', commands], { cwd, env: installerEnv })).stdout
 }
 
 /** Returns the guide's code block that contains a text, with its system paths moved below `prefix`. */
@@ -64,7 +64,11 @@ test('a release', { timeout: 10 * patienceMs }, async (t) => {
   })
 
   await t.test('runs as the unit describes, with TLS and access tokens for Redis clients and the CLI', async (t) => {
-    await run(`umask 077\n${install}`, release)
+    // The guide's `npm install` finds the lockfile in its target folder.
+    writeNpmProject('installed', prefix)
+    const locked = `npm() { mkdir -p "$target" && cp '${prefix}'/package*.json "$target" && command npm "$@"; }`
+    await run(`umask 077\n${locked}\n${install}`, release)
+    checkLocked('installed', join(prefix, 'opt/ringhold', basename(release)))
     t.equal(
       await run('find opt/ringhold ! -perm -o=r -print -quit', prefix),
       '',

@@ -1,10 +1,12 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { test } from 'tap'
+import { requirePrograms } from '#support/programs.js'
 import { RedisClient } from '../node/resp/redis-client.ts'
 import { replicated, startNodes } from './servers.ts'
 
 test('redis-cli --memkeys and --bigkeys find the largest keys of the fleet through every node', async (t) => {
+  requirePrograms('redis-cli')
   const nodes = await startNodes(t, 2)
   await replicated(nodes)
   const strings = Array.from({ length: 300 }, (_, at) => ['SET', `k${at}`, 'x'.repeat(4 * at)])

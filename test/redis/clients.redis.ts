@@ -8,8 +8,10 @@ import { promisify } from 'node:util'
 import t, { type Test, test } from 'tap'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { lineOf } from '#node/auth/token-list.js'
+import { requirePrograms } from '#support/programs.js'
 import { patienceMs } from '#support/until.js'
 import { startFleet, stateFolder } from '../cli/ringhold.ts'
+import { npmInstall, pipInstall } from '../lockfiles/install.ts'
 import { checkLimits, type Limiter, limit, type Outcome, tokenBucket } from './limiters.ts'
 import { type RespNode, replicated, startNodes, startRedis } from './servers.ts'
 
@@ -26,15 +28,11 @@ async function run(...words: readonly string[]): Promise<string> {
   return stdout + stderr
 }
 
-async function installPythonLibraries(): Promise<void> {
-  await run('python3', '-m', 'venv', 'venv')
-  await run('venv/bin/pip', 'install', '--no-compile', '--requirement', 'requirements.txt')
-}
-
+requirePrograms('redis-cli', 'redis-benchmark')
 await cp(resolve(import.meta.dirname, '../../redis/clients'), folder, { recursive: true })
 await Promise.all([
-  run('npm', 'install', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'),
-  installPythonLibraries(),
+  npmInstall('redis-clients', folder, ['--ignore-scripts']),
+  pipInstall('redis-clients', folder),
   makeCertificates(folder, [['node']]),
   writeFile(tokens, lineOf('shop', token, ['admin'])),
 ])

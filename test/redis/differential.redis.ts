@@ -1,6 +1,6 @@
 /**
  * Compares three nodes with a real Redis on random command sequences. `RESP_RUNS` sets the number of sequences for each
- * mode, `RESP_SEED` their seed, and `REDIS_SERVER` the program to compare with.
+ * mode, `SEED` their seed, and `REDIS_SERVER` the program to compare with.
  */
 import { deepStrictEqual } from 'node:assert'
 import { Ringhold } from '@ringhold/sdk'
@@ -8,6 +8,7 @@ import fc from 'fast-check'
 import t, { type Test, test } from 'tap'
 import { type Command, Connection, itemsOf } from '#support/resp-connection.js'
 import { until } from '#support/until.js'
+import { seed } from '../seed.ts'
 import { Comparison } from './comparison.ts'
 import {
   batch,
@@ -25,7 +26,6 @@ import { type RespNode, replicated, startNodes, startRedis } from './servers.ts'
 import { byCommands, byHttp, bySdk, keyedCall } from './typed-calls.ts'
 
 const runs = Number(process.env.RESP_RUNS ?? 25)
-const seed = Number(process.env.RESP_SEED ?? 1)
 const shrinkMs = 30_000
 
 const [redis, nodes] = await Promise.all([startRedis(t), startNodes(t, 3)])

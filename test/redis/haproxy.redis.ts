@@ -1,14 +1,15 @@
 /** Runs deploy/haproxy.cfg in front of real nodes, which freeze, crash and leave. */
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import t, { type Test, test } from 'tap'
+import { type Test, test } from 'tap'
 import { lineOf } from '#node/auth/token-list.js'
 import type { Unreadiness } from '#node/observability/health.js'
 import { freePorts } from '#support/free-ports.js'
+import { requirePrograms } from '#support/programs.js'
 import { Connection, type Reply } from '#support/resp-connection.js'
 import { until } from '#support/until.js'
 import { stateFolder } from '../cli/ringhold.ts'
@@ -65,11 +66,9 @@ class User {
   }
 }
 
-const isInstalled = spawnSync('haproxy', ['-v']).status === 0
-if (!isInstalled) t.comment('skipped: the tests of deploy/haproxy.cfg, because haproxy is not installed')
-const options = { skip: !isInstalled && 'haproxy is not installed' }
+requirePrograms('haproxy')
 
-test('users behind HAProxy keep their sessions when one node freezes, and another is killed', options, async (t) => {
+test('users behind HAProxy keep their sessions when one node freezes, and another is killed', async (t) => {
   const nodes = await startNodes(t, 3)
   await replicated(nodes)
   const { port, reaches } = await startHaproxy(
@@ -121,68 +120,60 @@ test('users behind HAProxy keep their sessions when one node freezes, and anothe
   await commonNode()
 })
 
-test(
-  'different hosts use different nodes, and move on when theirs leaves or refuses connections',
-  options,
-  async (t) => {
-    const node = await addNode(t, [], 'n1')
-    let leaving = -1
-    const listeners = await Promise.all(
-      [0, 1, 2].map((at) => listenerOn(t, node, { unreadiness: () => (at === leaving ? 'leaving' : undefined) })),
-    )
-    const ports = listeners.map(({ port }) => port as number)
-    /** Opens a connection that stays open, and returns the index of its node. */
-    const connectThrough = async (port: number): Promise<number> => {
-      const connection = await Connection.open(port)
-      t.teardown(() => connection.close())
-      return ports.indexOf(Number(/tcp_port:(\d+)/.exec(String(await connection.send('INFO', 'server')))?.[1]))
-    }
-    const startHost = async () => {
-      const proxy = await startHaproxy(t, ports)
-      await proxy.reaches(1, 'UP', 'L7OK')
-      return { ...proxy, home: await connectThrough(proxy.port) }
-    }
-    const { port, reaches, home } = await startHost()
-    await until(async () => (await startHost()).home !== home, 'another host uses another node')
-
-    leaving = home
-    await reaches(home + 1, 'NOLB', 'L7OKC')
-    const next = await connectThrough(port)
-    t.not(next, home)
-    leaving = -1
-    await reaches(home + 1, 'UP', 'L7OK')
-    t.equal(await connectThrough(port), next, 'the host stays when its first node returns')
-    await listeners[next]?.close(0)
-    t.not(await connectThrough(port), next, 'a connection succeeds before a check has failed')
-  },
-)
-
-test(
-  'HAProxy checks with its access token, drains a leaving node, and disconnects a fenced one',
-  options,
-  async (t) => {
-    const tokens = join(stateFolder(t), 'tokens')
-    writeFileSync(
-      tokens,
-      [lineOf('haproxy', 'token-of-haproxy', []), lineOf('shop', 'token-of-shop', ['read'])].join('\n'),
-    )
-    let state: Unreadiness
-    const listener = await listenerOn(t, await addNode(t, [], 'n1', { tokens }), { unreadiness: () => state })
-    const ports = [listener.port as number, ...(await freePorts(2))]
-    await (await startHaproxy(t, ports)).reaches(1, 'DOWN', 'L7RSP')
-    const { port, reaches } = await startHaproxy(t, ports, { RINGHOLD_TOKEN: 'token-of-haproxy' })
-    await Promise.all([reaches(1, 'UP', 'L7OK'), reaches(2, 'DOWN', 'L4CON'), reaches(3, 'DOWN', 'L4CON')])
+test('different hosts use different nodes, and move on when theirs leaves or refuses connections', async (t) => {
+  const node = await addNode(t, [], 'n1')
+  let leaving = -1
+  const listeners = await Promise.all(
+    [0, 1, 2].map((at) => listenerOn(t, node, { unreadiness: () => (at === leaving ? 'leaving' : undefined) })),
+  )
+  const ports = listeners.map(({ port }) => port as number)
+  /** Opens a connection that stays open, and returns the index of its node. */
+  const connectThrough = async (port: number): Promise<number> => {
     const connection = await Connection.open(port)
     t.teardown(() => connection.close())
-    t.equal(await connection.send('AUTH', 'token-of-shop'), '+OK')
+    return ports.indexOf(Number(/tcp_port:(\d+)/.exec(String(await connection.send('INFO', 'server')))?.[1]))
+  }
+  const startHost = async () => {
+    const proxy = await startHaproxy(t, ports)
+    await proxy.reaches(1, 'UP', 'L7OK')
+    return { ...proxy, home: await connectThrough(proxy.port) }
+  }
+  const { port, reaches, home } = await startHost()
+  await until(async () => (await startHost()).home !== home, 'another host uses another node')
 
-    state = 'leaving'
-    await reaches(1, 'NOLB', 'L7OKC')
-    t.equal(await connection.send('GET', 'absent'), 'null$')
-    await t.rejects((await Connection.open(port)).send('PING'), /closed/, 'no other node takes a new client')
+  leaving = home
+  await reaches(home + 1, 'NOLB', 'L7OKC')
+  const next = await connectThrough(port)
+  t.not(next, home)
+  leaving = -1
+  await reaches(home + 1, 'UP', 'L7OK')
+  t.equal(await connectThrough(port), next, 'the host stays when its first node returns')
+  await listeners[next]?.close(0)
+  t.not(await connectThrough(port), next, 'a connection succeeds before a check has failed')
+})
 
-    state = 'fenced'
-    await reaches(1, 'DOWN', 'L7RSP')
-    await t.rejects(connection.send('GET', 'absent'), /closed/)
-  },
-)
+test('HAProxy checks with its access token, drains a leaving node, and disconnects a fenced one', async (t) => {
+  const tokens = join(stateFolder(t), 'tokens')
+  writeFileSync(
+    tokens,
+    [lineOf('haproxy', 'token-of-haproxy', []), lineOf('shop', 'token-of-shop', ['read'])].join('\n'),
+  )
+  let state: Unreadiness
+  const listener = await listenerOn(t, await addNode(t, [], 'n1', { tokens }), { unreadiness: () => state })
+  const ports = [listener.port as number, ...(await freePorts(2))]
+  await (await startHaproxy(t, ports)).reaches(1, 'DOWN', 'L7RSP')
+  const { port, reaches } = await startHaproxy(t, ports, { RINGHOLD_TOKEN: 'token-of-haproxy' })
+  await Promise.all([reaches(1, 'UP', 'L7OK'), reaches(2, 'DOWN', 'L4CON'), reaches(3, 'DOWN', 'L4CON')])
+  const connection = await Connection.open(port)
+  t.teardown(() => connection.close())
+  t.equal(await connection.send('AUTH', 'token-of-shop'), '+OK')
+
+  state = 'leaving'
+  await reaches(1, 'NOLB', 'L7OKC')
+  t.equal(await connection.send('GET', 'absent'), 'null$')
+  await t.rejects((await Connection.open(port)).send('PING'), /closed/, 'no other node takes a new client')
+
+  state = 'fenced'
+  await reaches(1, 'DOWN', 'L7RSP')
+  await t.rejects(connection.send('GET', 'absent'), /closed/)
+})

@@ -1,14 +1,15 @@
 /** Runs the SDK through a real nginx and a real HAProxy as its only address, while the nodes restart and crash. */
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import t, { type Test, test } from 'tap'
+import { type Test, test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { startProcess } from '#support/node-process.js'
+import { requirePrograms } from '#support/programs.js'
 import { until } from '#support/until.js'
 import { stateFolder } from '../cli/ringhold.ts'
 import { type RespNode, replicated } from './servers.ts'
@@ -107,11 +108,8 @@ class Users {
   }
 }
 
-const missing = ['nginx', 'haproxy'].filter((program) => spawnSync(program, ['-v']).status !== 0).join(' and ')
-if (missing) t.comment(`skipped: the SDK behind real proxies, for lack of ${missing}`)
-const options = { skip: missing !== '' && `needs ${missing}` }
-
-test('no call fails and counts are exact behind a proxy, during a rolling restart and a crash', options, async (t) => {
+test('no call fails and counts are exact behind a proxy, during a rolling restart and a crash', async (t) => {
+  requirePrograms('nginx', 'haproxy')
   // The nodes advertise an address at which the clients cannot reach them.
   const unreachable = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
   await once(unreachable, 'listening')

@@ -1,6 +1,6 @@
 /**
  * Compares three nodes with a real Redis on random pub/sub commands. `RESP_RUNS` sets the number of sequences for each
- * protocol version, and `RESP_SEED` their seed.
+ * protocol version, and `SEED` their seed.
  */
 import { deepStrictEqual } from 'node:assert'
 import fc from 'fast-check'
@@ -8,10 +8,10 @@ import t, { test } from 'tap'
 import { type Command, parse, type Reply } from '#support/resp-connection.js'
 import { until } from '#support/until.js'
 import { encoded, RedisClient } from '../node/resp/redis-client.ts'
+import { seed } from '../seed.ts'
 import { replicated, startNodes, startRedis } from './servers.ts'
 
 const numRuns = Number(process.env.RESP_RUNS ?? 40)
-const seed = Number(process.env.RESP_SEED ?? 1)
 
 const [redis, nodes] = await Promise.all([startRedis(t), startNodes(t, 3)])
 await replicated(nodes)

@@ -1,9 +1,12 @@
 /** Compares the replies to a corpus of scripts on three nodes and on a real Redis. */
-import { test } from 'tap'
+import t, { test } from 'tap'
 import { Connection, type Reply } from '#support/resp-connection.js'
 import { run } from '../node/operations/lua/run.ts'
 import { corpus, corpusArguments, numberArguments } from './script-corpus.ts'
 import { replicated, startNodes, startRedis } from './servers.ts'
+
+const [server, nodes] = await Promise.all([startRedis(t), startNodes(t, 3)])
+await replicated(nodes)
 
 /** Returns what later versions and Valkey have kept of a reply of Redis 7.0: the class of an error, and a number's value. */
 function essenceOf(source: string, reply: Reply): unknown {
@@ -12,9 +15,7 @@ function essenceOf(source: string, reply: Reply): unknown {
   return numberArguments.includes(source) ? Number(reply.slice(1)) : reply
 }
 
-test('scripts convert numbers, replies and errors as in Redis', { timeout: 120_000 }, async (t) => {
-  const [server, nodes] = await Promise.all([startRedis(t), startNodes(t, 3)])
-  await replicated(nodes)
+test('scripts convert numbers, replies and errors as in Redis', async (t) => {
   const redis = await Connection.open(server.port)
   const connections = await Promise.all(nodes.map(({ port }) => Connection.open(port)))
   for (const connection of [redis, ...connections]) t.teardown(() => connection.close())
@@ -40,9 +41,8 @@ test('scripts convert numbers, replies and errors as in Redis', { timeout: 120_0
 })
 
 test("every part of Redis' Lua either exists, or is counted when a script fails for lack of it", async (t) => {
-  const [server, [node]] = await Promise.all([startRedis(t), startNodes(t, 1)])
   const redis = await Connection.open(server.port)
-  const ours = await Connection.open(node?.port as number)
+  const ours = await Connection.open(nodes[0]?.port as number)
   for (const connection of [redis, ours]) t.teardown(() => connection.close())
   const listing = `local names = {}
     for name, value in pairs(_G) do

@@ -6,6 +6,7 @@ import { request } from 'undici'
 import type { CacheNode } from '#node/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { type NodeProcess, startProcess } from '#support/node-process.js'
+import { requirePrograms } from '#support/programs.js'
 import { until } from '#support/until.js'
 import { stateFolder } from '../cli/ringhold.ts'
 
@@ -16,6 +17,7 @@ export interface RedisProcess {
 
 /** Starts `redis-server`, or the program that `REDIS_SERVER` names, and resolves when it listens. */
 export async function startRedis(t: Test): Promise<RedisProcess> {
+  if (process.env.REDIS_SERVER === undefined) requirePrograms('redis-server')
   const [port = 0] = await freePorts(1)
   const flags = ['--port', `${port}`, '--bind', '127.0.0.1', '--save', '', '--databases', '32', '--dir', stateFolder(t)]
   const server = spawn(process.env.REDIS_SERVER ?? 'redis-server', flags, { stdio: ['ignore', 'pipe', 'inherit'] })

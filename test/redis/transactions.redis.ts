@@ -1,16 +1,16 @@
 /**
  * Compares three nodes with a real Redis on transactions of concurrent clients, which are connected to different nodes.
- * `RESP_RUNS`, `RESP_SEED` and `REDIS_SERVER` work as in the differential test.
+ * `RESP_RUNS`, `SEED` and `REDIS_SERVER` work as in the differential test.
  */
 import fc from 'fast-check'
 import t, { type Test, test } from 'tap'
 import { type Command, Connection, itemsOf, type Reply } from '#support/resp-connection.js'
+import { seed } from '../seed.ts'
 import { Comparison } from './comparison.ts'
 import { commandsOn, comparableOf, resolved } from './random-commands.ts'
 import { replicated, startNodes, startRedis } from './servers.ts'
 
 const runs = Number(process.env.RESP_RUNS ?? 25)
-const seed = Number(process.env.RESP_SEED ?? 1)
 const clientCount = 6
 /** The longest transaction that takes effect strictly in order. */
 const orderedCommandsMax = 32

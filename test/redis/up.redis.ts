@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { type Test, test } from 'tap'
+import { requirePrograms } from '#support/programs.js'
 import { guidedFleet } from '../cli/local-fleet/guided-fleet.ts'
 import { called, fleetPorts } from '../cli/ringhold.ts'
 
@@ -13,6 +14,7 @@ async function occupy(t: Test, port: number): Promise<void> {
 }
 
 test('the printed redis-cli command works with mutual TLS and access tokens, and on a substitute port', async (t) => {
+  requirePrograms('curl', 'redis-cli')
   const ports = await fleetPorts()
   const { respPort } = ports
   await occupy(t, respPort)

@@ -3,7 +3,7 @@ import { Ringhold } from '@ringhold/sdk'
 import { ringholdDriver } from '@ringhold/sdk/bentocache'
 import { registerCacheDriverTestSuite } from 'bentocache/test_suite'
 
-const client = new Ringhold({ nodes: process.env.NODES })
+const client = new Ringhold({ nodes: process.env.NODES, timeoutMs: 30_000 })
 const createDriver = (options) =>
   ringholdDriver({ cache: client.cache('bentocache') }).factory({ prefix: 'japa', ...options })
 

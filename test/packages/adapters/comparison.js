@@ -14,7 +14,7 @@ export const oddKeys = ['a', 'b', 'a:b', ':a', '*', 'a b', 'é😀', '%2F', '\0'
  * Checks that two subjects give the same results for random sequences of operations.
  *
  * `create` returns a new pair of subjects. `operations` maps each name to a function of a subject and some arguments,
- * followed by a generator for each argument. Set the variable SEED to try other sequences.
+ * followed by a generator for each argument. The variable SEED has the seed of test/seed.ts.
  */
 export async function compare(create, operations, numRuns = 15) {
   const steps = Object.entries(operations).map(([name, [, ...inputs]]) => fc.tuple(fc.constant(name), ...inputs))
@@ -27,5 +27,5 @@ export async function compare(create, operations, numRuns = 15) {
       expect(await run(adapter, ...args), name).toEqual(expected)
     }
   })
-  await fc.assert(property, { numRuns, seed: Number(process.env.SEED ?? 1), includeErrorInReport: true })
+  await fc.assert(property, { numRuns, seed: Number(process.env.SEED), includeErrorInReport: true })
 }

@@ -6,7 +6,7 @@ import { KeyvRinghold } from '@ringhold/sdk/keyv'
 import Keyv from 'keyv'
 import * as test from 'vitest'
 
-const client = new Ringhold({ nodes: process.env.NODES })
+const client = new Ringhold({ nodes: process.env.NODES, timeoutMs: 30_000 })
 test.afterAll(() => client.close())
 const store = () => new KeyvRinghold(client.cache('keyv'))
 suite(test, Keyv, store)

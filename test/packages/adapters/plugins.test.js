@@ -10,13 +10,13 @@ test('unstorage', async () => {
   const storage = createStorage()
   for (const base of ['pages', 'other']) storage.mount(base, ringholdDriver({ cache: emptyCache() }))
   await storage.setItem('pages:a:b', { text: 'hello' })
-  await storage.setItem('pages:c', 'text', { ttl: 50 })
+  await storage.setItem('pages:c', 'text', { ttl: 5_000 })
   await storage.setItemRaw('pages:raw', new Uint8Array([1, 2]))
   await storage.setItem('other:d', 5)
   expect(await storage.getItem('pages:a:b')).toEqual({ text: 'hello' })
   expect(await storage.getItem('pages:nothing')).toBe(null)
   expect(await storage.getItemRaw('pages:raw')).toEqual(new Uint8Array([1, 2]))
-  expect((await storage.getMeta('pages:c')).ttl).toBeGreaterThan(40)
+  expect((await storage.getMeta('pages:c')).ttl).toBeGreaterThan(4_000)
   expect(await storage.getItems(['pages:c', 'other:d'])).toEqual([
     { key: 'pages:c', value: 'text' },
     { key: 'other:d', value: 5 },
@@ -29,7 +29,7 @@ test('unstorage', async () => {
 })
 
 test('the unstorage driver can create its own client', async () => {
-  const storage = createStorage({ driver: ringholdDriver({ nodes, name: 'own' }) })
+  const storage = createStorage({ driver: ringholdDriver({ nodes, timeoutMs: 30_000, name: 'own' }) })
   await storage.setItem('a', 1)
   expect(await storage.getItem('a')).toBe(1)
   await storage.dispose()
@@ -37,7 +37,7 @@ test('the unstorage driver can create its own client', async () => {
 
 test('the Fastify plugin closes its client when the application closes', async () => {
   const app = Fastify()
-  app.register(ringholdPlugin, { nodes })
+  app.register(ringholdPlugin, { nodes, timeoutMs: 30_000 })
   app.get('/', async () => (await app.ringhold.increment('visits')).value)
   expect((await app.inject('/')).json()).toBe(1)
   await app.close()

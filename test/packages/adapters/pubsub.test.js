@@ -97,14 +97,14 @@ test('a `deleteMany` of 100,000 keys reaches the memory of the other processes',
   await expect.poll(() => all('get', 'product:7'), patience).toEqual([undefined, undefined, undefined])
 })
 
-test('a process with the adapters of version 0.4.0 shares the channels', async () => {
+test('a process with the adapters of a released version shares the channels', async () => {
   const old = await start(fleet.nodes['node-1'], 'socket.io', process.env.RELEASED_SDK)
   await expect.poll(async () => (await old('state')).servers, patience).toBe(4)
   const { socket, news } = await browserOf(old, 'old', 'red')
   const large = 'x'.repeat(2_000_000)
   await apps[0]('emit', undefined, large)
   await apps[0]('emit', undefined, 'from a new one')
-  await expect.poll(() => news, patience).toEqual([['from a new one']])
+  await expect.poll(() => news, patience).toEqual([...(process.env.IGNORES_PARTS ? [] : [[large]]), ['from a new one']])
   await expect.poll(() => browsers[1].news.slice(-2), patience).toEqual([[large], ['from a new one']])
   await old('emit', undefined, 'from the old one')
   await expect.poll(() => browsers[1].news.at(-1), patience).toEqual(['from the old one'])

@@ -1,0 +1,88 @@
+/**
+ * Writes the files in test/lockfiles, with the newest versions that each project's ranges allow.
+ *
+ *       npm run lockfiles                         all projects, and the versions of Node.js and Helm
+ *       npm run lockfiles -- adapters programs    only the named ones
+ */
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { testedNodeVersions } from '#node/runtime/tuning/v8-flags.js'
+import { requirePrograms } from '#support/programs.js'
+import {
+  manifestOf,
+  npmLockfileOf,
+  npmProjects,
+  pipHeaderOf,
+  pipLockfileOf,
+  pipProjects,
+  requirementsFileOf,
+} from '../test/dist/lockfiles/projects.js'
+import { newestHelmVersion, newestNodeVersion, pinsFile } from './program-versions.js'
+
+/** The fields of a locked package that can name a host. npm needs none of them to install it. */
+const addressFields = ['resolved', 'funding', 'deprecated']
+const jobs = [
+  ...Object.keys(npmProjects).map((name) => [name, lockNpm]),
+  ...Object.keys(pipProjects).map((name) => [name, lockPip]),
+  ['programs', lockPrograms],
+]
+
+const names = [...new Set(jobs.map(([name]) => name))]
+const chosen = process.argv.length > 2 ? process.argv.slice(2) : names
+const unknown = chosen.find((name) => !names.includes(name))
+if (unknown !== undefined) {
+  console.error(`lockfiles: unknown project ${unknown}; expected one of ${names.join(', ')}`)
+  process.exit(2)
+}
+
+for (const [name, lock] of jobs.filter(([name]) => chosen.includes(name))) {
+  const folder = mkdtempSync(join(tmpdir(), 'ringhold-lockfile-'))
+  try {
+    lock(name, folder)
+  } finally {
+    rmSync(folder, { recursive: true, force: true })
+  }
+}
+
+function lockNpm(name, folder) {
+  writeFileSync(join(folder, 'package.json'), JSON.stringify(manifestOf(name)))
+  run(
+    folder,
+    'npm',
+    'install',
+    '--package-lock-only',
+    '--ignore-scripts',
+    '--no-audit',
+    '--no-fund',
+    '--loglevel=error',
+  )
+  const lockfile = JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8'))
+  for (const entry of Object.values(lockfile.packages)) for (const field of addressFields) delete entry[field]
+  write(npmLockfileOf(name), `${JSON.stringify(lockfile, undefined, 2)}\n`)
+}
+
+function lockPip(name, folder) {
+  requirePrograms('python3')
+  run(folder, 'python3', '-m', 'venv', 'venv')
+  const options = ['--quiet', '--dry-run', '--ignore-installed', '--report', 'report.json']
+  run(folder, 'venv/bin/pip', 'install', ...options, '-r', requirementsFileOf(name))
+  const { install } = JSON.parse(readFileSync(join(folder, 'report.json'), 'utf8'))
+  const pins = install.map(({ metadata }) => `${metadata.name.toLowerCase()}==${metadata.version}\n`)
+  write(pipLockfileOf(name), pipHeaderOf(name) + pins.sort().join(''))
+}
+
+function lockPrograms() {
+  const node = Object.fromEntries(testedNodeVersions.map((major) => [major, newestNodeVersion(major)]))
+  write(pinsFile, `${JSON.stringify({ helm: newestHelmVersion(), node }, undefined, 2)}\n`)
+}
+
+function run(cwd, program, ...args) {
+  execFileSync(program, args, { cwd, stdio: ['ignore', 'ignore', 'inherit'] })
+}
+
+function write(path, text) {
+  writeFileSync(path, text)
+  console.log(`wrote ${path}`)
+}
