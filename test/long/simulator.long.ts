@@ -1,36 +1,26 @@
+/** Runs generated plans, which SEED chooses. A plan that fails belongs in kept-plans.jsonl or in known-limits.ts. */
 import t, { test } from 'tap'
-import { holdIn, seedsFrom } from '../sim/plans.ts'
-import { keptPlans } from '../sim/replication/kept-plans.ts'
-import { knownLimits } from '../sim/replication/known-limits.ts'
-import type { Plan } from '../sim/replication/plan.ts'
-import { run } from '../sim/replication/run.ts'
+import { seed } from '../seed.ts'
+import { crowdedFrom, mixedSeeds, namedSeeds, tinyFrom } from '../sim/replication/plan.ts'
+import { runWorkers } from '../sim/replication/worker-pool.ts'
 
-const timeout = 3_000_000
+const timeout = 1_200_000
 t.setTimeout(timeout)
-const seedsPerPlan = 50
 
-/**
- * Runs a plan with its own seed and then with the following ones, until a run violates any invariant. One seed is not
- * enough, because every change in the messages between nodes shifts a run's timing.
- */
-function firstBreaches(plan: Plan): { seed?: number; breaches: readonly string[] } {
-  for (let seed = plan.seed; seed < plan.seed + seedsPerPlan; seed++) {
-    const { breaches } = run({ ...plan, seed })
-    if (breaches.length > 0) return { seed, breaches }
-  }
-  return { breaches: [] }
-}
+const ordinaryPlans = 200
+const tinyPlans = 50
+/** Neighbouring values of SEED get different plans, and all of them have the workloads on collections. */
+const first = namedSeeds + 1 + ((seed * ordinaryPlans) % (crowdedFrom - namedSeeds - ordinaryPlans))
 
-test('regression plans violate no invariant', { timeout }, (t) =>
-  holdIn(t, { seeds: Object.keys(keptPlans), times: 1 }),
-)
-
-for (const [reason, { plan, breach }] of Object.entries(knownLimits)) {
-  test(`a known limitation violates only the expected invariant: ${reason}`, { timeout }, async (t) => {
-    const { seed, breaches } = firstBreaches(plan)
-    t.ok(breaches.length > 0 && breaches.every((each) => breach.test(each)), 'it is still violated', { seed, breaches })
+test(`generated plans violate no invariant (SEED=${seed})`, { timeout }, async (t) => {
+  const seeds = [...mixedSeeds(first, ordinaryPlans), ...mixedSeeds(tinyFrom + first, tinyPlans)]
+  let runs = 0
+  await runWorkers({
+    seeds,
+    onLine: ({ seed, failure }) => {
+      runs++
+      t.ok(failure === undefined, `npm run sim:long -- 1 ${seed}`, { failure })
+    },
   })
-}
-
-// The seeds above 300 also change collections and use rate limiters.
-test('generated plans violate no invariant', { timeout }, (t) => holdIn(t, { seeds: seedsFrom(31, 300), times: 1 }))
+  t.equal(runs, seeds.length, 'all plans have run')
+})

@@ -2,7 +2,7 @@
 import { deepStrictEqual } from 'node:assert'
 import fc from 'fast-check'
 import { type Test, test } from 'tap'
-// The entry point is a bundle, in which planted-bugs.proof.ts could not patch a module.
+// The entry point is a bundle, in which a planted bug could not patch a module.
 import { Ringhold } from '#sdk/client.js'
 import { type Cache, RingholdError, type RingholdOptions } from '#sdk/index.js'
 import { allCapabilities, capabilities } from '#sdk/protocol/index.js'

@@ -1,7 +1,7 @@
 /**
- * Regression plans for the simulator. Each plan once exposed a bug and is named after the scenario that triggered it.
- * kept-plans.jsonl has one plan per line, as a failed run prints it, with a `name` added. The constants below name the
- * plans that other files refer to.
+ * Regression plans for the simulator. Each plan once exposed a bug or catches a planted one, and is named after its
+ * scenario. kept-plans.jsonl has one plan per line, as a failed run prints it, with a `name` added. The constants below
+ * name the plans that other files refer to.
  */
 import { readFileSync } from 'node:fs'
 import type { Plan } from './plan.ts'

@@ -5,7 +5,7 @@
  * completed so far.
  */
 import { availableParallelism } from 'node:os'
-import { crowdedFrom, tinyFrom } from './plan.ts'
+import { mixedSeeds, tinyFrom } from './plan.ts'
 import { runWorkers } from './worker-pool.ts'
 
 /**
@@ -46,20 +46,17 @@ const sometimes = [
   'key checked at readiness',
 ]
 const runsPerReport = 200
-const crowdedEvery = 10
 
 const [count = 20_000, first = 1, processes = availableParallelism()] = process.argv.slice(2).map(Number)
 const begun = performance.now()
 const totals = new Map<string, number>()
-const failures: (number | string)[] = []
+const failures: number[] = []
 let runs = 0
 const interruption = new AbortController()
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => interruption.abort())
 
 await runWorkers({
-  seeds: Array.from({ length: count }, (_, index) => first + index).map(drawn),
-  times: 1,
-  isRace: false,
+  seeds: mixedSeeds(first, count),
   processes,
   signal: interruption.signal,
   onLine: ({ seed, failure, counts }) => {
@@ -79,10 +76,6 @@ for (const [what, times] of [...totals].sort()) process.stdout.write(`${String(t
 process.stdout.write(`${soFar()}${failures.length > 0 ? `: ${failures.join(', ')}` : ''}\n`)
 if (never.length > 0) process.stdout.write(`never happened: ${never.join(', ')}\n`)
 process.exitCode = runs < count || failures.length > 0 || never.length > 0 ? 1 : 0
-
-function drawn(seed: number): number {
-  return seed % crowdedEvery > 0 || seed >= crowdedFrom ? seed : crowdedFrom + seed
-}
 
 function soFar(): string {
   const seconds = (performance.now() - begun) / 1_000

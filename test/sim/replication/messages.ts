@@ -49,7 +49,7 @@ export function withBorrowedBuffers<Message extends PeerRequest | PeerReply>(
   take: (message: Message) => void,
 ): void {
   if (message.type !== 'apply' && message.type !== 'records') return void take(message)
-  const records = message.records.slice()
+  const records = copyOfBytes(message.records)
   take({ ...message, records })
   records.fill(poisonByte)
 }
@@ -65,7 +65,7 @@ export function copyOfRequest(request: PeerRequest): PeerRequest {
     case 'pull':
       return { ...request, tokens: copyOf(request.tokens) }
     case 'apply':
-      return { ...request, records: request.records.slice() }
+      return { ...request, records: copyOfBytes(request.records) }
     case 'command':
       return request.command instanceof NodeCommand ? { ...request, command: read(request.command) } : request
     case 'commands':
@@ -92,7 +92,7 @@ export function copyOfReply(reply: PeerReply): PeerReply {
     case 'keyVersions':
       return { ...reply, keyVersions: reply.keyVersions.slice() }
     case 'records':
-      return { ...reply, records: reply.records.slice() }
+      return { ...reply, records: copyOfBytes(reply.records) }
     default:
       return reply
   }
@@ -108,6 +108,14 @@ function read(command: NodeCommand): NodeCommand {
   copy.guard = undefined
   copy.retryMs = 0
   copy.leftMs = command.leftMs
+  return copy
+}
+
+/** Copies bytes into Node's pool of small buffers, which is much cheaper than an ArrayBuffer for each message. */
+function copyOfBytes(bytes: Uint8Array): Uint8Array {
+  const { buffer, byteOffset } = Buffer.allocUnsafe(bytes.length)
+  const copy = new Uint8Array(buffer, byteOffset, bytes.length)
+  copy.set(bytes)
   return copy
 }
 

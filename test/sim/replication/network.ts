@@ -64,7 +64,7 @@ export class Network {
   messages = 0
   readonly #schedule: Schedule
   readonly #plan: Plan
-  readonly #links = new Map<string, Link>()
+  readonly #links = new Map<string, Map<string, Link>>()
 
   constructor(schedule: Schedule, plan: Plan) {
     this.#schedule = schedule
@@ -125,7 +125,7 @@ export class Network {
   }
 
   #passes(from: string, to: string, random: Random): boolean {
-    if (this.cuts.has(`${from}>${to}`)) return false
+    if (this.cuts.size > 0 && this.cuts.has(`${from}>${to}`)) return false
     return !(this.loss > 0 && random() < this.loss)
   }
 
@@ -134,11 +134,15 @@ export class Network {
   }
 
   #link(from: string, to: string): Link {
-    const pair = `${from}>${to}`
-    let link = this.#links.get(pair)
+    let links = this.#links.get(from)
+    if (links === undefined) {
+      links = new Map()
+      this.#links.set(from, links)
+    }
+    let link = links.get(to)
     if (link === undefined) {
-      link = { from, to, random: streamOf(this.#plan.seed, pair), lastArrival: 0 }
-      this.#links.set(pair, link)
+      link = { from, to, random: streamOf(this.#plan.seed, `${from}>${to}`), lastArrival: 0 }
+      links.set(to, link)
     }
     return link
   }

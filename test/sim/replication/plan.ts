@@ -9,6 +9,7 @@
 import type { ReplicationSettings } from '#node/replication/settings.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
 import { retainedBytesFor } from '../../node/replication/bare-parts.ts'
+import { seedsFrom } from '../plans.ts'
 import type { Phase } from './joins.ts'
 import { between, integerBetween, oneOf, type Random, type Range, streamOf } from './streams.ts'
 
@@ -132,7 +133,7 @@ export const tinyFrom = 20_000_000
 /**
  * The first seeds of each range have no workloads on collections. Planted bugs name them, so their plans must not change.
  */
-const namedSeeds = 300
+export const namedSeeds = 300
 
 /**
  * The time at which the long network partition ends. By then the two sides have declared each other dead. Each side has
@@ -221,6 +222,12 @@ export function planOf(seed: number): Plan {
     chaosMs: Math.round(isSeedGone ? partitionedUntilMs : chaosMs),
     faults: faults.sort((a, b) => a.at - b.at),
   }
+}
+
+/** Returns `count` seeds from `first` on, of which at least every tenth generates a crowded plan. */
+export function mixedSeeds(first: number, count: number): number[] {
+  const seeds = seedsFrom(first, count)
+  return seeds.map((seed) => (seed % 10 > 0 || seed >= crowdedFrom ? seed : crowdedFrom + seed))
 }
 
 /** Most plans hedge reads. A short delay makes them do so all the time, even while all nodes are healthy. */

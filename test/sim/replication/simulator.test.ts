@@ -1,41 +1,49 @@
 /**
- * Runs whole fleets in virtual time with seeded fault injection. `npm run test:long` runs more plans, including every
- * plan that has ever failed. `npm run sim:long` runs any number of plans, and SIM_SEED=N repeats a single one.
+ * Runs whole fleets in virtual time with seeded fault injection. See run.ts for the phases of a run, and oracle.ts and
+ * convergence.ts for the invariants. The tests in stored/ run every plan that has ever failed, and `npm run sim:long`
+ * runs any number of generated plans, and shrinks those that fail.
  */
 import t, { test } from 'tap'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { sampledCases } from '../../sample.ts'
-import { holdIn, seedsFrom } from '../plans.ts'
 import { keptPlans } from './kept-plans.ts'
-import { kinds, planOf, tinyFrom } from './plan.ts'
+import { kinds, planOf } from './plan.ts'
+import { run } from './run.ts'
+import { report } from './shrink.ts'
+import { fixedSeeds, storedPlans } from './stored-plans.ts'
 
-const timeout = 900_000
-t.setTimeout(timeout)
+const timeout = 200_000
+t.setTimeout(900_000)
 
-const { SIM_SEED } = process.env
-// Seed 12 replays old gossip messages, and seed 26 has a network partition in which one node can still reach both
-// sides. No saved regression plan covers these two faults.
-const seeds = SIM_SEED === undefined ? [...seedsFrom(1, 3), 12, 26, tinyFrom + 2] : [Number(SIM_SEED)]
-
-test('generated plans violate no invariant, and two runs of a plan produce the same events', { timeout }, (t) =>
-  holdIn(t, { seeds: sampledCases(seeds), times: 2 }),
-)
-
-if (SIM_SEED === undefined) {
-  test('the regression plans have only kinds of fault and settings that exist', async (t) => {
-    const unknown = Object.values(keptPlans).flatMap(({ faults, settings, limits }) => [
-      ...faults.map(({ type }) => type).filter((type) => !kinds.includes(type) && type !== 'roll'),
-      ...Object.keys({ ...settings, ...limits?.settings }).filter((name) => !(name in defaultReplicationSettings)),
-    ])
-    t.strictSame(unknown, [])
-  })
-
-  test('the generated plans and the regression plans together cover every kind of fault', async (t) => {
-    const plans = [...seeds.map(planOf), ...Object.values(keptPlans)]
-    const seen = new Set(plans.flatMap(({ faults }) => faults.map(({ type }) => type)))
-    t.strictSame(
-      kinds.filter((kind) => !seen.has(kind)),
-      [],
-    )
+for (const seed of sampledCases(fixedSeeds)) {
+  test(`the plan of seed ${seed} violates no invariant, and has the same events twice`, { timeout }, async (t) => {
+    const { breaches, hash } = run(planOf(seed))
+    if (!t.strictSame(breaches, [])) return t.comment(report(run(planOf(seed), { keepsLines: true })))
+    t.equal(run(planOf(seed)).hash, hash)
   })
 }
+
+test('no two stored plans have the same name', async (t) => {
+  const names = storedPlans.map(({ name }) => name)
+  t.strictSame(
+    names.filter((name, index) => names.indexOf(name) !== index),
+    [],
+  )
+})
+
+test('the regression plans have only kinds of fault and settings that exist', async (t) => {
+  const unknown = Object.values(keptPlans).flatMap(({ faults, settings, limits }) => [
+    ...faults.map(({ type }) => type).filter((type) => !kinds.includes(type) && type !== 'roll'),
+    ...Object.keys({ ...settings, ...limits?.settings }).filter((name) => !(name in defaultReplicationSettings)),
+  ])
+  t.strictSame(unknown, [])
+})
+
+test('the generated plans and the regression plans together cover every kind of fault', async (t) => {
+  const plans = [...fixedSeeds.map(planOf), ...Object.values(keptPlans)]
+  const seen = new Set(plans.flatMap(({ faults }) => faults.map(({ type }) => type)))
+  t.strictSame(
+    kinds.filter((kind) => !seen.has(kind)),
+    [],
+  )
+})

@@ -5,7 +5,7 @@
 import type { LoadHook } from 'node:module'
 
 export interface Plant {
-  /** A suffix of the path of the module to patch. */
+  /** The module to patch, as a test would import it. The hook receives its URL. */
   readonly file: string
   readonly find: string
   readonly replace: string
@@ -19,7 +19,7 @@ export function initialize(data: Plant): void {
 
 export const load: LoadHook = async (url, context, nextLoad) => {
   const loaded = await nextLoad(url, context)
-  if (!url.endsWith(plant.file)) return loaded
+  if (url !== plant.file) return loaded
   const [before, after, ...more] = String(loaded.source).split(plant.find)
   if (before === undefined || after === undefined || more.length > 0) {
     throw new Error(`${plant.file} must contain this text exactly once: ${plant.find}`)
