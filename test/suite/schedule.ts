@@ -91,6 +91,7 @@ export const schedule: Schedule = {
     'node/store/large-values',
     'node/testing',
     'release/released',
+    'sdk/call/busy-key',
     'sdk/call/failure',
     'sdk/close',
     'sdk/fleet/ring-change',
@@ -100,7 +101,6 @@ export const schedule: Schedule = {
     'sdk/ring/hash',
     'sdk/ring/movement',
     'sdk/ring/owners',
-    'sdk/transport/read-lag',
     'settings',
     'sim/join',
     'sim/network',
@@ -108,8 +108,8 @@ export const schedule: Schedule = {
     'sim/pubsub/faults',
     'sim/pubsub/shares',
     'sim/quick-probes',
-    'sim/replication/joins',
     'sim/replication/locks',
+    'sim/replication/stored',
   ],
   steps: {
     gate: [
@@ -122,8 +122,8 @@ export const schedule: Schedule = {
       'redis/transactions',
     ],
     faults: ['long/faults'],
-    overload: [],
-    'planted-bugs': ['node/memory/planted-bugs', 'sdk/call/planted-bugs', 'sim/replication/planted-bugs'],
+    overload: ['long/faults/overload'],
+    'planted-bugs': ['planted-bugs'],
     simulator: ['long/simulator'],
     'old-releases': ['long/upgrade'],
     fleets: [
@@ -153,19 +153,20 @@ export const schedule: Schedule = {
     'helm',
     'long/benchmarks',
     'long/endings',
+    'long/examples',
     'long/interfaces',
     'long/one-address',
     'long/secret',
     'long/upgrade',
+    'long/upgrade-under-load',
     'monitoring',
-    'node/memory/planted-bugs',
     // The other package tests run the build scripts, which may replace files that running tests need.
     'packages/adapters',
     'packages/consumers',
     'packages/examples',
     'packages/next',
+    'packages/old-adapters',
     'redis',
-    'sdk/call/planted-bugs',
   ],
   virtualTime: [
     'long/simulator',
@@ -178,7 +179,7 @@ export const schedule: Schedule = {
     'sdk/ring',
     'sim',
   ],
-  quiet: ['contract', 'docker', 'helm', 'kubernetes', 'long', 'node/memory/planted-bugs', 'packages', 'redis'],
+  quiet: ['contract', 'docker', 'helm', 'kubernetes', 'long', 'packages', 'planted-bugs', 'redis'],
   ownProcess: [
     // These measure time or change process-wide state.
     'end-to-end/get-or-set',
@@ -200,6 +201,8 @@ export const schedule: Schedule = {
     'node/resp',
     'node/store',
     'sim/replication',
+    'sim/replication/stored/even',
+    'sim/replication/stored/odd',
   ],
-  first: ['long/simulator', 'sim/replication', 'long/upgrade', 'long/benchmarks', 'node', 'sdk', 'cli', 'integration'],
+  first: ['sim/replication', 'long/upgrade-under-load', 'packages/adapters', 'node', 'sdk', 'cli', 'integration'],
 }
