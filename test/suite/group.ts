@@ -8,7 +8,7 @@
 import { readFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import fc from 'fast-check'
-import tap, { test } from 'tap'
+import tap, { type TestOpts, test } from 'tap'
 import '#support/self-checks.js'
 import { seed } from '../seed.ts'
 import { reportProgress } from './progress.ts'
@@ -22,6 +22,9 @@ const teardowns: (() => unknown)[] = []
 fc.configureGlobal({ seed })
 reportProgress(tap)
 tap.teardown = (teardown) => void teardowns.push(teardown)
+// TAP_GREP must not skip the test that runs the teardowns.
+const { shouldSkipChild } = tap
+tap.shouldSkipChild = (options) => !('endsFile' in options) && shouldSkipChild(options)
 
 for (const file of files) await runFile(file)
 
@@ -29,22 +32,18 @@ for (const file of files) await runFile(file)
 async function runFile(file: string): Promise<void> {
   const since = { wallMs: now(), cpuMs: cpuMs() }
   const errors: unknown[] = []
-  const assertionsBefore = assertions()
+  const assertionsBefore = tap.counts.total
   await import(pathToFileURL(file).href).catch((error) => errors.push(error))
   // tap runs one test at a time, so this one starts when those of the file have ended.
-  await test(`${file} loads and ends`, async (t) => {
+  await test(`${file} loads and ends`, { endsFile: true } as TestOpts, async (t) => {
     for (let teardown = teardowns.pop(); teardown !== undefined; teardown = teardowns.pop())
       await Promise.resolve()
         .then(teardown)
         .catch((error) => errors.push(error))
-    if (assertions() === assertionsBefore) errors.push(new Error('the file made no assertion'))
+    if (tap.counts.total === assertionsBefore) errors.push(new Error('the file made no assertion'))
     t.error(errors[0], 'without an error')
   })
   tap.comment(`cost: ${Math.round(now() - since.wallMs)} ${Math.round(cpuMs() - since.cpuMs)} ${file}`)
-}
-
-function assertions(): number {
-  return tap.assertTotals.pass + tap.assertTotals.fail
 }
 
 /** Returns the CPU time of this process. On Linux, it includes that of the child processes that have exited. */

@@ -97,6 +97,7 @@ async function runAndReport(group: Group): Promise<void> {
     env: { ...process.env, SAMPLED_TESTS: isSampled ? '1' : undefined },
     flags: [...(group.lane === 'exclusive' ? [] : v8Flags), ...(isOnly ? ['--enable-source-maps'] : [])],
     limits: { stallMs: group.files.some((file) => isListed(file, schedule.quiet)) ? quietStallMs : stallMs, graceMs },
+    allowsSkips: process.env.TAP_GREP !== undefined && !process.env.CI,
     signal: interruption.signal,
   })
   totals.pass += pass

@@ -16,7 +16,7 @@ export interface RunOptions {
   /** Command-line flags for Node.js. */
   readonly flags: readonly string[]
   readonly limits: WatchdogLimits
-  /** Whether tests may be skipped, because another run covers them. Default: false. */
+  /** Whether tests may be skipped, because the caller has chosen only some. Default: false. */
   readonly allowsSkips?: boolean
   /** Aborting this signal ends the process. */
   readonly signal: AbortSignal
@@ -24,7 +24,7 @@ export interface RunOptions {
 
 export interface Result {
   readonly pass: number
-  /** At least 1 if the process crashed, hung or asserted nothing. A skipped test counts as failed. */
+  /** At least 1 if the process crashed, hung or exited early. A skipped test counts as failed. */
   readonly fail: number
   readonly output: string
   /** The costs of the files that have ended. */
@@ -76,7 +76,7 @@ export async function runGroup({ name, files, lane }: Group, options: RunOptions
   }
   if (watchdog.hang !== undefined)
     return { ...counts, fail: counts.fail + 1, output: `${output}\nnot ok - ${name} ${watchdog.hang}\n` }
-  if (counts.fail > 0 || (code === 0 && count('total') > 0)) return { ...counts, output }
-  const reason = code === 0 ? 'made no assertion' : `ended with ${code ?? ending}`
+  if (counts.fail > 0 || (code === 0 && costs.length === files.length)) return { ...counts, output }
+  const reason = code === 0 ? `exited during ${files[costs.length]}` : `ended with ${code ?? ending}`
   return { ...counts, fail: 1, output: `${output}not ok - the process ${reason}\n` }
 }

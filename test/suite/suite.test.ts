@@ -133,6 +133,7 @@ test('a group fails if an assertion fails, if its process crashes, or if a file 
   // Each file has one more assertion, which says that it loads and ends.
   t.match(await run(t, passing, passing.replace('pass', 'fail')), { pass: 3, fail: 1 })
   t.match(await run(t, 'console.log("# { total: 1, pass: 1 }"); process.exit(3)'), { fail: 1, output: /ended with 3/ })
+  t.match(await run(t, passing, 'process.exit(0)', passing), { fail: 1, output: /exited during 1\.test/ })
   t.match(await run(t, passing, ''), { fail: 1, output: /not ok .* the file made no assertion/ })
   t.match(await run(t, 'throw new Error("broken")', passing), { pass: 2, fail: 1, output: /not ok .* broken/ })
   const skipping = `${passing}; test('b', { skip: 'no tool' }, async (t) => t.pass())`
@@ -154,6 +155,8 @@ test('a file ends, with its teardowns, before the next one loads', async (t) => 
     costs.map(({ file }) => file),
     ['0.test', '1.test', '2.test'],
   )
+  const filtered = await runWith(t, patientLimits, [sourceOf('a'), last], { TAP_GREP: '/^c$/' })
+  t.match(filtered.output, 'a loads,a ends', 'also if a filter skips its tests')
 })
 
 test('a property draws the same values in every run, unless SEED is set', async (t) => {
