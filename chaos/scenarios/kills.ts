@@ -1,6 +1,7 @@
 /** Node crash scenarios: one node under load, every node in sequence, and two nodes at once. */
 import { patienceMs } from '#support/until.js'
 import type { Scenario } from '../scenario.ts'
+import type { Stage } from '../stage.ts'
 import { checkFailures, keysOf, sizeOf, traffic, wait } from './steps.ts'
 
 const entries = 5_000
@@ -9,30 +10,35 @@ const repairWithinMs = 30_000
 export const killOne: Scenario = {
   name: 'kill-one',
   title: 'fill 5,000 keys, kill one node under load',
-  async play(stage) {
-    // The short run must pass on a busy machine, so none of its waits or timeouts bounds a latency.
-    const clientOptions = stage.isLong ? {} : { timeoutMs: patienceMs }
-    const fleet = await stage.fleet({ size: 5 })
-    const keys = keysOf(entries)
-    const filler = await stage.client(fleet.urls, clientOptions)
-    const filled = await stage.fill(filler, keys)
-    // A replica that has just started may respond late. The write then reports one copy, and the second copy follows
-    // asynchronously.
-    stage.record('acknowledgedWithOne', filled.filter(({ copies }) => copies !== 2).length)
-    await fleet.settle()
-    await stage.checkCopies(fleet, entries)
-    const { stop } = await traffic(stage, fleet, { keys, clientOptions })
-    await wait(stage, 2, 60)
-    await fleet.kill(1)
-    stage.record('repairedMs', Math.round(await fleet.settle()))
-    await wait(stage, 2, 60)
-    const operations = [...filled, ...(await stop())]
-    checkFailures(stage, operations)
-    stage.checkHistory(operations)
-    await stage.checkFinalState(fleet, keys, operations)
-    await fleet.settle()
-    await stage.checkCopies(fleet, entries)
-  },
+  play: (stage) => playKillOne(stage),
+}
+
+/**
+ * Plays `kill-one`. A patient run waits for every call and for the repair much longer than a user would, so that it
+ * bounds no latency and passes on a busy machine.
+ */
+export async function playKillOne(stage: Stage, { isPatient = false } = {}): Promise<void> {
+  const clientOptions = isPatient ? { timeoutMs: patienceMs } : {}
+  const fleet = await stage.fleet({ size: 5 })
+  const keys = keysOf(entries)
+  const filler = await stage.client(fleet.urls, clientOptions)
+  const filled = await stage.fill(filler, keys)
+  // A replica that has just started may respond late. The write then reports one copy, and the second copy follows
+  // asynchronously.
+  stage.record('acknowledgedWithOne', filled.filter(({ copies }) => copies !== 2).length)
+  await fleet.settle()
+  await stage.checkCopies(fleet, entries)
+  const { stop } = await traffic(stage, fleet, { keys, clientOptions })
+  await wait(stage, 2, 60)
+  await fleet.kill(1)
+  stage.record('repairedMs', Math.round(await fleet.settle(isPatient ? patienceMs : repairWithinMs)))
+  await wait(stage, 2, 60)
+  const operations = [...filled, ...(await stop())]
+  checkFailures(stage, operations)
+  stage.checkHistory(operations)
+  await stage.checkFinalState(fleet, keys, operations)
+  await fleet.settle()
+  await stage.checkCopies(fleet, entries)
 }
 
 export const killEach: Scenario = {

@@ -24,6 +24,10 @@ interface Plan {
   readonly concurrency: number
   /** V8 has compiled the nodes' hot code after about this many requests, however fast the machine is. */
   readonly warmUpRequests: number
+  /** The throughput that the overloaded fleet must keep in the long version, as a fraction of its capacity. */
+  readonly servedMin: number
+  /** The long version's bound on the median latency. On the Redis port, the client's own queue decides the latency. */
+  readonly medianMsMax?: number
   /** The share of writes among the served requests must be at least this fraction of their share of the load. */
   readonly writesMin?: number
   /**
@@ -45,6 +49,9 @@ function overHttp(connectionsMax: number): Plan {
     coreShare: 1 / 3,
     concurrency: 48,
     warmUpRequests: 75_000,
+    servedMin: 0.6,
+    // Medians are whole milliseconds, and this one must be below 500.
+    medianMsMax: 499,
     writesMin: 0.5,
   }
 }
@@ -61,12 +68,12 @@ export const unboundedOverload: Scenario = {
   play: (stage) => play(stage, overHttp(Number.POSITIVE_INFINITY)),
 }
 
-const pipelined = { coreShare: 1 / 4, concurrency: 1_024, warmUpRequests: 500_000 }
+const pipelined = { coreShare: 1 / 4, concurrency: 1_024, warmUpRequests: 500_000, servedMin: 0.7 }
 
 export const sdkOverload: Scenario = {
   name: 'overload-sdk',
   title: 'three nodes that share a quarter of a core receive three times their capacity through the SDK',
-  play: (stage) => play(stage, { ...pipelined, connect: sdkSender, isClientBound: true }),
+  play: (stage) => play(stage, { ...pipelined, connect: sdkSender, medianMsMax: 1_600, isClientBound: true }),
 }
 
 export const redisOverload: Scenario = {
@@ -76,7 +83,7 @@ export const redisOverload: Scenario = {
 }
 
 async function play(stage: Stage, plan: Plan): Promise<void> {
-  const { coreShare, concurrency, writesMin } = plan
+  const { coreShare, concurrency, servedMin, medianMsMax, writesMin } = plan
   const [measureS, overloadS] = stage.isLong ? [15, 60] : [6, 20]
   const respPorts = await freePorts(3)
   const fleet = await stage.fleet({ size: 3, envOf: (index) => ({ RINGHOLD_RESP_PORT: String(respPorts[index]) }) })
@@ -120,7 +127,15 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
   await sender.close()
 
   const tally = await during.tally
-  stage.record('overload', { shareOfCapacity: Math.round((100 * servedPerS) / capacity) / 100, capacity, ...tally })
+  const shareOfCapacity = Math.round((100 * servedPerS) / capacity) / 100
+  const { medianMs } = tally
+  stage.record('overload', { shareOfCapacity, capacity, ...tally })
+  // Only the long version is meant for a fast, idle machine.
+  if (stage.isLong) {
+    stage.check(`at least ${servedMin} × the capacity is served`, shareOfCapacity >= servedMin, { shareOfCapacity })
+    if (medianMsMax !== undefined)
+      stage.check(`served requests take a median of at most ${medianMsMax} ms`, medianMs <= medianMsMax, { medianMs })
+  }
   stage.check('requests are still served in the second half of the overload', servedLate > 0, { servedLate })
   const writes = Math.round((100 * servedWrites) / (writeShare * served)) / 100
   if (writesMin !== undefined)

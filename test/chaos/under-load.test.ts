@@ -1,4 +1,5 @@
-import { killOne } from '#chaos/scenarios/kills.js'
+import { killOne, playKillOne } from '#chaos/scenarios/kills.js'
 import { testScenarios } from './scenario-tests.ts'
 
-testScenarios(killOne)
+// The release run plays the same scenario with the SDK's default timeout.
+testScenarios({ ...killOne, play: (stage) => playKillOne(stage, { isPatient: true }) })
