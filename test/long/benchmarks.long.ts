@@ -13,11 +13,15 @@ const timeout = 300_000
 t.setTimeout(1_800_000)
 
 const benchmarks = {
+  backup: ['2000'],
   collections: ['--sizes', '100', '--rounds', '1', '--seconds', '0.05', '--warm-up', '0'],
   connections: ['--connections', '100', '--rounds', '5'],
+  idle: ['1000'],
   memory: ['--seconds', '1', '--memory', '64MiB', '--case', 'over 4 streams'],
   pubsub: ['--rounds', '1', '--seconds', '0.05', '--subscribers', '300'],
+  resp: ['--rounds', '1', '--seconds', '0.05'],
   scripts: [],
+  sizes: ['5000'],
   store: ['--quick', '--only=memory,flood'],
 }
 

@@ -175,8 +175,8 @@ test('a transaction that reads an expiring key finds it in all of its commands o
         isFound = results.at(-1) === ':1'
       }
     }
-    // The TTL keeps growing until a read has come in time, however slow the machine is.
-    for (let ttlMs = 1; ttlMs <= Math.min(runs, 50) || outcomes.size < 2; ttlMs++) {
+    // The TTL keeps growing until a read has come in time, so that a slow machine sees both outcomes too.
+    for (let ttlMs = 1; ttlMs <= Math.min(runs, 50) || (outcomes.size < 2 && ttlMs <= 500); ttlMs++) {
       await clients[0].send('SET', 'brief', 'x', 'PX', `${ttlMs}`)
       await Promise.all(clients.map(readUntilExpired))
     }

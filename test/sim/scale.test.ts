@@ -1,11 +1,12 @@
 import { test } from 'tap'
 import { messageBytesMax } from '#node/membership/membership.js'
 import { defaultSettings } from '#node/membership/settings.js'
+import { seed as defaultSeed } from '../seed.ts'
 import type { SimFleet, SimProcess } from './fleet.ts'
 import { warmFleet } from './warm.ts'
 
 const roundsMax = 15
-const seed = Number(process.env.SIM_SEED ?? 1)
+const seed = Number(process.env.SIM_SEED ?? defaultSeed)
 /** The two fleet sizes to compare. `npm run test:long` uses the larger pair. */
 const [few, many] = process.env.SIM_SEEDS === undefined ? [60, 300] : [100, 1_000]
 

@@ -3,6 +3,7 @@
  */
 import type { Test } from 'tap'
 import { sampledRuns } from '../sample.ts'
+import { seed as defaultSeed } from '../seed.ts'
 import { type FleetOptions, SimFleet, type SimProcess, urlOf } from './fleet.ts'
 
 export const five = ['node-1', 'node-2', 'node-3', 'node-4', 'node-5'] as const
@@ -17,8 +18,8 @@ export function underSeeds(
   scenario: (seed: number, say: (rule: string) => string) => void,
 ): void {
   const { SIM_SEED, SIM_SEEDS = '1' } = process.env
-  const first = SIM_SEED === undefined ? 1 : Number(SIM_SEED)
-  const last = SIM_SEED === undefined ? sampledRuns(count) * Number(SIM_SEEDS) : first
+  const first = Number(SIM_SEED ?? defaultSeed)
+  const last = SIM_SEED === undefined ? first - 1 + sampledRuns(count) * Number(SIM_SEEDS) : first
   for (let seed = first; seed <= last; seed++) scenario(seed, (rule) => `${rule} (SIM_SEED=${seed})`)
   t.comment(`${last - first + 1} seeds`)
 }

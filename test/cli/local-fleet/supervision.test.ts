@@ -8,6 +8,7 @@ import { tryThis } from '#cli/local-fleet/example-commands.js'
 import { isFree } from '#cli/local-fleet/port-check.js'
 import { isAlive } from '#cli/local-fleet/state-folder.js'
 import { plainNode } from '#support/plain-node.js'
+import { requirePrograms } from '#support/programs.js'
 import { until } from '#support/until.js'
 import { called, FleetUnderTest, fleetPorts, type NodeUnderTest, startFleet, stateFolder } from '../ringhold.ts'
 import { pathWithNpx } from './guided-fleet.ts'
@@ -29,16 +30,9 @@ test('up supervises its nodes', async (t) => {
       /5,000 entries stored[\s\S]*total +5,001/,
       /all 2 remaining nodes reported it as dead[\s\S]*Started node-2 .* reported it as alive/,
     ]
-    const hasCurl = await new Promise((resolve) =>
-      spawn('curl', ['--version'])
-        .on('error', () => resolve(false))
-        .on('exit', () => resolve(true)),
-    )
-    for (const [at, line] of lines.entries()) {
-      if (line.startsWith('curl') && !hasCurl) {
-        await fetch(`${fleet.node('node-1').url}/v1/caches/default/keys/greeting`, { method: 'PUT', body: 'Hello' })
-      } else t.match((await shell(t, line)).replaceAll('\r', ''), expected[at] as RegExp, line)
-    }
+    requirePrograms('curl')
+    for (const [at, line] of lines.entries())
+      t.match((await shell(t, line)).replaceAll('\r', ''), expected[at] as RegExp, line)
   })
 
   await t.test('without --json, up prints data on stdout and messages on stderr', async (t) => {

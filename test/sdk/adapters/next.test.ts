@@ -211,7 +211,7 @@ test('the order of writes and invalidations decides what is served, whatever the
       deepStrictEqual(states, [model.get(tag), model.get(tag)])
     }
   })
-  await t.resolves(fc.assert(property, { numRuns: 25, seed: 1 }))
+  await t.resolves(fc.assert(property, { numRuns: 25 }))
 })
 
 test('a result that was being computed during an invalidation is not served', async (t) => {

@@ -278,7 +278,8 @@ testEachTransport(
     t.equal(breaker(), 'closed')
     // The breaker stays open for one second of real time. Repeat the two calls if the machine was too slow for that.
     let isInTime = false
-    while (!isInTime) {
+    for (let round = 0; !isInTime; round++) {
+      if (round === 100) throw new Error('the two calls never ended while the breaker was open')
       const begun = performance.now()
       await caught(cache.get('a', { timeoutMs: 50 }))
       t.equal(breaker(), 'open')

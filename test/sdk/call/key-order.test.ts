@@ -127,7 +127,7 @@ testEachTransport('writes that are not awaited act in order, whichever of them f
     }
     deepStrictEqual([await Promise.all(actual), await cache.get(key)], [expected, value])
   })
-  await fc.assert(property, { seed: 1, numRuns: Number(process.env.ORDER_RUNS ?? sampledRuns(40)), endOnFailure: true })
+  await fc.assert(property, { numRuns: Number(process.env.ORDER_RUNS ?? sampledRuns(40)), endOnFailure: true })
   t.ok(node.reordered > 0, 'the node executed commands after it had refused an earlier one')
 })
 
