@@ -72,11 +72,10 @@ export interface CallDependencies {
     /** Number of keys on which a new call may have to queue behind an earlier write. */
     readonly queuedKeys: number
     mustQueue(call: Call): boolean
-    shedBusyKeys(): void
-    busyKeyRefusal(call: Call): RingholdError | undefined
     route(call: Call): Promise<void>
     recover(call: Call, failure: AttemptFailure): Promise<void>
     requeue(call: Call): Promise<void>
+    noteReply(call: Call, error: RingholdError | undefined): void
     leave(call: Call, answeredBy: Endpoint | undefined): void
     deletedLate(command: Command, version: number): void
     timedOut(call: Call, isSent: boolean): RingholdError
@@ -194,7 +193,6 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     this.#state = 'ended'
     const { fleet, admission, deadlines, busyWait, recovery, counters, lateDeletes, near, hedging } = this.#dependencies
     const { order, backlog } = this.#dependencies
-    if (recovery.queuedKeys > 0 && !inBatch && !admission.hasCapacityFor(this.bytes)) recovery.shedBusyKeys()
     if (backlog.size > 0 && !inBatch && !this.skipsQueue) backlog.startBefore(this.command)
     this.settings = settings
     this.#resolve = resolve
@@ -210,7 +208,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
       return
     }
     if (!inBatch && !admission.hasCapacityFor(this.bytes)) {
-      this.#failed(recovery.busyKeyRefusal(this as unknown as Call) ?? admission.refusal())
+      this.#failed(admission.refusal())
       return
     }
     this.#state = 'running'
@@ -322,6 +320,10 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     this.id = 0
     this.carrier = undefined
     void this.#dependencies.recovery.recover(this as unknown as Call, failure)
+  }
+
+  answeredLate(error: RingholdError | undefined): void {
+    this.#dependencies.recovery.noteReply(this as unknown as Call, error)
   }
 
   /** Ends the call because its deadline has passed or the client was destroyed. */

@@ -1,21 +1,23 @@
 /**
- * Measures how fast a key's queue (key-queue.ts) moves, and decides which calls exceed the key's capacity. Without
+ * Measures how fast a key's queue (key-queue.ts) moves, and decides which writes exceed the key's capacity. Without
  * that, every call of an overloaded key would leave the queue just before its deadline, and none would succeed.
  *
- *       open ──a call runs out of time while the node answers──► shedding ──the queue drains──► open
+ *       open ──a call runs out of time while the node answers steadily──► shedding ──the queue drains──► open
  *
- * An open queue refuses nothing, so a burst succeeds if it fits its timeouts. A shedding queue refuses the calls that it
- * does not expect to finish in time. This is a pure state machine that takes the time as an argument.
+ * An open queue refuses nothing, so a load without timeouts is never affected. A shedding queue refuses a write only if
+ * it would miss its deadline even at the fastest of the recent round trips. This is a pure state machine that takes the
+ * time as an argument.
  */
 import { type Command, RingholdError } from '../protocol/index.ts'
+import { canPipeline, isWrite } from './key-order.ts'
 
 /** The number of recent round trips that the estimate uses. It needs a few, because one may contain a pause. */
 const roundsKept = 9
 const roundsNeeded = 3
-/** The share of its remaining time in which a call must be expected to finish. The rest allows for jitter. */
-const plannedShare = 3 / 4
-/** Deletes may wait longer, because a refused delete leaves a stale value in the cache. */
-const plannedShareOfDeletes = 9 / 10
+/** A gap in the node's answers is an outage for a call if it lasts for this share of the call's timeout. */
+const outageShare = 1 / 4
+/** The pause between two searches for excess writes, for each waiting call. It bounds their share of the CPU time. */
+const searchPauseMs = 0.001
 
 /** The fields of a call that decide whether it can finish in time. */
 export interface PacedCall {
@@ -27,57 +29,96 @@ export interface PacedCall {
 }
 
 export class KeyCapacity {
-  /** The recent round trips, oldest first, each with the number of calls that shared it. */
-  readonly #rounds: { readonly ms: number; calls: number }[] = []
+  /** The durations of the recent round trips, oldest first. */
+  readonly #roundsMs: number[] = []
   #roundEndedMs = Number.NEGATIVE_INFINITY
-  #answeredMs = Number.NEGATIVE_INFINITY
+  #answeredMs: number | undefined
+  /** The gaps between answers that are longer than all later ones, oldest first. A failure is an infinite gap. */
+  readonly #gaps: { readonly ms: number; readonly endedMs: number }[] = []
+  /** The first attempt that has timed out since the latest reply. */
+  #unanswered: { readonly node: object; readonly sentMs: number } | undefined
   /** The longest timeout that has passed since shedding began, or 0 if the queue is open. */
   #timeoutMs = 0
+  #searchedMs = Number.NEGATIVE_INFINITY
 
-  /** The median of the recent round trips, or 0 if too few are known. */
+  /** The fastest of the recent round trips, or 0 if too few are known. */
   get roundTripMs(): number {
-    const rounds = this.#rounds
-    if (rounds.length < roundsNeeded) return 0
-    return rounds.map(({ ms }) => ms).sort((one, other) => one - other)[(rounds.length - 1) >> 1] as number
+    return this.#roundsMs.length < roundsNeeded ? 0 : Math.min(...this.#roundsMs)
   }
 
-  /** Records a node's answer to a call on the key. */
-  answered(sentMs: number, nowMs: number): void {
+  /** Records a node's answer to a call on the key. Only writes are measured, because only they make calls wait. */
+  answered({ command, settings, sentMs, leftMs }: PacedCall, nowMs: number): void {
+    this.#unanswered = undefined
+    if (!isWrite(command)) return
+    const startedMs = sentMs - (settings.timeoutMs - leftMs)
+    this.#addGap(nowMs - Math.min(sentMs, this.#answeredMs ?? startedMs), nowMs)
     this.#answeredMs = nowMs
-    const latest = this.#rounds.at(-1)
-    if (latest !== undefined && sentMs < this.#roundEndedMs) {
-      latest.calls++
-      return
-    }
+    if (sentMs < this.#roundEndedMs) return
     this.#roundEndedMs = nowMs
-    if (this.#rounds.push({ ms: nowMs - sentMs, calls: 1 }) > roundsKept) this.#rounds.shift()
+    if (this.#roundsMs.push(nowMs - sentMs) > roundsKept) this.#roundsMs.shift()
   }
 
-  /** Returns whether a node is answering the key's calls, so that a wait in the queue is not the result of an outage. */
-  isAnswered({ settings }: PacedCall, nowMs: number): boolean {
-    return nowMs - this.#answeredMs < responseMsOf(settings.timeoutMs, this)
+  /** Records that an attempt on the key has failed in a way that needs a retry. */
+  failed(nowMs: number): void {
+    this.#unanswered = undefined
+    this.#addGap(Number.POSITIVE_INFINITY, nowMs)
   }
 
-  /** Starts to shed the calls with this timeout or a shorter one. Returns false if they are being shed already. */
-  shedUpTo(timeoutMs: number): boolean {
-    if (timeoutMs <= this.#timeoutMs) return false
-    this.#timeoutMs = timeoutMs
-    return true
+  /** Records that an attempt has timed out, and returns for how long its node has left the key's calls unanswered. */
+  timedOut({ sentMs }: PacedCall, node: object, nowMs: number): number {
+    if (this.#unanswered?.node !== node) this.#unanswered = { node, sentMs }
+    return nowMs - this.#unanswered.sentMs
+  }
+
+  /** Returns whether the key has had no outage within a call's timeout, so that its own calls explain the wait. */
+  isSteady({ settings: { timeoutMs } }: PacedCall, nowMs: number): boolean {
+    const outageMs = outageShare * timeoutMs
+    if (this.#answeredMs === undefined || nowMs - this.#answeredMs >= outageMs) return false
+    const outage = this.#gaps.findLast(({ ms }) => ms >= outageMs)
+    return outage === undefined || nowMs - outage.endedMs > timeoutMs
+  }
+
+  /** Starts to shed the writes with this timeout or a shorter one. Calls with more time may still all succeed. */
+  shedUpTo(timeoutMs: number): void {
+    this.#timeoutMs = Math.max(this.#timeoutMs, timeoutMs)
   }
 
   stopShedding(): void {
     this.#timeoutMs = 0
   }
 
-  /** Returns whether to refuse a call that has `ahead` waiting calls before it. */
-  sheds(call: PacedCall, ahead: number, nowMs: number): boolean {
-    // The timeout of an impatient call says nothing about calls that have more time.
-    if (call.settings.timeoutMs > this.#timeoutMs || !this.isAnswered(call, nowMs)) return false
-    const callsPerRound = this.#rounds.reduce((sum, { calls }) => sum + calls, 0) / this.#rounds.length
-    // The two further round trips are those of the calls in flight, and of this call.
-    const neededMs = (ahead / callsPerRound + 2) * this.roundTripMs
-    const share = call.command.type === 'delete' ? plannedShareOfDeletes : plannedShare
-    return neededMs > share * remainingMsOf(call, nowMs)
+  /** Returns whether it is time to search a queue of this length for excess writes. */
+  isSearchDue(length: number, nowMs: number): boolean {
+    return this.#timeoutMs > 0 && nowMs - this.#searchedMs >= length * searchPauseMs
+  }
+
+  /**
+   * Returns the waiting writes to refuse. It assumes the best case: the first run leaves now, each run takes the
+   * fastest round trip, and a write that cannot finish takes no time. A call that joins a run is always kept.
+   */
+  excessOf<C extends PacedCall>(waiting: readonly C[], nowMs: number): C[] {
+    this.#searchedMs = nowMs
+    const { roundTripMs } = this
+    const excess: C[] = []
+    let runs = 0
+    let run: Command | undefined
+    for (const call of waiting) {
+      const { command, settings } = call
+      if (!isWrite(command) || (run !== undefined && canPipeline(run, command))) continue
+      if ((runs + 1) * roundTripMs <= remainingMsOf(call, nowMs)) {
+        runs++
+        run = command
+      } else if (settings.timeoutMs <= this.#timeoutMs && this.isSteady(call, nowMs)) excess.push(call)
+    }
+    return excess
+  }
+
+  #addGap(exactMs: number, endedMs: number): void {
+    // Whole milliseconds keep the list short, because its durations are all different.
+    const ms = Math.floor(exactMs)
+    const gaps = this.#gaps
+    gaps.length = gaps.findLastIndex((gap) => gap.ms > ms) + 1
+    gaps.push({ ms, endedMs })
   }
 }
 
@@ -87,7 +128,7 @@ export function responseMsOf(timeoutMs: number, capacity: KeyCapacity | undefine
 }
 
 /** Returns the time until a call's deadline, or 0 if that has passed. */
-export function remainingMsOf({ sentMs, leftMs }: PacedCall, nowMs: number): number {
+function remainingMsOf({ sentMs, leftMs }: PacedCall, nowMs: number): number {
   return Math.max(0, leftMs - (nowMs - sentMs))
 }
 

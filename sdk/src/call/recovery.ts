@@ -9,7 +9,8 @@
  * retried.
  *
  * Time that a call has spent inside the client is never blamed on a node. An attempt that was sent with little time left
- * says nothing about the node, so its timeout costs no tokens, and affects neither the breaker nor the connection.
+ * says nothing about the node, so its timeout costs no tokens, and affects neither the breaker nor the connection,
+ * unless the node has also left the earlier attempts on the key unanswered.
  */
 
 import type { Endpoint, Fleet } from '../fleet/fleet.ts'
@@ -41,7 +42,7 @@ import { commandNameOf, retryChannel } from '../tracing/channels.ts'
 import { type AttemptFailure, cancel } from '../transport/attempt.ts'
 import { readLagAdvice } from '../transport/read-lag.ts'
 import type { Call, Counters } from './call.ts'
-import { busyKeyError, remainingMsOf, responseMsOf } from './key-capacity.ts'
+import { busyKeyError, responseMsOf } from './key-capacity.ts'
 import { isWrite, type KeyOrder, keyIdOf, mustWait, overwrittenOutcome } from './key-order.ts'
 import { KeyQueue, type KnownRoute } from './key-queue.ts'
 import type { FailedDelete, LateDeletes } from './late-deletes.ts'
@@ -62,8 +63,6 @@ export interface RecoveryOptions {
  * while its writes wait for a paused replica.
  */
 const bypassAfterMs = 600
-/** How often a client at its in-flight limit searches all of its queues for calls that cannot finish in time. */
-const shedEveryMs = 10
 
 export class Recovery {
   readonly #options: RecoveryOptions
@@ -75,7 +74,6 @@ export class Recovery {
   queuedKeys = 0
   /** The latest refusal because of the access token's rate limit, and when it arrived. */
   #rateLimit: { readonly error: RingholdError; readonly atMs: number } | undefined
-  #shedMs = Number.NEGATIVE_INFINITY
 
   constructor(options: RecoveryOptions) {
     this.#options = options
@@ -111,6 +109,8 @@ export class Recovery {
     if (queue !== undefined) {
       queue.failed(call)
       queue.lastError = call.lastError
+      if (failure.type === 'reply') this.noteReply(call, failure.error)
+      else queue.capacity.failed(now())
     }
     // Before retrying a write that may have run, complete the handshakes with all nodes. They show whether every node
     // deduplicates writes, which makes the retry safe.
@@ -153,27 +153,19 @@ export class Recovery {
     const isInDoubt = fleet.coordinatorOf(call.command.key)?.breaker.failures !== 0
     const isBlocked = this.mustQueue(call) || mustWait(call) || lateDeletes.precedes(call.command)
     const isQueued = !call.skipsQueue && (isInDoubt || isBlocked)
-    const queue = isQueued ? this.#queues.get(keyIdOf(call.command)) : undefined
-    if (queue?.capacity.sheds(call, queue.length, now())) refuse(call)
-    else await (isQueued ? this.requeue(call) : this.#sendWhenPossible(call))
+    await (isQueued ? this.requeue(call) : this.#sendWhenPossible(call))
   }
 
-  /**
-   * Frees the places of the calls that their keys' queues cannot complete in time. The client calls this at its
-   * in-flight limit, which a busy key would otherwise take from all other keys.
-   */
-  shedBusyKeys(): void {
-    if (now() - this.#shedMs < shedEveryMs) return
-    this.#shedMs = now()
-    for (const queue of this.#queues.values())
-      if (queue.capacity.roundTripMs > 0 && queue.capacity.shedUpTo(Number.POSITIVE_INFINITY)) shed(queue)
-  }
-
-  /** Returns the error for a call that the in-flight limit does not admit, if the call's own key is busy. */
-  busyKeyRefusal(call: Call): RingholdError | undefined {
-    const queue = this.queuedKeys > 0 ? this.#queues.get(keyIdOf(call.command)) : undefined
-    const isBusy = queue !== undefined && queue.length > 0 && queue.capacity.isAnswered(call, now())
-    return isBusy ? busyKeyError('RINGHOLD_QUEUE_FULL', call, 'no') : undefined
+  /** Reports a node's reply to the capacity of the call's key. The call may have ended before the reply arrived. */
+  noteReply(call: Call, error: RingholdError | undefined): void {
+    const { queue } = call
+    if (queue === undefined) return
+    const nowMs = now()
+    if (error?.retryable && !(isExpiry(error) && wasSentLate(call))) queue.capacity.failed(nowMs)
+    else {
+      queue.capacity.answered(call, nowMs)
+      shed(queue, nowMs)
+    }
   }
 
   /** Makes new calls wait for the calls in flight on their key, which take another path and could be overtaken. */
@@ -190,8 +182,7 @@ export class Recovery {
 
   /** Removes an ended call from its key's queue. `answeredBy` is the node that sent a result or a permanent error. */
   leave(call: Call, answeredBy: Endpoint | undefined): void {
-    // A lease request may have waited for another client, so its duration is not a round trip.
-    if (answeredBy !== undefined && call.command.type !== 'lease') call.queue?.capacity.answered(call.sentMs, now())
+    if (answeredBy !== undefined) this.noteReply(call, undefined)
     call.queue?.leave(call, answeredBy && this.#routeOf(call, answeredBy))
   }
 
@@ -327,27 +318,29 @@ export class Recovery {
   timedOut(call: Call, isSent: boolean): RingholdError {
     const { budget, counters } = this.#options
     const { endpoint, lastError: cause, settings, queue } = call
-    const isLate = wasSentLate(call)
-    const isKeyBusy = this.#isKeyBusy(call, isLate)
+    const nowMs = now()
+    const silentMs = (endpoint && queue?.capacity.timedOut(call, endpoint, nowMs)) ?? 0
+    const isExcused = wasSentLate(call) && silentMs < responseMsOf(settings.timeoutMs, queue?.capacity)
+    const isKeyBusy =
+      queue !== undefined && (endpoint === undefined || isExcused) && queue.capacity.isSteady(call, nowMs)
     const delay = isKeyBusy ? undefined : (cause ?? queue?.lastError)
     // If rate limiting delayed the call, report that instead of a timeout, unless the last attempt still had at least
     // half of the timeout left.
     if (isRateLimit(delay) && (endpoint === undefined || call.leftMs < settings.timeoutMs / 2))
       return isSent ? withUnknownOutcome(delay) : delay
     // Failing over from a node that has merely fallen behind would add forwarding to the fleet's load.
-    if (endpoint !== undefined && !isLate && !endpoint.connection.noteTimeout(settings.timeoutMs)) {
+    if (endpoint !== undefined && !isExcused && !endpoint.connection.noteTimeout(settings.timeoutMs)) {
       this.#noteSilence(endpoint, call.sentMs)
       endpoint.connection.distrust(call.sentMs)
       if (!isSent) this.#options.routing.doubt()
     }
     counters.timeouts++
-    if (isSent && !isLate) budget.timedOut()
-    if (queue !== undefined) {
-      const beginsShedding = isKeyBusy && queue.capacity.shedUpTo(settings.timeoutMs)
-      if (beginsShedding || (isKeyBusy && isLate)) shed(queue)
-      if (isLate && (endpoint !== undefined || isExpiry(cause))) expireHopeless(queue, call)
+    if (isSent && !isExcused) budget.timedOut()
+    if (isKeyBusy) {
+      queue.capacity.shedUpTo(settings.timeoutMs)
+      shed(queue, nowMs)
+      return busyKeyError('RINGHOLD_TIMEOUT', call, isSent ? 'unknown' : 'no')
     }
-    if (isKeyBusy) return busyKeyError('RINGHOLD_TIMEOUT', call, isSent ? 'unknown' : 'no')
     const node = endpoint?.name ?? endpoint?.url ?? cause?.facts.node ?? 'any node'
     const waited = queue?.isWaiting(call) ? '; the call was still waiting for earlier calls on its key' : ''
     const before = cause ? `; previous error: ${cause.facts.detail ?? cause.code}` : waited
@@ -359,15 +352,6 @@ export class Recovery {
       executed: isSent ? 'unknown' : 'no',
       cause,
     })
-  }
-
-  /** Returns whether a call has timed out only because it waited for calls on its key that the node has answered. */
-  #isKeyBusy(call: Call, isLate: boolean): boolean {
-    const { queue, endpoint, lastError, settings } = call
-    if (queue === undefined || (endpoint !== undefined && !isLate)) return false
-    if (lastError !== undefined && !(isLate && isExpiry(lastError))) return false
-    const isRateLimited = isRateLimit(queue.lastError) && this.rateLimitSince(now() - settings.timeoutMs) !== undefined
-    return !isRateLimited && queue.capacity.isAnswered(call, now())
   }
 
   /** Updates the node's circuit breaker and the fleet's availability after a failed attempt. */
@@ -533,35 +517,15 @@ function isExpiry(error: RingholdError | undefined): boolean {
   return error?.code === 'RINGHOLD_TIMEOUT'
 }
 
-/** Refuses the waiting calls that exceed their key's capacity. A call that waits for its retry keeps its place. */
-function shed(queue: KeyQueue<Call>): void {
-  const nowMs = now()
-  let ahead = 0
-  for (const call of queue.waitingCalls()) {
-    if (call.isCancelled) continue
-    if (call.lastError === undefined && !call.mayHaveRun && queue.capacity.sheds(call, ahead, nowMs)) refuse(call)
-    else ahead++
-  }
-}
-
-function refuse(call: Call): void {
-  cancel(call)
-  call.end(busyKeyError('RINGHOLD_QUEUE_FULL', call, 'no'))
-}
-
-/**
- * After an attempt that was sent late has timed out, ends the waiting calls that have less than twice its time. Each
- * attempt then has more time than the last, until one is answered, or has had long enough to count against the node.
- */
-function expireHopeless(queue: KeyQueue<Call>, late: Call): void {
-  const nowMs = now()
-  const { timeoutMs } = late.settings
-  // The margin keeps the next attempt from counting as late because of the moment that it takes to send it.
-  const neededMs = Math.min(2 * (nowMs - late.sentMs), 1.1 * responseMsOf(timeoutMs, queue.capacity))
-  for (const call of queue.waitingCalls()) {
-    if (call.isCancelled || call.lastError !== undefined || call.settings.timeoutMs !== timeoutMs) continue
-    if (remainingMsOf(call, nowMs) >= neededMs) return
-    call.expire()
+/** Refuses the waiting writes that exceed their key's capacity. A call that waits for its retry keeps its place. */
+function shed(queue: KeyQueue<Call>, nowMs: number): void {
+  if (!queue.capacity.isSearchDue(queue.length, nowMs)) return
+  const waiting = queue.waitingCalls().filter((call) => !call.isCancelled && call.overwrittenBy === undefined)
+  for (const call of queue.capacity.excessOf(waiting, nowMs)) {
+    // Ending a call runs its callbacks, which can end or release the others.
+    if (call.isCancelled || !queue.isWaiting(call) || call.lastError !== undefined || call.mayHaveRun) continue
+    cancel(call)
+    call.end(busyKeyError('RINGHOLD_QUEUE_FULL', call, 'no'))
   }
 }
 

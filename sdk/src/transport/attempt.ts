@@ -67,6 +67,8 @@ export interface Attempt {
    */
   succeed(outcome: Outcome): void
   fail(failure: AttemptFailure): void
+  /** Called instead of `succeed` or `fail` if the reply to a cancelled attempt arrives. */
+  answeredLate?(error: RingholdError | undefined): void
 }
 
 /** Describes why sending a command to a node produced no result: an error response, or a connection failure. */

@@ -110,7 +110,10 @@ export class PendingRequests {
         throw answer instanceof RingholdError ? unparsedByNode(answer) : reader.bad(`no pending request has id ${id}`)
       }
       if (answer instanceof RingholdError) this.errors++
-      if (attempt.isCancelled) continue
+      if (attempt.isCancelled) {
+        attempt.answeredLate?.(answer instanceof RingholdError ? answer : undefined)
+        continue
+      }
       if (answer instanceof RingholdError && answer.code === 'RINGHOLD_TIMEOUT') this.#options.onExpired?.(attempt)
       if (answer instanceof RingholdError) attempt.fail({ type: 'reply', error: answer, ring: answer.facts.ring })
       else attempt.succeed(answer)

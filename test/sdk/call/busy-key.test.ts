@@ -1,6 +1,7 @@
 /** Tests a key that gets more calls than its round trips allow. The node is 20 ms away, and the timeout is 2 s. */
 import { createRequire } from 'node:module'
 import { promisify } from 'node:util'
+import fc from 'fast-check'
 import { type Test, test } from 'tap'
 import {
   expressRateLimitStore,
@@ -9,6 +10,8 @@ import {
   nestThrottlerStorage,
 } from '#sdk/adapters/rate-limit.js'
 import type { Cache, RingholdError } from '#sdk/index.js'
+import { sampledRuns } from '../../sample.ts'
+import { seed } from '../../seed.ts'
 import { type VirtualClient, virtualClient } from './virtual-client.ts'
 
 interface Ended<T> {
@@ -34,8 +37,14 @@ function offer<T>({ time }: VirtualClient, count: number, everyMs: number, call:
 
 const failed = <T>(calls: Ended<T>[]) => calls.filter(({ error }) => error !== undefined)
 const codesOf = <T>(calls: Ended<T>[]) => [...new Set(calls.map(({ error }) => error?.code))]
+const windowMs = 3_600_000
 /** A write that needs a round trip of its own. */
 const write = (cache: Cache, timeoutMs?: number) => cache.set('hot', 1, { ifAbsent: true, timeoutMs })
+
+/** Runs a task after `ms`, and resolves with its result. It does not let time pass. */
+function after<T>({ time }: VirtualClient, ms: number, task: () => Promise<T>): Promise<T> {
+  return new Promise((resolve) => time.after(ms, () => resolve(task())))
+}
 
 function checkNotBlamed(t: Test, { client, node }: VirtualClient): void {
   const { nodes, retryTokens, status } = client.stats()
@@ -47,7 +56,7 @@ function checkNotBlamed(t: Test, { client, node }: VirtualClient): void {
 }
 
 for (const roundTripMs of [3, 20, 150]) {
-  test(`at four times a key's capacity, the excess fails at once and the rest succeeds (${roundTripMs} ms)`, async (t) => {
+  test(`at four times a key's capacity, the excess fails quickly and the rest succeeds (${roundTripMs} ms)`, async (t) => {
     const run = await virtualClient()
     const { client, node, time } = run
     node.roundTripMs = roundTripMs
@@ -59,7 +68,7 @@ for (const roundTripMs of [3, 20, 150]) {
     const calls = await time.until(offer(run, Math.round(32_000 / roundTripMs), roundTripMs / 4, () => write(client)))
     t.ok(calls.length - failed(calls).length >= 8_000 / roundTripMs, 'each round trip completes a call')
     const later = failed(calls).filter(({ startedMs }) => startedMs > 3_000)
-    t.strictSame([...new Set(later.map(({ tookMs }) => tookMs))], [0], 'the excess does not wait')
+    t.ok(Math.max(...later.map(({ tookMs }) => tookMs)) <= 2 * roundTripMs, 'the excess fails with the next replies')
     t.strictSame(codesOf(later), ['RINGHOLD_QUEUE_FULL'])
     t.match(later[0]?.error, { executed: 'no', retryable: true })
     const unexplained = failed(calls).filter(({ error }) => !/queue for the key "hot"/.test(error?.message ?? ''))
@@ -92,20 +101,135 @@ test('the timeout of an impatient call does not make the queue refuse patient on
   t.equal(failed(await run.time.until(impatient)).length, 10)
 })
 
-test('a delete finds a place in a queue that refuses other writes', async (t) => {
-  const run = await virtualClient()
-  const flood = offer(run, 1_200, 5, () => write(run.client))
-  const deletes = await run.time.until(offer(run, 12, 501, () => run.client.delete('hot')))
-  t.equal(failed(deletes.filter(({ startedMs }) => startedMs > 3_000)).length, 0)
-  t.ok(failed(await run.time.until(flood)).length > 600)
+/** Bursts that fit their timeout, because they share a round trip or need fewer than 100. */
+const fittingBursts: Record<string, { count: number; call: (cache: Cache) => Promise<unknown> }> = {
+  increments: { count: 900, call: (cache) => cache.increment('hot') },
+  reads: { count: 900, call: (cache) => cache.get('hot') },
+  'conditional writes': { count: 79, call: (cache) => write(cache) },
+}
+
+for (const [name, { count, call }] of Object.entries(fittingBursts)) {
+  test(`other traffic at the in-flight limit does not fail a burst of ${name}`, async (t) => {
+    const run = await virtualClient({ inFlightMax: 1_000 })
+    const writes = offer(run, 20, 0, () => write(run.client))
+    const burst = offer(run, count, 0, () => call(run.client))
+    const others = after(run, 70, () => offer(run, 1_000, 0, (at) => run.client.get(`other-${at}`)))
+    t.strictSame(codesOf(failed(await run.time.until(others))), ['RINGHOLD_QUEUE_FULL'])
+    t.equal(failed([...(await run.time.until(writes)), ...(await run.time.until(burst))]).length, 0)
+  })
+
+  test(`the timeouts of earlier calls do not fail a burst of ${name}`, async (t) => {
+    const run = await virtualClient()
+    const writes = offer(run, 110, 0, () => write(run.client))
+    const burst = after(run, 1_700, () => offer(run, count, 0, () => call(run.client)))
+    t.equal(failed(await run.time.until(writes)).length, 10)
+    t.equal(failed(await run.time.until(burst)).length, 0)
+  })
+}
+
+test('slow first replies do not fail a burst, even at the in-flight limit', async (t) => {
+  const run = await virtualClient({ inFlightMax: 500 })
+  run.node.roundTripMs = 100
+  const burst = offer(run, 500, 0, () => write(run.client))
+  const others = await run.time.until(after(run, 350, () => offer(run, 10, 0, () => run.client.get('other'))))
+  run.node.roundTripMs = 1
+  t.equal(failed(await run.time.until(burst)).length, 0)
+  t.strictSame(codesOf(failed(others)), ['RINGHOLD_QUEUE_FULL'])
 })
 
-test('a busy key does not take the in-flight limit from other keys', async (t) => {
+test('a write whose deadline is after the end of a pause succeeds', async (t) => {
+  const run = await virtualClient({ hedgeAfterMs: 0 })
+  run.node.pausedUntilMs = 3_000
+  const writes = [0, 900, 1_700].map((ms) => after(run, ms, () => offer(run, 1, 0, () => write(run.client))))
+  const calls = (await run.time.until(Promise.all(writes))).flat()
+  t.strictSame(
+    calls.map(({ error }) => error?.code),
+    ['RINGHOLD_TIMEOUT', 'RINGHOLD_TIMEOUT', undefined],
+  )
+})
+
+test('a call fails early only after a timeout, and only if the runs before it use up its time', async (t) => {
+  const kinds = {
+    get: (cache: Cache, timeoutMs: number) => cache.get('hot', { timeoutMs }),
+    increment: (cache: Cache, timeoutMs: number) => cache.increment('hot', 1, { timeoutMs }),
+    set: (cache: Cache, timeoutMs: number) => cache.set('hot', 1, { timeoutMs }),
+    conditional: write,
+  }
+  const burst = fc.record({
+    atMs: fc.nat(1_000),
+    count: fc.integer({ min: 1, max: 60 }),
+    everyMs: fc.constantFrom(0, 5, 15),
+    kind: fc.constantFrom('get', 'increment', 'set', 'conditional', 'conditional'),
+    timeoutMs: fc.constantFrom(200, 500, 500, 1_000),
+  })
+  const pause = fc.record({ atMs: fc.nat(1_500), ms: fc.nat(800) })
+  const load = fc.tuple(fc.array(burst, { minLength: 3, maxLength: 8 }), fc.array(pause, { maxLength: 2 }))
+  let earlyFailures = 0
+  for (const [bursts, pauses] of fc.sample(load, { seed, numRuns: sampledRuns(100) })) {
+    const run = await virtualClient({ hedgeAfterMs: 0 })
+    const { client, node, time } = run
+    for (const { atMs, ms } of pauses) time.after(atMs, () => Object.assign(node, { pausedUntilMs: time.nowMs + ms }))
+    /** The kinds of the unfinished writes by their number, oldest first. */
+    const unfinished = new Map<number, string>()
+    const wrong: string[] = []
+    let calls = 0
+    const timeoutsMs: number[] = []
+    const earlyMs: number[] = []
+    const start = async (kind: keyof typeof kinds, timeoutMs: number) => {
+      const number = ++calls
+      const dueMs = time.nowMs + timeoutMs
+      if (kind !== 'get') unfinished.set(number, kind)
+      await kinds[kind](client, timeoutMs).catch(({ code }: RingholdError) => {
+        if (time.nowMs >= dueMs) return void timeoutsMs.push(time.nowMs)
+        earlyMs.push(time.nowMs)
+        const ahead = [...unfinished].filter(([other]) => other <= number).map(([, other]) => other)
+        const runs = ahead.filter((other, at) => other === 'conditional' || other !== ahead[at - 1]).length
+        if (kind === 'get' || time.nowMs + runs * node.roundTripMs <= dueMs)
+          wrong.push(`call ${number} got ${code} with ${dueMs - time.nowMs} ms left for ${runs} runs`)
+      })
+      unfinished.delete(number)
+    }
+    const offers = bursts.map(({ atMs, count, everyMs, kind, timeoutMs }) =>
+      after(run, atMs, () => offer(run, count, everyMs, () => start(kind, timeoutMs))),
+    )
+    await time.until(Promise.all(offers))
+    earlyFailures += earlyMs.length
+    if (Math.min(...earlyMs) < Math.min(...timeoutsMs)) wrong.push('a call failed before the first timeout')
+    if (wrong.length > 0) return void t.fail(`${wrong[0]} (seed ${seed}): ${JSON.stringify({ bursts, pauses })}`)
+  }
+  t.ok(earlyFailures > 0, `${earlyFailures} calls failed early, and none of them could have completed`)
+})
+
+test('after its first timeout, a busy key leaves the in-flight limit to other keys', async (t) => {
   const run = await virtualClient({ inFlightMax: 300 })
-  const others = offer(run, 400, 10, () => run.client.get('other'))
+  const others = after(run, 2_200, () => offer(run, 180, 10, () => run.client.get('other')))
   const calls = await run.time.until(offer(run, 4_000, 1, () => write(run.client)))
   t.equal(failed(await run.time.until(others)).length, 0)
   t.ok(calls.length - failed(calls).length >= 200)
+})
+
+test('a busy key keeps completing calls when its round trip becomes five times as long', async (t) => {
+  const run = await virtualClient()
+  run.time.after(4_000, () => Object.assign(run.node, { roundTripMs: 100 }))
+  const calls = await run.time.until(offer(run, 2_000, 5, () => write(run.client)))
+  const later = calls.filter(({ startedMs }) => startedMs >= 6_000)
+  t.ok(later.length - failed(later).length >= 39, 'each round trip completes a call')
+  checkNotBlamed(t, run)
+})
+
+test('with round trips of 10 to 30 ms, a busy key completes calls, and its limiter denies the rest', async (t) => {
+  const run = await virtualClient({ failOpen: true })
+  const limiter = run.client.limiter('api', { limit: 100, periodMs: windowMs })
+  const roundTripsMs = fc.sample(fc.noBias(fc.integer({ min: 10, max: 30 })), { seed, numRuns: 2_000 })
+  const flood = offer(run, 2_000, 5, (at) => {
+    run.node.roundTripMs = roundTripsMs[at] as number
+    return limiter.consume('ada', { cost: 1 + (at % 3) })
+  })
+  const later = (await run.time.until(flood)).filter(({ startedMs }) => startedMs >= 4_000)
+  t.equal(later.filter(({ value }) => value?.allowed).length, 0)
+  const completed = later.filter(({ value }) => value?.retryAfterMs === 60_000).length
+  t.ok(completed >= 150, `${completed} calls completed in 6 s`)
+  checkNotBlamed(t, run)
 })
 
 test('a key within its capacity loses few calls to a pause that is nearly as long as the timeout', async (t) => {
@@ -142,7 +266,6 @@ test('with failOpen, the excess of a busy key fails open', async (t) => {
   checkNotBlamed(t, run)
 })
 
-const windowMs = 3_600_000
 const flexible = createRequire(import.meta.url)('rate-limiter-flexible')
 
 /** Each limiter allows 100 requests. It keeps its state under the key `rate-limit:ada`. */
@@ -194,7 +317,7 @@ for (const [name, create] of Object.entries(limiters)) {
     const allowed = flood.filter(({ value }) => value).length
     t.equal(failed(flood).length, 0)
     t.ok(allowed > 0 && allowed <= 100, `${allowed} requests were allowed`)
-    t.ok(flood.filter(({ tookMs }) => tookMs === 0).length > 100, 'the flood has exceeded the capacity of the key')
+    t.ok(flood.filter(({ tookMs }) => tookMs < 20).length > 100, 'the flood has exceeded the capacity of the key')
     checkNotBlamed(t, run)
     run.node.pausedUntilMs = run.time.nowMs + 60_000
     const outage = await run.time.until(offer(run, 600, 5, request))
@@ -202,13 +325,60 @@ for (const [name, create] of Object.entries(limiters)) {
   })
 }
 
+for (const pauseMs of [600, 1_950]) {
+  test(`with failOpen, a limiter allows the calls whose time a pause of ${pauseMs} ms has used up`, async (t) => {
+    const run = await virtualClient({ failOpen: true })
+    const limiter = run.client.limiter('api', { limit: 100, periodMs: windowMs })
+    run.node.pausedUntilMs = pauseMs
+    const touches = offer(run, 30, 0, (at) => run.client.touch('api:ada', { ttlMs: windowMs + at }))
+    const consumes = offer(run, 60, 1, (at) => limiter.consume('ada', { cost: 1 + (at % 2) }))
+    const [calls] = await run.time.until(Promise.all([consumes, touches]))
+    t.equal(calls.filter(({ value }) => value?.allowed).length, 60)
+    t.ok(
+      calls.some(({ value }) => value?.reason === 'unreachable'),
+      'some calls have timed out',
+    )
+  })
+}
+
+for (const losses of [0, 1]) {
+  test(`with failOpen, a limiter allows when stuck calls fill the in-flight limit (${losses} lost)`, async (t) => {
+    const run = await virtualClient({ failOpen: true, inFlightMax: 50, hedgeAfterMs: 0 })
+    const limiter = run.client.limiter('api', { limit: 100, periodMs: windowMs })
+    const consume = (at: number) => limiter.consume('ada', { cost: 1 + (at % 2) })
+    Object.assign(run.node, { losses, stuckKey: 'stuck' })
+    const queued = offer(run, 20, 0, consume)
+    const refused = after(run, 150, () => {
+      void offer(run, 50, 0, () => run.client.get('stuck'))
+      return offer(run, 5, 0, consume)
+    })
+    const calls = (await run.time.until(Promise.all([queued, refused]))).flat()
+    t.equal(calls.filter(({ value }) => value?.allowed).length, 25)
+    t.equal(calls.filter(({ value }) => value?.reason === 'unreachable').length, 5)
+  })
+}
+
+test('with failOpen, a flooded limiter allows for one timeout after a failed attempt, and then denies', async (t) => {
+  const run = await virtualClient({ failOpen: true })
+  const limiter = run.client.limiter('api', { limit: 100, periodMs: windowMs })
+  run.time.after(4_000, () => Object.assign(run.node, { losses: 1 }))
+  const calls = await run.time.until(offer(run, 1_600, 5, (at) => limiter.consume('ada', { cost: 1 + (at % 3) })))
+  const endedIn = (fromMs: number, toMs: number) =>
+    calls.filter(({ startedMs, tookMs }) => startedMs + tookMs >= fromMs && startedMs + tookMs < toMs)
+  t.equal(endedIn(4_050, 6_000).filter(({ value }) => value?.retryAfterMs === 1_000).length, 0)
+  t.equal(endedIn(6_100, 11_000).filter(({ value }) => value?.allowed).length, 0)
+  t.ok(endedIn(6_100, 11_000).length > 300)
+})
+
 test('a limiter that is too busy rejects without failOpen, and with it denies for a second', async (t) => {
   const run = await virtualClient()
   const limiter = run.client.limiter('api', { limit: 100, periodMs: windowMs })
   const flood = offer(run, 800, 5, (at) => limiter.consume('ada', { cost: 1 + (at % 3) }))
-  const checks = offer(run, 400, 10, () => limiter.consume('ada', { cost: 0, failOpen: true }))
+  const requests = offer(run, 400, 10, () => limiter.consume('ada', { cost: 4, failOpen: true }))
+  const check = after(run, 3_000, () => limiter.consume('ada', { cost: 0, failOpen: true, timeoutMs: 400 }))
+  t.match(await run.time.until(check), { allowed: false, retryAfterMs: 1_000 }, 'a check that times out denies too')
   t.match(failed(await run.time.until(flood)).at(-1)?.error, { code: 'RINGHOLD_QUEUE_FULL', facts: { keyBusy: true } })
-  const refused = (await run.time.until(checks)).findLast(({ tookMs }) => tookMs === 0)
+  const refused = (await run.time.until(requests)).findLast(({ tookMs }) => tookMs < 20)
   t.strictSame(
     { ...refused?.value },
     { allowed: false, limit: 100, remaining: 0, retryAfterMs: 1_000, resetAfterMs: 1_000 },

@@ -76,6 +76,10 @@ export class ScriptedNode implements Connection {
   roundTripMs = 20
   /** The node executes nothing before this time. */
   pausedUntilMs = 0
+  /** The node never answers a command on this key. */
+  stuckKey: string | undefined
+  /** The number of coming attempts whose connection is lost. */
+  losses = 0
   /** How often the client has asked to replace its connections. */
   distrusted = 0
   readonly numbers = new Map<string, number>()
@@ -89,15 +93,22 @@ export class ScriptedNode implements Connection {
   submit(attempt: Attempt): void {
     if (attempt.withdraw?.()) return
     attempt.id = ++this.#ids
+    if (attempt.command.key === this.stuckKey) return
     const time = this.#time
+    if (this.losses > 0) {
+      this.losses--
+      const error = new RingholdError('RINGHOLD_CONNECTION_LOST')
+      time.after(1, () => attempt.fail({ type: 'lost', error, ring: undefined }))
+      return
+    }
     const { sentMs, leftMs, sequence } = attempt
     time.after(Math.max(this.roundTripMs / 2, this.pausedUntilMs - time.nowMs), () => {
       const isExpired = sequence !== 0 && time.nowMs > sentMs + leftMs
       const outcome = isExpired ? undefined : this.#execute(attempt)
-      time.after(isExpired ? 0 : this.roundTripMs / 2, () => {
-        if (attempt.isCancelled) return
+      time.after(this.roundTripMs / 2, () => {
         const error = new RingholdError('RINGHOLD_TIMEOUT', { executed: 'no' })
-        if (outcome === undefined) attempt.fail({ type: 'reply', error, ring: undefined })
+        if (attempt.isCancelled) attempt.answeredLate?.(isExpired ? error : undefined)
+        else if (outcome === undefined) attempt.fail({ type: 'reply', error, ring: undefined })
         else attempt.succeed(outcome)
       })
     })

@@ -44,6 +44,20 @@ test('many calls in one event-loop iteration are pipelined in several writes', a
   await stream.destroy()
 })
 
+test('the reply to a cancelled attempt is reported as late, and not as its result', async (t) => {
+  const { stream, receive } = fakeStream({ callsInFlight: () => 1 })
+  const late: unknown[] = []
+  const attempt = { ...attemptOf('k'), answeredLate: (error: unknown) => late.push(error) }
+  stream.submit(attempt)
+  await until(() => attempt.id !== 0, 'the command to be sent')
+  cancel(attempt)
+  const writer = new FrameWriter()
+  writeOutcome(writer, attempt.id, { type: 'miss' })
+  receive(writer.take())
+  t.strictSame(late, [undefined])
+  await stream.destroy()
+})
+
 test('the flush size is a quarter of the calls in flight, in steps of 32 from 32 to 256', async (t) => {
   t.strictSame([1, 64, 191, 192, 270, 1_000, 100_000].map(flushSizeOf), [32, 32, 32, 64, 64, 256, 256])
 })
