@@ -14,6 +14,7 @@ export function holds<T>(
   runs = 500,
   draw: { readonly seed?: number } = {},
 ): void {
+  if (property.isAsync()) throw new TypeError('`holds` takes a synchronous property; use `await fc.assert(…)` instead')
   const found = fc.check(property, { ...draw, numRuns: runs, endOnFailure: true })
   t.ok(!found.failed, found.failed ? reportOf(name, shrunk(property, found)) : `${name} (${runs} runs)`)
 }

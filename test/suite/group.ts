@@ -15,6 +15,7 @@ import { reportProgress } from './progress.ts'
 
 // The files are not arguments, because tap makes the name of each `t.testdir()` from the arguments.
 const files: string[] = JSON.parse(process.env.GROUP_FILES ?? '[]')
+const leakNoticeMs = 5_000
 // Some tests replace the clocks.
 const now = performance.now.bind(performance)
 const teardowns: (() => unknown)[] = []
@@ -27,6 +28,11 @@ const { shouldSkipChild } = tap
 tap.shouldSkipChild = (options) => !('endsFile' in options) && shouldSkipChild(options)
 
 for (const file of files) await runFile(file)
+// The watchdog fails a process that does not exit. This comment tells what a test has left open.
+setTimeout(
+  () => tap.comment(`still open after the last file: ${process.getActiveResourcesInfo()}`),
+  leakNoticeMs,
+).unref()
 
 /** Runs the tests of a file and its teardowns, and prints the comment from which run-group.ts reads their cost. */
 async function runFile(file: string): Promise<void> {
@@ -40,8 +46,10 @@ async function runFile(file: string): Promise<void> {
       await Promise.resolve()
         .then(teardown)
         .catch((error) => errors.push(error))
-    if (tap.counts.total === assertionsBefore) errors.push(new Error('the file made no assertion'))
-    t.error(errors[0], 'without an error')
+    if (errors.length === 0 && tap.counts.total === assertionsBefore)
+      errors.push(new Error('the file made no assertion'))
+    for (const error of errors) t.error(error ?? new Error('a promise was rejected without a reason'))
+    if (errors.length === 0) t.pass('without an error')
   })
   tap.comment(`cost: ${Math.round(now() - since.wallMs)} ${Math.round(cpuMs() - since.cpuMs)} ${file}`)
 }

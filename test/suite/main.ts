@@ -8,6 +8,7 @@ import { readdirSync } from 'node:fs'
 import { constants } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { seed } from '../seed.ts'
 import {
   defaultFiles,
   filesOfArea,
@@ -75,7 +76,9 @@ await Promise.all([runLane('real-time'), runLane('virtual-time')])
 if (costs.length > 1) printSlowest()
 const counts = Object.entries({ total: totals.pass + totals.fail, ...totals })
 console.log(`\n# { ${counts.flatMap(([name, count]) => (count > 0 ? `${name}: ${count}` : [])).join(', ')} }`)
-console.log(`# ${failed.length > 0 ? `failed: ${failed.join(', ')}` : 'passed'} after ${secondsSince(0)} s`)
+console.log(
+  `# ${failed.length > 0 ? `failed with SEED=${seed}: ${failed.join(', ')}` : 'passed'} after ${secondsSince(0)} s`,
+)
 process.exitCode = failed.length > 0 ? 1 : 0
 
 async function runLane(lane: Lane): Promise<void> {

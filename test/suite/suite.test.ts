@@ -136,6 +136,8 @@ test('a group fails if an assertion fails, if its process crashes, or if a file 
   t.match(await run(t, passing, 'process.exit(0)', passing), { fail: 1, output: /exited during 1\.test/ })
   t.match(await run(t, passing, ''), { fail: 1, output: /not ok .* the file made no assertion/ })
   t.match(await run(t, 'throw new Error("broken")', passing), { pass: 2, fail: 1, output: /not ok .* broken/ })
+  const rejecting = `${passing}; import tap from 'tap'; for (const _ of [1, 2]) tap.teardown(() => Promise.reject())`
+  t.match(await run(t, rejecting), { fail: 2, output: /not ok .* rejected without a reason/ })
   const skipping = `${passing}; test('b', { skip: 'no tool' }, async (t) => t.pass())`
   t.match(await run(t, skipping), { fail: 1, output: /not ok - a test was skipped: b # SKIP no tool/ })
 })
