@@ -148,6 +148,17 @@ for (const place of pure) {
   })
 }
 
+test("the client's parts take their clock and their randomness from the engine, so that the simulator can run them", async (t) => {
+  const direct = /systemRuntime|Math\.random|performance\.now|(?<![.\w])set(Timeout|Interval|Immediate)\(/
+  const users = sourcesIn('sdk/src').filter(({ path, text }) => !isIn(path, ['sdk/src/adapters']) && direct.test(text))
+  // These files define the real ones, choose them by default, or open real sockets.
+  const transports = ['connection', 'credentials', 'http-pools', 'stream-transport', 'upgrade']
+  t.strictSame(
+    users.map(({ path }) => path).sort(),
+    ['engine', 'time/timers', ...transports.map((name) => `transport/${name}`)].map((name) => `sdk/src/${name}.ts`),
+  )
+})
+
 test('the ring imports nothing from outside its folder and uses only integer arithmetic', async (t) => {
   t.strictSame(sourcesIn(ring).flatMap(portabilityOffences), [])
 })

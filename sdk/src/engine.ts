@@ -22,7 +22,7 @@ import type { Routes } from './fleet/router.ts'
 import { RoutingChoice } from './fleet/routing-choice.ts'
 import { TopologyRefresher } from './fleet/topology-refresher.ts'
 import { Loads } from './loading/singleflight.ts'
-import { Locks } from './locking/locks.ts'
+import { Locks, lockClockOf } from './locking/locks.ts'
 import { type NearCacheStats, NearCaches } from './near-cache/near-caches.ts'
 import type { Settings } from './options.ts'
 import {
@@ -39,9 +39,9 @@ import {
 import { PubSub, type PubSubStats } from './pubsub/pubsub.ts'
 import { hash32 } from './ring/index.ts'
 import { Deadlines } from './time/deadlines.ts'
-import { clearTimeout, now, setTimeout } from './time/timers.ts'
+import { type Runtime, systemRuntime } from './time/timers.ts'
 import { isTraced, ringChannel, traced } from './tracing/channels.ts'
-import { type Connection, openConnection } from './transport/connection.ts'
+import { type Connection, type ConnectionOptions, openConnection } from './transport/connection.ts'
 import { Credentials, fleetHeadersOf } from './transport/credentials.ts'
 import { loadUndici } from './transport/http-pools.ts'
 import { BusyWait } from './tuning/busy-wait.ts'
@@ -74,10 +74,17 @@ export interface ClientStats extends Readonly<Counters> {
   readonly nodes: Readonly<Record<string, NodeStats>>
 }
 
+/** The clock, the randomness and the connections of an engine. Tests and the simulator supply their own. */
+export interface EngineHost {
+  readonly runtime: Runtime
+  readonly openConnection: (options: ConnectionOptions) => Connection
+}
+
 export class Engine implements CallDependencies {
+  readonly runtime: Runtime
   readonly settings: Settings
   readonly limits: Limits
-  readonly events = new Events()
+  readonly events: Events
   readonly fleet: Fleet
   readonly routing: RoutingChoice
   readonly admission: Admission
@@ -95,40 +102,53 @@ export class Engine implements CallDependencies {
     hedgedReads: 0,
     hedgeWins: 0,
   }
-  readonly lateDeletes: LateDeletes = new LateDeletes({
-    isBlocked: (failed) => this.recovery.blocks(failed),
-    hasCallBetween: (first, second) => this.recovery.hasCallBetween(first, second),
-    send: (command) => this.#deleteLate(command),
-    onChange: (change) => this.events.emit('lateDelete', change),
-  })
+  readonly lateDeletes: LateDeletes
   readonly plainCalls: PlainCalls = new PlainCalls(this)
-  readonly wholeCalls = new WholeCalls()
+  readonly wholeCalls: WholeCalls
   readonly delayed: DelayedCalls = new DelayedCalls(this)
   readonly recovery: Recovery
   readonly busyWait: BusyWait
-  readonly loads = new Loads()
-  readonly locks = new Locks()
+  readonly loads: Loads
+  readonly locks: Locks
   readonly near: NearCaches
-  readonly updates = new UpdateQueues()
+  readonly updates: UpdateQueues
   readonly pubsub: PubSub
   readonly #refresher: TopologyRefresher
   /** A random client ID, which lets a node recognize that several connections belong to the same client. */
-  readonly #clientId = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
+  readonly #clientId: number
+  readonly #openConnection: EngineHost['openConnection']
   readonly #credentials: Credentials
   #status: ClientStatus = 'idle'
   #failedOpen = 0
   #closing: Promise<void> | undefined
 
-  constructor(settings: Settings) {
+  constructor(settings: Settings, host: EngineHost = { runtime: systemRuntime, openConnection }) {
+    const { runtime } = host
     keepTicksFast()
+    this.runtime = runtime
+    this.#openConnection = host.openConnection
     this.settings = settings
-    this.deadlines = new Deadlines(settings.hedgeAfterMs)
-    this.#credentials = new Credentials(settings.token)
+    this.#clientId = 1 + Math.floor(runtime.random() * (Number.MAX_SAFE_INTEGER - 1))
+    this.events = new Events(runtime)
+    this.wholeCalls = new WholeCalls(runtime)
+    this.loads = new Loads(runtime)
+    this.locks = new Locks(lockClockOf(runtime))
+    this.updates = new UpdateQueues(runtime)
+    this.lateDeletes = new LateDeletes({
+      runtime,
+      isBlocked: (failed) => this.recovery.blocks(failed),
+      hasCallBetween: (first, second) => this.recovery.hasCallBetween(first, second),
+      send: (command) => this.#deleteLate(command),
+      onChange: (change) => this.events.emit('lateDelete', change),
+    })
+    this.deadlines = new Deadlines(runtime, settings.hedgeAfterMs)
+    this.#credentials = new Credentials(settings.token, runtime)
     this.limits = { ...defaultLimits, valueBytesMax: settings.valueBytesMax }
     const hashOf = (key: string) => hash32(key, this.fleet.routes?.ring.seed ?? 0)
-    this.near = new NearCaches(hashOf, decodeShared)
+    this.near = new NearCaches(runtime, hashOf, decodeShared)
     const { seeds, addressMap, connectTimeoutMs, checkIntervalMs, inFlightMax, inFlightBytesMax, awakeUs } = settings
     this.fleet = new Fleet({
+      runtime,
       seeds,
       addressMap,
       open: (url, options) => this.#open(url, options),
@@ -137,6 +157,7 @@ export class Engine implements CallDependencies {
       onNewPath: () => this.recovery.queueBehindCallsInFlight(),
     })
     this.#refresher = new TopologyRefresher({
+      runtime,
       fleet: this.fleet,
       deadlines: this.deadlines,
       seeds,
@@ -147,6 +168,7 @@ export class Engine implements CallDependencies {
       onError: (error) => this.events.report(error),
     })
     this.routing = new RoutingChoice({
+      runtime,
       routing: settings.routing,
       seeds,
       provisionalMs: Math.min(connectTimeoutMs, settings.timeoutMs) / 4,
@@ -155,15 +177,33 @@ export class Engine implements CallDependencies {
       deadlines: this.deadlines,
       warn: (code, message) => this.events.warn(code, message),
     })
-    this.admission = new Admission(inFlightMax, inFlightBytesMax)
+    this.admission = new Admission(runtime, inFlightMax, inFlightBytesMax)
     const { fleet, routing, budget, counters, lateDeletes, order } = this
-    this.recovery = new Recovery({ fleet, refresher: this.#refresher, routing, budget, counters, lateDeletes, order })
+    this.recovery = new Recovery({
+      runtime,
+      fleet,
+      refresher: this.#refresher,
+      routing,
+      budget,
+      counters,
+      lateDeletes,
+      order,
+    })
     const route = (call: Call) => void this.recovery.route(call)
     const doubtAddresses = () => routing.doubt()
-    this.hedging = new Hedging({ afterMs: settings.hedgeAfterMs, fleet, counters, lateDeletes, route, doubtAddresses })
+    this.hedging = new Hedging({
+      runtime,
+      afterMs: settings.hedgeAfterMs,
+      fleet,
+      counters,
+      lateDeletes,
+      route,
+      doubtAddresses,
+    })
     const awakeMs = availableParallelism() > 1 ? awakeUs / 1_000 : 0
-    this.busyWait = new BusyWait({ awakeMs, inFlight: this.admission, now })
+    this.busyWait = new BusyWait({ awakeMs, inFlight: this.admission, runtime })
     this.pubsub = new PubSub({
+      runtime,
       settings,
       fleet,
       refresher: this.#refresher,
@@ -369,14 +409,15 @@ export class Engine implements CallDependencies {
   }
 
   async #drain(timeoutMs: number): Promise<void> {
-    const endMs = now() + timeoutMs
+    const endMs = this.runtime.now() + timeoutMs
     // A paused scan has no deadline that would keep the process alive until `close` has resolved.
-    const keepAlive = setTimeout(() => {}, timeoutMs + 1_000)
+    const keepAlive = this.runtime.setTimeout(() => {}, timeoutMs + 1_000)
     // Whole calls come first, because they can start commands and messages.
     for (const inFlight of [this.wholeCalls, this.admission, this.pubsub.publisher.admission]) {
-      while (inFlight.calls > 0 && now() < endMs && !this.isDestroyed) await inFlight.whenIdle(endMs - now())
+      while (inFlight.calls > 0 && this.runtime.now() < endMs && !this.isDestroyed)
+        await inFlight.whenIdle(endMs - this.runtime.now())
     }
-    clearTimeout(keepAlive)
+    this.runtime.clearTimeout(keepAlive)
     await this.destroy()
   }
 
@@ -390,7 +431,7 @@ export class Engine implements CallDependencies {
     const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.#clientId }
     const access = { credentials: this.#credentials, tls, clientName }
     const shared = { near: this.near, inFlight: this.admission, onRing }
-    return openConnection({ url, transport, ...limits, ...access, ...shared, ...options })
+    return this.#openConnection({ url, transport, ...limits, ...access, ...shared, ...options })
   }
 
   /** Names the fleet in all further requests. If the client has left another fleet, discards what came from that one. */

@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events'
 import type { LateDelete } from './call/late-deletes.ts'
 import type { RingholdError } from './protocol/index.ts'
-import { now, soon } from './time/timers.ts'
+import { type Runtime, soon } from './time/timers.ts'
 
 /**
  * The status of a client. 'idle': no call has been made yet. 'connecting': the client has not fetched a topology yet.
@@ -42,6 +42,11 @@ export class Events {
   /** When each failure was last emitted. */
   readonly #emittedMs = new Map<string, number>()
   readonly #warned = new Set<string>()
+  readonly #runtime: Runtime
+
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime
+  }
 
   on<E extends keyof RingholdEvents>(event: E, listener: (...args: RingholdEvents[E]) => void): void {
     this.#emitter.on(event, listener as (...args: unknown[]) => void)
@@ -65,7 +70,7 @@ export class Events {
   /** Emits an error, unless the same failure was emitted within the last ten seconds. */
   report(error: RingholdError): void {
     const failure = `${error.code} ${error.facts.node}`
-    const nowMs = now()
+    const nowMs = this.#runtime.now()
     if (nowMs - (this.#emittedMs.get(failure) ?? Number.NEGATIVE_INFINITY) < quietMs) return
     if (this.#emittedMs.size >= failuresMax) this.#emittedMs.clear()
     // An error without a listener does not count as emitted, so a listener that is added later gets the next one.

@@ -10,7 +10,6 @@ import type { Endpoint } from './fleet/fleet.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { encodeTag, RingholdError, withUnknownOutcome } from './protocol/index.ts'
 import { offAbort, onAbort } from './time/aborts.ts'
-import { clearInterval, now, setInterval, setTimeout } from './time/timers.ts'
 import { type CommandTrace, tracedHttp } from './tracing/channels.ts'
 import type { Connection } from './transport/connection.ts'
 import { replyErrorOf } from './transport/credentials.ts'
@@ -159,9 +158,10 @@ async function sendToAnyNode(engine: Engine, request: ListingRequest, signal: Ab
     const { gateway } = engine.fleet
     for (const node of candidatesOf(engine)) {
       if (signal.aborted || engine.fleet.gateway !== gateway) break
-      const sentMs = now()
+      const sentMs = engine.runtime.now()
       const answer = await sendToNode(engine, node, request, signal)
-      if (answer.type !== 'answered' && answer.type !== 'refused') silentMs = (silentMs ?? 0) + now() - sentMs
+      if (answer.type !== 'answered' && answer.type !== 'refused')
+        silentMs = (silentMs ?? 0) + engine.runtime.now() - sentMs
       if (answer.type === 'aborted') continue
       if (answer.type === 'refused') engine.routing.doubt()
       if (answer.type !== 'answered') failure = answer.error
@@ -174,7 +174,7 @@ async function sendToAnyNode(engine: Engine, request: ListingRequest, signal: Ab
     if (request.settings.failOpen && !signal.aborted) throw failure
     if (signal.aborted) break
     void engine.refresh()
-    await new Promise((resolve) => setTimeout(resolve, backoffMs))
+    await new Promise<void>((resolve) => engine.runtime.setTimeout(resolve, backoffMs))
   }
   if (failure.code === 'RINGHOLD_QUOTA_EXCEEDED' && (silentMs ?? 0) < request.settings.timeoutMs / 2)
     throw silentMs === undefined ? failure : withUnknownOutcome(failure)
@@ -185,9 +185,9 @@ async function sendToAnyNode(engine: Engine, request: ListingRequest, signal: Ab
  * Returns the nodes in the order in which to try them. The order starts at a random node, which spreads the work of all
  * clients over the fleet. Nodes that have recently failed come last.
  */
-function candidatesOf({ fleet }: Engine): Endpoint[] {
+function candidatesOf({ fleet, runtime }: Engine): Endpoint[] {
   const nodes = fleet.entrances()
-  const first = Math.floor(Math.random() * nodes.length)
+  const first = Math.floor(runtime.random() * nodes.length)
   const failuresOf = ({ breaker }: Endpoint) => breaker.failures
   return [...nodes.slice(first), ...nodes.slice(0, first)].sort((one, other) => failuresOf(one) - failuresOf(other))
 }
@@ -212,7 +212,7 @@ async function sendToNode(
   if (isGone() || signal.aborted) return { type: 'aborted' }
   const attempt = new AbortController()
   const hangUp = () => attempt.abort()
-  const ringPoll = setInterval(async () => {
+  const ringPoll = engine.runtime.setInterval(async () => {
     if (!peer.hasAnswered && !peer.isGateway) routing.doubt()
     await engine.refresh()
     if (isGone()) hangUp()
@@ -221,7 +221,7 @@ async function sendToNode(
   try {
     return await peer.connection.exchange({ method, path, headers }, attempt.signal)
   } finally {
-    clearInterval(ringPoll)
+    engine.runtime.clearInterval(ringPoll)
     offAbort(signal, hangUp)
   }
 }

@@ -6,7 +6,7 @@ import type { Ringhold } from '../client.ts'
 import { messageBytesMax, RingholdError, utf8BytesPerUnit, utf8Length } from '../protocol/index.ts'
 import { adapterAccessOf } from '../pubsub/adapter-access.ts'
 import type { MessageHandler } from '../pubsub/subscription.ts'
-import { setTimeout } from '../time/timers.ts'
+import { systemRuntime } from '../time/timers.ts'
 
 /** The shortest timeout of a message that no caller waits for. It lets a long burst drain, and bridges a failover. */
 export const backgroundTimeoutMs = 10_000
@@ -106,7 +106,7 @@ export function fitsInMessage(text: string): boolean {
 
 /** Resolves after a delay, without keeping the process alive. */
 export function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms).unref())
+  return new Promise((resolve) => systemRuntime.setTimeout(resolve, ms).unref())
 }
 
 function backoff(failures: number): Promise<void> {

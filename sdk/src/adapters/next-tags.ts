@@ -15,7 +15,7 @@ import { RingholdError } from '../protocol/errors.ts'
 import { isWellFormed } from '../protocol/key.ts'
 import { tagBytesMax } from '../protocol/limits.ts'
 import { longKeyBytesMax } from '../protocol/long-key.ts'
-import { setTimeout } from '../time/timers.ts'
+import { systemRuntime } from '../time/timers.ts'
 import { oneCall } from './writes.ts'
 
 /**
@@ -194,7 +194,7 @@ export class TagInvalidations {
   async #retry(): Promise<void> {
     this.#isRetrying = true
     while (this.#pending.size > 0) {
-      await new Promise((resolve) => setTimeout(resolve, retryMs).unref())
+      await new Promise<void>((resolve) => systemRuntime.setTimeout(resolve, retryMs).unref())
       const tags = [...this.#pending.keys()].filter((tag) => !this.#marking.has(tag))
       if (tags.length > 0) await this.#deleteTagged(await this.#storeMarkers(tags))
     }

@@ -4,9 +4,11 @@
  * also includes observers and patterns, so a difference is only the reason to look closer.
  */
 import { RingholdError } from '../protocol/index.ts'
-import { now, Waiters } from '../time/timers.ts'
+import { systemRuntime, Waiters } from '../time/timers.ts'
 import { pause } from './channels.ts'
 import { Assembly } from './socket-io-messages.ts'
+
+const { now } = systemRuntime
 
 /** How long a request waits for unknown subscribers to introduce themselves, before they count as observers. */
 export const discoveryMsMax = 2_000
@@ -41,7 +43,7 @@ export class Servers {
   readonly #host: CensusHost
   readonly #heartbeatTimeoutMs: number
   readonly #known = new Map<string, Server>()
-  readonly #arrivals = new Waiters()
+  readonly #arrivals = new Waiters(systemRuntime)
   /** By how many the receivers exceeded the servers in the latest census, or undefined if servers may be unknown. */
   #observers: number | undefined
   #census: Promise<void> | undefined

@@ -11,7 +11,7 @@
 import type { CallSettings, ManyOptions } from '../call-options.ts'
 import type { Engine } from '../engine.ts'
 import { type Command, type OutcomeOf, RingholdError, withUnknownOutcome } from '../protocol/index.ts'
-import { now, soon } from '../time/timers.ts'
+import { soon } from '../time/timers.ts'
 import { isTraced, traced } from '../tracing/channels.ts'
 import { cancel } from '../transport/attempt.ts'
 import type { WaitingBatch, WaitingCommand } from './backlog.ts'
@@ -239,15 +239,15 @@ class Batch<C extends Command, R> implements WaitingBatch {
    * for as long as its timeout.
    */
   async #waitForCapacity(call: Call<C, R>, { signal }: CallSettings): Promise<void> {
-    const { admission, counters } = this.#dependencies
+    const { runtime, admission, counters } = this.#dependencies
     const successesNow = () => counters.requests - counters.failures - admission.calls
     let successes = successesNow()
     let stuckMs = 0
     while (!admission.hasCapacityFor(call.bytes) && !signal?.aborted) {
-      const beforeMs = now()
+      const beforeMs = runtime.now()
       await admission.whenIdle(capacityPollMs)
       // Cap the time that one poll adds, so that a stall of this process does not use up the batch's timeout.
-      stuckMs += Math.min(now() - beforeMs, 5 * capacityPollMs)
+      stuckMs += Math.min(runtime.now() - beforeMs, 5 * capacityPollMs)
       if (successes !== successesNow()) {
         successes = successesNow()
         stuckMs = 0

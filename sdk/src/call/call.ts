@@ -26,7 +26,7 @@ import {
 } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import type { Deadlines, Timed } from '../time/deadlines.ts'
-import { now, Waiters } from '../time/timers.ts'
+import { type Runtime, Waiters } from '../time/timers.ts'
 import { type Attempt, type AttemptFailure, type Carrier, cancel } from '../transport/attempt.ts'
 import type { BusyWait } from '../tuning/busy-wait.ts'
 import type { Backlog } from './backlog.ts'
@@ -56,6 +56,7 @@ export interface Counters {
 
 /** The parts of the client that a call uses. */
 export interface CallDependencies {
+  readonly runtime: Runtime
   readonly fleet: Fleet
   readonly admission: Admission
   readonly deadlines: Deadlines
@@ -192,7 +193,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     // The call counts as ended until it is admitted, because it holds nothing that `#leave` could release.
     this.#state = 'ended'
     const { fleet, admission, deadlines, busyWait, recovery, counters, lateDeletes, near, hedging } = this.#dependencies
-    const { order, backlog } = this.#dependencies
+    const { runtime, order, backlog } = this.#dependencies
     if (backlog.size > 0 && !inBatch && !this.skipsQueue) backlog.startBefore(this.command)
     this.settings = settings
     this.#resolve = resolve
@@ -213,7 +214,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     }
     this.#state = 'running'
     admission.enter(this.bytes)
-    this.sentMs = now()
+    this.sentMs = runtime.now()
     this.#startedMs = this.sentMs
     deadlines.add(this, settings.timeoutMs, this.sentMs)
     if (signal !== undefined) this.#listen(signal)
@@ -263,12 +264,12 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     // If this read has overtaken an earlier write to its key that is waiting for a retry, it may have returned the old
     // value. Discard the result; `withdraw()` repeats the read after that write.
     if (this.queue !== undefined && this.command.type === 'get' && !this.isCancelled && this.withdraw()) return
-    const { fleet, admission, budget, busyWait } = this.#dependencies
+    const { runtime, fleet, admission, budget, busyWait } = this.#dependencies
     const { breaker } = this.endpoint as Endpoint
     if (breaker.failures > 0) breaker.succeeded()
     if (fleet.availability.isInDoubt) fleet.availability.served()
     if (budget.tokens < tokensMax) budget.succeeded()
-    if (admission.calls === 1) busyWait.ended(now() - this.sentMs)
+    if (admission.calls === 1) busyWait.ended(runtime.now() - this.sentMs)
     if (this.mayHaveRun && !this.#isRepeated && this.#wasUndone(outcome)) {
       this.#isRepeated = true
       this.#takeSequence()
@@ -371,11 +372,11 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
       return false
     }
     this.#state = 'ended'
-    const { admission, deadlines, near, hedging, order, recovery, lateDeletes } = this.#dependencies
+    const { runtime, admission, deadlines, near, hedging, order, recovery, lateDeletes } = this.#dependencies
     deadlines.remove(this)
     order.remove(this as unknown as Call, outcome)
     if (this.hedge?.isPending) this.hedge.abandon()
-    if (this.#isWrite) hedging.writes.ended(this.token, this.#isOnAllOwners(outcome), now)
+    if (this.#isWrite) hedging.writes.ended(this.token, this.#isOnAllOwners(outcome), runtime.now)
     // Invalidate the near cache again, because a read that overlapped with this write may have cached the old value.
     if (this.sequence !== 0) near.wrote(this.command)
     if (lateDeletes.size > 0 && outcome !== undefined && isOverwrite(this.command) && !this.skipsQueue)
@@ -430,6 +431,7 @@ export class Admission {
   /** Callers waiting for all in-flight calls to finish. Created on first use. */
   #idle: Waiters | undefined
   #refusal: { readonly error: RingholdError; readonly atMs: number } | undefined
+  readonly #runtime: Runtime
   readonly #callsMax: number
   readonly #bytesMax: number
   /** Number of calls in flight. */
@@ -437,7 +439,8 @@ export class Admission {
   /** Total size of the values of the calls in flight. */
   bytes = 0
 
-  constructor(callsMax: number, bytesMax: number) {
+  constructor(runtime: Runtime, callsMax: number, bytesMax: number) {
+    this.#runtime = runtime
     this.#callsMax = callsMax
     this.#bytesMax = bytesMax
   }
@@ -454,8 +457,8 @@ export class Admission {
   refusal(): RingholdError {
     const excess = this.calls >= this.#callsMax ? `${this.calls} calls` : `${this.bytes} bytes`
     const detail = `${excess} are already in flight`
-    if (this.#refusal?.error.facts.detail !== detail || now() - this.#refusal.atMs > refusalReuseMs)
-      this.#refusal = { error: new RingholdError('RINGHOLD_QUEUE_FULL', { detail }), atMs: now() }
+    if (this.#refusal?.error.facts.detail !== detail || this.#runtime.now() - this.#refusal.atMs > refusalReuseMs)
+      this.#refusal = { error: new RingholdError('RINGHOLD_QUEUE_FULL', { detail }), atMs: this.#runtime.now() }
     return this.#refusal.error
   }
 
@@ -467,7 +470,7 @@ export class Admission {
 
   /** Resolves when no calls are in flight, or after `ms` milliseconds at the latest. */
   whenIdle(ms: number): Promise<void> {
-    this.#idle ??= new Waiters()
+    this.#idle ??= new Waiters(this.#runtime)
     return this.#idle.wait(ms)
   }
 

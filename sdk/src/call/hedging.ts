@@ -11,12 +11,13 @@
 import type { Endpoint, Fleet } from '../fleet/fleet.ts'
 import { RecentWrites } from '../fleet/recent-writes.ts'
 import { capabilities, type GetCommand, HedgeBudget, type Outcome } from '../protocol/index.ts'
-import { now } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 import { type Attempt, type Carrier, cancel } from '../transport/attempt.ts'
 import type { Call, Counters } from './call.ts'
 import type { LateDeletes } from './late-deletes.ts'
 
 export interface HedgingOptions {
+  readonly runtime: Runtime
   readonly afterMs: number
   readonly fleet: Fleet
   readonly counters: Counters
@@ -66,7 +67,7 @@ export class Hedging {
     }
     const coordinator = fleet.coordinatorAt(call.token)
     if (coordinator === undefined) return
-    const nowMs = now()
+    const nowMs = this.#options.runtime.now()
     const isSilent = this.#isSilent(coordinator, nowMs)
     coordinator.connection.ping()
     if (!coordinator.hasAnswered && !coordinator.isGateway) this.#options.doubtAddresses()

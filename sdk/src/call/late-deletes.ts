@@ -6,7 +6,7 @@
  */
 
 import { type DeleteCommand, RingholdError } from '../protocol/index.ts'
-import { setTimeout } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 import { keyIdOf } from './key-order.ts'
 
 /**
@@ -36,6 +36,7 @@ export interface FailedDelete {
 }
 
 export interface LateDeletesOptions {
+  readonly runtime: Runtime
   /** Returns whether a delete must wait, because an earlier write of its key is unfinished or a later one was sent. */
   readonly isBlocked: (failed: FailedDelete) => boolean
   /** Returns whether a call on the key that was started between two deletes is unfinished. */
@@ -127,7 +128,7 @@ export class LateDeletes {
   async #retry(): Promise<void> {
     this.#isRetrying = true
     while (this.size > 0) {
-      await new Promise((resolve) => setTimeout(resolve, retryMs).unref())
+      await new Promise<void>((resolve) => this.#options.runtime.setTimeout(resolve, retryMs).unref())
       const ids = [...this.#failed.keys()]
       const first = ids.find((id) => !this.#options.isBlocked(this.#firstOf(id) as FailedDelete))
       if (first === undefined || !(await this.#sendOnce(first))) continue

@@ -6,9 +6,10 @@ import type { CallSettings } from '../call-options.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
-import { now } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 
 interface PlainCaller {
+  readonly runtime: Runtime
   readonly deadlines: Deadlines
   readonly isDestroyed: boolean
   whenConnected(): Promise<void>
@@ -31,7 +32,7 @@ export class PlainCalls {
     const alarm = new Alarm(() => ended.abort())
     try {
       signal?.throwIfAborted()
-      client.deadlines.add(alarm, timeoutMs, now())
+      client.deadlines.add(alarm, timeoutMs, client.runtime.now())
       if (signal) onAbort(signal, alarm.expire)
       await Promise.race([
         client.whenConnected(),

@@ -37,7 +37,7 @@ import {
   tlsAdviceOf,
   withUnknownOutcome,
 } from '../protocol/index.ts'
-import { now, soon } from '../time/timers.ts'
+import { type Runtime, soon } from '../time/timers.ts'
 import { commandNameOf, retryChannel } from '../tracing/channels.ts'
 import { type AttemptFailure, cancel } from '../transport/attempt.ts'
 import { readLagAdvice } from '../transport/read-lag.ts'
@@ -49,6 +49,7 @@ import type { FailedDelete, LateDeletes } from './late-deletes.ts'
 import type { RetryBudget } from './retry-budget.ts'
 
 export interface RecoveryOptions {
+  readonly runtime: Runtime
   readonly fleet: Fleet
   readonly refresher: TopologyRefresher
   readonly routing: RoutingChoice
@@ -66,7 +67,8 @@ const bypassAfterMs = 600
 
 export class Recovery {
   readonly #options: RecoveryOptions
-  readonly #allows = (name: string) => this.#options.fleet.node(name)?.breaker.allows(now()) ?? false
+  readonly #runtime: Runtime
+  readonly #allows = (name: string) => this.#options.fleet.node(name)?.breaker.allows(this.#runtime.now()) ?? false
 
   /** The per-key queues, for keys with a call that waits or is being retried, or whose coordinator has failed. */
   readonly #queues = new Map<string, KeyQueue<Call>>()
@@ -77,6 +79,7 @@ export class Recovery {
 
   constructor(options: RecoveryOptions) {
     this.#options = options
+    this.#runtime = options.runtime
   }
 
   /** Returns whether the call must queue behind an earlier call on the same key. */
@@ -110,14 +113,14 @@ export class Recovery {
       queue.failed(call)
       queue.lastError = call.lastError
       if (failure.type === 'reply') this.noteReply(call, failure.error)
-      else queue.capacity.failed(now())
+      else queue.capacity.failed(this.#runtime.now())
     }
     // Before retrying a write that may have run, complete the handshakes with all nodes. They show whether every node
     // deduplicates writes, which makes the retry safe.
     if (call.mayHaveRun && !isIdempotent(call.command)) await fleet.handshakeAll()
     if (call.isCancelled) return
     const ringNow = fleet.routes?.ring.checksum ?? ''
-    const situation = { call: this.#routed(call), ringSent, ringNow, random: Math.random() }
+    const situation = { call: this.#routed(call), ringSent, ringNow, random: this.#runtime.random() }
     const decision = decide({ ...failure, node }, situation)
     if (decision.type === 'give-up' || failure.error.facts.outcomeForgotten) {
       const isPermanent = failure.type === 'reply' && !failure.error.retryable
@@ -160,7 +163,7 @@ export class Recovery {
   noteReply(call: Call, error: RingholdError | undefined): void {
     const { queue } = call
     if (queue === undefined) return
-    const nowMs = now()
+    const nowMs = this.#runtime.now()
     if (error?.retryable && !(isExpiry(error) && wasSentLate(call))) queue.capacity.failed(nowMs)
     else {
       queue.capacity.answered(call, nowMs)
@@ -227,7 +230,8 @@ export class Recovery {
   #bypassStep({ ring }: Routes, { command, attempts }: Call): Step | undefined {
     const { fleet } = this.#options
     const [coordinator, ...replicas] = ring.owners(ring.token(command.key)).map((name) => fleet.node(name))
-    const isSilent = (endpoint: Endpoint | undefined) => (endpoint?.connection.silentMs(now()) ?? 0) >= bypassAfterMs
+    const isSilent = (endpoint: Endpoint | undefined) =>
+      (endpoint?.connection.silentMs(this.#runtime.now()) ?? 0) >= bypassAfterMs
     if (coordinator === undefined || coordinator.breaker.failures === 0 || !isSilent(coordinator)) return undefined
     coordinator.connection.ping()
     const isUsable = (endpoint: Endpoint | undefined) =>
@@ -250,7 +254,8 @@ export class Recovery {
     // a healthy node.
     const untried = fleet.entrances().filter(({ url }) => !call.attempts.failedNodes.includes(url))
     const endpoint =
-      untried.find(({ breaker }) => breaker.allows(now())) ?? (fleet.availability.isAway ? undefined : untried[0])
+      untried.find(({ breaker }) => breaker.allows(this.#runtime.now())) ??
+      (fleet.availability.isAway ? undefined : untried[0])
     if (endpoint === undefined) return undefined
     return { endpoint, isDirect: false }
   }
@@ -285,7 +290,7 @@ export class Recovery {
       if (next !== undefined && isUnblocked) {
         const { endpoint } = next
         if (endpoint.isGateway) fleet.forwardThrough(endpoint.url)
-        call.sentMs = now()
+        call.sentMs = this.#runtime.now()
         endpoint.breaker.sent(call.sentMs)
         call.send(endpoint, next.isDirect)
         return
@@ -298,7 +303,7 @@ export class Recovery {
         continue
       }
       const { availability } = fleet
-      availability.failed(now())
+      availability.failed(this.#runtime.now())
       // Fail immediately if the call is fail-open, the fleet is unavailable, or no node has a usable address (waiting
       // would not fix that). A gateway gets as many attempts as a call has nodes to try with direct routing.
       const hasRoute = fleet.gateway !== undefined || fleet.urls.size > 0
@@ -307,7 +312,7 @@ export class Recovery {
         call.end(this.#unreachable(call))
         return
       }
-      await this.#perform({ ...backoffOf(call.attempts, Math.random()), refresh: true, isFree: true }, call)
+      await this.#perform({ ...backoffOf(call.attempts, this.#runtime.random()), refresh: true, isFree: true }, call)
     }
   }
 
@@ -318,7 +323,7 @@ export class Recovery {
   timedOut(call: Call, isSent: boolean): RingholdError {
     const { budget, counters } = this.#options
     const { endpoint, lastError: cause, settings, queue } = call
-    const nowMs = now()
+    const nowMs = this.#runtime.now()
     const silentMs = (endpoint && queue?.capacity.timedOut(call, endpoint, nowMs)) ?? 0
     const isExcused = wasSentLate(call) && silentMs < responseMsOf(settings.timeoutMs, queue?.capacity)
     const isKeyBusy =
@@ -361,11 +366,11 @@ export class Recovery {
     const { url, breaker } = endpoint
     if (failure.type === 'reply') {
       breaker.succeeded()
-      if (isRateLimit(failure.error)) this.#rateLimit = { error: failure.error, atMs: now() }
+      if (isRateLimit(failure.error)) this.#rateLimit = { error: failure.error, atMs: this.#runtime.now() }
       const { availability } = this.#options.fleet
       if (failure.error.code === 'RINGHOLD_NOT_READY') {
         endpoint.lastError = failure.error
-        availability.refused(now())
+        availability.refused(this.#runtime.now())
         this.#options.fleet.leaveUnready(endpoint)
       } else availability.served()
       if (failure.ring !== undefined && failure.ring !== routes?.ring.checksum) {
@@ -381,8 +386,8 @@ export class Recovery {
 
   #noteSilence(endpoint: Endpoint, sentMs: number): void {
     endpoint.failures++
-    endpoint.breaker.failed(sentMs, now())
-    this.#options.fleet.availability.failed(now())
+    endpoint.breaker.failed(sentMs, this.#runtime.now())
+    this.#options.fleet.availability.failed(this.#runtime.now())
   }
 
   async #perform(decision: Exclude<Decision, { type: 'give-up' }>, call: Call, url?: string): Promise<void> {
@@ -400,8 +405,8 @@ export class Recovery {
     // If the retry budget is exhausted, wait until it refills or the ring changes. Failing immediately would turn the
     // loss of one node into an error for every call that was in flight to it.
     for (let backoffs = 0; !call.isCancelled; backoffs++) {
-      if (fleet.routes?.ring !== before || budget.take(now())) return
-      await refresher.changed.wait(backoffOf({ ...noAttempts, backoffs }, Math.random()).backoffMs)
+      if (fleet.routes?.ring !== before || budget.take(this.#runtime.now())) return
+      await refresher.changed.wait(backoffOf({ ...noAttempts, backoffs }, this.#runtime.random()).backoffMs)
     }
   }
 
@@ -465,7 +470,7 @@ export class Recovery {
       send: (call) => {
         this.#track(call)
         if (this.#endIfOverwritten(call)) return
-        call.sentMs = now()
+        call.sentMs = this.#runtime.now()
         call.send(endpoint, isDirect || !this.#routed(call).isRepeatable)
       },
     }

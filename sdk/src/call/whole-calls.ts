@@ -6,7 +6,7 @@
  * check. A loader or an adapter uses the public methods instead, so its calls are recognized by V8's async stack trace,
  * as in deadlocks.ts. The stack is read only while the client is closing.
  */
-import { clearTimeout, setTimeout, Waiters } from '../time/timers.ts'
+import { type Runtime, type Timer, Waiters } from '../time/timers.ts'
 import { callSites } from './deadlocks.ts'
 
 /** The key of the cache's method with which an adapter runs several calls as one. */
@@ -20,7 +20,8 @@ let clients = 0
 export class WholeCalls {
   /** The number of calls in flight. */
   calls = 0
-  readonly #idle = new Waiters()
+  readonly #runtime: Runtime
+  readonly #idle: Waiters
   readonly #name = `ringholdCall${++clients}`
   /** Runs code whose calls on this client are part of a call in flight. */
   readonly within: <T>(work: () => T | Promise<T>) => Promise<T> = Object.defineProperty(
@@ -28,6 +29,11 @@ export class WholeCalls {
     'name',
     { value: this.#name },
   )
+
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime
+    this.#idle = new Waiters(runtime)
+  }
 
   /** Returns whether the running code was called by `within`, or is awaited by it. */
   isWithin(): boolean {
@@ -56,21 +62,23 @@ export class WholeCalls {
   /** Counts an iteration as one call. A consumer may abandon an iterator without ending it, so a long pause does not count. */
   async *iterate<T>(items: AsyncIterable<T>): AsyncGenerator<T> {
     let isCounted = true
-    let timer: NodeJS.Timeout | undefined
+    let timer: Timer | undefined
     this.enter()
     try {
       for await (const item of items) {
-        timer = setTimeout(() => {
-          isCounted = false
-          this.leave()
-        }, abandonedAfterMs).unref()
+        timer = this.#runtime
+          .setTimeout(() => {
+            isCounted = false
+            this.leave()
+          }, abandonedAfterMs)
+          .unref()
         yield item
-        clearTimeout(timer)
+        this.#runtime.clearTimeout(timer)
         if (!isCounted) this.enter()
         isCounted = true
       }
     } finally {
-      clearTimeout(timer)
+      this.#runtime.clearTimeout(timer)
       if (isCounted) this.leave()
     }
   }

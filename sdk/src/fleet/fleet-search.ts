@@ -4,7 +4,7 @@
  * client goes on looking for the fleet that it has left, and returns if that reappears.
  */
 import { isOnRing, type Topology } from '../protocol/index.ts'
-import { now } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 import type { Fleet } from './fleet.ts'
 import { type FleetIdentity, isSameFleet, resemblance } from './identity.ts'
 
@@ -33,13 +33,21 @@ interface FormerFleet {
   readonly leftMs: number
 }
 
+export interface FleetSearchOptions {
+  readonly runtime: Runtime
+  readonly fleet: Fleet
+  readonly seeds: readonly string[]
+}
+
 export class FleetSearch {
+  readonly #runtime: Runtime
   readonly #fleet: Fleet
   readonly #seeds: readonly string[]
   readonly #probe: Probe
   #former: FormerFleet[] = []
 
-  constructor(fleet: Fleet, seeds: readonly string[], probe: Probe) {
+  constructor({ runtime, fleet, seeds }: FleetSearchOptions, probe: Probe) {
+    this.#runtime = runtime
     this.#fleet = fleet
     this.#seeds = seeds
     this.#probe = probe
@@ -63,13 +71,13 @@ export class FleetSearch {
   }
 
   /** Returns a fleet that the client has left and should return to, if one can be reached now. */
-  async former(nowMs = now()): Promise<Candidate | undefined> {
+  async former(nowMs = this.#runtime.now()): Promise<Candidate | undefined> {
     this.#former = this.#former.filter(({ leftMs }) => nowMs - leftMs < formerFleetMs)
     for (const { identity, urls } of this.#former) {
       // The calls to the current members would reveal it if one of their addresses changed hands.
       const inUse = new Set(this.#fleet.urls.values())
       const unused = [...new Set([...this.#seeds, ...urls])].filter((url) => !inUse.has(url))
-      const candidates = await this.#candidatesAt(shuffled(unused).slice(0, addressesTriedMax))
+      const candidates = await this.#candidatesAt(shuffled(this.#runtime, unused).slice(0, addressesTriedMax))
       const current = this.#fleet.identity as FleetIdentity
       const others = candidates.filter(({ topology }) => !isSameFleet(current, topology))
       const same = others.find(({ topology }) => isSameFleet(identity, topology))
@@ -91,7 +99,7 @@ export class FleetSearch {
     // After a return, the fleets that the client has used in the meantime were mistakes.
     if (returned >= 0) this.#former.length = returned
     else if (!isSameFleet(identity, topology) && !this.#isCorrection(identity, topology))
-      this.#former = [...this.#former, { identity, urls, leftMs: now() }].slice(-formerFleetsMax)
+      this.#former = [...this.#former, { identity, urls, leftMs: this.#runtime.now() }].slice(-formerFleetsMax)
     return problems
   }
 
@@ -117,10 +125,10 @@ export class FleetSearch {
   }
 }
 
-export function shuffled<T>(items: readonly T[]): T[] {
+export function shuffled<T>(runtime: Runtime, items: readonly T[]): T[] {
   const result = [...items]
   for (let index = result.length - 1; index > 0; index--) {
-    const other = Math.floor(Math.random() * (index + 1))
+    const other = Math.floor(runtime.random() * (index + 1))
     const item = result[index] as T
     result[index] = result[other] as T
     result[other] = item

@@ -13,7 +13,7 @@ import {
   type Topology,
   type TopologyMember,
 } from '../protocol/index.ts'
-import { now } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 import { type AddressMap, baseUrlOf } from '../transport/address.ts'
 import type { Connection, ConnectionOptions } from '../transport/connection.ts'
 import { Endpoint } from './endpoint.ts'
@@ -41,6 +41,7 @@ export type EndpointOptions = Partial<
 >
 
 export interface FleetOptions {
+  readonly runtime: Runtime
   readonly seeds: readonly string[]
   readonly addressMap: AddressMap
   open(url: string, options: EndpointOptions): Connection
@@ -179,8 +180,8 @@ export class Fleet {
 
   /** Replaces the connection of a gateway whose node is not ready, so that a load balancer can choose another node. */
   leaveUnready(endpoint: Endpoint): void {
-    if (endpoint !== this.gateway || now() - this.#reconnectedMs < reconnectIntervalMs) return
-    this.#reconnectedMs = now()
+    if (endpoint !== this.gateway || this.#options.runtime.now() - this.#reconnectedMs < reconnectIntervalMs) return
+    this.#reconnectedMs = this.#options.runtime.now()
     this.#options.onNewPath()
     this.#reconnect(endpoint, 'close')
   }
@@ -227,7 +228,7 @@ export class Fleet {
   }
 
   stats(): Record<string, NodeStats> {
-    const nowMs = now()
+    const nowMs = this.#options.runtime.now()
     const stats: [string, NodeStats][] = []
     for (const [name, address] of this.#urls) {
       const { url, requests, failures, breaker } = this.endpoint(address)

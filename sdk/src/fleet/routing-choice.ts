@@ -10,7 +10,7 @@
  * that have never worked, or that lead to other members, count against direct routing, unless all of them fail.
  */
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
-import { clearTimeout, now, setTimeout } from '../time/timers.ts'
+import type { Runtime, Timer } from '../time/timers.ts'
 import type { Endpoint, Fleet, Routing } from './fleet.ts'
 import { shuffled } from './fleet-search.ts'
 import type { FleetIdentity } from './identity.ts'
@@ -36,6 +36,7 @@ export function needsForwarding(sample: readonly Reach[]): boolean {
 }
 
 export interface RoutingChoiceOptions {
+  readonly runtime: Runtime
   readonly routing: Routing | 'auto'
   readonly seeds: readonly string[]
   /** How long a survey waits for the members before the client starts to forward, in milliseconds. */
@@ -52,7 +53,7 @@ export class RoutingChoice {
   readonly #options: RoutingChoiceOptions
   #isSurveying = false
   #surveyedMs = Number.NEGATIVE_INFINITY
-  #firstTimer: NodeJS.Timeout | undefined
+  #firstTimer: Timer | undefined
   #isStopped = false
 
   constructor(options: RoutingChoiceOptions) {
@@ -68,14 +69,16 @@ export class RoutingChoice {
     if (fleet.gateway !== undefined || fleet.entrances().some(({ forwards }) => forwards) || fleet.urls.size === 0)
       this.doubt()
     else if (isFirst && !this.#hasAnyAnswered())
-      this.#firstTimer = setTimeout(() => this.#hasAnyAnswered() || this.doubt(), firstSurveyMs).unref()
+      this.#firstTimer = this.#options.runtime
+        .setTimeout(() => this.#hasAnyAnswered() || this.doubt(), firstSurveyMs)
+        .unref()
   }
 
   /** Reports that an address has failed or is slow to connect. Starts a survey if that could change the route. */
   doubt(): void {
     const { fleet, routing } = this.#options
     if (routing !== 'auto' || this.#isSurveying || this.#isStopped || fleet.identity === undefined) return
-    if (now() - this.#surveyedMs < surveyIntervalMs) return
+    if (this.#options.runtime.now() - this.#surveyedMs < surveyIntervalMs) return
     const sample = this.#sample(fleet.identity)
     const doubted = sample.filter((one) => !one.hasAnswered || one.forwards || isFailing(one) || fleet.gateway)
     const atWorst = sample.map((one) => this.#reachOf(one, doubted.includes(one)))
@@ -93,7 +96,7 @@ export class RoutingChoice {
 
   stop(): void {
     this.#isStopped = true
-    clearTimeout(this.#firstTimer)
+    this.#options.runtime.clearTimeout(this.#firstTimer)
   }
 
   #hasAnyAnswered(): boolean {
@@ -104,7 +107,8 @@ export class RoutingChoice {
   #sample({ topology }: FleetIdentity): Endpoint[] {
     const alive = topology.members.filter(({ status }) => status === 'alive')
     const endpoints = new Set(alive.map(({ name }) => this.#options.fleet.node(name)))
-    return shuffled([...endpoints].filter((endpoint) => endpoint !== undefined)).slice(0, sampleMax)
+    const usable = [...endpoints].filter((endpoint) => endpoint !== undefined)
+    return shuffled(this.#options.runtime, usable).slice(0, sampleMax)
   }
 
   /** Probes the doubted addresses. A member that has not answered after `provisionalMs` counts as unreachable so far. */
@@ -117,7 +121,8 @@ export class RoutingChoice {
     const alarm = new Alarm(() => void choose().then(onChosen))
     // Addresses that are known to lead to other members need no wait, and a slow network gets a longer one.
     if (doubted.every(({ forwards }) => forwards)) void choose()
-    else if (wasDirect) deadlines.add(alarm, Math.ceil(Math.max(provisionalMs, 2 * refresher.lastFetchMs)), now())
+    else if (wasDirect)
+      deadlines.add(alarm, Math.ceil(Math.max(provisionalMs, 2 * refresher.lastFetchMs)), this.#options.runtime.now())
     await probes
     deadlines.remove(alarm)
     await choose()
@@ -129,7 +134,7 @@ export class RoutingChoice {
     }
     if (fleet.gateway !== undefined) this.#warn(fleet.gateway, sample, unanswered)
     this.#isSurveying = false
-    this.#surveyedMs = now()
+    this.#surveyedMs = this.#options.runtime.now()
   }
 
   /** Returns whether a node of the client's fleet answers at a member's address. */
@@ -154,7 +159,7 @@ export class RoutingChoice {
   }
 
   async #answeringSeed(): Promise<string | undefined> {
-    const seeds = shuffled(this.#options.seeds).slice(0, sampleMax)
+    const seeds = shuffled(this.#options.runtime, this.#options.seeds).slice(0, sampleMax)
     const answers = await Promise.all(seeds.map((url) => this.#options.refresher.probeOwn(url)))
     return seeds.find((_, at) => answers[at] !== undefined)
   }

@@ -2,7 +2,7 @@
 
 import { addressAdviceOf, errorTable, isOtherFleet, RingholdError } from '../protocol/index.ts'
 import { onAbort } from '../time/aborts.ts'
-import { Waiters } from '../time/timers.ts'
+import { type Runtime, Waiters } from '../time/timers.ts'
 import type { Fleet } from './fleet.ts'
 import { isSameFleet } from './identity.ts'
 
@@ -16,6 +16,7 @@ export interface TopologySource {
 }
 
 export interface FetchOptions {
+  readonly runtime: Runtime
   readonly fleet: Fleet
   /** Aborts the fetch. The fetch also uses it to cancel its remaining requests once it has a topology. */
   readonly abort: AbortController
@@ -57,7 +58,7 @@ export async function fetchTopology(
   const { abort, timeoutMs } = options
   const { signal } = abort
   const hedgeMs = Math.min(hedgeMsMax, timeoutMs / (urls.length + 1))
-  const progress = new Waiters()
+  const progress = new Waiters(options.runtime)
   onAbort(signal, () => progress.notify())
   const failures = new Map<string, RingholdError | string>()
   let fetched: FetchedTopology | undefined

@@ -12,7 +12,7 @@
 
 import { RingholdError, type Topology } from '../protocol/index.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
-import { clearTimeout, now, setTimeout, Waiters } from '../time/timers.ts'
+import { type Runtime, type Timer, Waiters } from '../time/timers.ts'
 import type { Fleet } from './fleet.ts'
 import { type Candidate, FleetSearch, shuffled } from './fleet-search.ts'
 import { isSameFleet } from './identity.ts'
@@ -30,6 +30,7 @@ const checkJitter = 0.2
 const membersTriedMax = 5
 
 export interface TopologyRefresherOptions {
+  readonly runtime: Runtime
   readonly fleet: Fleet
   readonly deadlines: Deadlines
   readonly seeds: readonly string[]
@@ -45,9 +46,10 @@ export interface TopologyRefresherOptions {
 
 export class TopologyRefresher {
   /** Notified when a fetch ends, whether or not it succeeded. */
-  readonly refreshed = new Waiters()
+  readonly refreshed: Waiters
   /** Notified when the ring changes. */
-  readonly changed = new Waiters()
+  readonly changed: Waiters
+  readonly #runtime: Runtime
   readonly #options: TopologyRefresherOptions
   readonly #search: FleetSearch
   /** A fleet that the client had left and has seen again. The next fetch returns to it. */
@@ -63,15 +65,18 @@ export class TopologyRefresher {
   #lastEndMs = Number.NEGATIVE_INFINITY
   #lastError: RingholdError | undefined
   #isStopped = false
-  #checkTimer: NodeJS.Timeout | undefined
-  #soonTimer: NodeJS.Timeout | undefined
+  #checkTimer: Timer | undefined
+  #soonTimer: Timer | undefined
   #endWait: (() => void) | undefined
   #refreshes = 0
   #failures = 0
 
   constructor(options: TopologyRefresherOptions) {
     this.#options = options
-    this.#search = new FleetSearch(options.fleet, options.seeds, (url) => this.#probe(url))
+    this.#runtime = options.runtime
+    this.refreshed = new Waiters(options.runtime)
+    this.changed = new Waiters(options.runtime)
+    this.#search = new FleetSearch(options, (url) => this.#probe(url))
   }
 
   /** The error of the last fetch, or undefined if it succeeded. */
@@ -84,7 +89,7 @@ export class TopologyRefresher {
    * waiting for the next fetch.
    */
   get isDown(): boolean {
-    return this.#lastError !== undefined && now() < this.#lastEndMs + probeMs
+    return this.#lastError !== undefined && this.#runtime.now() < this.#lastEndMs + probeMs
   }
 
   /** The address that the latest topology came from. */
@@ -99,7 +104,7 @@ export class TopologyRefresher {
 
   /** Returns whether the last fetch has succeeded, less than `ms` milliseconds ago. */
   isFresh(ms: number): boolean {
-    return this.#lastError === undefined && now() - this.#lastEndMs < ms
+    return this.#lastError === undefined && this.#runtime.now() - this.#lastEndMs < ms
   }
 
   /** Returns the topology at one address without adopting it, or undefined unless the client's fleet answers there. */
@@ -140,7 +145,9 @@ export class TopologyRefresher {
     const { routes } = this.#options.fleet
     if (ring === '' || routes === undefined || ring === routes.ring.checksum) return
     if (this.#isStopped || this.#flight || this.#soonTimer) return
-    this.#soonTimer = setTimeout(() => this.refresh(url), soonMs + Math.random() * soonJitterMs).unref()
+    this.#soonTimer = this.#runtime
+      .setTimeout(() => this.refresh(url), soonMs + this.#runtime.random() * soonJitterMs)
+      .unref()
   }
 
   /** Resolves when the fetch that is in flight or scheduled by `noteRing` has ended, or at once if there is none. */
@@ -151,23 +158,23 @@ export class TopologyRefresher {
   /** Stops all future fetches. The current one ends when the client expires its deadlines. */
   stop(): void {
     this.#isStopped = true
-    clearTimeout(this.#checkTimer)
-    clearTimeout(this.#soonTimer)
+    this.#runtime.clearTimeout(this.#checkTimer)
+    this.#runtime.clearTimeout(this.#soonTimer)
     this.#endWait?.()
   }
 
   async #fetch(): Promise<void> {
-    clearTimeout(this.#soonTimer)
+    this.#runtime.clearTimeout(this.#soonTimer)
     this.#soonTimer = undefined
     await this.#keepInterval()
     if (this.#isStopped) return
     const { fleet, onRing, onFetched } = this.#options
     const before = fleet.routes
     const fleetId = fleet.identity?.id
-    const beganMs = now()
+    const beganMs = this.#runtime.now()
     this.#refreshes++
     const result = await this.#find()
-    this.#lastEndMs = now()
+    this.#lastEndMs = this.#runtime.now()
     this.lastFetchMs = this.#lastEndMs - beganMs
     this.#isAmongOtherFleets = 'error' in result && result.foreignUrls.length > 0
     if ('error' in result) this.#failed(result.error)
@@ -184,12 +191,14 @@ export class TopologyRefresher {
 
   /** Adopts the topology of a former fleet that has reappeared, of the client's own fleet, or of its successor. */
   async #find(): Promise<FetchedTopology | FailedFetch> {
-    const { fleet, timeoutMs } = this.#options
+    const { runtime, fleet, timeoutMs } = this.#options
     const returned = this.#adopt(this.#formerFleet)
     this.#formerFleet = undefined
     if (returned !== undefined) return returned
     const urls = this.#addresses()
-    const result = await this.#timed((abort) => fetchTopology(urls, { fleet, abort, timeoutMs, source: this.#source }))
+    const result = await this.#timed((abort) =>
+      fetchTopology(urls, { runtime, fleet, abort, timeoutMs, source: this.#source }),
+    )
     if (!('error' in result) || result.isRefused) return result
     // One failed fetch does not show that the members are gone, so they get a second chance after the first.
     const tried = this.#lastError === undefined ? [] : urls
@@ -215,7 +224,7 @@ export class TopologyRefresher {
     const { deadlines, timeoutMs } = this.#options
     const abort = new AbortController()
     const alarm = new Alarm(() => abort.abort())
-    deadlines.add(alarm, timeoutMs, now())
+    deadlines.add(alarm, timeoutMs, this.#runtime.now())
     try {
       return await request(abort)
     } finally {
@@ -226,55 +235,56 @@ export class TopologyRefresher {
   #succeeded({ source, problems }: FetchedTopology): void {
     this.#source = source
     this.#lastError = undefined
-    this.#options.fleet.availability.answered(now())
+    this.#options.fleet.availability.answered(this.#runtime.now())
     for (const problem of problems) this.#options.onError(problem)
   }
 
   #failed(error: RingholdError): void {
     if (this.#isStopped) return
     this.#failures++
-    this.#options.fleet.availability.failed(now())
+    this.#options.fleet.availability.failed(this.#runtime.now())
     if (!this.#lastError) this.#options.onError(error)
     this.#lastError = error
   }
 
   #addresses(): string[] {
     const { fleet, seeds } = this.#options
-    const nodes = shuffled([...fleet.urls.values()]).slice(0, membersTriedMax)
+    const nodes = shuffled(this.#runtime, [...fleet.urls.values()]).slice(0, membersTriedMax)
     const first = [this.#preferred, this.#source?.url].filter((url) => url !== undefined)
     this.#preferred = undefined
-    const others = fleet.gateway === undefined ? [...nodes, ...shuffled(seeds)] : [...shuffled(seeds), ...nodes]
+    const mixedSeeds = shuffled(this.#runtime, seeds)
+    const others = fleet.gateway === undefined ? [...nodes, ...mixedSeeds] : [...mixedSeeds, ...nodes]
     return [...new Set([...first, ...others])]
   }
 
   async #keepInterval(): Promise<void> {
     const intervalMs = this.#options.fleet.availability.isAway ? probeMs : refreshIntervalMs
-    const waitMs = this.#lastEndMs + intervalMs + Math.random() * refreshJitterMs - now()
+    const waitMs = this.#lastEndMs + intervalMs + this.#runtime.random() * refreshJitterMs - this.#runtime.now()
     if (waitMs <= 0) return
     await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, waitMs)
+      const timer = this.#runtime.setTimeout(resolve, waitMs)
       this.#endWait = () => {
-        clearTimeout(timer)
+        this.#runtime.clearTimeout(timer)
         resolve()
       }
     })
   }
 
   #scheduleCheck(): void {
-    clearTimeout(this.#checkTimer)
+    this.#runtime.clearTimeout(this.#checkTimer)
     if (this.#isStopped) return
-    const spread = 1 + checkJitter * (2 * Math.random() - 1)
+    const spread = 1 + checkJitter * (2 * this.#runtime.random() - 1)
     const { checkIntervalMs } = this.#options
     const intervalMs = this.#lastError === undefined ? checkIntervalMs : Math.min(probeMs, checkIntervalMs)
-    this.#checkTimer = setTimeout(() => this.refresh(), intervalMs * spread).unref()
+    this.#checkTimer = this.#runtime.setTimeout(() => this.refresh(), intervalMs * spread).unref()
   }
 
   /** Looks for a fleet that the client has left, at most once per periodic check. */
   async #searchFormerFleet(): Promise<void> {
-    if (now() < this.#nextSearchMs) return
+    if (this.#runtime.now() < this.#nextSearchMs) return
     this.#nextSearchMs = Number.POSITIVE_INFINITY
     this.#formerFleet = await this.#search.former()
-    this.#nextSearchMs = now() + this.#options.checkIntervalMs / 2
+    this.#nextSearchMs = this.#runtime.now() + this.#options.checkIntervalMs / 2
     if (this.#formerFleet === undefined) return
     await this.#flight
     await this.refresh()

@@ -29,7 +29,7 @@ import {
   type Version,
 } from '../protocol/index.ts'
 import { untilAborted } from '../time/aborts.ts'
-import { clearTimeout, now, setTimeout } from '../time/timers.ts'
+import type { Runtime, Timer } from '../time/timers.ts'
 import { settingsAfterWait } from '../validation/delayed-calls.ts'
 import type { Validator, Verdict } from '../validation/validator.ts'
 import { loadBatch } from './batch-loader.ts'
@@ -224,16 +224,18 @@ const failedJoinsMax = 2
 /** One call that did not find a fresh value at once. It starts or joins loads, and falls back to stale values. */
 class Caller {
   readonly #request: LoadRequest
+  readonly #runtime: Runtime
   /** When the call began, on the logical clock that orders this process's calls and loads. */
   readonly #begunAt: number
   readonly #values = new Map<string, unknown>()
   /** For each key, how many loads of other callers have failed while this call waited for them. */
   readonly #failedJoins = new Map<string, number>()
-  #softTimer: NodeJS.Timeout | undefined
+  #softTimer: Timer | undefined
   #softTimeout: Promise<undefined> | undefined
 
   constructor(request: Omit<LoadRequest, 'untilMs'>, begunAt: number) {
-    this.#request = { ...request, untilMs: now() + request.settings.loadTimeoutMs }
+    this.#runtime = request.context.engine.runtime
+    this.#request = { ...request, untilMs: this.#runtime.now() + request.settings.loadTimeoutMs }
     this.#begunAt = begunAt
   }
 
@@ -280,7 +282,7 @@ class Caller {
         await this.read(unresolved.filter(({ found }) => found !== 'unreachable'))
       }
     } finally {
-      clearTimeout(this.#softTimer)
+      this.#runtime.clearTimeout(this.#softTimer)
     }
   }
 
@@ -320,8 +322,9 @@ class Caller {
     const { settings } = this.#request
     const hasFallback = isWithin(requested.found, settings.staleIfErrorMs)
     const loading = flight.resultFor(this.#begunAt)
-    const isBounded = hasFallback && settings.softTimeoutMs !== undefined
-    const waiting = isBounded ? Promise.race([loading, this.#whenSoftTimeout()]) : loading
+    const { softTimeoutMs } = settings
+    const isBounded = hasFallback && softTimeoutMs !== undefined
+    const waiting = isBounded ? Promise.race([loading, this.#whenSoftTimeout(softTimeoutMs)]) : loading
     if (!isBounded) parent?.waitFor(flight.task, untilAborted(waiting, settings.call.signal), requested.key)
     const result = await waiting
     if (result?.type === 'failed' && !this.#shares(result)) this.#countFailedJoin(requested.key)
@@ -367,9 +370,9 @@ class Caller {
     this.#values.set(key, (found as CachedValue).value?.is)
   }
 
-  #whenSoftTimeout(): Promise<undefined> {
+  #whenSoftTimeout(ms: number): Promise<undefined> {
     this.#softTimeout ??= new Promise((resolve) => {
-      this.#softTimer = setTimeout(() => resolve(undefined), this.#request.settings.softTimeoutMs)
+      this.#softTimer = this.#runtime.setTimeout(() => resolve(undefined), ms)
     })
     return this.#softTimeout
   }

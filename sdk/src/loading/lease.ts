@@ -7,6 +7,7 @@
  * value if the key was written, deleted or invalidated since. Nodes of version 0.1.0 do that only for the holder of the
  * lease, so with those nodes the other clients do not store their values.
  */
+
 import { runAll } from '../call/batch.ts'
 import type { Engine } from '../engine.ts'
 import {
@@ -17,6 +18,7 @@ import {
   type OutcomeOf,
   type RingholdError,
 } from '../protocol/index.ts'
+import type { Runtime } from '../time/timers.ts'
 
 const leaseMs = 2_000
 export const renewEveryMs = 500
@@ -48,8 +50,8 @@ export async function sendLeases(
   open.clear()
 }
 
-export function newLeaseId(): number {
-  return 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
+export function newLeaseId(runtime: Runtime): number {
+  return 1 + Math.floor(runtime.random() * (Number.MAX_SAFE_INTEGER - 1))
 }
 
 /** One client's permission to load a key and store its value. It builds the commands and interprets the replies. */
@@ -72,7 +74,7 @@ export class Lease {
   constructor(engine: Engine, { cache, key }: GetCommand, seen: Condition) {
     const announced = engine.fleet.coordinatorOf(key)?.connection.capabilities ?? 0
     this.#engine = engine
-    this.#base = { type: 'lease', cache, key, lease: newLeaseId(), waitMs: 0 }
+    this.#base = { type: 'lease', cache, key, lease: newLeaseId(engine.runtime), waitMs: 0 }
     this.#seen = seen
     this.#hasRecords = announced === 0 || (announced & capabilities.loads) !== 0
   }

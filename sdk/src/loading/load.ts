@@ -28,7 +28,7 @@ import {
   type Version,
 } from '../protocol/index.ts'
 import { withTimeout } from '../time/aborts.ts'
-import { clearInterval, now, setInterval, setTimeout } from '../time/timers.ts'
+import type { Timer } from '../time/timers.ts'
 import type { Validator } from '../validation/validator.ts'
 import { Lease, renewEveryMs, sendLeases, waitMs } from './lease.ts'
 import { changed, type Flight, type LoadFailure, nextTime } from './singleflight.ts'
@@ -121,7 +121,7 @@ export async function loadAll(request: LoadRequest, keys: readonly MissingKey[])
   // In a batch, the first round of lease requests returns at once, so that keys that another client is loading do not
   // delay the others.
   for (let mayWait = loads.length === 1; waiting.length + ready.length > 0; mayWait = true) {
-    const sentMs = now()
+    const sentMs = engine.runtime.now()
     if (sentMs >= request.untilMs) for (const { lease } of waiting) lease.stopWaiting()
     // Only the first `batchInFlightMax` lease requests may wait at the node for another client's lease. Later requests
     // are sent only after those have ended, so their waits would add up.
@@ -139,8 +139,8 @@ export async function loadAll(request: LoadRequest, keys: readonly MissingKey[])
     waiting = waiting.filter((_, at) => steps[at] === 'request')
     if (ready.length > 0) void engine.wholeCalls.run(() => loadTogether(request, ready, renewals))
     ready = []
-    if (mayWait && waiting.length > 0 && isAnyHeld && now() - sentMs < backoffMs) {
-      await new Promise((resolve) => setTimeout(resolve, backoffMs))
+    if (mayWait && waiting.length > 0 && isAnyHeld && engine.runtime.now() - sentMs < backoffMs) {
+      await new Promise<void>((resolve) => engine.runtime.setTimeout(resolve, backoffMs))
     }
   }
 }
@@ -230,7 +230,7 @@ class Renewals {
   readonly #loads = new Set<Load>()
   /** The loads whose last lease renewal has not been answered yet. */
   readonly #inFlight = new Set<Load>()
-  #timer: NodeJS.Timeout | undefined
+  #timer: Timer | undefined
 
   constructor(request: LoadRequest) {
     this.#request = request
@@ -238,13 +238,13 @@ class Renewals {
 
   add(load: Load): void {
     this.#loads.add(load)
-    this.#timer ??= setInterval(() => this.#renew(), renewEveryMs).unref()
+    this.#timer ??= this.#request.context.engine.runtime.setInterval(() => this.#renew(), renewEveryMs).unref()
   }
 
   delete(load: Load): void {
     this.#loads.delete(load)
     if (this.#loads.size > 0) return
-    clearInterval(this.#timer)
+    this.#request.context.engine.runtime.clearInterval(this.#timer)
     this.#timer = undefined
   }
 
@@ -314,7 +314,8 @@ function loadedOf({ context: { engine, target }, settings }: LoadRequest, { load
   }
   const freshMs = ownTtlMs ?? target.ttlMs
   const staleMs = isNothing || freshMs === undefined ? 0 : Math.max(settings.staleMs, settings.staleIfErrorMs)
-  const ttlMs = freshMs && Math.min(ttlMsMax, Math.ceil(freshMs * (1 - settings.jitter * Math.random())) + staleMs)
+  const ttlMs =
+    freshMs && Math.min(ttlMsMax, Math.ceil(freshMs * (1 - settings.jitter * engine.runtime.random())) + staleMs)
   const stored = value ?? { value: 'null', contentType: missingType }
   const contentType = keptType(stored.contentType, staleMs)
   return {

@@ -14,7 +14,7 @@ import { Task } from '../call/deadlocks.ts'
 import { keyIdOf } from '../call/key-order.ts'
 import type { Encoded } from '../codecs/codec.ts'
 import type { GetCommand, Version } from '../protocol/index.ts'
-import { now } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 
 /** How a load ended for one caller. 'changed' means that the caller must read the key again. */
 export type LoadResult =
@@ -144,6 +144,11 @@ export class Loads {
    * For each key, when reloading its stale value last failed, and that value's version. The oldest failure comes first.
    */
   readonly #failures = new Map<string, { readonly version: Version; readonly atMs: number }>()
+  readonly #runtime: Runtime
+
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime
+  }
 
   /** Registers a reader of a key. The caller must call `leave` when it has finished. */
   enter(key: KeyOfCache): Reader {
@@ -194,14 +199,14 @@ export class Loads {
   noteFailure(key: KeyOfCache, version: Version): void {
     const id = keyIdOf(key)
     this.#failures.delete(id)
-    this.#failures.set(id, { version, atMs: now() })
+    this.#failures.set(id, { version, atMs: this.#runtime.now() })
     if (this.#failures.size > failedLoadsMax) this.#failures.delete(this.#failures.keys().next().value as string)
   }
 
   /** Returns whether reloading the stale value with this version failed within the last `ms` milliseconds. */
   hasFailedWithin(key: KeyOfCache, version: Version, ms: number): boolean {
     const failure = this.#failures.get(keyIdOf(key))
-    return failure?.version === version && now() - failure.atMs < ms
+    return failure?.version === version && this.#runtime.now() - failure.atMs < ms
   }
 }
 

@@ -1,7 +1,7 @@
 /** What the `withLock` calls of one client share. */
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
-import { clearTimeout, now, setTimeout } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 
 /**
  * The time of locks. Unlike the deadlines of calls, it counts a stall of this process in full, because the lock's TTL
@@ -9,17 +9,21 @@ import { clearTimeout, now, setTimeout } from '../time/timers.ts'
  */
 export interface Clock {
   now(): number
+  random(): number
   /** Runs a task after `ms` milliseconds, and returns a function that cancels it. */
   schedule(task: () => void, ms: number, keepsAlive: boolean): () => void
 }
 
-const realClock: Clock = {
-  now,
-  schedule(task, ms, keepsAlive) {
-    const timer = setTimeout(task, Math.max(0, ms))
-    if (!keepsAlive) timer.unref()
-    return () => clearTimeout(timer)
-  },
+export function lockClockOf(runtime: Runtime): Clock {
+  return {
+    now: runtime.now,
+    random: runtime.random,
+    schedule(task, ms, keepsAlive) {
+      const timer = runtime.setTimeout(task, Math.max(0, ms))
+      if (!keepsAlive) timer.unref()
+      return () => runtime.clearTimeout(timer)
+    },
+  }
 }
 
 export class Locks {
@@ -31,7 +35,7 @@ export class Locks {
   /** One listener for each unfinished call. It is called when the client starts closing, and when it is destroyed. */
   readonly closeListeners = new Set<(error: RingholdError) => void>()
 
-  constructor(clock = realClock) {
+  constructor(clock: Clock) {
     this.clock = clock
   }
 

@@ -130,7 +130,7 @@ async function waitFor(lock: LockKey, waitMs: number, signal: AbortSignal): Prom
         throw new RingholdError(error.code, { ...error.facts, advice, executed: 'no' })
       }
     }
-    const pauseMs = Math.min(endMs - locks.clock.now(), (pollMs * (1 + Math.random())) / 2)
+    const pauseMs = Math.min(endMs - locks.clock.now(), (pollMs * (1 + locks.clock.random())) / 2)
     await locks.sleep(pauseMs, { signal, keepsAlive: true })
   }
 }

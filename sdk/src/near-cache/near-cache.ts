@@ -19,7 +19,7 @@ import {
   type Version,
   type Watching,
 } from '../protocol/index.ts'
-import { now } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 import { nearCacheChannel } from '../tracing/channels.ts'
 import type { InvalidationStream } from '../transport/invalidation-stream.ts'
 import type { NearCaches } from './near-caches.ts'
@@ -38,6 +38,7 @@ interface Runner {
 }
 
 export interface NearCacheDependencies {
+  readonly runtime: Runtime
   readonly all: NearCaches
   readonly decode: (hit: Hit) => unknown
 }
@@ -75,7 +76,7 @@ export class NearCache {
   /** Returns the cached entry for a key, if it can be served without revalidation. */
   find(key: string): NearEntry | undefined {
     const kept = this.#entries.get(key)
-    if (kept === undefined || !this.#isValid(kept, now())) return undefined
+    if (kept === undefined || !this.#isValid(kept, this.#dependencies.runtime.now())) return undefined
     this.hits++
     if (nearCacheChannel.hasSubscribers) nearCacheChannel.publish({ cache: this.#name, key })
     return kept
@@ -109,7 +110,7 @@ export class NearCache {
    * one.
    */
   watchedGet(command: GetCommand): GetCommand {
-    const requestedMs = now()
+    const requestedMs = this.#dependencies.runtime.now()
     const kept = this.#entries.peek(command.key)
     const isKnown = kept !== undefined && kept.expiresMs > requestedMs
     this.misses++
@@ -161,7 +162,7 @@ export class NearCache {
       if (!outcome.isKnown) present.expiresMs = requested.requestedMs + (hit.ttlMs ?? Number.POSITIVE_INFINITY)
       return present
     }
-    heardBy.pollIfDue(now())
+    heardBy.pollIfDue(this.#dependencies.runtime.now())
     present.renew({ ...requested, stream: heardBy }, hit.ttlMs, this.settings.ttlMs)
     if (!outcome.isKnown) {
       const bytes = outcome.end - outcome.at
@@ -175,9 +176,9 @@ export class NearCache {
    * then reports the error.
    */
   #entryOf(hit: Hit, key: string): NearEntry | undefined {
-    const { decode, all } = this.#dependencies
+    const { runtime, decode, all } = this.#dependencies
     try {
-      return new NearEntry(hit, decode(hit), all.slotOf(key), hit.tags && all.tagSlotsOf(hit.tags))
+      return new NearEntry(runtime, hit, decode(hit), all.slotOf(key), hit.tags && all.tagSlotsOf(hit.tags))
     } catch {
       return undefined
     }
@@ -237,9 +238,17 @@ export class NearEntry implements Hit {
   checkMs = 0
   logicalTime = 0
   stream: InvalidationStream | undefined = undefined
+  readonly #runtime: Runtime
 
-  constructor({ contentType, version, tags }: Hit, decoded: unknown, slot: number, tagSlots?: readonly number[]) {
+  constructor(
+    runtime: Runtime,
+    { contentType, version, tags }: Hit,
+    decoded: unknown,
+    slot: number,
+    tagSlots?: readonly number[],
+  ) {
     const isBytes = decoded instanceof Uint8Array
+    this.#runtime = runtime
     this.contentType = contentType
     this.version = version
     this.tags = tags && new Uint8Array(tags)
@@ -250,7 +259,9 @@ export class NearEntry implements Hit {
   }
 
   get ttlMs(): number | undefined {
-    return this.expiresMs === Number.POSITIVE_INFINITY ? undefined : Math.max(0, Math.ceil(this.expiresMs - now()))
+    return this.expiresMs === Number.POSITIVE_INFINITY
+      ? undefined
+      : Math.max(0, Math.ceil(this.expiresMs - this.#runtime.now()))
   }
 
   /**

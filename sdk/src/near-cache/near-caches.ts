@@ -9,6 +9,7 @@
 import type { NearCacheOptions } from '../call-options.ts'
 import { checkTtlMs, RingholdError, tagHashSeed, tagsIn } from '../protocol/index.ts'
 import { hash32, hash32Bytes } from '../ring/index.ts'
+import type { Runtime } from '../time/timers.ts'
 import { NearCache, type NearCacheDependencies, type NearCacheSettings } from './near-cache.ts'
 
 /** The counters of all near caches of a client, added together. */
@@ -52,9 +53,9 @@ export class NearCaches {
   readonly #dependencies: NearCacheDependencies
 
   /** `hashOf` must be the hash function by which nodes identify keys in invalidation messages. */
-  constructor(hashOf: (key: string) => number, decode: NearCacheDependencies['decode']) {
+  constructor(runtime: Runtime, hashOf: (key: string) => number, decode: NearCacheDependencies['decode']) {
     this.#hashOf = hashOf
-    this.#dependencies = { decode, all: this }
+    this.#dependencies = { runtime, decode, all: this }
   }
 
   /**

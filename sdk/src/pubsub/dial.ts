@@ -4,12 +4,13 @@ import { shuffled } from '../fleet/fleet-search.ts'
 import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
 import type { Settings } from '../options.ts'
 import { channelProtocol, headerNames, RingholdError } from '../protocol/index.ts'
-import { now } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 import { connectionFailure } from '../transport/attempt.ts'
 import { type Credentials, unauthorized } from '../transport/credentials.ts'
 import { type Opened, type Upgraded, upgradeWith } from '../transport/upgrade.ts'
 
 export interface DialOptions {
+  readonly runtime: Runtime
   readonly fleet: Fleet
   readonly refresher: TopologyRefresher
   readonly settings: Settings
@@ -68,16 +69,16 @@ async function open(url: string, { fleet, refresher, settings, credentials, sign
  * Returns the addresses to try: the members that are seeds, the other members, the other seeds, and those that fail.
  * The members' addresses come after the seeds while none of them is known to work, and are left out with a gateway.
  */
-function candidatesOf({ fleet, settings: { seeds }, previous }: DialOptions): string[] {
+function candidatesOf({ runtime, fleet, settings: { seeds }, previous }: DialOptions): string[] {
   const members = new Set(fleet.gateway === undefined ? fleet.urls.values() : [])
   const isDirectKnown = [...members].some((url) => fleet.endpoint(url).hasAnswered)
   const rankOf = (url: string): number => {
     if (url === previous) return 4
-    if (fleet.endpoint(url).breaker.state(now()) === 'open') return 3
+    if (fleet.endpoint(url).breaker.state(runtime.now()) === 'open') return 3
     if (!members.has(url)) return isDirectKnown ? 2 : 0
     return Number(!seeds.includes(url))
   }
-  return shuffled([...new Set([...members, ...seeds])]).sort((one, other) => rankOf(one) - rankOf(other))
+  return shuffled(runtime, [...new Set([...members, ...seeds])]).sort((one, other) => rankOf(one) - rankOf(other))
 }
 
 function errorOf(node: string, status: number | undefined, cause: Error): RingholdError {

@@ -20,7 +20,7 @@ import {
   writeSignal,
   writeTopic,
 } from '../protocol/index.ts'
-import { clearInterval, setImmediate, setInterval } from '../time/timers.ts'
+import type { Runtime, Timer } from '../time/timers.ts'
 import { connectionFailure } from '../transport/attempt.ts'
 import type { Opened } from '../transport/upgrade.ts'
 
@@ -69,14 +69,23 @@ export class Link {
     fault: 'RINGHOLD_BAD_REPLY',
   })
   readonly #requests = new Map<number, Request>()
-  readonly #timer = setInterval(() => this.#tick(), tickMs).unref()
+  readonly #runtime: Runtime
+  readonly #timer: Timer
   #lastId = 0
   #silentTicks = 0
   #unsentTicks = 0
   #isScheduled = false
   #isRetired = false
 
-  constructor(url: string, { socket, listen, knows }: LinkSocket, opening: Opening, events: LinkEvents) {
+  constructor(
+    url: string,
+    { socket, listen, knows }: LinkSocket,
+    opening: Opening,
+    events: LinkEvents,
+    runtime: Runtime,
+  ) {
+    this.#runtime = runtime
+    this.#timer = runtime.setInterval(() => this.#tick(), tickMs).unref()
     this.url = url
     this.isExtended = (knows & capabilities.orderedRefusals) !== 0
     this.#socket = socket
@@ -135,7 +144,7 @@ export class Link {
   fail(error: RingholdError): void {
     if (this.isClosed) return
     this.isClosed = true
-    clearInterval(this.#timer)
+    this.#runtime.clearInterval(this.#timer)
     this.#socket.destroy()
     this.#events.onClose(this)
     for (const request of this.#requests.values()) request.complete(error)
@@ -194,7 +203,7 @@ export class Link {
     if (this.#writer.length >= batchBytes) this.#send()
     if (this.#isScheduled) return
     this.#isScheduled = true
-    setImmediate(() => {
+    this.#runtime.setImmediate(() => {
       this.#isScheduled = false
       this.#send()
     })

@@ -14,7 +14,7 @@ import type { Settings } from '../options.ts'
 import type { Publishing, RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import type { Deadlines, Timed } from '../time/deadlines.ts'
-import { clearTimeout, now, setTimeout } from '../time/timers.ts'
+import type { Runtime, Timer } from '../time/timers.ts'
 import type { Link, Request } from './link.ts'
 
 /** How many messages may wait in the queue, besides the `inFlightMax` that are in flight. */
@@ -24,6 +24,7 @@ const retryMs = 20
 
 /** The parts of the client that a publisher uses. */
 export interface PublisherHost {
+  readonly runtime: Runtime
   readonly deadlines: Deadlines
   /** Returns the connection for new messages, or undefined after making sure that one is being opened. */
   link(): Link | undefined
@@ -51,11 +52,11 @@ export class Publisher {
   #window: number
   /** Whether the node has refused a message, and the queue has not started again. */
   #isStopped = false
-  #retryTimer: NodeJS.Timeout | undefined
+  #retryTimer: Timer | undefined
 
   constructor(host: PublisherHost, { inFlightMax, inFlightBytesMax }: Settings) {
     this.host = host
-    this.admission = new Admission(inFlightMax + queuedMessagesMax, inFlightBytesMax)
+    this.admission = new Admission(host.runtime, inFlightMax + queuedMessagesMax, inFlightBytesMax)
     this.#inFlightMax = inFlightMax
     this.#window = inFlightMax
   }
@@ -163,11 +164,13 @@ export class Publisher {
       this.#startAgain(1)
       this.resume()
     }
-    this.#retryTimer = setTimeout(retry, Math.max(retryMs, this.refusal?.facts.retryAfterMs ?? 0)).unref()
+    this.#retryTimer = this.host.runtime
+      .setTimeout(retry, Math.max(retryMs, this.refusal?.facts.retryAfterMs ?? 0))
+      .unref()
   }
 
   #startAgain(window: number): void {
-    clearTimeout(this.#retryTimer)
+    this.host.runtime.clearTimeout(this.#retryTimer)
     this.#isStopped = false
     this.#window = window
     this.#next = this.#first
@@ -223,7 +226,8 @@ class Publish implements Publishing, Request, Timed {
 
   begin(): void {
     const { timeoutMs, signal } = this.#settings
-    this.#publisher.host.deadlines.add(this, timeoutMs, now())
+    const { deadlines, runtime } = this.#publisher.host
+    deadlines.add(this, timeoutMs, runtime.now())
     if (signal === undefined) return
     this.#onAbort = () => {
       this.#leave()

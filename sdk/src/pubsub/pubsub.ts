@@ -11,7 +11,7 @@ import { badOption } from '../protocol/bad-option.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
-import { clearInterval, now, setInterval, Waiters } from '../time/timers.ts'
+import { type Runtime, type Timer, Waiters } from '../time/timers.ts'
 import { tracedPublish } from '../tracing/channels.ts'
 import type { Credentials } from '../transport/credentials.ts'
 import { backoffMs } from '../transport/stream-transport.ts'
@@ -48,6 +48,7 @@ export interface PubSubStats {
 
 /** The parts of a client that pub/sub uses. */
 export interface PubSubParts {
+  readonly runtime: Runtime
   readonly settings: Settings
   readonly fleet: Fleet
   readonly refresher: TopologyRefresher
@@ -70,7 +71,7 @@ export class PubSub implements AdapterAccess {
   readonly #defaults: CallSettings
   readonly #topics: Topics
   readonly #abort = new AbortController()
-  readonly #backoff = new Waiters()
+  readonly #backoff: Waiters
   /** All open connections, including those that the client is moving away from. */
   readonly #links = new Set<Link>()
   #link: Link | undefined
@@ -86,19 +87,20 @@ export class PubSub implements AdapterAccess {
   #subscriptions = 0
   #gaps = 0
   /** Keeps the process alive while there are subscriptions. */
-  #keepAlive: NodeJS.Timeout | undefined
+  #keepAlive: Timer | undefined
 
   constructor(parts: PubSubParts) {
-    const { settings, deadlines, failOpen } = parts
+    const { runtime, settings, deadlines, failOpen } = parts
+    this.#backoff = new Waiters(runtime)
     this.#parts = parts
     this.#defaults = { timeoutMs: settings.timeoutMs, failOpen: settings.failOpen, signal: undefined }
-    this.#topics = new Topics(settings.inFlightBytesMax, () => this.#moveIfLeaving())
+    this.#topics = new Topics(runtime, settings.inFlightBytesMax, () => this.#moveIfLeaving())
     const link = () => {
       if (this.#link === undefined) this.#connect()
       return this.#link
     }
     const timeout = this.#timeout.bind(this)
-    this.publisher = new Publisher({ deadlines, failOpen, link, timeout }, settings)
+    this.publisher = new Publisher({ runtime, deadlines, failOpen, link, timeout }, settings)
   }
 
   publish(channel: string, value: unknown, options: PublishOptions): Promise<number> {
@@ -130,6 +132,7 @@ export class PubSub implements AdapterAccess {
     this.#parts.begin()
     const close = () => subscriber.close()
     const subscriber: Subscriber = new Subscriber({
+      runtime: this.#parts.runtime,
       name,
       isPattern,
       handler,
@@ -143,12 +146,12 @@ export class PubSub implements AdapterAccess {
       countGap: () => this.#gaps++,
       onEnd: () => {
         if (signal !== undefined) offAbort(signal, close)
-        if (--this.#subscriptions === 0) clearInterval(this.#keepAlive)
+        if (--this.#subscriptions === 0) this.#parts.runtime.clearInterval(this.#keepAlive)
         remove()
       },
     })
     const remove = this.#topics.add(isPattern, name, subscriber)
-    if (this.#subscriptions++ === 0) this.#keepAlive = setInterval(() => undefined, timeoutMsMax)
+    if (this.#subscriptions++ === 0) this.#keepAlive = this.#parts.runtime.setInterval(() => undefined, timeoutMsMax)
     if (signal !== undefined) onAbort(signal, close)
     this.#connect()
     await this.#untilStarted(subscriber, settings)
@@ -204,7 +207,7 @@ export class PubSub implements AdapterAccess {
     const { deadlines } = this.#parts
     await new Promise<void>((resolve) => {
       const alarm = new Alarm(resolve)
-      deadlines.add(alarm, settings.timeoutMs, now())
+      deadlines.add(alarm, settings.timeoutMs, this.#parts.runtime.now())
       void subscriber.started.then(() => {
         deadlines.remove(alarm)
         resolve()
@@ -242,7 +245,7 @@ export class PubSub implements AdapterAccess {
     // This always yields, so that the call that needs the connection can first enter its queue.
     await (fleet.routes === undefined && !signal.aborted ? refresher.refresh() : undefined)
     while (this.#link === undefined && !signal.aborted && (this.#topics.size > 0 || this.publisher.isWaiting)) {
-      if (this.#attempts++ > 0) await this.#backoff.wait(backoffMs(this.#attempts - 1))
+      if (this.#attempts++ > 0) await this.#backoff.wait(backoffMs(this.#parts.runtime, this.#attempts - 1))
       const onOpen = (url: string, opened: LinkSocket) => this.#open(url, opened)
       const error = await dial({ ...this.#parts, signal, previous: this.#previousUrl, onOpen })
       if (error !== undefined && !signal.aborted) this.#failed(error)
@@ -255,11 +258,12 @@ export class PubSub implements AdapterAccess {
       opened.socket.destroy()
       return
     }
-    const { clientId: publisher, settings } = this.#parts
-    const link = new Link(url, opened, { publisher, term: this.#term++, name: settings.clientName ?? '' }, this.#events)
+    const { runtime, clientId: publisher, settings } = this.#parts
+    const opening = { publisher, term: this.#term++, name: settings.clientName ?? '' }
+    const link = new Link(url, opened, opening, this.#events, runtime)
     this.#links.add(link)
     this.#link = link
-    this.#openedMs = now()
+    this.#openedMs = this.#parts.runtime.now()
     this.#wasMember = this.#parts.fleet.gateway === undefined && this.#isMember(url)
     this.#lastError = undefined
     this.#topics.open(link)
@@ -296,7 +300,7 @@ export class PubSub implements AdapterAccess {
   #replace(link: Link): void {
     this.#link = undefined
     this.#previousUrl = link.url
-    if (now() - this.#openedMs > stableMs) this.#attempts = 0
+    if (this.#parts.runtime.now() - this.#openedMs > stableMs) this.#attempts = 0
     this.#connect()
   }
 

@@ -2,7 +2,7 @@
 import type { CallOptions } from '../call-options.ts'
 import { type Codec, copyOf, decodeMessage } from '../codecs/codec.ts'
 import { RingholdError } from '../protocol/index.ts'
-import { Waiters } from '../time/timers.ts'
+import { type Runtime, Waiters } from '../time/timers.ts'
 import { gapChannel, tracedDelivery } from '../tracing/channels.ts'
 import type { Received, Receiver } from './topic.ts'
 import { messageOverheadBytes } from './topics.ts'
@@ -60,6 +60,7 @@ export interface Subscription<Value = unknown> extends AsyncIterable<Message<Val
 export const bufferMax = 10_000
 
 export interface SubscriberSettings extends Pick<SubscribeOptions, 'codec' | 'raw' | 'onGap' | 'onError'> {
+  readonly runtime: Runtime
   readonly name: string
   readonly isPattern: boolean
   readonly handler: MessageHandler | undefined
@@ -87,7 +88,7 @@ export class Subscriber implements Subscription, Receiver {
   isEnded = false
   error: RingholdError | undefined
   readonly #settings: SubscriberSettings
-  readonly #arrivals = new Waiters()
+  readonly #arrivals: Waiters
   #resolveClosed!: (error: RingholdError | undefined) => void
   #resolveStarted!: () => void
   #isConfirmed = false
@@ -100,6 +101,7 @@ export class Subscriber implements Subscription, Receiver {
 
   constructor(settings: SubscriberSettings) {
     this.#settings = settings
+    this.#arrivals = new Waiters(settings.runtime)
     this.closed = new Promise((resolve) => {
       this.#resolveClosed = resolve
     })

@@ -11,7 +11,7 @@
 import { Buffer } from 'node:buffer'
 import { copyOf } from '../codecs/codec.ts'
 import { type FrameReader, Names, type RingholdError, readContentType } from '../protocol/index.ts'
-import { setTimeout } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 import type { Link } from './link.ts'
 import { type Received, type Receiver, Topic } from './topic.ts'
 
@@ -35,6 +35,7 @@ export class Topics {
   readonly #channels = new Map<string, Topic>()
   readonly #patterns = new Map<string, Topic>()
   readonly #names = new Names()
+  readonly #runtime: Runtime
   readonly #heldBytesMax: number
   readonly #onMoved: () => void
   #current: Source | undefined
@@ -44,7 +45,8 @@ export class Topics {
   #heldBytes = 0
 
   /** `onMoved` is called when the client no longer needs the old connection. */
-  constructor(heldBytesMax: number, onMoved: () => void) {
+  constructor(runtime: Runtime, heldBytesMax: number, onMoved: () => void) {
+    this.#runtime = runtime
     this.#heldBytesMax = heldBytesMax
     this.#onMoved = onMoved
   }
@@ -159,7 +161,7 @@ export class Topics {
     } else if (result.code === 'RINGHOLD_NOT_READY') source.link.retire()
     else if (result.retryable) {
       const retry = () => source === this.#current && topic.receivers.length > 0 && this.#subscribe(source, topic)
-      setTimeout(retry, Math.max(retryMs, result.facts.retryAfterMs ?? 0)).unref()
+      this.#runtime.setTimeout(retry, Math.max(retryMs, result.facts.retryAfterMs ?? 0)).unref()
     } else for (const receiver of topic.receivers) receiver.end(result)
   }
 

@@ -1,7 +1,7 @@
 /** Helpers for AbortSignal: shared abort listeners, and running application code with a timeout. */
 import { RingholdError } from '../protocol/index.ts'
 import { Alarm, type Deadlines } from './deadlines.ts'
-import { clearTimeout, now, setTimeout } from './timers.ts'
+import type { Runtime, Timer } from './timers.ts'
 
 /**
  * The callbacks for each AbortSignal, which share a single event listener. Hundreds of calls may use the same signal,
@@ -37,6 +37,7 @@ export function offAbort(signal: AbortSignal, listener: () => void): void {
 }
 
 export interface TimedClient {
+  readonly runtime: Runtime
   readonly deadlines: Deadlines
   readonly isDestroyed: boolean
 }
@@ -63,15 +64,15 @@ export async function withTimeout<T>(
 ): Promise<T> {
   const { timeoutMs, signal, timeoutDetail, advice } = limit
   const abort = new AbortController()
-  const begunMs = now()
+  const begunMs = client.runtime.now()
   const timeOut = () =>
     abort.abort(new RingholdError('RINGHOLD_TIMEOUT', { detail: timeoutDetail(), advice, executed: limit.executed }))
-  let timer: NodeJS.Timeout | undefined
+  let timer: Timer | undefined
   // Destroying a client rings all of its alarms early.
   const alarm = new Alarm(() => {
     if (!client.isDestroyed) timeOut()
     else if (limit.needsClient) abort.abort(new RingholdError('RINGHOLD_CLOSED', { executed: limit.executed }))
-    else timer = setTimeout(timeOut, Math.max(0, begunMs + timeoutMs - now())).unref()
+    else timer = client.runtime.setTimeout(timeOut, Math.max(0, begunMs + timeoutMs - client.runtime.now())).unref()
   })
   const leave = () => abort.abort(signal?.reason)
   client.deadlines.add(alarm, timeoutMs, begunMs)
@@ -82,7 +83,7 @@ export async function withTimeout<T>(
   } finally {
     if (signal !== undefined) offAbort(signal, leave)
     client.deadlines.remove(alarm)
-    clearTimeout(timer)
+    client.runtime.clearTimeout(timer)
   }
 }
 
@@ -99,7 +100,7 @@ export async function untilDeadline<T>(
   const alarm = new Alarm(() =>
     reject(client.isDestroyed ? new RingholdError('RINGHOLD_CLOSED') : new RingholdError('RINGHOLD_TIMEOUT', facts)),
   )
-  client.deadlines.add(alarm, timeoutMs, now())
+  client.deadlines.add(alarm, timeoutMs, client.runtime.now())
   try {
     return await untilAborted(Promise.race([promise, expired]), signal)
   } finally {

@@ -12,7 +12,7 @@
  * towards a timeout, because the process could neither send nor receive during it.
  */
 import { AwakeClock } from '../membership/awake-clock.ts'
-import { clearInterval, now, setImmediate, setInterval } from './timers.ts'
+import type { Runtime, Timer } from './timers.ts'
 
 const tickMs = 10
 /**
@@ -71,13 +71,16 @@ export class Deadlines {
   readonly #lists = new Map<number, List>()
   /** The most recently used list. It saves a map lookup, because nearly all calls of a client have the same timeout. */
   #last: List | undefined
-  #clock = new AwakeClock(now(), stallMs)
-  #timer: NodeJS.Timeout | undefined
+  readonly #runtime: Runtime
+  #clock: AwakeClock
+  #timer: Timer | undefined
   readonly #slowMs: number
   #lastTickMs = Number.NEGATIVE_INFINITY
 
   /** `slowMs` is the time after which an item counts as slow. Default: 0, which means never. */
-  constructor(slowMs = 0) {
+  constructor(runtime: Runtime, slowMs = 0) {
+    this.#runtime = runtime
+    this.#clock = new AwakeClock(runtime.now(), stallMs)
     this.#slowMs = slowMs
   }
 
@@ -117,13 +120,13 @@ export class Deadlines {
     if (this.#timer === undefined) {
       this.#clock = new AwakeClock(begunMs, stallMs)
       this.#lastTickMs = Number.NEGATIVE_INFINITY
-      this.#timer = setInterval(() => setImmediate(() => this.#tick()), tickMs)
+      this.#timer = this.#runtime.setInterval(() => this.#runtime.setImmediate(() => this.#tick()), tickMs)
     }
     return list
   }
 
   #tick(): void {
-    const realMs = now()
+    const realMs = this.#runtime.now()
     this.#clock.tick(realMs)
     const clockMs = this.#clock.at(realMs)
     for (const list of this.#lists.values()) {
@@ -137,7 +140,7 @@ export class Deadlines {
     }
     this.#lastTickMs = clockMs
     if (this.#lists.size > 0) return
-    clearInterval(this.#timer)
+    this.#runtime.clearInterval(this.#timer)
     this.#timer = undefined
   }
 

@@ -1,21 +1,48 @@
 /**
- * The real clock and timers, captured when this module loads. Application tests often fake timers (Jest, sinon,
- * node:test) while sockets stay real, and a call that used the fake timers would hang.
+ * The clock, the timers and the randomness of a client. The engine takes them as an argument and hands them to its
+ * parts, so that the simulator can run a client in virtual time.
  */
 
 import { performance } from 'node:perf_hooks'
 import timers from 'node:timers'
 
-// The explicit type keeps the default import of `node:timers` out of the generated .d.ts file, where it would require
-// users to enable `esModuleInterop`.
-export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout }: typeof import('node:timers') =
-  timers
+export interface Timer {
+  /** Stops the timer from keeping the process alive. */
+  unref(): Timer
+}
 
-/** Returns `performance.now()`, even if a test has replaced that function. */
-export const now: () => number = performance.now.bind(performance)
+export interface Runtime {
+  /** Returns the monotonic time in milliseconds. */
+  readonly now: () => number
+  /** Returns the total time for which the event loop has been busy. It stays 0 where that is not measured. */
+  readonly activeMs: () => number
+  /** Returns a number from 0 up to, but not including, 1. */
+  readonly random: () => number
+  readonly setTimeout: (task: () => void, ms: number) => Timer
+  readonly setInterval: (task: () => void, ms: number) => Timer
+  readonly setImmediate: (task: () => void) => void
+  readonly clearTimeout: (timer: Timer | undefined) => void
+  readonly clearInterval: (timer: Timer | undefined) => void
+}
 
-/** Returns the total time for which the event loop has been busy. It stays 0 in runtimes that do not measure it. */
-export function activeMs(): number {
+const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers
+
+/**
+ * The real clock and timers, captured when this module loads. Application tests often fake timers (Jest, sinon,
+ * node:test) while sockets stay real, and a call that used the fake timers would hang.
+ */
+export const systemRuntime: Runtime = {
+  now: performance.now.bind(performance),
+  activeMs,
+  random: () => Math.random(),
+  setTimeout: (task, ms) => setTimeout(task, ms),
+  setInterval: (task, ms) => setInterval(task, ms),
+  setImmediate: (task) => void setImmediate(task),
+  clearTimeout: (timer) => clearTimeout(timer as NodeJS.Timeout | undefined),
+  clearInterval: (timer) => clearInterval(timer as NodeJS.Timeout | undefined),
+}
+
+function activeMs(): number {
   try {
     return performance.eventLoopUtilization().active
   } catch {
@@ -36,16 +63,21 @@ export function soon(task: () => void): void {
  */
 export class Waiters {
   readonly #wakes = new Set<() => void>()
+  readonly #runtime: Runtime
+
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime
+  }
 
   /** Resolves at the next `notify()`, or after `ms` milliseconds at the latest. */
   wait(ms?: number): Promise<void> {
     return new Promise((resolve) => {
       const wake = () => {
-        clearTimeout(timer)
+        this.#runtime.clearTimeout(timer)
         this.#wakes.delete(wake)
         resolve()
       }
-      const timer = ms === undefined ? undefined : setTimeout(wake, ms).unref()
+      const timer = ms === undefined ? undefined : this.#runtime.setTimeout(wake, ms).unref()
       this.#wakes.add(wake)
     })
   }

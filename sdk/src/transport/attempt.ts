@@ -21,7 +21,7 @@ import {
   writeRetry,
   writeTrace,
 } from '../protocol/index.ts'
-import { now, soon } from '../time/timers.ts'
+import { type Runtime, soon } from '../time/timers.ts'
 import { commandNameOf, traceparentOf } from '../tracing/channels.ts'
 import type { Credentials } from './credentials.ts'
 import type { InvalidationListener } from './invalidation-stream.ts'
@@ -147,10 +147,16 @@ export function sendingOf(attempt: Attempt, supported: number, invalidations?: o
  * Appends an attempt's command frame. If the node supports them, a trace frame precedes a traced command, and a retry
  * frame precedes a write that may have been executed already.
  */
-export function writeAttempt(writer: FrameWriter, attempt: Attempt, supported: number, sending: Sending): void {
+export function writeAttempt(
+  runtime: Runtime,
+  writer: FrameWriter,
+  attempt: Attempt,
+  supported: number,
+  sending: Sending,
+): void {
   const { command, sequence, inDoubtSinceMs } = attempt
   if (inDoubtSinceMs !== undefined && sequence !== 0 && (supported & capabilities.retryAges) !== 0)
-    writeRetry(writer, now() - inDoubtSinceMs)
+    writeRetry(writer, runtime.now() - inDoubtSinceMs)
   const traceparent = traceparentOf(command)
   if (traceparent !== undefined && (supported & capabilities.traces) !== 0) writeTrace(writer, traceparent)
   const isAwaited = command.type !== 'get' && command.ack === 'none' && attempt.needsOutcome

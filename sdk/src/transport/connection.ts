@@ -26,14 +26,15 @@ import {
   type Topology,
 } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
-import { now, soon, Waiters } from '../time/timers.ts'
+import { type Runtime, soon, systemRuntime, Waiters } from '../time/timers.ts'
 import type { Attempt, AttemptFailure, TransportOptions } from './attempt.ts'
 import { connectionFailure } from './attempt.ts'
 import { Credentials, fleetHeadersOf, type NodeReply, replyErrorOf } from './credentials.ts'
 import { type Exchanged, type ExchangeRequest, HttpExchange } from './http.ts'
-import { BuiltinPool, type HttpPool, UndiciPool } from './http-pools.ts'
-import { PostTransport } from './post-transport.ts'
-import { StreamTransport } from './stream-transport.ts'
+import { BuiltinPool, type HttpPool, type PoolOptions, UndiciPool } from './http-pools.ts'
+import { type PostHost, PostTransport } from './post-transport.ts'
+import { type StreamHost, StreamTransport } from './stream-transport.ts'
+import { upgrade } from './upgrade.ts'
 
 /** The result of a topology request. `'aborted'` means that its signal was aborted. */
 export type TopologyAnswer = { readonly type: 'topology'; readonly reply: TopologyReply } | AttemptFailure | Aborted
@@ -124,9 +125,22 @@ const passingRefusalMs = 1_000
 /** How long a node that has answered a POST request is expected to get further ones through a load balancer. */
 const backendMs = 60_000
 
+/** The clock and the sockets of a connection. The simulator supplies its own. */
+export interface ConnectionHost extends StreamHost, PostHost {
+  /** Creates the pool for the topology and the handshake. */
+  readonly controlPool: (options: PoolOptions) => HttpPool
+}
+
+const systemHost: ConnectionHost = {
+  runtime: systemRuntime,
+  upgrade,
+  controlPool: (options) => new BuiltinPool(options),
+  callPool: (options, connections) => new UndiciPool(options, connections),
+}
+
 /** Creates a connection to a node. It connects lazily, on first use. */
-export function openConnection(options: ConnectionOptions): Connection {
-  return new NodeConnection(options)
+export function openConnection(options: ConnectionOptions, host = systemHost): Connection {
+  return new NodeConnection(options, host)
 }
 
 class NodeConnection implements Connection {
@@ -137,7 +151,8 @@ class NodeConnection implements Connection {
   #hasHello = false
   /** Whether the client has refused the node that answered last. POST requests then wait for another handshake. */
   #isRefused: boolean
-  readonly #helloWaiters = new Waiters()
+  readonly #runtime: Runtime
+  readonly #helloWaiters: Waiters
   readonly #posts: PostTransport
   readonly #streams: StreamTransport
   readonly #plainPool: HttpPool
@@ -160,8 +175,10 @@ class NodeConnection implements Connection {
   /** Whether the last refusal of an upgrade was a passing one. */
   #isRefusalPassing = false
 
-  constructor(options: ConnectionOptions) {
+  constructor(options: ConnectionOptions, host: ConnectionHost) {
     const { url, connectTimeoutMs, transport, declinedMs = 30_000, credentials = new Credentials() } = options
+    this.#runtime = host.runtime
+    this.#helloWaiters = new Waiters(host.runtime)
     this.#admit = options.admit
     this.#isRefused = options.isRefused ?? false
     this.#declinedMs = declinedMs
@@ -169,22 +186,22 @@ class NodeConnection implements Connection {
     this.#credentials = credentials
     this.url = url
     this.#usesStreams = transport === 'stream'
-    this.#posts = new PostTransport({
-      ...options,
-      onHello: (hello) => this.#onPostHello(hello),
-      successor: () => (this.#usesStreams ? this.#streams : undefined),
-    })
-    this.#streams = new StreamTransport({
-      ...options,
-      onHello: (hello) => {
-        this.#usesStreams = true
-        this.#onHello(hello, hello.knows)
+    const successor = () => (this.#usesStreams ? this.#streams : undefined)
+    this.#posts = new PostTransport({ ...options, onHello: (hello) => this.#onPostHello(hello), successor }, host)
+    this.#streams = new StreamTransport(
+      {
+        ...options,
+        onHello: (hello) => {
+          this.#usesStreams = true
+          this.#onHello(hello, hello.knows)
+        },
+        onResponse: () => this.#responded(),
+        onDeclined: (waiting, _error, isPassing) => this.#declined(waiting, isPassing),
       },
-      onResponse: () => this.#responded(),
-      onDeclined: (waiting, _error, isPassing) => this.#declined(waiting, isPassing),
-    })
-    this.#plainPool = new UndiciPool(options, plainConnectionsMax)
-    this.#controlPool = new BuiltinPool(options)
+      host,
+    )
+    this.#plainPool = host.callPool(options, plainConnectionsMax)
+    this.#controlPool = host.controlPool(options)
   }
 
   #responded(): void {
@@ -196,7 +213,7 @@ class NodeConnection implements Connection {
    * capabilities that all of those nodes have.
    */
   #onPostHello(hello: Hello): void {
-    const nowMs = now()
+    const nowMs = this.#runtime.now()
     let common = hello.knows
     for (const [name, { knows, seenMs }] of this.#backends) {
       if (name === hello.name || nowMs - seenMs > backendMs) this.#backends.delete(name)
@@ -233,7 +250,7 @@ class NodeConnection implements Connection {
     if (!this.isPinged) {
       if (stream !== undefined && stream.quietMs < pingAfterMs) return
       this.isPinged = true
-      this.#pingedMs = now()
+      this.#pingedMs = this.#runtime.now()
       stream?.ping()
     }
     if (stream !== undefined) return
@@ -252,9 +269,9 @@ class NodeConnection implements Connection {
 
   /** Pings with an empty POST request. A failure before the timeout also shows that the node is not paused. */
   async #pingByPost(): Promise<void> {
-    const beganMs = now()
+    const beganMs = this.#runtime.now()
     await this.#handshake(this.#connectTimeoutMs)
-    if (now() - beganMs < this.#connectTimeoutMs / 2) this.#responded()
+    if (this.#runtime.now() - beganMs < this.#connectTimeoutMs / 2) this.#responded()
   }
 
   distrust(sinceMs: number): void {
@@ -325,7 +342,7 @@ class NodeConnection implements Connection {
     else if (this.#usesStreams && this.#posts.isIdle) this.#streams.submit(attempt)
     else {
       this.#posts.submit(attempt)
-      if (!this.#usesStreams && now() >= this.#retryMs) this.#retry()
+      if (!this.#usesStreams && this.#runtime.now() >= this.#retryMs) this.#retry()
     }
   }
 
@@ -412,7 +429,7 @@ class NodeConnection implements Connection {
 
   #planRetry(): void {
     const waitMs = this.#isRefusalPassing ? Math.min(passingRefusalMs, this.#declinedMs) : this.#declinedMs
-    this.#retryMs = now() + waitMs * (1 + Math.random() / 2)
+    this.#retryMs = this.#runtime.now() + waitMs * (1 + this.#runtime.random() / 2)
   }
 }
 

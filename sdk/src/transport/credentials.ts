@@ -1,6 +1,6 @@
 /** Client authentication: supplies the Authorization header for HTTP requests, including those that open streams. */
 import { type ErrorFacts, errorOf, type HttpReply, headerNames, RingholdError } from '../protocol/index.ts'
-import { now } from '../time/timers.ts'
+import { type Runtime, systemRuntime } from '../time/timers.ts'
 
 /** An access token, or a function that returns the current one. */
 export type Token = string | (() => string | Promise<string>)
@@ -34,12 +34,14 @@ export class Credentials {
   /** The header that names the client's fleet. It is sent with every request, beside the access token. */
   fleetHeaders: TokenHeaders = none
   readonly #token: Token | undefined
+  readonly #runtime: Runtime
   #headers: TokenHeaders
   #fetchedMs = Number.NEGATIVE_INFINITY
   #renewal: Promise<TokenHeaders> | undefined
 
   /** Without an access token, no Authorization header is sent. */
-  constructor(token?: Token | undefined) {
+  constructor(token?: Token | undefined, runtime = systemRuntime) {
+    this.#runtime = runtime
     this.#token = token
     this.#headers = typeof token === 'string' ? headersOf(token) : none
   }
@@ -54,7 +56,7 @@ export class Credentials {
       const token = bearerTokenOf(await this.#token())
       if (token === undefined) throw new Error('it did not return a valid access token')
       this.#headers = headersOf(token)
-      this.#fetchedMs = now()
+      this.#fetchedMs = this.#runtime.now()
       return this.#headers
     } catch (cause) {
       const detail = `the \`token\` function failed: ${cause instanceof Error ? cause.message : String(cause)}`
@@ -84,7 +86,7 @@ export class Credentials {
    * token can be obtained.
    */
   use(send: (headers: TokenHeaders) => void, fail: (error: RingholdError) => void): void {
-    if (typeof this.#token !== 'function' || now() - this.#fetchedMs < tokenMs) send(this.#headers)
+    if (typeof this.#token !== 'function' || this.#runtime.now() - this.#fetchedMs < tokenMs) send(this.#headers)
     else this.fresh().then(send, fail)
   }
 }

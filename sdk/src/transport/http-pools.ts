@@ -5,7 +5,7 @@
 import type { Agent, ClientRequest } from 'node:http'
 import type { Pool } from 'undici'
 import { type HttpReply, RingholdError } from '../protocol/index.ts'
-import { clearTimeout, setTimeout, soon, Waiters } from '../time/timers.ts'
+import { soon, systemRuntime, Waiters } from '../time/timers.ts'
 import { builtinClientOf } from '../tuning/reused-buffer-socket.ts'
 import type { TlsOptions } from './upgrade.ts'
 
@@ -102,10 +102,10 @@ export class UndiciPool implements HttpPool {
     if (pool === undefined) return
     await new Promise<void>((resolve) => {
       const done = () => {
-        clearTimeout(timer)
+        systemRuntime.clearTimeout(timer)
         resolve()
       }
-      const timer = setTimeout(done, destroyMsMax)
+      const timer = systemRuntime.setTimeout(done, destroyMsMax)
       // Ignore errors from destroying the pool, because its requests have already ended.
       pool.destroy().then(done, done)
     })
@@ -137,7 +137,7 @@ const keepAliveMsecs = 60_000
 export class BuiltinPool implements HttpPool {
   readonly #options: PoolOptions
   readonly #requests = new Set<ClientRequest>()
-  readonly #ended = new Waiters()
+  readonly #ended = new Waiters(systemRuntime)
   #agent: Agent | undefined
   #isClosed = false
 

@@ -25,7 +25,7 @@ import {
   writeResume,
 } from '../protocol/index.ts'
 import { hash32, hash32Bytes } from '../ring/index.ts'
-import { now, soon } from '../time/timers.ts'
+import { type Runtime, soon } from '../time/timers.ts'
 import {
   type Attempt,
   type AttemptFailure,
@@ -41,7 +41,7 @@ import {
 import { BodyLimit } from './body-limit.ts'
 import { Credentials, replyErrorOf } from './credentials.ts'
 import { type Exchanged, HttpExchange, type HttpTarget } from './http.ts'
-import { type HttpPool, UndiciPool } from './http-pools.ts'
+import type { HttpPool, PoolOptions } from './http-pools.ts'
 import { PendingRequests, type PendingRequestsOptions, pendingMax } from './pending-requests.ts'
 
 export interface PostTransportOptions extends TransportOptions {
@@ -55,8 +55,15 @@ const smallBodyBytes = 1_024
 /** Maximum size of a response body that does not consist of frames, such as an error document. */
 const problemBytesMax = 65_536
 
+/** The clock of the POST requests, and the function that creates their pool. */
+export interface PostHost {
+  readonly runtime: Runtime
+  readonly callPool: (options: PoolOptions, connections: number) => HttpPool
+}
+
 export class PostTransport implements Transport {
   readonly #options: PostTransportOptions
+  readonly #host: PostHost
   readonly #bodyLimit = new BodyLimit()
   #pool: HttpPool
   #queue: Attempt[] = []
@@ -65,14 +72,16 @@ export class PostTransport implements Transport {
   #active = 0
   #keys = this.#newKeys()
   /** The time when the current pool last received a response or, before its first response, when it was created. */
-  #silentSinceMs = now()
+  #silentSinceMs: number
   #isScheduled = false
   /** Bit mask of the capabilities that requests may use. Undefined until a handshake on any transport has completed. */
   capabilities: number | undefined
 
-  constructor(options: PostTransportOptions) {
+  constructor(options: PostTransportOptions, host: PostHost) {
+    this.#host = host
+    this.#silentSinceMs = host.runtime.now()
     this.#options = options
-    this.#pool = poolOf(options)
+    this.#pool = host.callPool(options, options.connectionsMax)
   }
 
   /** Whether no command is queued or in flight. */
@@ -91,10 +100,10 @@ export class PostTransport implements Transport {
     // Replace the connection pool that has stopped responding. Closing it gracefully cannot hang, because its requests
     // end when their commands time out.
     void this.#pool.close()
-    this.#pool = poolOf(this.#options)
+    this.#pool = this.#host.callPool(this.#options, this.#options.connectionsMax)
     this.#active = 0
     this.#keys = this.#newKeys()
-    this.#silentSinceMs = now()
+    this.#silentSinceMs = this.#host.runtime.now()
     this.#flushSoon()
   }
 
@@ -158,7 +167,7 @@ export class PostTransport implements Transport {
    * calls, if they may have been executed and the node would execute them twice.
    */
   #split(attempts: Attempt[], { bytes, mayHaveRun }: Oversized): boolean {
-    this.#bodyLimit.refused(bytes, now())
+    this.#bodyLimit.refused(bytes, this.#host.runtime.now())
     const deduplicates = ((this.capabilities ?? 0) & capabilities.identity) !== 0
     if (mayHaveRun && !deduplicates && attempts.some(isWrite)) return false
     for (const attempt of attempts) {
@@ -182,7 +191,7 @@ export class PostTransport implements Transport {
       valueBytesMax: limits.valueBytesMax,
       split: (attempts, oversized) => this.#split(attempts, oversized),
       onResponse: () => {
-        if (pool === this.#pool) this.#silentSinceMs = now()
+        if (pool === this.#pool) this.#silentSinceMs = this.#host.runtime.now()
       },
       onEnd: () => {
         if (pool === this.#pool) this.#active--
@@ -195,7 +204,7 @@ export class PostTransport implements Transport {
     let taken = 0
     const deferred: Attempt[] = []
     const deferredKeys = new KeysInFlight()
-    const bytesMax = this.#bodyLimit.bytesAt(now())
+    const bytesMax = this.#bodyLimit.bytesAt(this.#host.runtime.now())
     for (const attempt of this.#queue) {
       if (pending.size === batchCommandsMax || (pending.size > 0 && writer.length + bytesOf(attempt) > bytesMax)) break
       taken++
@@ -209,7 +218,8 @@ export class PostTransport implements Transport {
       pending.add(attempt)
       keys.add(attempt, post)
       attempt.carrier = post
-      writeAttempt(writer, attempt, this.capabilities ?? 0, sendingOf(attempt, this.capabilities ?? 0))
+      const supported = this.capabilities ?? 0
+      writeAttempt(this.#host.runtime, writer, attempt, supported, sendingOf(attempt, supported))
     }
     this.#queue = [...deferred, ...this.#queue.slice(taken)]
     if (pending.size === 0) return false
@@ -218,10 +228,6 @@ export class PostTransport implements Transport {
     post.send({ url, pool, credentials, bytesMax: problemBytesMax }, writer.take())
     return true
   }
-}
-
-function poolOf(options: PostTransportOptions): HttpPool {
-  return new UndiciPool(options, options.connectionsMax)
 }
 
 /** Returns a lower bound for the size of an attempt's frame. */

@@ -6,11 +6,11 @@
  */
 
 import { hash32, hash32Bytes } from '../ring/index.ts'
-import { now, soon } from '../time/timers.ts'
+import { type Runtime, soon, systemRuntime } from '../time/timers.ts'
 import type { Attempt, AttemptFailure, Transport, TransportOptions } from './attempt.ts'
 import { connectionFailure } from './attempt.ts'
 import { Stream } from './stream.ts'
-import { isPassing, type Opened, type Upgraded, upgradeWith } from './upgrade.ts'
+import { isPassing, type Opened, type Upgrade, type Upgraded, upgrade, upgradeWith } from './upgrade.ts'
 
 const backoffBaseMs = 25
 const backoffMaxMs = 400
@@ -18,8 +18,8 @@ const closed = new Error('the connection is closed')
 const leaving = new Error('the node is not accepting new connections')
 
 /** Returns how long to wait before connecting again after some consecutive failures. */
-export function backoffMs(failures: number): number {
-  return Math.random() * Math.min(backoffMaxMs, backoffBaseMs * 2 ** failures)
+export function backoffMs(runtime: Runtime, failures: number): number {
+  return runtime.random() * Math.min(backoffMaxMs, backoffBaseMs * 2 ** failures)
 }
 
 export interface StreamTransportOptions extends TransportOptions {
@@ -34,8 +34,15 @@ export interface StreamTransportOptions extends TransportOptions {
   readonly onStreamsChanged?: () => void
 }
 
+/** The clock of the streams, and the function that opens their sockets. */
+export interface StreamHost {
+  readonly runtime: Runtime
+  readonly upgrade: Upgrade
+}
+
 export class StreamTransport implements Transport {
   readonly #options: StreamTransportOptions
+  readonly #host: StreamHost
   readonly #streams: Stream[] = []
   readonly #leaving = new Set<Stream>()
   readonly #abort = new AbortController()
@@ -47,7 +54,8 @@ export class StreamTransport implements Transport {
   #retryMs = 0
   #isClosed = false
 
-  constructor(options: StreamTransportOptions) {
+  constructor(options: StreamTransportOptions, host: StreamHost = { runtime: systemRuntime, upgrade }) {
+    this.#host = host
     this.#options = options
   }
 
@@ -67,7 +75,7 @@ export class StreamTransport implements Transport {
   /** Opens a stream, unless enough are open or opening, or the transport is backing off. */
   connect(): void {
     const isWanted = this.#streams.length + this.#connecting < this.#options.streams
-    if (isWanted && !this.#isClosed && now() >= this.#retryMs) void this.#connect()
+    if (isWanted && !this.#isClosed && this.#host.runtime.now() >= this.#retryMs) void this.#connect()
   }
 
   submit(attempt: Attempt): void {
@@ -114,11 +122,11 @@ export class StreamTransport implements Transport {
 
   async #connect(): Promise<void> {
     this.#connecting++
-    const begunMs = now()
+    const begunMs = this.#host.runtime.now()
     const upgraded = await this.#upgrade()
     this.#connecting--
     // Connecting and upgrading take at least two round trips.
-    if (upgraded.type === 'upgraded') this.#open(upgraded, (now() - begunMs) / 2)
+    if (upgraded.type === 'upgraded') this.#open(upgraded, (this.#host.runtime.now() - begunMs) / 2)
     else {
       this.#failed(upgraded.error)
       if ((upgraded.error as NodeJS.ErrnoException).code !== 'ETIMEDOUT') this.#options.onResponse?.()
@@ -130,16 +138,18 @@ export class StreamTransport implements Transport {
 
   #upgrade(): Promise<Upgraded> {
     const { url, connectTimeoutMs, credentials, tls } = this.#options
-    return upgradeWith(credentials, url, { connectTimeoutMs, signal: this.#abort.signal, reusesChunks: true, tls })
+    const options = { connectTimeoutMs, signal: this.#abort.signal, reusesChunks: true, tls }
+    return upgradeWith(credentials, url, options, this.#host.upgrade)
   }
 
   #failed(error: Error): void {
     this.#lastError = error
-    this.#retryMs = now() + backoffMs(++this.#failures)
+    this.#retryMs = this.#host.runtime.now() + backoffMs(this.#host.runtime, ++this.#failures)
   }
 
   #open(opened: Opened, roundTripMs: number): void {
-    const stream = new Stream(opened, { ...this.#options, roundTripMs, onRetired: (gone) => this.#lose(gone) })
+    const onRetired = (gone: Stream) => this.#lose(gone)
+    const stream = new Stream(opened, { ...this.#options, roundTripMs, onRetired }, this.#host.runtime)
     if (this.#isClosed) {
       this.#refuse(closed)
       void stream.destroy()

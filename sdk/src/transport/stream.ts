@@ -25,7 +25,7 @@ import {
   writeSignal,
   writeSilent,
 } from '../protocol/index.ts'
-import { activeMs, clearInterval, now, setImmediate, setInterval } from '../time/timers.ts'
+import type { Runtime, Timer } from '../time/timers.ts'
 import { flushMin, flushSizeOf } from '../tuning/flush-size.ts'
 import {
   type Attempt,
@@ -73,13 +73,14 @@ export class Stream {
   /** The error that has broken the stream, if one has. */
   failure: Error | undefined = undefined
   readonly #options: StreamOptions
+  readonly #runtime: Runtime
   readonly #socket: Duplex
   readonly #head: Uint8Array
   readonly #writer = new FrameWriter()
   readonly #pending: PendingRequests
   readonly #window: SendWindow
-  readonly #readLag = new ReadLag(now(), activeMs())
-  readonly #checks: NodeJS.Timeout
+  readonly #readLag: ReadLag
+  readonly #checks: Timer
   readonly #flushNow = () => {
     this.#isScheduled = false
     this.#flush()
@@ -98,14 +99,17 @@ export class Stream {
   /** Number of periodic liveness checks since data was last received or a ping was sent. */
   #silentChecks = 0
   #isPinged = false
-  #receivedMs = now()
+  #receivedMs: number
   /** Number of bytes written to the socket since data was last received from the node. */
   #bytesSinceInput = 0
   /** The names of the unresponsive nodes that this client has reported on this stream since the last liveness check. */
   readonly #reported: string[] = []
   readonly #closed: Promise<void>
 
-  constructor({ socket, head, listen }: Opened, options: StreamOptions) {
+  constructor({ socket, head, listen }: Opened, options: StreamOptions, runtime: Runtime) {
+    this.#runtime = runtime
+    this.#receivedMs = runtime.now()
+    this.#readLag = new ReadLag(this.#receivedMs, runtime.activeMs())
     this.#socket = socket
     this.#head = head
     this.#options = options
@@ -131,7 +135,7 @@ export class Stream {
     })
     // Run the check in setImmediate, after pending input was read, so that a stall of this process is not mistaken for
     // a silent node.
-    this.#checks = setInterval(() => setImmediate(() => this.#check()), checkMs).unref()
+    this.#checks = runtime.setInterval(() => runtime.setImmediate(() => this.#check()), checkMs).unref()
     listen((chunk) => this.#receive(chunk))
     socket.on('drain', () => this.#flush())
     socket.on('end', () => socket.destroy())
@@ -194,13 +198,13 @@ export class Stream {
     if (queued % flushMin === 0 && this.#isWorthWriting(queued)) this.#flush()
     else if (!this.#isScheduled) {
       this.#isScheduled = true
-      setImmediate(this.#flushNow)
+      this.#runtime.setImmediate(this.#flushNow)
     }
   }
 
   /** The time since the node last sent data. */
   get quietMs(): number {
-    return now() - this.#receivedMs
+    return this.#runtime.now() - this.#receivedMs
   }
 
   /** The extra time that the node may need to answer a ping, because much data was sent ahead of it. */
@@ -215,7 +219,7 @@ export class Stream {
   }
 
   #encodePing(): void {
-    this.#window.pinged(now())
+    this.#window.pinged(this.#runtime.now())
     writeSignal(this.#writer, 'ping')
   }
 
@@ -300,7 +304,8 @@ export class Stream {
 
   /** Refuses an attempt that has waited too long for an overloaded node, and returns whether it did so. */
   #shed(attempt: Attempt): boolean {
-    if (attempt.isCancelled || attempt.shed === undefined || !this.#window.sheds(attempt, now())) return false
+    if (attempt.isCancelled || attempt.shed === undefined || !this.#window.sheds(attempt, this.#runtime.now()))
+      return false
     attempt.shed()
     return true
   }
@@ -314,6 +319,7 @@ export class Stream {
     const { command } = attempt
     const isPlain = this.#isCurrent && (command.type !== 'get' || command.watch === undefined)
     writeAttempt(
+      this.#runtime,
       this.#writer,
       attempt,
       supported,
@@ -367,7 +373,7 @@ export class Stream {
   #receive(chunk: Uint8Array): void {
     this.#silentChecks = 0
     this.#isPinged = false
-    this.#receivedMs = now()
+    this.#receivedMs = this.#runtime.now()
     this.#bytesSinceInput = 0
     this.#readLag.bytes += chunk.length
     this.#options.onResponse?.()
@@ -388,8 +394,8 @@ export class Stream {
     this.#silentChecks++
     this.#reported.length = 0
     const window = this.#window
-    window.check(now())
-    this.#readLag.check(now(), activeMs())
+    window.check(this.#runtime.now())
+    this.#readLag.check(this.#runtime.now(), this.#runtime.activeMs())
     if (window.wantsPing && !this.#socket.writableEnded && (window.isLimited || this.#pending.size > sheddingWindowMin))
       this.ping()
     if (this.#isPinged) {
@@ -421,7 +427,7 @@ export class Stream {
 
   #break(cause?: Error): void {
     this.failure ??= cause
-    clearInterval(this.#checks)
+    this.#runtime.clearInterval(this.#checks)
     this.#invalidations?.end()
     this.#socket.destroy()
     this.#retire()

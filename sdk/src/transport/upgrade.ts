@@ -4,14 +4,14 @@ import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:h
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import { errorOf, type RingholdError, upgradeProtocol } from '../protocol/index.ts'
-import { clearTimeout, setTimeout } from '../time/timers.ts'
+import { systemRuntime } from '../time/timers.ts'
 import {
   builtinClientOf,
   canReuseReadBuffer,
   type Receive,
   ReusedBufferSocket,
 } from '../tuning/reused-buffer-socket.ts'
-import type { Credentials } from './credentials.ts'
+import type { Credentials, TokenHeaders } from './credentials.ts'
 
 /** An upgraded connection. `head` contains any bytes that arrived right after the upgrade response. */
 export interface Opened {
@@ -58,6 +58,8 @@ export interface UpgradeOptions {
   readonly reusesChunks?: boolean
 }
 
+export type Upgrade = (url: string, options: UpgradeOptions) => Promise<Upgraded>
+
 /** The supported subset of the options of Node's `tls.connect`. */
 export type TlsOptions = Pick<
   ConnectionOptions,
@@ -87,8 +89,9 @@ export async function upgradeWith(
   credentials: Credentials | undefined,
   url: string,
   options: UpgradeOptions,
+  open: Upgrade = upgrade,
 ): Promise<Upgraded> {
-  const upgraded = await authenticatedUpgrade(credentials, url, options)
+  const upgraded = await authenticatedUpgrade(credentials, (headers) => open(url, { ...options, headers }))
   const error = upgraded.type === 'declined' ? upgraded.problem : undefined
   const isUnusable = error?.code === 'RINGHOLD_NOT_READY' || error?.code === 'RINGHOLD_OTHER_FLEET'
   return isUnusable ? { type: 'failed', error } : upgraded
@@ -96,18 +99,17 @@ export async function upgradeWith(
 
 async function authenticatedUpgrade(
   credentials: Credentials | undefined,
-  url: string,
-  options: UpgradeOptions,
+  open: (headers: TokenHeaders) => Promise<Upgraded>,
 ): Promise<Upgraded> {
   try {
     const headers = (await credentials?.fresh()) ?? {}
-    const upgraded = await upgrade(url, { ...options, headers: { ...credentials?.fleetHeaders, ...headers } })
+    const upgraded = await open({ ...credentials?.fleetHeaders, ...headers })
     if (upgraded.type !== 'declined' || upgraded.status !== 401) return upgraded
     // The node rejected the access token, which may have been rotated in the meantime. Try once more if the `token`
     // function has a new one.
     const renewed = await credentials?.renewed(headers)
     if (renewed === undefined) return upgraded
-    return await upgrade(url, { ...options, headers: { ...credentials?.fleetHeaders, ...renewed } })
+    return await open({ ...credentials?.fleetHeaders, ...renewed })
   } catch (error) {
     return { type: 'failed', error: error as Error }
   }
@@ -144,10 +146,13 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
         request.end()
       })
     })
-    const timer = setTimeout(() => request.destroy(new ConnectTimeout(connectTimeoutMs)), connectTimeoutMs)
+    const timer = systemRuntime.setTimeout(
+      () => request.destroy(new ConnectTimeout(connectTimeoutMs)),
+      connectTimeoutMs,
+    )
     timer.unref()
     const settle = (result: Upgraded) => {
-      clearTimeout(timer)
+      systemRuntime.clearTimeout(timer)
       resolve(result)
     }
     request.on('upgrade', (response, socket, head) => {

@@ -18,7 +18,7 @@
  * and the process sleeps. The client never spins without a call in flight, or for longer than the limit per call.
  */
 
-import { setImmediate } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 
 /** The number of calls over which latency is summed to compare busy-waiting with sleeping (one measurement round). */
 export const roundCalls = 1_024
@@ -47,14 +47,14 @@ export interface BusyWaitOptions {
   readonly awakeMs: number
   /** The number of calls in flight. The client busy-waits only while there is exactly one. */
   readonly inFlight: { readonly calls: number }
-  readonly now: () => number
+  readonly runtime: Pick<Runtime, 'now' | 'setImmediate'>
 }
 
 export class BusyWait {
   readonly #options: BusyWaitOptions
   readonly #spin = () => {
-    this.#isSpinning = this.#options.inFlight.calls === 1 && this.#options.now() < this.#endMs
-    if (this.#isSpinning) setImmediate(this.#spin)
+    this.#isSpinning = this.#options.inFlight.calls === 1 && this.#options.runtime.now() < this.#endMs
+    if (this.#isSpinning) this.#options.runtime.setImmediate(this.#spin)
   }
   #isSpinning = false
   #endMs = 0
@@ -92,7 +92,7 @@ export class BusyWait {
     this.#endMs = now + this.#options.awakeMs
     if (this.#isSpinning) return
     this.#isSpinning = true
-    setImmediate(this.#spin)
+    this.#options.runtime.setImmediate(this.#spin)
   }
 
   /** Records the latency of a call that was the only one in flight from start to end. */

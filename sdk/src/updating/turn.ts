@@ -4,7 +4,6 @@ import type { CallSettings } from '../call-options.ts'
 import type { Engine } from '../engine.ts'
 import { newLeaseId, sendLeases, waitMs } from '../loading/lease.ts'
 import { capabilities, type GetCommand, type LeaseCommand, type OutcomeOf, turnVersion } from '../protocol/index.ts'
-import { now, setTimeout } from '../time/timers.ts'
 
 /** The longest delay before asking again, if the node does not let a request wait, as over POST. */
 const pollMsMax = 20
@@ -29,22 +28,25 @@ export class Turn {
   constructor(engine: Engine, { cache, key }: GetCommand) {
     const condition = { type: 'version', versions: [turnVersion] } as const
     this.#engine = engine
-    this.#release = { type: 'lease', cache, key, lease: newLeaseId(), condition, waitMs: 0 }
+    this.#release = { type: 'lease', cache, key, lease: newLeaseId(engine.runtime), condition, waitMs: 0 }
   }
 
   /** Waits for the turn, and returns whether another client had it first. `onHeld` is called while that is so. */
   async take(call: CallSettings, onHeld: () => void): Promise<boolean> {
+    const { runtime } = this.#engine
     // The node decides how long a turn lasts. Its replies show before the timeout that the fleet is reachable.
     const request = { ...this.#release, ttlMs: 1, waitMs: Math.ceil(Math.min(waitMs, call.timeoutMs / 4)) }
     for (let polls = 0; ; polls++) {
-      const sentMs = now()
+      const sentMs = runtime.now()
       const reply = await this.#engine.step(request, call, replyDecoder)
       if (reply === 'condition-failed') this.isSupported = false
       if (reply !== 'accepted' && reply !== 'held') return false
       onHeld()
       if (reply === 'accepted') return true
-      if (now() - sentMs < request.waitMs / 2)
-        await new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(pollMsMax, 2 + polls)))
+      if (runtime.now() - sentMs < request.waitMs / 2)
+        await new Promise<void>((resolve) =>
+          runtime.setTimeout(resolve, runtime.random() * Math.min(pollMsMax, 2 + polls)),
+        )
     }
   }
 

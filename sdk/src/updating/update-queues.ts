@@ -4,7 +4,7 @@
  */
 
 import { Task } from '../call/deadlocks.ts'
-import { now } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 
 /** How long after a wait for its turn the client expects other clients to be updating the key still. */
 const contendedForMs = 1_000
@@ -25,6 +25,11 @@ export class UpdateQueues {
   readonly #queues = new Map<string, UpdateQueue>()
   /** When the client last had to wait for its turn on each key, oldest first. */
   readonly #contended = new Map<string, number>()
+  readonly #runtime: Runtime
+
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime
+  }
 
   /** Returns the queue of a key, or a new one if the key has no unfinished update. */
   of(id: string): UpdateQueue {
@@ -47,7 +52,7 @@ export class UpdateQueues {
   /** Returns whether the key's next update would probably conflict, so that it should ask for a turn first. */
   isContended(id: string): boolean {
     const atMs = this.#contended.get(id)
-    return atMs !== undefined && now() - atMs < contendedForMs
+    return atMs !== undefined && this.#runtime.now() - atMs < contendedForMs
   }
 
   /** Records whether the client had to wait for its turn on a key, and forgets the keys that have calmed down. */
@@ -57,6 +62,6 @@ export class UpdateQueues {
       if (this.isContended(oldest)) break
       this.#contended.delete(oldest)
     }
-    if (hasWaited) this.#contended.set(id, now())
+    if (hasWaited) this.#contended.set(id, this.#runtime.now())
   }
 }

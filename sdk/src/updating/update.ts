@@ -29,7 +29,7 @@ import {
 } from '../protocol/index.ts'
 import { deleteDecoder, setDecoder, type ValueDecoders } from '../results.ts'
 import { type TimeLimit, untilAborted, withTimeout } from '../time/aborts.ts'
-import { now, setImmediate, setTimeout } from '../time/timers.ts'
+import type { Runtime } from '../time/timers.ts'
 import { offersTurns, Turn } from './turn.ts'
 import type { UpdateQueue } from './update-queues.ts'
 
@@ -87,7 +87,7 @@ export async function update<T>(
     conflicts: 0,
   }
   const timeoutDetail = () => {
-    const wait = isHeldUp(queue, call) ? ', while other writes of the key went first' : ''
+    const wait = isHeldUp(engine.runtime, queue, call) ? ', while other writes of the key went first' : ''
     return `the update timed out after ${call.timeoutMs} ms and ${round.conflicts} conflicts with other writes to the key${wait}`
   }
   const limit: TimeLimit = {
@@ -101,10 +101,10 @@ export async function update<T>(
   }
   const work = (signal: AbortSignal) =>
     engine.updates.run(id, queue, () => runInQueue(context, round, { ...call, signal, failOpen: false }))
-  const startedMs = now()
+  const startedMs = engine.runtime.now()
   try {
     const result = withTimeout(engine, work, limit)
-    if (Task.isAnyRunning) await checkForDeadlock(round, result)
+    if (Task.isAnyRunning) await checkForDeadlock(engine.runtime, round, result)
     return await result
   } catch (error) {
     if (round.isComputing) throw error
@@ -113,7 +113,7 @@ export async function update<T>(
     // of the timeout.
     const rateLimit = isTimeout && round.conflicts === 0 ? engine.recovery.rateLimitSince(startedMs) : undefined
     // `failOpen` hides an outage, but not contention: the fleet has a value then, and the caller's change would be lost.
-    if (isTimeout && isHeldUp(queue, call)) throw rateLimit ? withUnknownOutcome(rateLimit) : error
+    if (isTimeout && isHeldUp(engine.runtime, queue, call)) throw rateLimit ? withUnknownOutcome(rateLimit) : error
     engine.failOpen(rateLimit ? withUnknownOutcome(rateLimit) : error, undefined, {
       ack: 'all',
       failOpen: call.failOpen,
@@ -127,14 +127,14 @@ export async function update<T>(
 }
 
 /** Returns whether an update that has timed out spent its time on other writes of the key, rather than on an outage. */
-function isHeldUp({ isComputing, heldUpAtMs }: UpdateQueue, { timeoutMs }: CallSettings): boolean {
-  return isComputing || now() - heldUpAtMs < outageShare * timeoutMs
+function isHeldUp(runtime: Runtime, { isComputing, heldUpAtMs }: UpdateQueue, { timeoutMs }: CallSettings): boolean {
+  return isComputing || runtime.now() - heldUpAtMs < outageShare * timeoutMs
 }
 
 /** Throws RINGHOLD_DEADLOCK, and cancels the update, if an earlier update of the key is waiting for this one. */
-async function checkForDeadlock<T>(round: Round<T>, result: Promise<unknown>): Promise<void> {
+async function checkForDeadlock<T>(runtime: Runtime, round: Round<T>, result: Promise<unknown>): Promise<void> {
   result.catch(() => {})
-  await new Promise((resolve) => setImmediate(resolve))
+  await new Promise<void>((resolve) => runtime.setImmediate(resolve))
   try {
     Task.current()?.waitFor(round.queue.task, result, round.key)
   } catch (error) {
@@ -173,13 +173,14 @@ interface Round<T> {
 /** Runs an update whose predecessors have finished. The next one starts at its timeout, even if `compute` hangs. */
 async function runInQueue<T>(context: CacheContext, round: Round<T>, call: CallSettings): Promise<T | undefined> {
   if (round.isRefused) return undefined
+  const { engine } = context
   const { queue } = round
   try {
     const value = await untilAborted(repeat(context, round, call), call.signal)
-    queue.heldUpAtMs = now()
+    queue.heldUpAtMs = engine.runtime.now()
     return value
   } finally {
-    if (queue.isComputing) queue.heldUpAtMs = now()
+    if (queue.isComputing) queue.heldUpAtMs = engine.runtime.now()
     queue.isComputing = false
   }
 }
@@ -192,14 +193,14 @@ async function repeat<T>(context: CacheContext, round: Round<T>, call: CallSetti
     if ((round.conflicts > 0 || engine.updates.isContended(id)) && offersTurns(engine, read.key)) {
       round.turn ??= new Turn(engine, read)
       const onHeld = () => {
-        queue.heldUpAtMs = now()
+        queue.heldUpAtMs = engine.runtime.now()
       }
       if (round.turn.isSupported) engine.updates.noteTurn(id, await round.turn.take(call, onHeld))
     }
     const value = await tryOnce(context, round, call)
     if (value !== conflict) return value
-    queue.heldUpAtMs = now()
-    await sleep(Math.random() * Math.min(backoffMsMax, 2 ** round.conflicts++))
+    queue.heldUpAtMs = engine.runtime.now()
+    await sleep(engine.runtime, engine.runtime.random() * Math.min(backoffMsMax, 2 ** round.conflicts++))
   }
 }
 
@@ -285,6 +286,6 @@ const removalDecoder: ResultDecoder<DeleteCommand, boolean> = {
   whenUnreachable: false,
 }
 
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms))
+function sleep(runtime: Runtime, ms: number): Promise<void> {
+  return new Promise((resolve) => runtime.setTimeout(resolve, ms))
 }

@@ -12,30 +12,9 @@ import {
 import type { Cache, RingholdError } from '#sdk/index.js'
 import { sampledRuns } from '../../sample.ts'
 import { seed } from '../../seed.ts'
+import { type Ended, failed, offer } from '../../sim/sdk/open-load.ts'
 import { type VirtualClient, virtualClient } from './virtual-client.ts'
 
-interface Ended<T> {
-  readonly startedMs: number
-  readonly tookMs: number
-  readonly value?: T
-  readonly error?: RingholdError
-}
-
-/** Starts a call every `everyMs`, and resolves when all have ended. It does not let time pass. */
-function offer<T>({ time }: VirtualClient, count: number, everyMs: number, call: (at: number) => Promise<T>) {
-  const start = async (at: number): Promise<Ended<T>> => {
-    await new Promise<void>((resolve) => time.after(at * everyMs, resolve))
-    const startedMs = time.nowMs
-    const result = await call(at).then(
-      (value) => ({ value }),
-      (error) => ({ error }),
-    )
-    return { startedMs, tookMs: time.nowMs - startedMs, ...result }
-  }
-  return Promise.all(Array.from({ length: count }, (_, at) => start(at)))
-}
-
-const failed = <T>(calls: Ended<T>[]) => calls.filter(({ error }) => error !== undefined)
 const codesOf = <T>(calls: Ended<T>[]) => [...new Set(calls.map(({ error }) => error?.code))]
 const windowMs = 3_600_000
 /** A write that needs a round trip of its own. */
@@ -46,8 +25,8 @@ function after<T>({ time }: VirtualClient, ms: number, task: () => Promise<T>): 
   return new Promise((resolve) => time.after(ms, () => resolve(task())))
 }
 
-function checkNotBlamed(t: Test, { client, node }: VirtualClient): void {
-  const { nodes, retryTokens, status } = client.stats()
+function checkNotBlamed(t: Test, { engine, node }: VirtualClient): void {
+  const { nodes, retryTokens, status } = engine.stats()
   t.strictSame(
     { failures: nodes['node-1']?.failures, distrusted: node.distrusted, retryTokens, status },
     { failures: 0, distrusted: 0, retryTokens: 500, status: 'ready' },
@@ -58,11 +37,11 @@ function checkNotBlamed(t: Test, { client, node }: VirtualClient): void {
 for (const roundTripMs of [3, 20, 150]) {
   test(`at four times a key's capacity, the excess fails quickly and the rest succeeds (${roundTripMs} ms)`, async (t) => {
     const run = await virtualClient()
-    const { client, node, time } = run
+    const { engine, client, node, time } = run
     node.roundTripMs = roundTripMs
     let tokensMin = 500
     const others = offer(run, 800, 10, () => {
-      tokensMin = Math.min(tokensMin, client.stats().retryTokens)
+      tokensMin = Math.min(tokensMin, engine.stats().retryTokens)
       return client.get('other', { failOpen: true })
     })
     const calls = await time.until(offer(run, Math.round(32_000 / roundTripMs), roundTripMs / 4, () => write(client)))
@@ -73,7 +52,7 @@ for (const roundTripMs of [3, 20, 150]) {
     t.match(later[0]?.error, { executed: 'no', retryable: true })
     const unexplained = failed(calls).filter(({ error }) => !/queue for the key "hot"/.test(error?.message ?? ''))
     t.equal(unexplained.length, 0, "every error names the key's queue")
-    t.ok(client.stats().timeouts <= 3, 'hardly any call runs into its timeout')
+    t.ok(engine.stats().timeouts <= 3, 'hardly any call runs into its timeout')
     t.equal(
       (await time.until(others)).filter(({ tookMs }) => tookMs !== roundTripMs).length,
       0,
@@ -256,12 +235,12 @@ test('a silent node is blamed although its calls wait for each other, and the ke
 test('with failOpen, the excess of a busy key fails open', async (t) => {
   const run = await virtualClient({ failOpen: true })
   const errors: RingholdError[] = []
-  run.client.on('error', (error) => errors.push(error))
+  run.engine.events.on('error', (error) => errors.push(error))
   const calls = await run.time.until(offer(run, 800, 5, () => write(run.client)))
   const open = calls.filter(({ value }) => value?.stored === false)
   t.equal(failed(calls).length, 0)
   t.match(open.at(-1)?.value, { reason: 'unreachable' })
-  t.equal(run.client.stats().failedOpen, open.length)
+  t.equal(run.engine.stats().failedOpen, open.length)
   t.strictSame([...new Set(errors.map(({ facts }) => facts.keyBusy))], [true])
   checkNotBlamed(t, run)
 })

@@ -6,6 +6,7 @@ import { Ringhold } from '#sdk/client.js'
 import type { Endpoint } from '#sdk/fleet/fleet.js'
 import { RecentWrites } from '#sdk/fleet/recent-writes.js'
 import { RingholdError, selfChecks } from '#sdk/protocol/index.js'
+import { systemRuntime } from '#sdk/time/timers.js'
 import type { Attempt } from '#sdk/transport/attempt.js'
 import { PendingRequests } from '#sdk/transport/pending-requests.js'
 import { SendWindow, windowMin } from '#sdk/transport/send-window.js'
@@ -98,7 +99,7 @@ test('a failed assertion is an error event and a warning, until the client is cl
 test('releasing other capacity than was reserved is reported, and the counts recover', async (t) => {
   t.capture(process, 'emitWarning')
   for (const releases of [[10, 0], [4], [11]]) {
-    const admission = new Admission(1, 10)
+    const admission = new Admission(systemRuntime, 1, 10)
     admission.enter(10)
     const broken = await brokenInvariantsOf(() => releases.map((bytes) => admission.leave(bytes)))
     t.strictSame(broken, ['calls release exactly the capacity that they have reserved'])

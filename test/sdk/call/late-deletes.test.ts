@@ -1,5 +1,6 @@
 import { test } from 'tap'
 import { LateDeletes } from '#sdk/call/late-deletes.js'
+import { systemRuntime } from '#sdk/time/timers.js'
 
 const command = { type: 'delete', cache: 'default', key: 'a' } as const
 
@@ -8,6 +9,7 @@ test('each waiting call follows the failed deletes that came before it, and no l
   const states: string[] = []
   let sent = 0
   const deletes = new LateDeletes({
+    runtime: systemRuntime,
     isBlocked: () => false,
     hasCallBetween: (first, second) => waiting.some((number) => number > first.number && number < second.number),
     send: async () => void sent++,

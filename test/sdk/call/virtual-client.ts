@@ -1,72 +1,15 @@
 /** Runs the real client in virtual time, against a scripted node in place of its connections. */
-import { readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
-import { dirname, resolve } from 'node:path'
-import { setImmediate as nextTurn } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
-import { compileFunction } from 'node:vm'
-import type { Ringhold, RingholdOptions } from '#sdk/index.js'
+import { Cache } from '#sdk/cache.js'
+import { Engine } from '#sdk/engine.js'
+import { type RingholdOptions, settingsOf } from '#sdk/options.js'
 import { allCapabilities, type Outcome, RingholdError, ringOf } from '#sdk/protocol/index.js'
 import { resultTags } from '#sdk/protocol/operation-result.js'
 import { seedOfFleet } from '#sdk/ring/index.js'
 import type { Attempt } from '#sdk/transport/attempt.js'
 import type { Connection, TopologyAnswer } from '#sdk/transport/connection.js'
-
-interface Timer {
-  readonly dueMs: number
-  readonly task: () => void
-}
-
-export class VirtualTime {
-  nowMs = 0
-  /** The pending timers, in the order in which they are due. */
-  readonly #timers: Timer[] = []
-
-  after(ms: number, task: () => void): void {
-    const dueMs = this.nowMs + ms
-    this.#timers.splice(this.#timers.findLastIndex((other) => other.dueMs <= dueMs) + 1, 0, { dueMs, task })
-  }
-
-  /** Lets time pass until the promise has settled. */
-  async until<T>(promise: Promise<T>): Promise<T> {
-    let isSettled = false
-    const settled = promise.finally(() => {
-      isSettled = true
-    })
-    settled.catch(() => {})
-    for (await nextTurn(); !isSettled; await nextTurn()) {
-      const { dueMs, task } = this.#timers.shift() as Timer
-      this.nowMs = dueMs
-      task()
-    }
-    return settled
-  }
-
-  /** Returns stand-ins for the modules of Node.js from which the client takes its time. */
-  modules(): Record<string, unknown> {
-    const start = (task: () => void, ms: number, repeats: boolean) => {
-      const handle = { isCleared: false, unref: () => handle }
-      const fire = (): void => {
-        if (handle.isCleared) return
-        if (repeats) this.after(ms, fire)
-        task()
-      }
-      this.after(ms, fire)
-      return handle
-    }
-    const clear = (handle?: { isCleared: boolean }) => handle && Object.assign(handle, { isCleared: true })
-    return {
-      'node:perf_hooks': { performance: { now: () => this.nowMs } },
-      'node:timers': {
-        setTimeout: (task: () => void, ms: number) => start(task, ms, false),
-        setInterval: (task: () => void, ms: number) => start(task, ms, true),
-        setImmediate: (task: () => void) => start(task, 0, false),
-        clearTimeout: clear,
-        clearInterval: clear,
-      },
-    }
-  }
-}
+import { seed } from '../../seed.ts'
+import { seededRandom } from '../../sim/random.ts'
+import { VirtualTime } from '../../sim/sdk/virtual-time.ts'
 
 /** A node that answers each command after a round trip. Its limiters have 100 tokens, and gain none. */
 export class ScriptedNode implements Connection {
@@ -156,27 +99,9 @@ export class ScriptedNode implements Connection {
   async destroy(): Promise<void> {}
 }
 
-const build = fileURLToPath(new URL('../../../../sdk/dist/commonjs/', import.meta.url))
-const require = createRequire(`${build}index.js`)
-const compiled = new Map<string, ReturnType<typeof compileFunction>>()
-
-/** Evaluates a private copy of a file of the CommonJS build. `modules` has the stand-ins and the loaded files. */
-function load(file: string, modules: Record<string, unknown>): unknown {
-  const run =
-    compiled.get(file) ?? compileFunction(readFileSync(file, 'utf8'), ['module', 'require'], { filename: file })
-  compiled.set(file, run)
-  const module = { exports: {} }
-  run(module, (name: string) => {
-    if (!name.startsWith('.')) return modules[name] ?? require(name)
-    const path = resolve(dirname(file), name)
-    modules[path] ??= load(path, modules)
-    return modules[path]
-  })
-  return module.exports
-}
-
 export interface VirtualClient {
-  readonly client: Ringhold
+  readonly engine: Engine
+  readonly client: Cache
   readonly node: ScriptedNode
   readonly time: VirtualTime
 }
@@ -184,8 +109,8 @@ export interface VirtualClient {
 export async function virtualClient(options: Partial<RingholdOptions> = {}): Promise<VirtualClient> {
   const time = new VirtualTime()
   const node = new ScriptedNode(time)
-  const modules = { ...time.modules(), [resolve(build, 'transport/connection.js')]: { openConnection: () => node } }
-  const sdk = load(resolve(build, 'client.js'), modules) as { Ringhold: typeof Ringhold }
-  const client = await time.until(sdk.Ringhold.connect({ nodes: node.url, routing: 'direct', awakeUs: 0, ...options }))
-  return { client, node, time }
+  const settings = settingsOf({ nodes: node.url, routing: 'direct', awakeUs: 0, ...options })
+  const engine = new Engine(settings, { runtime: time.runtimeOf(seededRandom(seed)), openConnection: () => node })
+  await time.until(engine.connect())
+  return { engine, client: new Cache(engine, settings.cache), node, time }
 }

@@ -6,6 +6,7 @@ import { identityOf, isSameFleet } from '#sdk/fleet/identity.js'
 import { needsForwarding } from '#sdk/fleet/routing-choice.js'
 import { Ringhold } from '#sdk/index.js'
 import { ringOf, type Topology } from '#sdk/protocol/index.js'
+import { systemRuntime } from '#sdk/time/timers.js'
 import type { Connection } from '#sdk/transport/connection.js'
 import { patienceMs, until } from '#support/until.js'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
@@ -23,10 +24,18 @@ function searchOf(seeds: readonly string[], names: readonly string[]) {
   const ended = async () => undefined
   const ignore = () => undefined
   const open = () => ({ close: ended, destroy: ended }) as unknown as Connection
-  const fleet = new Fleet({ seeds, addressMap: {}, open, onAway: ignore, onIdentity: ignore, onNewPath: ignore })
+  const fleet = new Fleet({
+    runtime: systemRuntime,
+    seeds,
+    addressMap: {},
+    open,
+    onAway: ignore,
+    onIdentity: ignore,
+    onNewPath: ignore,
+  })
   const answers = new Map<string, Topology>()
   fleet.adopt(topologyOf('a', names))
-  return { answers, search: new FleetSearch(fleet, seeds, async (url) => answers.get(url)) }
+  return { answers, search: new FleetSearch({ runtime: systemRuntime, fleet, seeds }, async (url) => answers.get(url)) }
 }
 
 test('a fleet is recognized by any of its IDs, and without an ID by a member', async (t) => {

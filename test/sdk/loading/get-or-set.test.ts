@@ -3,6 +3,7 @@ import { test } from 'tap'
 import { type LoadOptions, Ringhold, type RingholdError } from '#sdk/index.js'
 import { failedLoadsMax, Loads } from '#sdk/loading/singleflight.js'
 import { allCapabilities } from '#sdk/protocol/index.js'
+import { systemRuntime } from '#sdk/time/timers.js'
 import { patienceMs, until } from '#support/until.js'
 import { type FakeFleet, fakeFleet, testEachTransport } from '../fake-fleet.ts'
 import { silent } from '../fake-node.ts'
@@ -320,7 +321,7 @@ test('for errorBackoffMs after a failed reload, the stale value is served withou
 })
 
 test('a client forgets its oldest failed load at the limit', async (t) => {
-  const loads = new Loads()
+  const loads = new Loads(systemRuntime)
   const keyOf = (at: number) => ({ cache: 'default', key: String(at) })
   for (let at = 0; at <= failedLoadsMax; at++) loads.noteFailure(keyOf(at), 1)
   t.strictSame(

@@ -6,6 +6,9 @@ import type { LockEngine } from '#sdk/locking/lock-key.js'
 import { type Clock, Locks } from '#sdk/locking/locks.js'
 import { type LockContext, type LockOptions, type LockResult, withLock } from '#sdk/locking/with-lock.js'
 import { type Command, conditionOf, defaultLimits, type Outcome, RingholdError } from '#sdk/protocol/index.js'
+import { systemRuntime } from '#sdk/time/timers.js'
+import { seed } from '../../seed.ts'
+import { seededRandom } from '../../sim/random.ts'
 
 /** What happens to one command. By default it is executed and answered at once. */
 export interface Fault {
@@ -29,6 +32,7 @@ export class VirtualFleet implements Clock {
   faultOf: (command: Command) => Fault | undefined = () => undefined
   readonly sent: { readonly type: string; readonly atMs: number }[] = []
   readonly timers = new Set<Timer>()
+  readonly random = seededRandom(seed)
   #nowMs = 0
   #version = 0
   #entry: { readonly value: string; readonly version: number; readonly expiresMs: number } | undefined
@@ -144,8 +148,8 @@ export class VirtualClient {
   constructor(fleet: VirtualFleet) {
     this.engine = {
       locks: new Locks(fleet),
-      wholeCalls: new WholeCalls(),
-      events: new Events(),
+      wholeCalls: new WholeCalls(systemRuntime),
+      events: new Events(systemRuntime),
       isDestroyed: false,
       step: async (command, { timeoutMs, signal, failOpen }, decoder) => {
         const outcome = await fleet.send(command, timeoutMs, signal).catch((error) => {

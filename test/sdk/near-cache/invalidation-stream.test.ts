@@ -1,9 +1,10 @@
 import { test } from 'tap'
 import { NearCaches } from '#sdk/near-cache/near-caches.js'
+import { systemRuntime } from '#sdk/time/timers.js'
 import { InvalidationStream, staleMsMax } from '#sdk/transport/invalidation-stream.js'
 
 function newStream() {
-  const near = new NearCaches(Number, () => undefined)
+  const near = new NearCaches(systemRuntime, Number, () => undefined)
   near.open('default', {})
   const asked: number[] = []
   return { near, asked, stream: new InvalidationStream(near, (id) => asked.push(id)) }

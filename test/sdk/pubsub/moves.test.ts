@@ -7,6 +7,7 @@ import type { Link, Request } from '#sdk/pubsub/link.js'
 import { Publisher, queuedMessagesMax } from '#sdk/pubsub/publisher.js'
 import { Topics } from '#sdk/pubsub/topics.js'
 import { Deadlines } from '#sdk/time/deadlines.js'
+import { systemRuntime } from '#sdk/time/timers.js'
 import { patienceMs, until } from '#support/until.js'
 
 class ScriptedLink {
@@ -47,7 +48,7 @@ class ScriptedLink {
 
 /** Returns topics with one confirmed subscription, whose node has said goodbye, and a new connection. */
 function moving(heldBytesMax = 1_000_000) {
-  const topics = new Topics(heldBytesMax, () => undefined)
+  const topics = new Topics(systemRuntime, heldBytesMax, () => undefined)
   const seen: string[] = []
   const subscribe = (name: string) =>
     topics.add(false, name, {
@@ -180,11 +181,12 @@ test('a subscription that a node refuses for the moment is repeated', async (t) 
 
 function publishing(t: Test, inFlightMax?: number) {
   const [old, next] = [new ScriptedLink(), new ScriptedLink()]
-  const deadlines = new Deadlines()
+  const deadlines = new Deadlines(systemRuntime)
   t.teardown(() => deadlines.expireAll())
   let current = old
   const publisher = new Publisher(
     {
+      runtime: systemRuntime,
       deadlines,
       link: () => current.link,
       timeout: (_ms, executed, refusal) => refusal ?? new RingholdError('RINGHOLD_TIMEOUT', { executed }),

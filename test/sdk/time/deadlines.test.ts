@@ -3,7 +3,9 @@ import { MessageChannel } from 'node:worker_threads'
 import fc from 'fast-check'
 import { test } from 'tap'
 import { Alarm, Deadlines, slowItemsPerTick } from '#sdk/time/deadlines.js'
-import { now } from '#sdk/time/timers.js'
+import { systemRuntime } from '#sdk/time/timers.js'
+
+const { now } = systemRuntime
 
 /** Adds a deadline, and resolves with the elapsed milliseconds when it fires. */
 function met(deadlines: Deadlines, timeoutMs: number, begunMs = now()): Promise<number> {
@@ -13,7 +15,7 @@ function met(deadlines: Deadlines, timeoutMs: number, begunMs = now()): Promise<
 }
 
 test('deadlines of any length and order all fire, and never early', async (t) => {
-  const deadlines = new Deadlines()
+  const deadlines = new Deadlines(systemRuntime)
   const lengths = [250, 1, 5, 14, 30, 0.5, 30, 75, 85, 170]
   const took = await Promise.all(lengths.map((timeoutMs) => met(deadlines, timeoutMs)))
   for (const [index, tookMs] of took.entries())
@@ -22,7 +24,7 @@ test('deadlines of any length and order all fire, and never early', async (t) =>
 
 test('a removed deadline does not fire, and removing it twice or after expiry has no effect', async (t) => {
   for (const removals of fc.sample(fc.array(fc.nat(19), { maxLength: 30 }), 20)) {
-    const deadlines = new Deadlines()
+    const deadlines = new Deadlines(systemRuntime)
     const expired: number[] = []
     const alarms = Array.from({ length: 20 }, (_, index) => new Alarm(() => expired.push(index)))
     for (const [index, alarm] of alarms.entries()) deadlines.add(alarm, index % 3 === 0 ? 5 : 10, now())
@@ -38,7 +40,7 @@ test('a removed deadline does not fire, and removing it twice or after expiry ha
 })
 
 test('an expiry callback may remove and add deadlines', async (t) => {
-  const deadlines = new Deadlines()
+  const deadlines = new Deadlines(systemRuntime)
   const expired: string[] = []
   const other = new Alarm(() => expired.push('other'))
   await new Promise<void>((resolve) => {
@@ -54,7 +56,7 @@ test('an expiry callback may remove and add deadlines', async (t) => {
 })
 
 test('a deadline added by an expiry callback fires, even if the list for its timeout has just been emptied', async (t) => {
-  const deadlines = new Deadlines()
+  const deadlines = new Deadlines(systemRuntime)
   const begunMs = now()
   const nothing = () => {}
   const tooLate = met(deadlines, 2_000).then(() => false)
@@ -68,7 +70,7 @@ test('a deadline added by an expiry callback fires, even if the list for its tim
 })
 
 test('expireAll fires all existing deadlines, but not those added meanwhile', async (t) => {
-  const deadlines = new Deadlines()
+  const deadlines = new Deadlines(systemRuntime)
   let expired = 0
   const next = new Alarm(() => expired++)
   const again = () => {
@@ -83,7 +85,7 @@ test('expireAll fires all existing deadlines, but not those added meanwhile', as
 })
 
 test('after an event-loop stall, pending messages are handled before deadlines fire', async (t) => {
-  const deadlines = new Deadlines()
+  const deadlines = new Deadlines(systemRuntime)
   const order: string[] = []
   const { port1, port2 } = new MessageChannel()
   port1.on('message', () => order.push('message'))
@@ -96,7 +98,7 @@ test('after an event-loop stall, pending messages are handled before deadlines f
 })
 
 test('at most 250 ms of an event-loop stall count towards a timeout', async (t) => {
-  const deadlines = new Deadlines()
+  const deadlines = new Deadlines(systemRuntime)
   await met(deadlines, 1)
   const begunMs = now()
   const deadline = met(deadlines, 400, begunMs)
@@ -106,7 +108,7 @@ test('at most 250 ms of an event-loop stall count towards a timeout', async (t) 
 })
 
 test('a deadline added after a long idle period gets its full timeout', async (t) => {
-  const deadlines = new Deadlines()
+  const deadlines = new Deadlines(systemRuntime)
   await met(deadlines, 1)
   await new Promise((resolve) => setTimeout(resolve, 300))
   t.ok((await met(deadlines, 30)) >= 30)
@@ -119,7 +121,8 @@ test('a deadline added after a long idle period gets its full timeout', async (t
 const littering = `
   import { getHeapSpaceStatistics } from 'node:v8'
   import { Alarm, Deadlines } from ${JSON.stringify(new URL(import.meta.resolve('#sdk/time/deadlines.js')).href)}
-  const deadlines = new Deadlines()
+  import { systemRuntime } from ${JSON.stringify(import.meta.resolve('#sdk/time/timers.js'))}
+  const deadlines = new Deadlines(systemRuntime)
   const open = []
   const turn = async (times) => {
     for (let time = 0; time < times; time++) {
@@ -154,7 +157,7 @@ test('removed deadlines are collected in the young generation', async (t) => {
 })
 
 test('many slow items are reported less often than few', async (t) => {
-  const deadlines = new Deadlines(1)
+  const deadlines = new Deadlines(systemRuntime, 1)
   let reports = 0
   const add = (timeoutMs: number, slow: () => unknown) =>
     deadlines.add(Object.assign(new Alarm(() => {}), { slow }), timeoutMs, now())

@@ -1,8 +1,8 @@
 import { test } from 'tap'
-import { Waiters } from '#sdk/time/timers.js'
+import { systemRuntime, Waiters } from '#sdk/time/timers.js'
 
 test('a waiter resumes on notify or after its timeout', async (t) => {
-  const waiters = new Waiters()
+  const waiters = new Waiters(systemRuntime)
   const waits = [waiters.wait(), waiters.wait(60_000)]
   waiters.notify()
   await Promise.all(waits)
@@ -14,7 +14,7 @@ test('a waiter resumes on notify or after its timeout', async (t) => {
 })
 
 test('a notify wakes only current waiters, and a caller that waits again is woken by the next one', async (t) => {
-  const waiters = new Waiters()
+  const waiters = new Waiters(systemRuntime)
   waiters.notify()
   let woken = 0
   const wait = async () => {

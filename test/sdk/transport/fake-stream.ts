@@ -1,6 +1,7 @@
 /** A client stream over a fake socket. It records what the client writes, and the test supplies the replies. */
 import { Duplex } from 'node:stream'
 import { defaultLimits, FrameReader, FrameWriter, frameOverheadBytesMax, writeHello } from '#sdk/protocol/index.js'
+import { systemRuntime } from '#sdk/time/timers.js'
 import type { Attempt } from '#sdk/transport/attempt.js'
 import type { Connection } from '#sdk/transport/connection.js'
 import { Stream } from '#sdk/transport/stream.js'
@@ -39,19 +40,23 @@ export function fakeStream({ callsInFlight, onWrite = (done) => done() }: FakeSt
       listener = listen
     },
   }
-  const stream = new Stream(opened, {
-    url: 'http://n',
-    limits: defaultLimits,
-    inFlight: callsInFlight && {
-      get calls() {
-        return callsInFlight()
+  const stream = new Stream(
+    opened,
+    {
+      url: 'http://n',
+      limits: defaultLimits,
+      inFlight: callsInFlight && {
+        get calls() {
+          return callsInFlight()
+        },
+      },
+      onRing: () => {},
+      onRetired: () => {
+        gone++
       },
     },
-    onRing: () => {},
-    onRetired: () => {
-      gone++
-    },
-  })
+    systemRuntime,
+  )
   stream.begin()
   return {
     stream,

@@ -11,10 +11,13 @@ function busyWaitOf({ awakeMs = 10, stepMs = 1 } = {}) {
         return state.isOnlyCall ? 1 : 2
       },
     },
-    now: () => {
-      state.clockReads++
-      state.now += stepMs
-      return state.now
+    runtime: {
+      setImmediate,
+      now: () => {
+        state.clockReads++
+        state.now += stepMs
+        return state.now
+      },
     },
   })
   return { busyWait, state }

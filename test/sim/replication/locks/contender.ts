@@ -8,14 +8,24 @@ import type { LockEngine } from '#sdk/locking/lock-key.js'
 import { type Clock, Locks } from '#sdk/locking/locks.js'
 import { type LockContext, type LockOptions, type LockResult, withLock } from '#sdk/locking/with-lock.js'
 import { type ByteCommand, type Command, defaultLimits, RingholdError } from '#sdk/protocol/index.js'
+import { systemRuntime } from '#sdk/time/timers.js'
 import { cacheName, type SimKey } from '../keys.ts'
 import type { LocalClock } from '../local-clock.ts'
 import { callTimeoutMs, type Ending, type SimClient } from '../sim-client.ts'
+import type { Random } from '../streams.ts'
 import type { World } from '../world.ts'
+
+export interface ContenderOptions {
+  /** Called after each timer and reply, which may have settled promises. */
+  readonly onInput: () => void
+  /** Supplies the jitter of the polls. */
+  readonly random: Random
+}
 
 export class Contender implements Clock {
   readonly name: string
   readonly key: SimKey
+  readonly random: Random
   /** Whether the latest command has failed. */
   hasFailed = false
   /** The number of timers and commands that are pending. */
@@ -29,8 +39,8 @@ export class Contender implements Clock {
   /** The timers and replies that wait while the process is paused. */
   #deferred: (() => void)[] | undefined
 
-  /** `onInput` is called after each timer and reply, which may have settled promises. */
-  constructor(world: World, client: SimClient, key: SimKey, onInput: () => void) {
+  constructor(world: World, client: SimClient, key: SimKey, { onInput, random }: ContenderOptions) {
+    this.random = random
     this.name = client.name
     this.key = key
     this.#world = world
@@ -39,8 +49,8 @@ export class Contender implements Clock {
     this.#onInput = onInput
     this.#engine = {
       locks: new Locks(this),
-      wholeCalls: new WholeCalls(),
-      events: new Events(),
+      wholeCalls: new WholeCalls(systemRuntime),
+      events: new Events(systemRuntime),
       isDestroyed: false,
       step: (command, settings, decoder) => this.#step(command, settings, decoder),
     }

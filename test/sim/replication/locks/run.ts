@@ -64,15 +64,11 @@ function planOf(seed: number): Plan {
 export async function runLocks(seed: number, options: { keepsLines?: boolean } = {}): Promise<World> {
   const world = new World(planOf(seed), options)
   const onFailure = ({ stack, message }: RingholdError) => world.oracle.breach(stack ?? message)
-  const { random } = Math
-  // The SDK takes the jitter of its polls from here.
-  Math.random = streamOf(seed, 'jitter')
   selfChecks.listeners.add(onFailure)
   try {
     await new LockRun(world).run()
   } finally {
     selfChecks.listeners.delete(onFailure)
-    Math.random = random
   }
   return world
 }
@@ -96,8 +92,9 @@ class LockRun {
     const onInput = () => {
       this.#hasInput = true
     }
+    const options = { onInput, random: streamOf(world.plan.seed, 'jitter') }
     const jobsOn = (key: SimKey | undefined, from: number, to: number) => {
-      const contenders = world.clients.slice(from, to).map((each) => new Contender(world, each, key as SimKey, onInput))
+      const contenders = world.clients.slice(from, to).map((each) => new Contender(world, each, key as SimKey, options))
       return new Jobs(world, contenders, this.#ttlMs)
     }
     this.#token = token
