@@ -314,7 +314,10 @@ function faultDurationMs(random: Random): number {
   )
 }
 
-function faultOf(random: Random, { type, at, nodes }: { type: Fault['type']; at: number; nodes: number }): Fault {
+export function faultOf(
+  random: Random,
+  { type, at, nodes }: { type: Fault['type']; at: number; nodes: number },
+): Fault {
   const node = integerBetween(random, [1, nodes])
   const ms = faultDurationMs(random)
   const client = integerBetween(random, [1, 3])

@@ -369,6 +369,19 @@ export class SimNode implements Server {
     }
   }
 
+  /** Runs code of this process's client port (../sdk/client-port.ts), once the process is not paused. */
+  serve(run: () => void): void {
+    this.#input(run)
+  }
+
+  /** Works like `serve` after `localMs`, and then sends the engine's pending messages. */
+  serveLater(localMs: number, run: () => void): void {
+    this.#later(localMs, () => {
+      run()
+      this.#perform(this.engine.takeEffects())
+    })
+  }
+
   /** Handles a request to clear a cache or to invalidate tags. */
   cut(what: InvalidationRequest, reply: (isDone: boolean) => void): void {
     this.#input(() => {
@@ -665,6 +678,6 @@ export function urlOf(name: string): string {
   return `http://${name}:7101`
 }
 
-function clientUrlOf(name: string): string {
+export function clientUrlOf(name: string): string {
   return `http://${name}:7001`
 }
