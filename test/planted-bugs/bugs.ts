@@ -20,6 +20,7 @@ import {
   typedFailover,
 } from '../sim/replication/kept-plans.ts'
 import type { PlanName } from '../sim/replication/stored-plans.ts'
+import { brokenConnections, gatewayCrash, healthyFleet, lostMessages } from '../sim/sdk/stored-plans.ts'
 import type { Plant } from './plant-hook.ts'
 
 export interface PlantedBug extends Plant {
@@ -42,6 +43,14 @@ const leakTest: CatchingTest = { file: 'node/memory/abandoned.test', sign: /not 
 const releaseTest: CatchingTest = {
   file: 'node/memory/abandoned.test',
   sign: /assertion failed|detached|RINGHOLD_INTERNAL|no response from|not ok .* own bytes/,
+}
+
+/** Returns the test of the stored plans with real clients, which must fail in this plan and with this violation. */
+function sdkPlan(name: string, violation: string): CatchingTest {
+  return {
+    file: 'sim/sdk/faults.test',
+    sign: new RegExp(`# Subtest: .*${name}\\s+not ok \\d+ - \\d+ ms: ${violation}`),
+  }
 }
 
 export const plantedBugs: readonly PlantedBug[] = [
@@ -629,5 +638,69 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '#sdk/call/key-order.js',
     find: 'other.overwrittenBy = outcome;',
     replace: ';',
+  },
+  {
+    name: "a new call overtakes the calls that wait in its key's queue",
+    caughtBy: sdkPlan(healthyFleet, 'a (write is out of order|read is wrong)'),
+    file: '#sdk/call/call.js',
+    find: '(recovery.queuedKeys === 0 || !recovery.mustQueue(this)) &&',
+    replace: '',
+  },
+  {
+    name: "a retry goes to the end of its key's queue",
+    caughtBy: sdkPlan(brokenConnections, 'a (write is out of order|read is wrong)'),
+    file: '#sdk/call/key-queue.js',
+    find: 'findLastIndex((other) => other.call.number < call.number)',
+    replace: 'findLastIndex(() => true)',
+  },
+  {
+    name: 'a retry gets a new sequence number',
+    caughtBy: sdkPlan(brokenConnections, 'a (write is out of order|read is wrong|count is wrong)'),
+    file: '#sdk/call/call.js',
+    find: 'this.sentMs - this.#startedMs >= renumberAfterMs && this.sequence !== 0 && !this.mayHaveRun',
+    replace: 'this.sequence !== 0',
+  },
+  {
+    name: 'a timeout reports a write as not executed although an earlier attempt was sent',
+    caughtBy: sdkPlan(lostMessages, 'a (write is out of order|read is wrong|count is wrong)'),
+    file: '#sdk/call/call.js',
+    find: 'cancel(this) || this.mayHaveRun;',
+    replace: 'cancel(this);',
+  },
+  {
+    name: 'a call does not fail over to a replica',
+    caughtBy: sdkPlan(lostMessages, 'a call has failed'),
+    file: '#sdk/call/recovery.js',
+    find: 'this.#bypassStep(routes, call) ?? stepOf(routes, this.#routed(call), this.#allows)',
+    replace:
+      'stepOf(routes, this.#routed(call), (name) => name === fleet.ownerOf(call.command.key) && this.#allows(name))',
+  },
+  {
+    name: 'a client with forwarded routing does not fail over to another seed',
+    caughtBy: sdkPlan(gatewayCrash, 'a call has failed: .* by client-3'),
+    file: '#sdk/call/recovery.js',
+    find: 'fleet.entrances().filter(',
+    replace: 'fleet.entrances().slice(0, 1).filter(',
+  },
+  {
+    name: 'a near cache ignores invalidation messages',
+    caughtBy: sdkPlan(healthyFleet, 'a read is wrong: a read of client-1'),
+    file: '#sdk/transport/invalidation-stream.js',
+    find: 'this.#near.changed(hash);',
+    replace: ';',
+  },
+  {
+    name: "a near cache serves a key while the client's own write of it is in flight",
+    caughtBy: sdkPlan(healthyFleet, 'a read is wrong: a read of client-1'),
+    file: '#sdk/call/call.js',
+    find: 'this.#takeSequence();\n            near.wrote(this.command);',
+    replace: 'this.#takeSequence();',
+  },
+  {
+    name: "a limiter allows the calls that its key's queue refuses",
+    caughtBy: { file: 'sim/sdk/busy-keys.test', sign: /not ok \d+ - the flood has got \d{4} of 100 tokens/ },
+    file: '#sdk/engine.js',
+    find: 'isKeyBusy ? decoder.whenKeyBusy : undefined',
+    replace: 'undefined',
   },
 ]
