@@ -83,6 +83,11 @@ export function expressRateLimitStore(cache: Cache, { prefix = 'rate-limit:' } =
   let refundsDenials = false
   /** The number of denied requests of each key that were not counted, and whose refunds are yet to be ignored. */
   const uncounted = new Map<string, number>()
+  /** A refund follows its denial at once, but may never come. So `uncounted` is emptied after this time. */
+  let refundsEndMs = 0
+  const forgetOldDenials = () => {
+    if (uncounted.size > 0 && Date.now() > refundsEndMs) uncounted.clear()
+  }
   const info = ({ current, ttl }: WindowCount) => ({
     totalHits: current,
     resetTime: ttl < 0 ? undefined : new Date(Date.now() + ttl),
@@ -100,12 +105,15 @@ export function expressRateLimitStore(cache: Cache, { prefix = 'rate-limit:' } =
     },
     async increment(key) {
       const counted = await count(cache, prefix + key, { windowMs })
+      forgetOldDenials()
       if (counted !== undefined) return info(counted)
+      refundsEndMs = Date.now() + keyBusyRetryMs
       if (refundsDenials) uncounted.set(key, (uncounted.get(key) ?? 0) + 1)
       // The store does not know the limit, which can differ for each request.
       return info({ current: Number.MAX_SAFE_INTEGER, ttl: keyBusyRetryMs })
     },
     async decrement(key) {
+      forgetOldDenials()
       const ignored = uncounted.get(key)
       if (ignored === undefined) await refund(cache, prefix + key)
       else if (ignored > 1) uncounted.set(key, ignored - 1)
@@ -209,6 +217,8 @@ function answer(result: Promise<WindowCount>, done: CountCallback): void {
 interface FlexibleCount extends WindowCount {
   /** Whether this call created the counter, and so started a new rate limit window. */
   readonly created?: boolean
+  /** Whether the request was denied without being counted, because its key is busy. */
+  readonly isKeyBusy?: boolean
 }
 
 interface FlexibleResult {
@@ -216,6 +226,20 @@ interface FlexibleResult {
   remainingPoints: number
   msBeforeNext: number
   isFirstInDuration: boolean
+}
+
+type Settle = (result: FlexibleResult) => void
+
+/** The method of rate-limiter-flexible's base class that allows or denies a request, and starts blocks. */
+interface FlexibleBase {
+  _afterConsume(
+    resolve: Settle,
+    reject: Settle,
+    key: string,
+    points: number,
+    count: FlexibleCount,
+    options?: object,
+  ): void
 }
 
 /** A limiter class from rate-limiter-flexible. */
@@ -237,7 +261,7 @@ export function flexibleRateLimiter<Limiter extends object>(
   { RateLimiterMemcache, RateLimiterRes }: FlexibleModule<Limiter>,
 ): LimiterClass<Limiter> {
   // rate-limiter-flexible does not export the base class of its store-backed limiters, so get it from a subclass.
-  const Base = Object.getPrototypeOf(RateLimiterMemcache) as LimiterClass<object>
+  const Base = Object.getPrototypeOf(RateLimiterMemcache) as LimiterClass<FlexibleBase>
   return class RateLimiterRinghold extends Base {
     declare readonly points: number
 
@@ -255,13 +279,19 @@ export function flexibleRateLimiter<Limiter extends object>(
       })
     }
 
+    /** Denies the request of a busy key without starting a block, because its count is unknown. */
+    override _afterConsume(...args: Parameters<FlexibleBase['_afterConsume']>): void {
+      const [, reject, key, points, counted] = args
+      if (counted.isKeyBusy) reject(this._getRateLimiterRes(key, points, counted))
+      else super._afterConsume(...args)
+    }
+
     async _upsert(key: string, points: number, durationMs: number, isSet = false): Promise<FlexibleCount> {
       // A duration of zero means that the counter never expires. Use the longest TTL for it, because a write without a
       // TTL would get the cache's default TTL.
       const windowMs = durationMs > 0 ? durationMs : Number.POSITIVE_INFINITY
       if (!isSet) {
-        // The library starts a `blockDuration` for a count that these points have taken over the limit, so stay above that.
-        const denied = { current: this.points + Math.max(points, 0) + 1, ttl: keyBusyRetryMs }
+        const denied = { current: this.points + 1, ttl: keyBusyRetryMs, isKeyBusy: true }
         return (await count(cache, key, { by: points, windowMs })) ?? denied
       }
       await withTtl(cache, windowMs, (ttlMs) => cache.set(key, points, { ttlMs }))

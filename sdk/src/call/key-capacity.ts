@@ -132,17 +132,22 @@ function remainingMsOf({ sentMs, leftMs }: PacedCall, nowMs: number): number {
   return Math.max(0, leftMs - (nowMs - sentMs))
 }
 
-/** Returns the error for a call beyond its key's capacity, which was refused or has timed out. */
+/**
+ * Returns the error for a call that its key's queue has refused, or that has timed out in it. Only a queue with
+ * conflicting writes marks the error as `keyBusy`, on which a limiter denies.
+ */
 export function busyKeyError(
   code: 'RINGHOLD_QUEUE_FULL' | 'RINGHOLD_TIMEOUT',
   { command: { cache, key }, settings }: PacedCall,
-  executed: 'no' | 'unknown',
+  { executed, hasConflicts }: { readonly executed: 'no' | 'unknown'; readonly hasConflicts: boolean },
 ): RingholdError {
   const queue = `the client's queue for the key ${JSON.stringify(key.slice(0, 80))} of the cache "${cache}"`
   const problem =
     code === 'RINGHOLD_TIMEOUT'
       ? `the call timed out after ${settings.timeoutMs} ms, because it waited in ${queue}`
       : `${queue} is full`
+  if (!hasConflicts)
+    return new RingholdError(code, { detail: `${problem}; the node answers again, but a backlog remains`, executed })
   return new RingholdError(code, {
     detail: `${problem}; the node answers, but calls on this key arrive faster than they complete`,
     advice: 'Send fewer concurrent writes to this key, or spread them over several keys.',

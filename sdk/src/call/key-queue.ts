@@ -45,6 +45,9 @@ export class KeyQueue<C extends QueuedCall> {
   version: Version = 0
   /** How fast the key's calls complete. A queue takes it over from the one before, if their calls overlap. */
   capacity = new KeyCapacity()
+  /** Whether two of the queue's writes have needed separate round trips. If not, only an outage can explain a backlog. */
+  hasConflicts = false
+  #firstWrite: C | undefined
   readonly #readsInFlight = new Set<C>()
   readonly #writesInFlight = new Set<C>()
   /** The writes whose attempt has failed, and which have neither been queued for a retry nor ended yet. */
@@ -79,7 +82,11 @@ export class KeyQueue<C extends QueuedCall> {
   /** Registers a call as in flight. Conflicting calls on the key wait until it ends or is queued for a retry. */
   enter(call: C): void {
     if (call.command.type === 'get') this.#readsInFlight.add(call)
-    else if (isWrite(call.command)) this.#writesInFlight.add(call)
+    else if (isWrite(call.command)) {
+      this.#writesInFlight.add(call)
+      this.#firstWrite ??= call
+      this.hasConflicts ||= call !== this.#firstWrite && !canPipeline(this.#firstWrite.command, call.command)
+    }
   }
 
   /** Records that the attempt of a call in flight has failed, so that no later call on the key overtakes it. */

@@ -344,7 +344,10 @@ export class Recovery {
     if (isKeyBusy) {
       queue.capacity.shedUpTo(settings.timeoutMs)
       shed(queue, nowMs)
-      return busyKeyError('RINGHOLD_TIMEOUT', call, isSent ? 'unknown' : 'no')
+      return busyKeyError('RINGHOLD_TIMEOUT', call, {
+        executed: isSent ? 'unknown' : 'no',
+        hasConflicts: queue.hasConflicts,
+      })
     }
     const node = endpoint?.name ?? endpoint?.url ?? cause?.facts.node ?? 'any node'
     const waited = queue?.isWaiting(call) ? '; the call was still waiting for earlier calls on its key' : ''
@@ -530,7 +533,7 @@ function shed(queue: KeyQueue<Call>, nowMs: number): void {
     // Ending a call runs its callbacks, which can end or release the others.
     if (call.isCancelled || !queue.isWaiting(call) || call.lastError !== undefined || call.mayHaveRun) continue
     cancel(call)
-    call.end(busyKeyError('RINGHOLD_QUEUE_FULL', call, 'no'))
+    call.end(busyKeyError('RINGHOLD_QUEUE_FULL', call, { executed: 'no', hasConflicts: queue.hasConflicts }))
   }
 }
 

@@ -363,3 +363,43 @@ test('a limiter that is too busy rejects without failOpen, and with it denies fo
     { allowed: false, limit: 100, remaining: 0, retryAfterMs: 1_000, resetAfterMs: 1_000 },
   )
 })
+
+for (const pauseMs of [400, 700, 1_500]) {
+  test(`with failOpen, calls that share round trips are never denied after a pause of ${pauseMs} ms`, async (t) => {
+    const run = await virtualClient({ failOpen: true, timeoutMs: 300 })
+    const limiter = run.client.limiter('api', { limit: 1_000_000, periodMs: windowMs })
+    run.node.roundTripMs = 30
+    run.time.after(500, () => Object.assign(run.node, { pausedUntilMs: 500 + pauseMs, losses: 1 }))
+    const calls = await run.time.until(offer(run, 2_500, 2, () => limiter.consume('ada')))
+    t.equal(calls.filter(({ value }) => value?.retryAfterMs === 1_000).length, 0)
+    t.not(calls.at(-1)?.value?.reason, 'unreachable', 'the key recovers')
+  })
+}
+
+/** Makes the key `rate-limit:ada` busy, and starts a request every 5 ms meanwhile. Resolves with those requests. */
+async function floodWith<T>(run: VirtualClient, request: () => Promise<T>): Promise<Ended<T>[]> {
+  const touches = offer(run, 700, 7, () => run.client.touch('rate-limit:ada', { ttlMs: windowMs }))
+  return (await run.time.until(Promise.all([offer(run, 800, 5, request), touches])))[0]
+}
+
+test('the denial of a busy key starts no block in rate-limiter-flexible', async (t) => {
+  const run = await virtualClient({ failOpen: true })
+  const Limiter = flexibleRateLimiter<{ consume(key: string): Promise<unknown> }>(run.client, flexible)
+  const blocks = { blockDuration: 600, inMemoryBlockOnConsumed: 10_001, inMemoryBlockDuration: 600 }
+  const limiter = new Limiter({ points: 10_000, duration: 3_600, keyPrefix: 'rate-limit', ...blocks })
+  t.ok(failed(await floodWith(run, () => limiter.consume('ada'))).length > 0, 'some requests are denied')
+  t.equal(failed(await run.time.until(offer(run, 1, 0, () => limiter.consume('ada')))).length, 0)
+})
+
+test('denials whose refunds never come do not swallow a later refund in express-rate-limit', async (t) => {
+  const run = await virtualClient({ failOpen: true })
+  const store = expressRateLimitStore(run.client)
+  store.init({ windowMs, skipFailedRequests: true })
+  const flood = await floodWith(run, () => store.increment('ada'))
+  t.ok(flood.some(({ value }) => value?.totalHits === Number.MAX_SAFE_INTEGER))
+  const laterMs = Date.now() + 2_000
+  t.capture(Date, 'now', () => laterMs)
+  const increments = t.capture(run.client, 'increment', run.client.increment)
+  await run.time.until(store.decrement('ada'))
+  t.equal(increments().length, 1)
+})
