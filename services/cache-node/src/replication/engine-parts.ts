@@ -89,7 +89,7 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const queues: KeyQueues = new KeyQueues({ ...shared, replicas, resume: (pending) => routing.resume(pending) })
   const operations = new Operations({ ...shared, operate, largeCollections })
   const writes = new Writes({ ...shared, replicas, operations, evictions, sync, followers, permits, queues })
-  const retries = new Retries({ ...shared, replicas, permits })
+  const retries = new Retries({ ...shared, replicas, permits, queues })
   const execution = new LocalExecution({ ...shared, writes, queues, operations, retries, waiting })
   const replicaReads = new ReplicaReads({ ...shared, execution, evictions })
   const hedges = new HedgedForwards({ ...shared, waiting, replicaReads })

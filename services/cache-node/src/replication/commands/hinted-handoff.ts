@@ -100,6 +100,12 @@ function hintedReplyOf({ savedReply }: Write): Outcome | undefined {
   return value.length > hintedReplyBytesMax ? undefined : { ...savedReply, value: new Uint8Array(value) }
 }
 
+/** Returns whether a write was sent as a patch, and a receipt can tell a replica all that it must know of the write. */
+function isPatchWithReceipt({ derived, confirmation, sequence, savedReply }: Write): boolean {
+  if (confirmation === undefined) return derived?.patched !== undefined
+  return sequence === 0 || savedReply?.type === 'hit'
+}
+
 /** Returns the receipt for a write that the replica's value includes, or undefined if it has no idempotency key. */
 function receiptFor({ location: { cache, key }, idempotencyKey }: Hint): ReplicatedRecord | undefined {
   return idempotencyKey && { ...receipt, cache, key, idempotencyKey }
@@ -148,7 +154,7 @@ export class HintedHandoff {
     const backlog: HintBacklog = this.#backlogs.get(owner) ?? { hints: [], bytes: 0, inFlight: 0, confirmed: new Map() }
     this.#backlogs.set(owner, backlog)
     const { version } = write.change
-    const isPatch = write.derived?.patched !== undefined
+    const isPatch = isPatchWithReceipt(write)
     backlog.hints.push({ location, version, idempotencyKey, isPatch, at: this.#context.now, bytes })
     backlog.bytes += bytes
     this.#options.retained.add('hints', bytes)

@@ -5,6 +5,7 @@ import type { IdempotencyKey } from '../dedup/dedup-table.ts'
 import type { NodeCommand } from '../node-command.ts'
 import type { Pooled } from '../object-pool.ts'
 import type { CommandCallback } from './command-result.ts'
+import type { Confirmation } from './confirmation.ts'
 import type { DerivedWrite } from './derive.ts'
 import type { Draft } from './draft.ts'
 
@@ -47,6 +48,8 @@ export class Write implements IdempotencyKey, Pooled {
   derived: DerivedWrite | undefined = undefined
   /** The large value that the write has changed. It passes to the next write that changes it before it is sent. */
   draft: Draft | undefined = undefined
+  /** For the retry of a write to a large value: the confirmation whose query is the write's `change`. */
+  confirmation: Confirmation | undefined = undefined
   /** Whether `ModifyBudget` counts the write. */
   isLarge = false
   /** Whether the write may be replicated together with other updates of its key (group-commit.ts). */

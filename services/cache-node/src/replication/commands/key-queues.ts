@@ -42,6 +42,8 @@ export class KeyQueues {
   /** The writes in flight of each slot, and the commands that wait for them or for the budget. */
   readonly #inFlight = new Uint32Array(slots)
   #queues = new Map<number, PendingCommand[]>()
+  /** Those of each slot's writes in flight that have been applied, or have failed. */
+  readonly #applied = new Uint32Array(slots)
   /** The writes in flight that are not applied yet, and the reads that wait for them, by a hash of slot and client. */
   readonly #unapplied = new Uint32Array(slots)
   #reads = new Map<number, PendingCommand[]>()
@@ -59,6 +61,11 @@ export class KeyQueues {
 
   writesIn(slot: number): number {
     return this.#inFlight[slot] as number
+  }
+
+  /** Returns whether the store may hold a write of this slot that is still in flight. */
+  hasApplied(slot: number): boolean {
+    return (this.#applied[slot] as number) > 0
   }
 
   hasQueue(slot: number): boolean {
@@ -118,6 +125,7 @@ export class KeyQueues {
 
   /** Resumes the reads that were waiting for a write from the same client, now that it is applied or has failed. */
   writeApplied({ slot, client }: Write): void {
+    this.#applied[slot] = (this.#applied[slot] as number) + 1
     if (client === 0) return
     const clientSlot = clientSlotOf(slot, client)
     this.#unapplied[clientSlot] = reduced(this.#unapplied[clientSlot] as number, 1, "a client's unapplied writes")
@@ -130,10 +138,11 @@ export class KeyQueues {
   writeEnded(write: Write): void {
     this.writes = reduced(this.writes, 1, 'the writes in flight')
     this.#inFlight[write.slot] = reduced(this.writesIn(write.slot), 1, "a key's writes in flight")
+    this.#applied[write.slot] = reduced(this.#applied[write.slot] as number, 1, "a key's applied writes in flight")
     this.budget.count(write, -1)
   }
 
-  /** Resumes the commands that can continue after a write of this slot has ended. */
+  /** Resumes the commands that can continue after a write or a confirmation of this slot has ended. */
   resumeAfter(slot: number): void {
     // Resume the other keys first, so that a hot key cannot keep the budget to itself.
     if (this.budget.waiting.size > 0) this.#resumeWhileBudgetLasts()
@@ -161,6 +170,7 @@ export class KeyQueues {
  * Makes read-modify-writes on large values wait while the replication account is full. Backpressure on input bounds
  * plain writes, but a touch or an `HSET` of a few bytes holds the whole value until it ends. One of them may always
  * be in flight, so that plain writes cannot starve them. Commands on small values, such as counters, never wait.
+ * The confirmation of a large value counts like a write of it, because a replica may need the whole value.
  */
 class ModifyBudget {
   /** The key hashes (slots) whose queued commands wait for the account, oldest first. */
@@ -169,8 +179,10 @@ class ModifyBudget {
   readonly #replicas: ReplicaLogs
   readonly #largeValues: LargeValues
   readonly #head = new EntryHead({ isPeek: true })
-  /** The number of large read-modify-writes in flight. */
+  /** The number of large read-modify-writes and confirmations in flight. */
   inFlight = 0
+  /** The size of the values of those confirmations. */
+  #confirmedBytes = 0
 
   constructor({ context, replicas, largeValues }: KeyQueuesOptions) {
     this.#context = context
@@ -193,7 +205,7 @@ class ModifyBudget {
   }
 
   #isFullBeside(ownBytes: number): boolean {
-    const bytes = this.#replicas.unreplicatedBytes + this.#largeValues.heldBytes - ownBytes
+    const bytes = this.#replicas.unreplicatedBytes + this.#largeValues.heldBytes + this.#confirmedBytes - ownBytes
     return bytes >= this.#context.settings.replicationBytesMax
   }
 
@@ -203,6 +215,18 @@ class ModifyBudget {
     const { store, now, settings } = this.#context
     const head = this.#head
     return store.readInto(command.token, command, now, head) === 'hit' && head.length >= settings.largeModifiedBytes
+  }
+
+  /** Returns whether the confirmation of a value of this size must wait before it begins. */
+  blocksConfirmation(valueBytes: number): boolean {
+    return valueBytes >= this.#context.settings.largeModifiedBytes && this.isFull
+  }
+
+  /** Counts a confirmation that begins (1) or ends (-1), if its value is large. */
+  countConfirmation(valueBytes: number, step: 1 | -1): void {
+    if (valueBytes < this.#context.settings.largeModifiedBytes) return
+    this.inFlight = reduced(this.inFlight, -step, 'large read-modify-writes')
+    this.#confirmedBytes = reduced(this.#confirmedBytes, -step * valueBytes, 'the bytes of confirmations')
   }
 
   /** Counts a write that begins (1) or ends (-1), if it is a read-modify-write with a large new value or reply. */

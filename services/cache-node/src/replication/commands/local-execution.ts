@@ -89,11 +89,12 @@ export class LocalExecution {
     if (command.type === 'get') return queues.mustReadWait(command) ? 'must-wait' : this.#read(command, sink)
     const hasIdempotencyKey = isDeduplicated(command)
     const number = hasIdempotencyKey ? dedup.find(command) : 0
-    if (writes.mustWait(command, number !== 0)) return 'must-wait'
+    const canAnswer = number !== 0 && retries.canAnswer(number, command)
+    if (!canAnswer && writes.mustWait(command, number !== 0)) return 'must-wait'
     const known = number === 0 ? undefined : retries.firstOutcome(number, command)
     if (known !== undefined) {
       const outcome = retries.confirm(command, known, done)
-      return outcome && { outcome, by: this.#context.self }
+      return outcome === undefined || outcome === 'must-wait' ? outcome : { outcome, by: this.#context.self }
     }
     if (hasIdempotencyKey && number === 0) retries.checkIsNew(command)
     if (command.type === 'lease') return this.#lease(command, done)

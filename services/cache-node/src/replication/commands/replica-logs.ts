@@ -10,6 +10,7 @@
  * buffer.
  *
  * A draft (draft.ts) is sent as a patch. A replica that lacks the patch's base gets the whole value in a second request.
+ * The same holds for the query of a retry (confirmation.ts).
  *
  * A replica that does not reply is skipped (see `PeerStates.admitsWrite`), and gets hints for the writes that it
  * misses.
@@ -205,6 +206,10 @@ export class ReplicaLogs {
         this.#sendDraft(replica, write, write.draft, 'patch')
         continue
       }
+      if (write.confirmation !== undefined) {
+        this.#sendEntry(replica, write, write.confirmation.query, true)
+        continue
+      }
       this.bytesSent += location.to - location.from + (change.type === 'entry' ? valueLengthOf(change) : 0)
       if (bytes < largeRecordBytes) this.#append(replica, write, bytes, ttlMs)
       else this.#sendLarge(replica, write, bytes, ttlMs)
@@ -285,15 +290,31 @@ export class ReplicaLogs {
     this.#request(replica, records, batch)
   }
 
-  /** Sends a draft in one request with the receipts of its earlier writes. It goes whole if that is necessary or shorter. */
+  /** Sends a draft as a patch, or whole if that is necessary or shorter. */
   #sendDraft(replica: Replica, write: Write, draft: Draft, wanted: 'patch' | 'whole'): void {
-    const { location, idempotencyKey } = write
     const change = write.change as Change & { type: 'entry' }
     const patch = draft.sentPatch as Uint8Array
     const isPatch = wanted === 'patch' && patch.length < change.value.length
     if (!isPatch) draft.restartChecksum()
-    const content = isPatch ? { ...change, value: patch } : change
-    const keys = draft.earlier.filter((earlier) => earlier.idempotencyKey !== undefined)
+    this.#sendEntry(replica, write, isPatch ? { ...change, value: patch } : change, isPatch)
+  }
+
+  /** Sends a write again to a replica that lacks the base of its patch. Returns false if nothing is left to try. */
+  #sendAgain(replica: Replica, write: Write): boolean {
+    const { draft, confirmation } = write
+    if (draft !== undefined) {
+      this.#sendDraft(replica, write, draft, 'whole')
+      return true
+    }
+    const next = confirmation?.next(replica.name, write)
+    if (next !== undefined) this.#sendEntry(replica, write, next, next === write.change)
+    return next !== undefined
+  }
+
+  /** Sends a patch or a whole value for a write, in one request with the receipts of the writes that it includes. */
+  #sendEntry(replica: Replica, write: Write, content: Change & { type: 'entry' }, isPatch: boolean): void {
+    const { location, idempotencyKey } = write
+    const keys = write.included.filter((earlier) => earlier.idempotencyKey !== undefined)
     let bytes = encodedBytes(location, content, idempotencyKey)
     for (const key of keys) bytes += encodedBytes(location, receipt, key)
     this.bytesSent += location.to - location.from + content.value.length
@@ -302,7 +323,7 @@ export class ReplicaLogs {
     else replica.reserve(bytes)
     const writer = isLarge ? this.#largeWriter : replica.log
     const recordAt = writer.length
-    writeRecord(writer, location, content, ttlMsOf(change, this.#context.now), idempotencyKey)
+    writeRecord(writer, location, content, ttlMsOf(content, this.#context.now), idempotencyKey)
     if (isPatch) markAsPatch(writer, recordAt)
     for (const key of keys) writeRecord(writer, location, receipt, receipt.ttlMs, key)
     if (!isLarge) return void this.#addToBatch(replica, write, keys.length)
@@ -347,10 +368,7 @@ export class ReplicaLogs {
       const write = writes[at]
       if (write === undefined) continue
       writes[at] = undefined
-      if (write.draft !== undefined && results?.[at] === 'no-base') {
-        this.#sendDraft(replica, write, write.draft, 'whole')
-        continue
-      }
+      if (results?.[at] === 'no-base' && this.#sendAgain(replica, write)) continue
       const isStored = results?.[at] === 'stored'
       if (results === undefined) this.#hint(replica, write)
       else if (!isStored) this.#options.hints.leaveToRepair(replica.name, write.location)

@@ -6,29 +6,42 @@
  * other owners, and counts their acknowledgements as it does for a new write. A record that has expired or been evicted
  * since counts as one copy. So does a conditional write that has been overwritten, because two coordinators may each
  * have found the same condition true, and only the write that won may be reported as replicated.
+ *
+ * A retry costs no more than a write: a large value is sent only to a replica that lacks it (confirmation.ts), and the
+ * key's later writes continue meanwhile.
  */
 import { type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { EntryHead } from '../../store/entry-head.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { Coverage } from '../dedup/coverage.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
 import type { NodeCommand } from '../node-command.ts'
+import { keyReferenceText } from '../record.ts'
+import type { KeyReference } from '../wire/messages.ts'
 import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback } from './command-result.ts'
+import { Confirmation } from './confirmation.ts'
 import { isBlindWrite, isDerived, isTypedWrite } from './derive.ts'
+import { groupCommitBytesMax } from './group-commit.ts'
 import { idempotencyKeyIn } from './hinted-handoff.ts'
 import { conflictOf, Write } from './in-flight-write.ts'
+import { type KeyQueues, slotOf } from './key-queues.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 
 export interface RetriesOptions extends AcknowledgeOptions {
   readonly replicas: ReplicaLogs
   readonly dedup: DedupTable
   readonly coverage: Coverage
+  readonly queues: KeyQueues
 }
 
 export class Retries {
   readonly #options: RetriesOptions
   readonly #context: ReplicationContext
+  readonly #head = new EntryHead({ isPeek: true })
+  /** The confirmations that wait for replicas, by `confirmationId`. */
+  readonly #confirmations = new Map<string, Confirmation>()
 
   constructor(options: RetriesOptions) {
     this.#options = options
@@ -49,6 +62,15 @@ export class Retries {
     // A plain set or delete must still succeed after a restart, and a lease ends with the node that granted it.
     if (isBlindWrite(command) || condition?.type === 'lease') return
     throw this.#unknown("the write is older than this node's records of its key, and may have been executed already")
+  }
+
+  /**
+   * Returns whether a retry can be answered without waiting for the writes in flight to its key. Its first attempt must
+   * have ended, and the stored value must include no write whose own record may still be on its way to a replica.
+   */
+  canAnswer(number: number, command: NodeCommand): boolean {
+    const { dedup, queues } = this.#options
+    return dedup.typeOf(number) !== 'in-flight' && !queues.hasApplied(slotOf(command))
   }
 
   /**
@@ -73,25 +95,31 @@ export class Retries {
   /**
    * Answers a retried write with the outcome of its original execution. First resends the key's current record to the
    * replicas, to count the nodes that now hold the write. Returns the outcome, or undefined if `done` will receive it
-   * later.
+   * later. Returns 'must-wait' if the replication account has no space for the value.
    */
-  confirm(command: NodeCommand, firstOutcome: Outcome, done: CommandCallback): Outcome | undefined {
+  confirm(command: NodeCommand, firstOutcome: Outcome, done: CommandCallback): Outcome | 'must-wait' | undefined {
     const { store, now, self: by } = this.#context
     const others = this.#options.replicas.of(command.token)
     if (others.length === 0 || command.ack !== undefined || !('copies' in firstOutcome)) return firstOutcome
     const { client, sequence } = command
     const { version = 0 } = firstOutcome
-    const change = store.change(command, now)
+    const confirmation = this.#confirmationOf(command)
+    const change = confirmation?.query ?? store.change(command, now)
     if (change === undefined || change.version < version) return firstOutcome
     if (command.condition !== undefined && change.version !== version) return firstOutcome
+    if (confirmation?.retries === 0 && this.#options.queues.budget.blocksConfirmation(confirmation.valueBytes))
+      return 'must-wait'
     const { ownership } = this.#options
     const { token } = command
     const write = new Write(({ pendingReplicas, copies }) => {
       if (pendingReplicas > 0) return
       acknowledge(this.#options, write, { outcome: { ...firstOutcome, copies }, by })
       ownership.writeEnded(token)
+      if (confirmation !== undefined) this.#leave(confirmation, write)
     })
     write.start(command, change)
+    if (confirmation !== undefined) write.location.detach()
+    write.confirmation = confirmation
     write.done = done
     write.epoch = ownership.epoch
     write.copiesMax = ownership.copiesMaxOf(token)
@@ -105,7 +133,31 @@ export class Retries {
     if (write.pendingReplicas === 0) return firstOutcome
     // A handover waits for this write like for any other, because the next coordinator would not confirm it.
     ownership.writeBegan(token)
+    if (confirmation !== undefined) this.#join(confirmation, write)
     return undefined
+  }
+
+  /** Returns the current or a new confirmation of the key's stored value, or undefined if the value is not large. */
+  #confirmationOf(command: NodeCommand): Confirmation | undefined {
+    const { store, now } = this.#context
+    const head = this.#head
+    if (store.readInto(command.token, command, now, head) !== 'hit' || head.length <= groupCommitBytesMax)
+      return undefined
+    return this.#confirmations.get(confirmationId(command, head.version)) ?? new Confirmation(this.#context, head)
+  }
+
+  #join(confirmation: Confirmation, { location, change }: Write): void {
+    if (confirmation.retries++ > 0) return
+    this.#confirmations.set(confirmationId(location, change.version), confirmation)
+    this.#options.queues.budget.countConfirmation(confirmation.valueBytes, 1)
+  }
+
+  #leave(confirmation: Confirmation, { location, change }: Write): void {
+    if (--confirmation.retries > 0) return
+    const { queues } = this.#options
+    this.#confirmations.delete(confirmationId(location, change.version))
+    queues.budget.countConfirmation(confirmation.valueBytes, -1)
+    queues.resumeAfter(slotOf(location))
   }
 
   /** Returns the outcome of a write that has changed nothing. That of a typed operation is its saved reply. */
@@ -136,4 +188,8 @@ export class Retries {
   #unknown(detail: string): RingholdError {
     return new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: this.#context.self, outcomeForgotten: true })
   }
+}
+
+function confirmationId(key: KeyReference, version: Version): string {
+  return `${version} ${keyReferenceText(key)}`
 }
