@@ -13,6 +13,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/invalidation/invalidations#invalidationRoundsMax',
     ],
   },
+  'node/replication/commands/held-replies': {
+    'beyond the memory for held replies, writes that change nothing wait and keep their order': [
+      'replication/commands/held-replies#heldRepliesBytesMax',
+    ],
+  },
   'node/config/caches-file': { 'a long reason is shortened': ['config/caches-file#refusalCharsMax'] },
   'node/replication/hedging/hedging': {
     'a replica declines a large value, and a key that it has evicted': [

@@ -416,9 +416,9 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'an operation that writes nothing answers from a value that is still in flight',
     caughtBy: slowOperations,
-    file: '#node/replication/commands/operation.js',
-    find: 'if (!isWritten && pending !== undefined)',
-    replace: 'if (false)',
+    file: '#node/replication/commands/writes.js',
+    find: 'if (pending === undefined) {',
+    replace: 'if (true) {',
   },
   {
     name: 'an operation ignores the writes in flight that it should build on',

@@ -7,6 +7,7 @@ import type { ByteStore } from '../store/byte-store.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import { BatchExecution } from './commands/batch-execution.ts'
 import { ForwardBatches } from './commands/forward-batches.ts'
+import { HeldReplies } from './commands/held-replies.ts'
 import { HintedHandoff } from './commands/hinted-handoff.ts'
 import { KeyQueues } from './commands/key-queues.ts'
 import { LargeValues } from './commands/large-values.ts'
@@ -87,8 +88,19 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const permits: Permits = new Permits({ ...shared, onFenceLifted })
   const replicas = new ReplicaLogs({ ...shared, hints, memory })
   const queues: KeyQueues = new KeyQueues({ ...shared, replicas, resume: (pending) => routing.resume(pending) })
-  const operations = new Operations({ ...shared, operate, largeCollections })
-  const writes = new Writes({ ...shared, replicas, operations, evictions, sync, followers, permits, queues })
+  const heldReplies = new HeldReplies({ ...shared, permits, queues })
+  const operations = new Operations({ ...shared, heldReplies, operate, largeCollections })
+  const writes = new Writes({
+    ...shared,
+    replicas,
+    operations,
+    evictions,
+    sync,
+    followers,
+    permits,
+    queues,
+    heldReplies,
+  })
   const retries = new Retries({ ...shared, replicas, permits, queues })
   const execution = new LocalExecution({ ...shared, writes, queues, operations, retries, waiting })
   const replicaReads = new ReplicaReads({ ...shared, execution, evictions })
@@ -101,5 +113,15 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const batchExecution = new BatchExecution({ context, tryExecute })
   const replicaWrites = new ReplicaWrites({ ...shared, claims, fill: data.fill, limits, memory })
   const requests = new RequestDispatcher({ ...common, batchExecution, replicaWrites, execute })
-  return { ...common, hints, replicas, queues, routing, batches, requests, urgency: new Urgency(context, sync) }
+  return {
+    ...common,
+    hints,
+    replicas,
+    queues,
+    heldReplies,
+    routing,
+    batches,
+    requests,
+    urgency: new Urgency(context, sync),
+  }
 }

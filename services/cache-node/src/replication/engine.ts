@@ -95,9 +95,14 @@ export class ReplicationEngine {
 
   /** What the commands and writes in flight have borrowed. Every count returns to 0 when they have ended. */
   get borrowed(): Readonly<Record<string, number>> {
-    const { queues, waiting, retained } = this.#parts
+    const { queues, waiting, retained, heldReplies } = this.#parts
     const commands = { writes: queues.writes, keyQueues: queues.size, largeModifies: queues.budget.inFlight }
-    return { ...commands, waiting: waiting.size, awaitedBytes: this.awaitedBytes, streamBytes: retained.bytes.streams }
+    const bytes = {
+      awaitedBytes: this.awaitedBytes,
+      streamBytes: retained.bytes.streams,
+      heldReplyBytes: heldReplies.bytes,
+    }
+    return { ...commands, waiting: waiting.size, ...bytes }
   }
 
   /** The subscriptions to changes of the keys that this node coordinates. */

@@ -190,3 +190,13 @@ test('the deduplication table scales with the memory of the node, within bounds'
   const sizes = [16, 512, 1_024, 2_048, 65_536].map((mebibytes) => dedupWritesFor(mebibytes * 1_048_576))
   t.strictSame(sizes, [262_144, 262_144, 524_288, 1_048_576, 1_048_576])
 })
+
+test('a held result is not handed over, and gives way to an execution on another node', async (t) => {
+  const table = newTable()
+  const key = { client: 9, sequence: 1 }
+  const number = table.add(key, 7, 0, 'held')
+  t.strictSame(table.exportFor(TokenSet.of([7])), [])
+  table.importEntries([{ ...key, token: 7, version: 5, type: 'replaced' }])
+  table.complete(number, undefined)
+  t.equal(table.typeOf(table.find(key)), 'replaced')
+})

@@ -14,11 +14,18 @@ export interface AcknowledgeOptions {
   readonly readiness: (now: number) => Readiness
 }
 
+/** A write, or a held reply, whose client is waiting. */
+export type Unacknowledged = Pick<Write, 'location' | 'epoch' | 'done'>
+
 /**
  * Replies to a write's client, once no former replica can answer hedged reads of the key. The reply is an error if this
  * node was paused or emptied meanwhile, because another node may have taken over without the write.
  */
-export function acknowledge(options: AcknowledgeOptions, write: Write, result: CommandResult | RingholdError): void {
+export function acknowledge(
+  options: AcknowledgeOptions,
+  write: Unacknowledged,
+  result: CommandResult | RingholdError,
+): void {
   const { done, epoch } = write
   if (done === undefined) return void violated('a write is acknowledged once')
   const { ownership, readiness, permits } = options

@@ -8,7 +8,8 @@
  * A later value includes the earlier commands. If it could reach a replica without their records, that replica could
  * not recognize their retries after a failover, and would apply them twice.
  *
- * The deferred writes of a large value share one draft (draft.ts), which is sent with the last of them.
+ * The deferred writes of a large value share one draft (draft.ts), which is sent with the last of them. A command that
+ * changes nothing has no record, and only its reply waits (held-replies.ts).
  */
 
 import type { Entry } from '../../store/store.ts'
@@ -70,10 +71,16 @@ export class GroupCommit {
   pendingEntry(command: NodeCommand, slot: number, inFlight: number): PendingEntry | undefined {
     const run = this.#runs.get(slot)
     if (run === undefined || run.sent + run.deferred.length !== inFlight) return undefined
-    const { location, change, draft } = run.last
-    if (change.type !== 'entry' || !isSameKey(location, command)) return undefined
+    const { location, change, draft, isTracked } = run.last
+    // The last write ends before the others if it has skipped a replica for which they wait.
+    if (!isTracked || change.type !== 'entry' || !isSameKey(location, command)) return undefined
     if (draft === undefined) return change.value.length <= groupCommitBytesMax ? change : undefined
     return command.operation === undefined || draft.isFull ? undefined : { ...change, draft }
+  }
+
+  /** Returns the write whose entry `pendingEntry` has just returned. */
+  lastIn(slot: number): Write {
+    return (this.#runs.get(slot) as Run).last
   }
 
   /**

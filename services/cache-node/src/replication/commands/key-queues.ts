@@ -118,6 +118,11 @@ export class KeyQueues {
     this.writes++
     this.budget.count(write, 1)
     this.#inFlight[slot] = this.writesIn(slot) + 1
+    this.holdReads(slot, client)
+  }
+
+  /** Makes a client's reads of a slot wait until `releaseReads`. A write of the slot must be in flight meanwhile. */
+  holdReads(slot: number, client: number): void {
     if (client === 0) return
     const clientSlot = clientSlotOf(slot, client)
     this.#unapplied[clientSlot] = (this.#unapplied[clientSlot] as number) + 1
@@ -126,6 +131,10 @@ export class KeyQueues {
   /** Resumes the reads that were waiting for a write from the same client, now that it is applied or has failed. */
   writeApplied({ slot, client }: Write): void {
     this.#applied[slot] = (this.#applied[slot] as number) + 1
+    this.releaseReads(slot, client)
+  }
+
+  releaseReads(slot: number, client: number): void {
     if (client === 0) return
     const clientSlot = clientSlotOf(slot, client)
     this.#unapplied[clientSlot] = reduced(this.#unapplied[clientSlot] as number, 1, "a client's unapplied writes")

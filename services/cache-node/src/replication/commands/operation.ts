@@ -22,6 +22,7 @@ import type { Ownership } from '../ownership/ownership.ts'
 import { Patch } from '../patch.ts'
 import type { DerivedWrite, WriteEffect } from './derive.ts'
 import { groupCommitBytesMax, type PendingEntry } from './group-commit.ts'
+import type { HeldReplies } from './held-replies.ts'
 import { LargeValue, type LargeValues } from './large-values.ts'
 import type { Counters } from './local-execution.ts'
 
@@ -91,6 +92,7 @@ export interface OperationsOptions {
   readonly counters: Counters
   readonly operate: Operate
   readonly largeValues: LargeValues
+  readonly heldReplies: HeldReplies
   readonly largeCollections?: LargeCollections | undefined
 }
 
@@ -127,9 +129,10 @@ export class Operations {
 
   /**
    * Runs Redis commands that may change a key. Returns the write to replicate, or just the reply if nothing changed.
-   * `pending` is the entry that the key's in-flight writes will leave. If the commands only read that entry, returns
-   * 'must-wait', because a client must not see a value before it is replicated. So it does if they replace a
-   * draft as a whole. The caller must call `release` when it has made a draft of the write's patch, or dropped the write.
+   * `pending` is the entry that the key's in-flight writes will leave. If the commands only read that entry, the caller
+   * must hold their reply until it is replicated. Returns 'must-wait' if the reply cannot be held, or if the commands
+   * replace a draft as a whole. The caller must call `release` when it has made a draft of the write's patch, or
+   * dropped the write.
    */
   derive(command: NodeCommand, pending: PendingEntry | undefined): DerivedWrite | Outcome | 'must-wait' {
     const fresh = pending && freshOf(pending, this.#context.now)
@@ -137,9 +140,10 @@ export class Operations {
     const before = pending === undefined ? this.#stored(command, this.#head) : fresh && entryOf(fresh)
     const result = this.#run(command, before)
     const { isWritten, entry, reply } = result
-    if (!isWritten && pending !== undefined) return 'must-wait'
+    if (!isWritten && pending !== undefined && !this.#options.heldReplies.admits(command, reply.length))
+      return 'must-wait'
     const patch = entry?.patch
-    if (patch === undefined && pending?.draft !== undefined) return 'must-wait'
+    if (isWritten && patch === undefined && pending?.draft !== undefined) return 'must-wait'
     this.#count(command, result)
     if (!isWritten) return outcomeOf(reply, 0)
     const { reportsCopies } = command

@@ -70,7 +70,7 @@ export class Retries {
    */
   canAnswer(number: number, command: NodeCommand): boolean {
     const { dedup, queues } = this.#options
-    return dedup.typeOf(number) !== 'in-flight' && !queues.hasApplied(slotOf(command))
+    return !dedup.isPending(number) && !queues.hasApplied(slotOf(command))
   }
 
   /**
@@ -79,7 +79,7 @@ export class Retries {
    */
   firstOutcome(number: number, command: NodeCommand): Outcome | undefined {
     const type = this.#options.dedup.typeOf(number)
-    if (type === 'in-flight' || type === 'watermark') return undefined
+    if (type === 'in-flight' || type === 'held' || type === 'watermark') return undefined
     const version = this.#options.dedup.versionOf(number)
     if (type === 'unchanged') return this.#unchanged(number, command, version)
     if (command.ack === 'none') return { type: 'accepted' }

@@ -7,7 +7,7 @@
  * write is applied and acknowledged immediately.
  *
  * key-queues.ts holds the commands that must wait for the writes in flight to their key. Increments and operations on
- * one key build on each other without waiting (group-commit.ts).
+ * one key build on each other without waiting (group-commit.ts), also if they change nothing (held-replies.ts).
  */
 import {
   assert,
@@ -38,6 +38,7 @@ import type { CommandCallback, CommandResult } from './command-result.ts'
 import { type DerivedWrite, derive, isDeduplicated, isDerived, isTypedWrite, savedReplyOf } from './derive.ts'
 import { Draft } from './draft.ts'
 import { GroupCommit, type PendingEntry, usesGroupCommit } from './group-commit.ts'
+import type { HeldReplies } from './held-replies.ts'
 import { type Applied, conditionHolds, needsEntry, Write } from './in-flight-write.ts'
 import { type KeyQueues, slotOf, slots } from './key-queues.ts'
 import { LateWrites, late, unlessOverwriting } from './late-writes.ts'
@@ -49,6 +50,9 @@ import type { ReplicaLogs } from './replica-logs.ts'
 const retryAfterMs = 1_000
 const accepted: Outcome = { type: 'accepted' }
 const absent: Outcome = { type: 'absent' }
+
+/** A write to send, or what `Writes.begin` returns for a command that writes nothing. */
+type Prepared = Write | CommandResult | 'must-wait' | undefined
 
 export interface WritesOptions extends AcknowledgeOptions {
   readonly dedup: DedupTable
@@ -63,6 +67,7 @@ export interface WritesOptions extends AcknowledgeOptions {
   readonly followers: Pick<Followers, 'written'>
   readonly counters: Counters
   readonly queues: KeyQueues
+  readonly heldReplies: HeldReplies
 }
 
 export class Writes {
@@ -108,8 +113,8 @@ export class Writes {
   begin(command: NodeCommand, done: CommandCallback): CommandResult | 'must-wait' | undefined {
     assert(this.#options.ownership.holds(command.token), 'only the coordinator of a key begins a write')
     const failed = command.condition === undefined ? undefined : this.checkCondition(command)
-    if (failed !== undefined) return this.#unchanged(command, failed)
-    const write = command.operation === undefined ? this.#prepare(command) : this.#prepareOperation(command)
+    if (failed !== undefined) return this.#unchanged(command, failed, undefined, done)
+    const write = command.operation === undefined ? this.#prepare(command, done) : this.#prepareOperation(command, done)
     if (!(write instanceof Write)) return write
     if (!this.#sendToReplicas(write, command)) return this.#completeAlone(write, command)
     this.#track(write)
@@ -120,23 +125,23 @@ export class Writes {
     return undefined
   }
 
-  #prepareOperation(command: NodeCommand): Write | CommandResult | 'must-wait' {
+  #prepareOperation(command: NodeCommand, done: CommandCallback): Prepared {
     try {
-      return this.#prepare(command)
+      return this.#prepare(command, done)
     } finally {
       this.#options.operations.release()
     }
   }
 
   /** Computes a command's change and assigns its version. Returns the result instead if there is nothing to write. */
-  #prepare(command: NodeCommand): Write | CommandResult | 'must-wait' {
+  #prepare(command: NodeCommand, done: CommandCallback): Prepared {
     const pendingEntry = this.#pendingEntry(command)
     const reserved = command.reserved > 0 ? this.#checkInDoubt(command, pendingEntry) : 0
     const newer = this.#late.isLate(command) ? this.#late.newerVersion(command, slotOf(command)) : undefined
     if (newer !== undefined && command.guard?.version !== unlessOverwriting.version) return this.#resultOf(late(newer))
     const derived = isDerived(command) ? this.#derive(command, pendingEntry) : undefined
     if (derived === 'must-wait') return derived
-    if (derived !== undefined && 'type' in derived) return this.#unchanged(command, derived)
+    if (derived !== undefined && !('effect' in derived)) return this.#unchanged(command, derived, pendingEntry, done)
     if (newer !== undefined && (derived === undefined ? command.type === 'set' : derived.effect === 'overwrite'))
       return this.#resultOf(late(newer))
     this.#admit(command)
@@ -188,27 +193,60 @@ export class Writes {
   }
 
   /**
-   * Returns the result of a write that has changed nothing, and records it for retries. The retry of a `take` that has
-   * missed would otherwise take the value of the client's next `set`. A Redis connection sends one write of a key at a
-   * time, so its operations and guarded writes need no record. A typed operation does, so that a delayed attempt cannot
-   * take effect after another attempt has reported that nothing changed.
+   * Returns the result of a write that has changed nothing, or throws its error. If the write has run on a `pending`
+   * entry, `done` receives the result or the error when that entry has been replicated.
    */
-  #unchanged(command: NodeCommand, outcome: Outcome): CommandResult {
-    if (outcome.type === 'hit' && isTypedWrite(command)) {
-      const { client, sequence, token } = command
-      this.#options.dedup.add({ client, sequence, savedReply: outcome }, token, 0, 'unchanged')
-    } else if (isDeduplicated(command) && command.operation === undefined && command.guard === undefined) {
-      const version = outcome.type === 'condition-failed' ? outcome.version : undefined
-      this.#options.dedup.add(command, command.token, version ?? 0, 'unchanged')
+  #unchanged(
+    command: NodeCommand,
+    outcome: Outcome | RingholdError,
+    pending: PendingEntry | undefined,
+    done: CommandCallback,
+  ): CommandResult | 'must-wait' | undefined {
+    const { heldReplies } = this.#options
+    const isError = outcome instanceof RingholdError
+    if (pending === undefined) {
+      if (isError) throw outcome
+      this.#recordUnchanged(command, outcome, 'unchanged')
+      return this.#resultOf(outcome)
     }
-    return this.#resultOf(outcome)
+    if (!heldReplies.admits(command, 0)) return 'must-wait'
+    const dedupNumber = isError ? 0 : this.#recordUnchanged(command, outcome, 'held')
+    const result = isError ? outcome : this.#resultOf(outcome)
+    heldReplies.add(this.#groupCommit.lastIn(slotOf(command)), command, { result, dedupNumber }, done)
+    return undefined
   }
 
-  #derive(command: NodeCommand, pending: PendingEntry | undefined): DerivedWrite | Outcome | 'must-wait' {
+  /**
+   * Records a write that has changed nothing for its retries, and returns its entry number or 0. The retry of a `take`
+   * that has missed would otherwise take the value of the client's next `set`. A Redis connection sends one write of a
+   * key at a time, so its operations and guarded writes need no record. A typed operation does, so that a delayed
+   * attempt cannot take effect after another attempt has reported that nothing changed.
+   */
+  #recordUnchanged(command: NodeCommand, outcome: Outcome, type: 'unchanged' | 'held'): number {
+    const { dedup } = this.#options
+    const { client, sequence, token } = command
+    if (outcome.type === 'hit' && isTypedWrite(command))
+      return dedup.add({ client, sequence, savedReply: outcome }, token, 0, type)
+    if (!isDeduplicated(command) || command.operation !== undefined || command.guard !== undefined) return 0
+    const version = outcome.type === 'condition-failed' ? outcome.version : undefined
+    return dedup.add(command, token, version ?? 0, type)
+  }
+
+  /** Returns a command's write, or else its reply or the error with which the key's entry makes it fail. */
+  #derive(
+    command: NodeCommand,
+    pending: PendingEntry | undefined,
+  ): DerivedWrite | Outcome | RingholdError | 'must-wait' {
     if (command.operation !== undefined) return this.#options.operations.derive(command, pending)
     const { store, now } = this.#context
     const entry = pending ?? this.#entryToModify(command)
-    const derived = derive(command, entry, now)
+    let derived: DerivedWrite | Outcome
+    try {
+      derived = derive(command, entry, now)
+    } catch (error) {
+      if (error instanceof RingholdError) return error
+      throw error
+    }
     if (command.type !== 'take' && command.type !== 'get-and-touch') return derived
     const ofCache = this.#options.counters.cacheReads.of(command.cache)
     if ('entry' in derived) ofCache.total.hits++
@@ -362,6 +400,8 @@ export class Writes {
 
   #untrack(write: Write): void {
     const { slot, location } = write
+    this.#options.heldReplies.release(write)
+    write.isTracked = false
     write.draft?.release()
     this.#queues.writeEnded(write)
     if (write.usesGroupCommit) this.#groupCommit.ended(write)

@@ -29,9 +29,18 @@ const checkpointIntervalMs = 1_000
  * outcome is not known yet. 'watermark' is not a write, but the highest sequence number among a client's forgotten
  * writes. It is sent to a ring token's next coordinator. 'unchanged' is a write that found the key missing or in
  * another state than it expected. It is not sent, so that failed conditions cannot crowd executed writes out of a
- * handover.
+ * handover. 'held' becomes 'unchanged' when the write in flight on which that result rests has been applied.
  */
-export const outcomeTypes = ['in-flight', 'created', 'replaced', 'deleted', 'absent', 'watermark', 'unchanged'] as const
+export const outcomeTypes = [
+  'in-flight',
+  'created',
+  'replaced',
+  'deleted',
+  'absent',
+  'watermark',
+  'unchanged',
+  'held',
+] as const
 export type OutcomeType = (typeof outcomeTypes)[number]
 
 /** Identifies a write across retries, whichever node they arrive through. */
@@ -122,7 +131,12 @@ export class DedupTable {
   /** Returns whether the table has a write that took effect. One that changed nothing here may have done so elsewhere. */
   hasExecuted(key: IdempotencyKey): boolean {
     const number = this.find(key)
-    return number !== 0 && this.typeOf(number) !== 'unchanged'
+    return number !== 0 && this.typeOf(number) !== 'unchanged' && this.typeOf(number) !== 'held'
+  }
+
+  /** Returns whether an entry still waits for `complete`. */
+  isPending(number: number): boolean {
+    return this.typeOf(number) === 'in-flight' || this.typeOf(number) === 'held'
   }
 
   /** Records a write and returns its entry number. Returns 0 if the write has no idempotency key. */
@@ -184,7 +198,7 @@ export class DedupTable {
       const version = this.#versions[at] as number
       const sequence = this.#sequences[at] as number
       const type = this.typeOf(number)
-      if (sequence === 0 || type === 'in-flight' || type === 'unchanged') continue
+      if (sequence === 0 || type === 'in-flight' || type === 'unchanged' || type === 'held') continue
       const client = this.#clients[at] as number
       const count = counts.get(token) ?? 0
       if (count === this.#settings.dedupHandoverMax) {
