@@ -44,6 +44,13 @@ const releaseTest: CatchingTest = {
   file: 'node/memory/abandoned.test',
   sign: /assertion failed|detached|RINGHOLD_INTERNAL|no response from|not ok .* own bytes/,
 }
+/** Returns a test by the first words of its title. A file ends at its first failure, so no other test follows it. */
+const testOf = (file: string, title: string): CatchingTest => ({
+  file,
+  sign: new RegExp(`# Subtest: ${title}(?![^]*# Subtest)`),
+})
+const retryTest = (title: string) => testOf('node/replication/commands/retry-costs.test', title)
+const heldTest = (title: string) => testOf('node/replication/commands/held-replies.test', title)
 
 /** Returns the test of the stored plans with real clients, which must fail in this plan and with this violation. */
 function sdkPlan(name: string, violation: string): CatchingTest {
@@ -419,6 +426,48 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '#node/replication/commands/writes.js',
     find: 'if (pending === undefined) {',
     replace: 'if (true) {',
+  },
+  {
+    name: 'a held reply succeeds although the write on which it rests has failed',
+    caughtBy: heldTest('a reply fails with the write that it shows'),
+    file: '#node/replication/commands/held-replies.js',
+    find: 'base.error ?? reply.result',
+    replace: 'reply.result',
+  },
+  {
+    name: 'a held reply is not recorded for its retries',
+    caughtBy: heldTest('no other attempt of a write takes effect'),
+    file: '#node/replication/commands/writes.js',
+    find: "this.#recordUnchanged(command, outcome, 'held')",
+    replace: '0',
+  },
+  {
+    name: "a client's read does not wait for its held reply",
+    caughtBy: heldTest('a client reads what its held reply shows'),
+    file: '#node/replication/commands/held-replies.js',
+    find: 'const { location, epoch, slot } = base;',
+    replace: 'const { location, epoch, slot } = base; client = 0;',
+  },
+  {
+    name: 'a reply is held for a write that has already ended',
+    caughtBy: heldTest('a reply is not held for a write that has ended'),
+    file: '#node/replication/commands/group-commit.js',
+    find: '!isTracked ||',
+    replace: '',
+  },
+  {
+    name: 'a retry sends a value ahead of the records of the writes that it includes',
+    caughtBy: retryTest('a retry does not send a value ahead'),
+    file: '#node/replication/commands/retries.js',
+    find: '!queues.hasApplied(slotOf(command))',
+    replace: 'true',
+  },
+  {
+    name: 'a retry counts a replica that lacks the value as a copy',
+    caughtBy: retryTest('a replica that cannot store the value'),
+    file: '#node/replication/commands/replica-logs.js',
+    find: "const isStored = results?.[at] === 'stored';",
+    replace: "const isStored = results?.[at] === 'stored' || results?.[at] === 'no-base';",
   },
   {
     name: 'an operation ignores the writes in flight that it should build on',
