@@ -110,6 +110,7 @@ export const schedule: Schedule = {
     'sim/quick-probes',
     'sim/replication/locks',
     'sim/replication/stored',
+    'sim/sdk',
   ],
   steps: {
     gate: [
@@ -203,6 +204,7 @@ export const schedule: Schedule = {
     'sim/replication',
     'sim/replication/stored/even',
     'sim/replication/stored/odd',
+    'sim/sdk',
   ],
   first: ['sim/replication', 'long/upgrade-under-load', 'packages/adapters', 'node', 'sdk', 'cli', 'integration'],
 }
