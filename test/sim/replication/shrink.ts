@@ -21,7 +21,9 @@ export function shrink(failing: Plan): Result {
     const { plan } = smallest
     if (!attempt({ ...plan, faults: plan.faults.filter((_, other) => other !== index) })) index++
   }
-  for (const easier of [{ keys: 20 }, { duplicates: 0 }, { expiring: 0 }, { ordered: true }, { clients: 1 }]) {
+  // The workloads need one client that does not speak the Redis protocol.
+  const clients = failing.hasRedisClient ? 2 : 1
+  for (const easier of [{ keys: 20 }, { duplicates: 0 }, { expiring: 0 }, { ordered: true }, { clients }]) {
     attempt({ ...smallest.plan, ...easier })
   }
   for (let nodes = 1; nodes < smallest.plan.nodes; nodes++) if (attempt({ ...smallest.plan, nodes })) break

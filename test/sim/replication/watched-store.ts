@@ -104,5 +104,5 @@ export class WatchedStore extends ByteStore {
 }
 
 export function nameOf(key: Uint8Array): string {
-  return Reflect.apply(String.fromCharCode, undefined, key)
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')
 }
