@@ -166,6 +166,7 @@ await use('fastifyRateLimitStore', fastifyStore, {
 })
 await use('flexibleRateLimiter', new limits.flexibleRateLimiter({ points: 5, duration: 60, storeClient: {} }), {
   ...{ _upsert: ['a', 1, 60_000], _get: ['a'], _delete: ['a'], _getRateLimiterRes: ['a', 1, { current: 1, ttl: 1 }] },
+  _afterConsume: [noop, noop, 'a', 1, { current: 1, ttl: 1 }],
 })
 await use('nestThrottlerStorage', limits.nestThrottlerStorage, { increment: ['a', 60_000, 5, 0, 'default'] })
 
