@@ -18,6 +18,12 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/commands/held-replies#heldRepliesBytesMax',
     ],
   },
+  'node/replication/rebalance/handover': {
+    'a leave that never stops making progress ends after ten minutes': ['replication/rebalance/handover#leaveMsMax'],
+    'the statistics list only the latest incomplete handovers, and count all': [
+      'replication/rebalance/incomplete-handovers#listedHandoversMax',
+    ],
+  },
   'node/config/caches-file': { 'a long reason is shortened': ['config/caches-file#refusalCharsMax'] },
   'node/replication/hedging/hedging': {
     'a replica declines a large value, and a key that it has evicted': [
@@ -191,7 +197,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'invalidations are combined into one event per cache and poll': ['observability/observer#invalidatedCachesMax'],
   },
   'integration/fleet': {
-    'a stopping node waits only a limited time for an incomplete request': ['node#drainMsMax'],
+    'a stopping node waits only a limited time for an incomplete request': ['leave#drainMsMax'],
   },
   'integration/http-leases': {
     'one lease is granted among HTTP and SDK clients that miss a key, and a later write or delete voids it': [

@@ -58,16 +58,13 @@ export async function takeDown(context: Context, text: string, signal: KillSigna
       ({ name, phase }) => name !== node && phase === 'running',
     )
   const startedAt = performance.now()
-  // Poll the remaining nodes from the moment the signal is sent, without waiting for the process to exit.
-  const [{ changed }, seen] = await Promise.all([
-    askSupervisor(folder, { action: 'kill', node, signal }),
-    waitForRemoval(node, survivorsNow, { deadlineMs: context.convergenceTimeoutMs, token: context.localToken }).then(
-      (views) => ({
-        views,
-        ms: Math.round(performance.now() - startedAt),
-      }),
-    ),
-  ])
+  // A handover can take minutes, so the time for the other nodes to notice begins only when the process has ended.
+  const { changed } = await askSupervisor(folder, { action: 'kill', node, signal })
+  const views = await waitForRemoval(node, survivorsNow, {
+    deadlineMs: context.convergenceTimeoutMs,
+    token: context.localToken,
+  })
+  const seen = { views, ms: Math.round(performance.now() - startedAt) }
   const survivors = seen.views?.length ?? (await survivorsNow()).length
   const seenAs = seen.views?.[0] && (statusIn(seen.views[0], node) ?? 'gone')
   const document = {

@@ -1,24 +1,23 @@
 /** The client side of the control socket, which commands use to talk to the local fleet's supervisor. */
 import { createConnection } from 'node:net'
+import { leaveMsMax } from '@ringhold/cache-node/settings'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type ControlReply, type ControlRequest, type ControlResult, messageBytesMax } from './control-protocol.ts'
 import type { StateFolder } from './state-folder.ts'
+import { isStopSignal } from './stop-signals.ts'
 
-/**
- * Timeout for the supervisor's reply. It exceeds the time that the supervisor waits for a node to exit, unless
- * RINGHOLD_LEAVE_TIMEOUT_MS is raised above 30 s.
- */
+/** Timeout for the supervisor's reply. A request that stops a node gracefully also gets the time for its handover. */
 const replyWithinMs = 45_000
 
 /**
  * Sends one request to the supervisor and returns the result. Rejects with RINGHOLD_NO_LOCAL_FLEET if no supervisor is
- * listening, or with the error that the supervisor returns. `extraMs` extends the timeout for a slow request.
+ * listening, or with the error that the supervisor returns.
  */
 export async function askSupervisor<R extends ControlRequest>(
   folder: StateFolder,
   request: R,
-  extraMs = 0,
 ): Promise<ControlResult[R['action']]> {
+  const extraMs = request.action === 'kill' && isStopSignal(request.signal) ? leaveMsMax : 0
   const reply = JSON.parse(
     await exchange(folder, `${JSON.stringify(request)}\n`, replyWithinMs + extraMs),
   ) as ControlReply

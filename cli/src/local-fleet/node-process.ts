@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, fstatSync, openSync, readFileSync, renameSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { allocatorEnv, booleanOf, isAuto } from '@ringhold/cache-node/settings'
+import { allocatorEnv, booleanOf, isAuto, leaveMsMax } from '@ringhold/cache-node/settings'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { home } from '../home.ts'
 import { localHost, type NodePlan, peerUrlOf, type Scheme } from './node-plan.ts'
@@ -37,8 +37,8 @@ export const sharedVariables = [
   'RINGHOLD_SLOW_MS',
 ]
 
-/** The node's default for RINGHOLD_LEAVE_TIMEOUT_MS. */
-const defaultLeaveMs = 10_000
+/** The time for a handover that cannot make progress, because the node is frozen or the whole fleet stops. */
+export const stalledLeaveMs = 10_000
 /** The extra time that a node gets to exit after it has left the fleet. */
 const closesWithinMs = 10_000
 
@@ -80,6 +80,8 @@ export interface NodeProcessOptions {
 
 export class NodeProcess {
   readonly exited: Promise<Exit>
+  /** Whether the process has been sent SIGSTOP, and no SIGCONT since. */
+  isFrozen = false
   readonly #child: ChildProcess
   /** Whether the node still defers stop signals, such as SIGTERM, instead of shutting down. */
   #isHolding: boolean
@@ -118,6 +120,7 @@ export class NodeProcess {
    * signal goes over the IPC channel instead.
    */
   signal(signal: NodeJS.Signals): void {
+    if (signal === 'SIGSTOP' || signal === 'SIGCONT') this.isFrozen = signal === 'SIGSTOP'
     if (this.#isHolding && isStopSignal(signal) && this.#child.connected) {
       this.#isHolding = false
       // Ignore a failure to send, which only means that the process has already ended.
@@ -171,12 +174,15 @@ export function schemeOf({ RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_OPTIONAL: isOpt
 }
 
 /** Returns how long a node with this environment may take to exit after SIGTERM, in milliseconds. */
-export function endsWithinMs(env: NodeJS.ProcessEnv): number {
-  return leaveMsOf(env) + closesWithinMs
+export function endsWithinMs(env: NodeJS.ProcessEnv, defaultLeaveMs = leaveMsMax): number {
+  return leaveMsOf(env, defaultLeaveMs) + closesWithinMs
 }
 
 /** Returns how long a stopping node with this environment may take to hand over its entries, in milliseconds. */
-export function leaveMsOf({ RINGHOLD_LEAVE_TIMEOUT_MS: leaveMs }: NodeJS.ProcessEnv): number {
+export function leaveMsOf(
+  { RINGHOLD_LEAVE_TIMEOUT_MS: leaveMs }: NodeJS.ProcessEnv,
+  defaultLeaveMs = leaveMsMax,
+): number {
   const chosen = Number.parseInt(leaveMs ?? '', 10)
   return Number.isNaN(chosen) ? defaultLeaveMs : chosen
 }

@@ -17,7 +17,7 @@ import { unreadinessOf } from '../fleet/readiness.ts'
 import { viewsOf } from '../fleet/survey.ts'
 import { bytesText, secondsText } from '../output/format.ts'
 import { askSupervisor } from './control-client.ts'
-import { endsWithinMs, leaveMsOf, nodeFailure, type SettingsChange } from './node-process.ts'
+import { leaveMsOf, nodeFailure, type SettingsChange } from './node-process.ts'
 import { needsSpare, overfullNode } from './restart-capacity.ts'
 import { refusalStart } from './settings-check.ts'
 import type { NodeRecord, StateFolder } from './state-folder.ts'
@@ -189,7 +189,7 @@ export class RollingRestart {
     const { folder } = this.#options
     const variables = await askSupervisor(folder, { action: 'variables' })
     const startedAt = performance.now()
-    await askSupervisor(folder, { action: 'kill', node, signal: 'SIGTERM' }, endsWithinMs(variables))
+    await askSupervisor(folder, { action: 'kill', node, signal: 'SIGTERM' })
     // The node's next process counts its evictions from 0.
     this.#stats.set(node, { ...(this.#stats.get(node) as NodeStats), evictions: 0 })
     if (this.#copies > 1 || performance.now() - startedAt < leaveMsOf(variables)) return undefined

@@ -20,6 +20,7 @@ import {
   lastLines,
   NodeProcess,
   type NodeProcessOptions,
+  stalledLeaveMs,
 } from './node-process.ts'
 import { type RestartDecision, RestartPolicy } from './restart-policy.ts'
 import type { NodeRecord, Phase } from './state-folder.ts'
@@ -157,7 +158,7 @@ export class SupervisedNode {
     if (!process) return
     process.signal('SIGTERM')
     if (this.#phase === 'frozen') process.signal('SIGCONT')
-    const exit = await withDeadline(process.exited, endsWithinMs(this.#options.env(this.#plan)))
+    const exit = await withDeadline(process.exited, endsWithinMs(this.#options.env(this.#plan), stalledLeaveMs))
     if (exit === undefined) process.signal('SIGKILL')
     await process.exited
   }
@@ -216,7 +217,7 @@ export class SupervisedNode {
   }
 
   async #ended(process: NodeProcess): Promise<void> {
-    const withinMs = endsWithinMs(this.#options.env(this.#plan))
+    const withinMs = endsWithinMs(this.#options.env(this.#plan), process.isFrozen ? stalledLeaveMs : undefined)
     if ((await withDeadline(process.exited, withinMs)) !== undefined) return
     throw new RingholdError('RINGHOLD_TIMEOUT', {
       detail: `${this.plan.name} is still running ${withinMs / 1000} s after the signal`,

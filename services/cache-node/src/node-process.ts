@@ -9,12 +9,13 @@ import { checkContainer, containerLimit, serviceVariables, withParentLimits } fr
 import { exitCodeOf } from './config/start-failures.ts'
 import { isAuto, secretWarnings } from './config/values.ts'
 import type { CacheNode } from './node.ts'
+import { longestLeaveMs } from './replication/rebalance/handover.ts'
 import { freeEarly } from './runtime/tuning/free.ts'
 import { isTestedNodeVersion, testedNodeVersions } from './runtime/tuning/v8-flags.ts'
 import { endLog, helpText, newLogger, newNode, oneLine } from './start-node.ts'
 
 /**
- * How long a graceful shutdown may take in addition to the leave timeout. It covers two announcements to peers (up to
+ * How long a graceful shutdown may take in addition to the handover. It covers two announcements to peers (up to
  * 0.5 s each) and the draining of clients and of peers (up to 2 s each), with a margin.
  */
 const stopMsMax = 8_000
@@ -73,7 +74,7 @@ function stopWithProcess(node: CacheNode): void {
   let hasFailed = false
   let isStopping = false
   const skip: closeWithGrace.AllEvents[] = [...faultSignals, 'uncaughtException', 'unhandledRejection']
-  const { close } = closeWithGrace({ delay: node.config.leaveTimeoutMs + stopMsMax, skip }, async () => {
+  const { close } = closeWithGrace({ delay: longestLeaveMs(node.config) + stopMsMax, skip }, async () => {
     isStopping = true
     await node.stop()
     await endLog()

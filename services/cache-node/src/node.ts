@@ -2,7 +2,7 @@
  * One cache node. This file wires the store, membership, replication and listeners together, and runs the lifecycle:
  *
  *      start   listen on all ports ─► find the fleet ─► fill ─► enter the ring ─► claim tokens ─► ready
- *      stop    leave ─► hand over ─► drain ─► depart ─► closed
+ *      stop    leave the fleet (leave.ts) ─► close the peer port
  *
  * The node listens before it joins, so nodes that start at the same time find each other in any order.
  */
@@ -27,6 +27,7 @@ import { withTaskAddress } from './config/swarm.ts'
 import type { WatchedFiles } from './config/watched-files.ts'
 import type { Durations } from './http/admin/metrics-route.ts'
 import { TopologyFeed } from './http/admin/topology-route.ts'
+import { drainMsMax, leave } from './leave.ts'
 import {
   type ClientListener,
   clientListener,
@@ -68,7 +69,7 @@ import { ReplicationEngine } from './replication/engine.ts'
 import { Executor } from './replication/executor.ts'
 import type { Readiness } from './replication/ownership/decide.ts'
 import { dedupWritesFor, defaultReplicationSettings } from './replication/settings.ts'
-import { isHandedOver, type ReplicationStatus } from './replication/status.ts'
+import type { ReplicationStatus } from './replication/status.ts'
 import { commandOf } from './resp/commands/table.ts'
 import type { RespListener } from './resp/listener.ts'
 import { Maintenance } from './runtime/maintenance.ts'
@@ -89,13 +90,6 @@ export interface NodeOptions {
   readonly onFatal: (error: RingholdError) => void
   readonly membershipSettings?: Partial<MembershipSettings>
 }
-
-/** How long in-flight requests may take to finish during shutdown. */
-const drainMsMax = 2_000
-/** How often a leaving node checks whether the other nodes have taken over its data. */
-const handoverPollMs = 50
-/** The share of the leave timeout for which a leaving node first waits until its peers have computed the next ring. */
-const preparationShare = 1 / 20
 
 /** How often the node polls its counters for the event log and the hot-key sketch. */
 const observeEveryMs = 500
@@ -493,8 +487,8 @@ export class CacheNode {
   }
 
   /**
-   * Leaves the fleet gracefully and closes all connections. Finishes within the leave timeout plus 5 s, even if peers
-   * or clients do not respond.
+   * Leaves the fleet gracefully and closes all connections. Finishes within 5 s of the handover's end, even if
+   * peers or clients do not respond.
    */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop()
@@ -508,44 +502,13 @@ export class CacheNode {
   }
 
   async #stop(): Promise<void> {
-    this.pubsub.announceLeave()
-    const moved = this.pubsub.whenMoved(Math.min(drainMsMax, this.config.leaveTimeoutMs))
-    this.rings.prepareWithout(this.view, this.config.name)
-    const { leaveTimeoutMs } = this.config
-    const endsAt = performance.now() + leaveTimeoutMs
-    // A joining node is not in the ring, and must not enter it while it waits here.
-    if (this.view.get(this.config.name)?.status !== 'joining')
-      await this.replicator.prepareLeave(Math.min(drainMsMax, preparationShare * leaveTimeoutMs))
-    const leftMs = endsAt - performance.now()
-    await this.#gossiper?.leave()
-    await Promise.all([this.#handOver(leftMs), moved])
-    this.topologyFeed.close()
-    await Promise.all([
-      closeWithin(this.#clients, drainMsMax),
-      this.#resp?.close(drainMsMax),
-      this.scripts.sharing.handOver(),
-    ])
-    await this.pubsub.handOver()
-    await this.#gossiper?.depart()
+    const drainClients = (): Promise<unknown> => {
+      this.topologyFeed.close()
+      return Promise.all([closeWithin(this.#clients, drainMsMax), this.#resp?.close(drainMsMax)])
+    }
+    await leave(this, { engine: this.#engine, logger: this.#options.logger, drainClients })
     await this.#close([this.#peers], drainMsMax)
     this.#options.logger.info('stopped')
-  }
-
-  /**
-   * Waits until other nodes have taken over this node's ring tokens and entries, or until the leave timeout expires.
-   * Meanwhile the node keeps answering and forwarding commands.
-   */
-  async #handOver(timeoutMs: number): Promise<void> {
-    const startedAt = performance.now()
-    const isOver = () => isHandedOver(this.config.name, this.view, this.replication)
-    while (!isOver() && performance.now() - startedAt < timeoutMs) {
-      await new Promise((resolve) => setTimeout(resolve, handoverPollMs))
-    }
-    const { tokens, entries, strayTokens } = this.replication
-    const ms = Math.round(performance.now() - startedAt)
-    this.#options.logger.info({ ms, tokens, strays: entries.strays }, 'handover ended')
-    const tokensLeft = tokens.held + tokens.claiming + tokens.provisional + strayTokens
-    this.events.add({ type: 'handover', isComplete: tokensLeft === 0 })
   }
 
   async #close(listeners: readonly Listener[], drainMs: number): Promise<void> {

@@ -41,7 +41,13 @@ export function newNode(config: Partial<NodeConfig>, options: StartNodeOptions =
   const given = Object.entries(config).filter(([, value]) => value !== undefined)
   // The default memory need not fit into the container if `config` replaces it.
   const defaults = configWithin({}, config.memoryBytesMax === undefined ? undefined : Number.POSITIVE_INFINITY)
-  const withDefaults: NodeConfig = { ...defaults, ...Object.fromEntries(given) }
+  // A timeout that the caller has chosen is a fixed limit, also if it overrides a result of `configOf`.
+  const { leaveTimeoutMs = defaults.leaveTimeoutMs, extendsLeave = config.leaveTimeoutMs === undefined } = config
+  const withDefaults: NodeConfig = {
+    ...defaults,
+    ...Object.fromEntries(given),
+    extendsLeave: extendsLeave && leaveTimeoutMs === defaults.leaveTimeoutMs,
+  }
   const logger = newLogger(withDefaults)
   const logFatal = (error: RingholdError): void => logger.fatal({ code: error.code }, error.message)
   return new CacheNode({ ...options, onFatal: options.onFatal ?? logFatal, config: withDefaults, logger })

@@ -21,8 +21,8 @@ import { ReplicationEngine } from '#node/replication/engine.js'
 import type { InvalidationRequest } from '#node/replication/invalidation/invalidations.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import type { Origin } from '#node/replication/ownership/decide.js'
+import { Handover } from '#node/replication/rebalance/handover.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
-import { isHandedOver } from '#node/replication/status.js'
 import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
 import type { ScanPage, ScanRequest } from '#node/scans/scan.js'
 import { HybridClock, nodeIdsMax } from '#node/store/hybrid-clock.js'
@@ -297,11 +297,11 @@ export class SimNode implements Server {
   leave(): void {
     if (this.isLeaving || this.condition !== 'up') return
     this.isLeaving = true
-    const giveUpAt = this.#world.now + leaveTimeoutMs
+    const handover = new Handover(this.name, { leaveTimeoutMs, extendsLeave: true }, this.#world.now)
     this.#input(() => this.#gossip(this.membership.leave(this.localNow)))
     const depart = () => {
-      const isOver = isHandedOver(this.name, this.membership.view, this.engine.status)
-      if (!isOver && this.#world.now < giveUpAt) return this.#later(busyTickMs, depart)
+      const end = handover.poll(this.membership.view, this.engine, this.#world.now)
+      if (end === undefined) return this.#later(busyTickMs, depart)
       this.#gossip(this.membership.departed(this.localNow))
       this.#world.departed(this)
       this.#later(50, () => this.end('down'))

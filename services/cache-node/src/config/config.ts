@@ -172,7 +172,8 @@ export const variables = Type.Object({
     minimum: 0,
     maximum: 600_000,
     default: 10_000,
-    description: 'How long a stopping node waits for other nodes to take over its entries, in milliseconds',
+    description:
+      'How long a stopping node hands over its entries, in milliseconds. If unset, progress restarts this time, for up to 10 minutes',
   }),
   RINGHOLD_HEDGE_AFTER_MS: Type.Integer({
     minimum: 0,
@@ -260,6 +261,8 @@ export interface NodeConfig {
   readonly logLevel: 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal' | 'silent'
   readonly joinTimeoutMs: number
   readonly leaveTimeoutMs: number
+  /** Whether progress of the handover restarts the leave timeout. Default: true, unless `leaveTimeoutMs` is given. */
+  readonly extendsLeave?: boolean
   readonly hedgeAfterMs: number
   /** The duration from which a command enters the slow log. Default: 10. */
   readonly slowMs?: number
@@ -274,7 +277,9 @@ export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
 
 /** Parses the configuration like `configOf`, for a container with this memory limit. */
 export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = containerLimit()): NodeConfig {
-  const values = validate(nodeVariables(unquotedEnvironment(environment)))
+  const given = nodeVariables(unquotedEnvironment(environment))
+  const extendsLeave = given.RINGHOLD_LEAVE_TIMEOUT_MS === undefined
+  const values = validate(given)
   const tls = tlsOf(values)
   if (values.RINGHOLD_TOKENS && !values.RINGHOLD_SECRET && !values.RINGHOLD_SECRET_FILE)
     throw badConfig(
@@ -307,6 +312,7 @@ export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = contai
     logLevel: values.RINGHOLD_LOG_LEVEL,
     joinTimeoutMs: values.RINGHOLD_JOIN_TIMEOUT_MS,
     leaveTimeoutMs: values.RINGHOLD_LEAVE_TIMEOUT_MS,
+    extendsLeave,
     hedgeAfterMs: values.RINGHOLD_HEDGE_AFTER_MS,
     slowMs: values.RINGHOLD_SLOW_MS,
   }

@@ -2,6 +2,7 @@
 
 export { longWaitMs } from '../memory/account.ts'
 export { type NoticeName, noticeNames, operationNotices } from '../operations/notices.ts'
+export { leaveMsMax } from '../replication/rebalance/handover.ts'
 export { setV8Flag } from '../runtime/tuning/v8-flags.ts'
 export { allocatorEnv } from './allocator.ts'
 export { groupingCachesIn } from './caches-variable.ts'

@@ -148,7 +148,7 @@ export class ReplicationContext {
     this.effects.push({ type: 'reply', requestId, envelope: this.envelope, reply })
   }
 
-  log(level: 'debug' | 'info' | 'warn', text: string, fields: Record<string, unknown> = {}): void {
+  log(level: 'debug' | 'info' | 'warn' | 'error', text: string, fields: Record<string, unknown> = {}): void {
     this.effects.push({ type: 'log', level, text, fields })
   }
 }
@@ -185,7 +185,7 @@ export type ReplicationEffect =
   | { readonly type: 'invalidated'; readonly cache: string; readonly isOfTag: boolean }
   | {
       readonly type: 'log'
-      readonly level: 'debug' | 'info' | 'warn'
+      readonly level: 'debug' | 'info' | 'warn' | 'error'
       readonly text: string
       readonly fields: Record<string, unknown>
     }

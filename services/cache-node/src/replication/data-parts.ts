@@ -9,6 +9,8 @@ import { FirstCopies } from './joining/first-copies.ts'
 import { Followers } from './joining/followers.ts'
 import type { Ownership } from './ownership/ownership.ts'
 import { EvictionNotices } from './rebalance/evictions.ts'
+import { HandoverSteps } from './rebalance/handover.ts'
+import { IncompleteHandovers } from './rebalance/incomplete-handovers.ts'
 import { FetchedKeys, PullFilter } from './rebalance/pull-filter.ts'
 import { Pulls } from './rebalance/pulls.ts'
 import { RecordApplier } from './rebalance/record-applier.ts'
@@ -30,6 +32,8 @@ export interface DataParts {
   readonly followers: Followers
   readonly fill: Fill
   readonly firstCopies: FirstCopies
+  readonly handoverSteps: HandoverSteps
+  readonly incompleteHandovers: IncompleteHandovers
 }
 
 export type PartsFactory = (
@@ -67,9 +71,31 @@ export const dataParts: PartsFactory = (shared, memory = heapMemory) => {
     onClaimed: (tokens) => repair.claimed(tokens),
   })
   const repair: Repair = new Repair({ ...shared, pulls, differences })
-  const strays = new Strays({ ...shared, applier })
-  const peerRequests = new PeerRequestHandler({ ...shared, pulls, repair, differences, pullFilter, strays })
+  const handoverSteps = new HandoverSteps(shared.context)
+  const incompleteHandovers = new IncompleteHandovers({ ...shared, pulls })
+  const strays = new Strays({ ...shared, applier, handoverSteps })
+  const peerRequests = new PeerRequestHandler({
+    ...shared,
+    pulls,
+    repair,
+    differences,
+    pullFilter,
+    strays,
+    applier,
+    handoverSteps,
+  })
   const firstCopies = new FirstCopies({ ...shared, pulls, applier })
   const fill = new Fill({ ...shared, pulls, applier, onEnd: (filled) => filled && firstCopies.begin(filled) })
-  return { sync, repair, strays, evictions, peerRequests, followers, fill, firstCopies }
+  return {
+    sync,
+    repair,
+    strays,
+    evictions,
+    peerRequests,
+    followers,
+    fill,
+    firstCopies,
+    handoverSteps,
+    incompleteHandovers,
+  }
 }

@@ -80,10 +80,10 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const largeValues = new LargeValues({ context, memory })
   const shared = { ...base, ownership, coverage, progress, counters, readiness, largeValues }
   const data = parts(shared, memory)
-  const { sync, repair, evictions, followers } = data
+  const { sync, repair, evictions, followers, incompleteHandovers } = data
   const waiting = new WaitingCommands(shared)
   const invalidator = new Invalidator(shared)
-  const claims = new Claims({ ...shared, sync, invalidator })
+  const claims = new Claims({ ...shared, sync, invalidator, incompleteHandovers })
   const hints = new HintedHandoff({ ...shared, repair, onMissed: (replica) => permits.missed(replica) })
   const permits: Permits = new Permits({ ...shared, onFenceLifted })
   const replicas = new ReplicaLogs({ ...shared, hints, memory })

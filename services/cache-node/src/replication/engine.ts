@@ -135,6 +135,11 @@ export class ReplicationEngine {
     return this.#parts.data.sync.pulledEntries
   }
 
+  /** A counter that rises while the successors of this leaving node are copying entries. */
+  get handoverSteps(): number {
+    return this.#parts.data.handoverSteps.count
+  }
+
   /** The ring by which commands are currently routed. */
   get ring(): Ring {
     return this.#context.ring
@@ -336,6 +341,7 @@ export class ReplicationEngine {
     dedup.tick(moment.now)
     this.#roles.tick()
     for (const part of [followers, fill, sync, repair, strays, evictions, permits, firstCopies]) part.tick()
+    data.incompleteHandovers.tick()
     const effects = this.#end()
     if (!this.isIdle || !firstCopies.areComplete) this.#context.tickBy(moment.now)
     return effects

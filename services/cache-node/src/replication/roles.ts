@@ -54,6 +54,7 @@ export class Roles {
     invalidator.viewChanged()
     urgency.viewChanged()
     if (before.members.some(({ name }) => view.get(name)?.status === 'leaving')) background.leaveBegan()
+    data.incompleteHandovers.viewChanged(before)
     data.followers.viewChanged()
     data.fill.viewChanged()
     replicas.ringChanged()

@@ -98,7 +98,7 @@ export interface ReplicationSettings {
   readonly pullsMax: number
   /** How long the copying of ring tokens yields to clients. It then runs at full speed. Default: 30,000. */
   readonly pacedCopyMsMax: number
-  /** How long a leaving node waits for its successors. Each node assumes that its peers use its own value. Default: 10,000. */
+  /** The time for which a leave is paced. Each node assumes that its peers use its own value. Default: 10,000. */
   readonly leaveTimeoutMs: number
   /**
    * The maximum number of recent writes that the deduplication table remembers in order to recognize retries, rounded

@@ -1,5 +1,3 @@
-import type { View } from '@ringhold/sdk/membership'
-import { isOnRing } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { HintedHandoff } from './commands/hinted-handoff.ts'
 import type { ReplicaLogs } from './commands/replica-logs.ts'
@@ -8,6 +6,7 @@ import type { Completeness } from './completeness.ts'
 import type { ReplicationContext } from './context.ts'
 import type { DataParts } from './data-parts.ts'
 import type { Ownership } from './ownership/ownership.ts'
+import type { IncompleteHandover } from './rebalance/incomplete-handovers.ts'
 import type { ReplicaProgress } from './replica-progress.ts'
 
 /** A node's replication statistics. They appear in /v1/stats, and tell a leaving node when it may shut down. */
@@ -34,6 +33,9 @@ export interface ReplicationStatus {
   readonly waiting: number
   readonly repairBytesSent: number
   readonly bytesReplicated: number
+  /** The latest members that left with the last copies of entries, and the number of all since this node started. */
+  readonly incompleteHandovers: IncompleteHandover[]
+  readonly incompleteHandoverCount: number
 }
 
 interface StatusSources {
@@ -50,7 +52,7 @@ interface StatusSources {
 /** Collects the statistics. Fields that require a pass over all tokens are computed on access. */
 export function replicationStatus(sources: StatusSources): ReplicationStatus {
   const { ownership, completeness, progress, hints, waiting, replicas } = sources
-  const { sync, repair, strays } = sources.data
+  const { sync, repair, strays, incompleteHandovers } = sources.data
   return {
     tokens: {
       held: ownership.count('held'),
@@ -74,6 +76,8 @@ export function replicationStatus(sources: StatusSources): ReplicationStatus {
     waiting: waiting.size,
     repairBytesSent: repair.bytesSent,
     bytesReplicated: replicas.bytesSent,
+    incompleteHandovers: incompleteHandovers.latest,
+    incompleteHandoverCount: incompleteHandovers.count,
   }
 }
 
@@ -88,23 +92,4 @@ function countEntries({ context, ownership }: StatusSources): ReplicationStatus[
     else count.strays += entries
   }
   return count
-}
-
-/**
- * Returns whether a leaving node may shut down: other nodes have taken over all its ring tokens and entries, or no
- * member is left to take them. A joining member counts as a successor, because it will take over tokens as soon as it
- * is on the ring and would otherwise start empty.
- */
-export function isHandedOver(
-  self: string,
-  view: View,
-  replication: Pick<ReplicationStatus, 'tokens' | 'strayTokens'>,
-): boolean {
-  for (const { name, status } of view.values()) {
-    if (name === self || !(isOnRing(status) || status === 'joining')) continue
-    const { held, claiming, provisional } = replication.tokens
-    // Evaluate `strayTokens` last, because computing it takes a pass over all ring tokens.
-    return held + claiming + provisional === 0 && replication.strayTokens === 0
-  }
-  return true
 }

@@ -1,7 +1,7 @@
 /**
  * Decides when background work (background-work.ts) stops resting, because it would otherwise miss a deadline.
  *
- *      a node leaves   It exits after the leave timeout, so its successors must have its entries by then. They
+ *      a node leaves   It may exit after the leave timeout, so its successors need its entries by then. They
  *                      hurry only while they are behind schedule, which spreads the work over the available time.
  *      a long copy     Health checks do not wait long for a joining node, and a crash leaves too few copies meanwhile.
  */

@@ -226,6 +226,12 @@ function addNode(add: Add, node: NodeStats, members: ReadonlyMap<string, number>
     'Ring tokens whose owners are not all known to be in sync. A node is safe to stop when this is 0 on every node.',
     [copies.underReplicatedTokens],
   )
+  add(
+    'ringhold_incomplete_handovers_total',
+    'counter',
+    'Times that a member left with the last copies of entries that this node was taking over.',
+    [copies.incompleteHandoverCount],
+  )
   add('ringhold_syncing_tokens', 'gauge', 'Ring tokens whose entries this node is pulling from other nodes.', [
     copies.syncingTokens,
   ])

@@ -78,6 +78,11 @@ const CopiesStats = Type.Object({
   waiting: count('Commands that are waiting for another node or for an ownership transfer.'),
   repairBytesSent: Count,
   bytesReplicated: Count,
+  incompleteHandovers: Type.Array(
+    Type.Object({ node: Type.String(), tokens: Count, entries: count('Estimated lost entries.'), agoMs: Count }),
+    { description: 'The latest members that left with the last copies of ring tokens that this node took over.' },
+  ),
+  incompleteHandoverCount: count('Incomplete handovers since startup.'),
 })
 
 const GossipStats = Type.Object({

@@ -10,11 +10,12 @@ import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
 import { type FloorExchange, isWorthPulling } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
+import type { HandoverSteps } from '../rebalance/handover.ts'
 import type { PullFilter } from '../rebalance/pull-filter.ts'
 import type { Pulls } from '../rebalance/pulls.ts'
-import { expiryMarginMs } from '../rebalance/record-applier.ts'
+import { expiryMarginMs, type RecordApplier } from '../rebalance/record-applier.ts'
 import { isExpiryCheck } from '../rebalance/stray-expiry.ts'
-import type { Strays } from '../rebalance/strays.ts'
+import { backoffMsMin, type Strays } from '../rebalance/strays.ts'
 import { keyReferenceBytes, recordBytes, recordOf, ttlMsOf } from '../record.ts'
 import { tokensOf } from '../ring-tokens.ts'
 import { unpacedFactor } from '../settings.ts'
@@ -60,6 +61,8 @@ export interface PeerRequestHandlerOptions {
   readonly differences: Differences
   readonly pullFilter: PullFilter
   readonly strays: Pick<Strays, 'tokens'>
+  readonly applier: RecordApplier
+  readonly handoverSteps: HandoverSteps
 }
 
 /** The peer requests that read or compare the local store. */
@@ -79,6 +82,7 @@ export class PeerRequestHandler {
   }
 
   serve(request: DataRequest, from: string): PeerReply {
+    if (request.type === 'list' || request.type === 'pull') this.#options.handoverSteps.pageRequested(from, request)
     switch (request.type) {
       case 'compare':
         return this.#compare(request.digests, from)
@@ -96,14 +100,19 @@ export class PeerRequestHandler {
   }
 
   #compare(digests: readonly TokenDigest[], from: string): PeerReply {
-    const { ownership, differences, pulls, pullFilter } = this.#options
+    const { ownership, differences, pulls, pullFilter, applier } = this.#options
     if (!digests.every(({ token }) => ownership.isOwner(token)))
       return this.#refusal('does not own all of these ring tokens')
     const isFormerOwner = digests[0] !== undefined && !this.#context.ring.owners(digests[0].token).includes(from)
     if (isFormerOwner && isExpiryCheck(digests))
       return { type: 'compared', differing: [], known: digests.filter(({ token }) => this.#awaitsEntries(token)) }
-    // A former owner would list all keys only to find them missing, so it must come back later.
-    if (isFormerOwner && pulls.isCopying) return this.#refusal('is still copying its ring tokens')
+    // A former owner would list all keys only to find them missing, so it must come back later. It gets a time
+    // for that only while entries are arriving here, which tells a leaving node that its handover makes progress.
+    if (isFormerOwner && pulls.isCopying)
+      return this.#refusal(
+        'is still copying its ring tokens',
+        applier.bytesPerSecond > 0 ? { retryAfterMs: backoffMsMin } : {},
+      )
     const differing: TokenDigest[] = []
     const known: TokenDigest[] = []
     for (const theirs of digests) {
@@ -169,9 +178,9 @@ export class PeerRequestHandler {
     return floors.length === 0 ? { cursor } : { cursor, floors }
   }
 
-  #refusal(reason: string): PeerReply {
+  #refusal(reason: string, facts: { readonly retryAfterMs?: number } = {}): PeerReply {
     const detail = `${this.#context.self} ${reason}`
-    return { type: 'refused', error: new RingholdError('RINGHOLD_RING_UNSETTLED', { detail }) }
+    return { type: 'refused', error: new RingholdError('RINGHOLD_RING_UNSETTLED', { detail, ...facts }) }
   }
 
   #list({ tokens, cursor, bytesMax }: PageOfTokensRequest, from: string): PeerReply {

@@ -39,6 +39,7 @@ import type { DedupTable } from '../dedup/dedup-table.ts'
 import type { FloorExchange } from '../floor-exchange.ts'
 import type { Invalidator } from '../invalidation/invalidations.ts'
 import type { PeerStates } from '../peer-states.ts'
+import type { IncompleteHandovers } from '../rebalance/incomplete-handovers.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
 import { tokensOf } from '../ring-tokens.ts'
 import type { PeerRpc } from '../rpc.ts'
@@ -105,6 +106,7 @@ export interface ClaimsOptions {
   readonly coverage: Coverage
   readonly ownership: Ownership
   readonly sync: Pick<TokenSync, 'claimed' | 'addFallbackSource' | 'released'>
+  readonly incompleteHandovers: IncompleteHandovers
   readonly invalidator: Pick<Invalidator, 'fromClaim' | 'forClaim'>
   readonly readiness: (now: number) => Readiness
 }
@@ -471,6 +473,7 @@ export class Claims {
       if (known.length > 0) digests.set(name, known)
     }
     this.#announce(tokens)
+    this.#options.incompleteHandovers.claimed(tokens, digests, holder)
     this.#options.sync.claimed(tokens, digests, holder)
     this.#context.log('debug', 'ring tokens claimed', { tokens: tokens.size, left: claim.tokens.size })
   }

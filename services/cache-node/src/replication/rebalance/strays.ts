@@ -20,6 +20,7 @@ import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { KeyVersion, PeerReply, PeerRequest, RpcResult, TokenDigest } from '../wire/messages.ts'
 import { decodeRecords } from '../wire/records.ts'
+import type { HandoverSteps } from './handover.ts'
 import type { RecordApplier } from './record-applier.ts'
 import { StrayExpiry } from './stray-expiry.ts'
 
@@ -27,7 +28,7 @@ import { StrayExpiry } from './stray-expiry.ts'
  * The delay before this node tries to drop the entries of ring tokens that it no longer owns. It doubles after each
  * attempt that drops nothing, up to the repair interval. A leaving node never waits longer, because it cannot exit yet.
  */
-const backoffMsMin = 300
+export const backoffMsMin = 300
 /** The numbers of tokens and of entries that are checked against their new owners in one batch. */
 const tokensPerStep = 256
 const entriesPerStep = 4_096
@@ -206,6 +207,7 @@ export interface StrayRoundOptions {
   readonly completeness: Completeness
   readonly floorExchange: FloorExchange
   readonly applier: RecordApplier
+  readonly handoverSteps: HandoverSteps
   readonly tokens: readonly number[]
   readonly owners: readonly string[]
   /** Called when the cleanup of this batch ends, with the number of dropped entries and an owner that is not ready. */
@@ -277,7 +279,10 @@ export class StrayRound {
       }
       const reply = result.type === 'reply' && result.reply.type === 'compared' ? result.reply : undefined
       if (reply === undefined) this.#isReplyMissing = true
-      if (result.type === 'reply' && result.reply.type === 'refused') this.#refusedBy = owner
+      if (result.type === 'reply' && result.reply.type === 'refused') {
+        this.#refusedBy = owner
+        if (result.reply.error.facts.retryAfterMs !== undefined) this.#options.handoverSteps.successorIsReceiving()
+      }
       // A token still counts as differing if the owner has given up repairing its digest mismatch. The cause may be an
       // entry that the owner could not store.
       for (const theirs of [...(reply?.differing ?? []), ...(reply?.known ?? [])]) {

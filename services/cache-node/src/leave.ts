@@ -1,0 +1,108 @@
+/**
+ * Takes a node out of its fleet gracefully:
+ *
+ *      prepare ─► announce ─► hand over ─► drain the clients ─► hand over the rest ─► depart
+ *
+ * The clients are drained after the leave timeout at the latest, even if the handover goes on over the peer port. So a
+ * supervisor with a short grace period kills a node that has no client connections left.
+ */
+import { performance } from 'node:perf_hooks'
+import type { View } from '@ringhold/sdk/membership'
+import type { FastifyBaseLogger } from 'fastify'
+import type { NodeConfig } from './config/config.ts'
+import type { RingOfView } from './membership/ring-of-view.ts'
+import type { EventLog } from './observability/event-log.ts'
+import type { ScriptHost } from './operations/scripts/script-host.ts'
+import type { Gossiper } from './peers/gossiper.ts'
+import type { Replicator } from './peers/replicator.ts'
+import type { PubSub } from './pubsub/pubsub.ts'
+import { entriesOf, Handover, type HandoverEnd, type HandoverSource } from './replication/rebalance/handover.ts'
+
+/** How long in-flight requests may take to finish during shutdown. */
+export const drainMsMax = 2_000
+/** How often a leaving node checks whether the other nodes have taken over its data. */
+const handoverPollMs = 50
+/** The share of the leave timeout for which a leaving node first waits until its peers have computed the next ring. */
+const preparationShare = 1 / 20
+
+/** The parts of a node that take part in its leave. */
+export interface LeavingNode {
+  readonly config: NodeConfig
+  readonly view: View
+  readonly rings: RingOfView
+  readonly gossiper: Gossiper | undefined
+  readonly replicator: Replicator
+  readonly pubsub: PubSub
+  readonly scripts: ScriptHost
+  readonly events: EventLog
+}
+
+export interface LeaveOptions {
+  readonly engine: HandoverSource
+  readonly logger: FastifyBaseLogger
+  /** Closes the ports for clients, and resolves when their requests have finished, or after `drainMsMax`. */
+  readonly drainClients: () => Promise<unknown>
+}
+
+/** Resolves when the node has announced that it has left. Its peer port is then still open. */
+export async function leave(node: LeavingNode, options: LeaveOptions): Promise<void> {
+  const { config, pubsub } = node
+  const { name, leaveTimeoutMs } = config
+  pubsub.announceLeave()
+  const moved = pubsub.whenMoved(Math.min(drainMsMax, leaveTimeoutMs))
+  node.rings.prepareWithout(node.view, name)
+  const preparingSince = performance.now()
+  // A joining node is not in the ring, and must not enter it while it waits here.
+  if (node.view.get(name)?.status !== 'joining')
+    await node.replicator.prepareLeave(Math.min(drainMsMax, preparationShare * leaveTimeoutMs))
+  const preparationMs = performance.now() - preparingSince
+  await node.gossiper?.leave()
+
+  // The preparation counts towards the timeout, but the announcement does not.
+  const startedAt = performance.now() - preparationMs
+  const ended = handOver(node, options, startedAt)
+  const end = await within(ended, startedAt + leaveTimeoutMs - performance.now())
+  node.events.add({ type: 'handover', isComplete: end === 'complete' })
+  await moved
+  await Promise.all([options.drainClients(), node.scripts.sharing.handOver()])
+  await pubsub.handOver()
+  await ended
+  await node.gossiper?.depart()
+}
+
+/** Waits until the handover has ended, and logs how. Meanwhile the node keeps answering and forwarding commands. */
+async function handOver(node: LeavingNode, options: LeaveOptions, startedAt: number): Promise<HandoverEnd> {
+  const handover = new Handover(node.config.name, node.config, startedAt)
+  for (;;) {
+    const now = performance.now()
+    const end = handover.poll(node.view, options.engine, now)
+    if (end !== undefined) {
+      logEnd(end, Math.round(now - startedAt), options)
+      return end
+    }
+    await new Promise((resolve) => setTimeout(resolve, handoverPollMs))
+  }
+}
+
+function logEnd(end: HandoverEnd, ms: number, { engine: { status }, logger }: LeaveOptions): void {
+  const entries = entriesOf(status)
+  const fields = { end, ms, tokens: status.tokens, strays: status.entries.strays, entries }
+  if (end === 'complete' || (end === 'no-successor' && entries === 0)) logger.info(fields, 'handover ended')
+  else if (end === 'no-successor')
+    logger.warn(fields, `handover ended without a successor, so this node's ${entries} entries are discarded`)
+  else {
+    const cause =
+      end === 'stalled'
+        ? 'the other nodes have stopped copying, so check their logs and the network'
+        : 'the time ran out, so unset or raise RINGHOLD_LEAVE_TIMEOUT_MS, and stop one node at a time'
+    logger.error(fields, `handover ended incomplete, and ${entries} entries may be lost or lack a copy: ${cause}`)
+  }
+}
+
+/** Returns the promise's value, or undefined if it does not resolve within `ms`. */
+function within<T>(promise: Promise<T>, ms: number): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => resolve(undefined), Math.max(0, ms))
+    promise.then(resolve, reject).finally(() => clearTimeout(timer))
+  })
+}
