@@ -337,7 +337,7 @@ export class Cache<Value = unknown> {
 
   /**
    * Returns a function that caches the results of `load` with `getOrSet`. `options.key` derives the cache key from the
-   * arguments.
+   * arguments. Both functions get the `this` of the call.
    */
   wrap<Args extends unknown[], T>(
     load: (...args: Args) => T | Promise<T>,
@@ -349,8 +349,11 @@ export class Cache<Value = unknown> {
         '`wrap` requires a function to cache, and a `key` option that derives the cache key from its arguments',
       )
     }
-    return async (...args) =>
-      getOrSet(this.#context, key(...args), () => load(...args), { options: others as LoadOptions<T, Args>, args })
+    const context = this.#context
+    return async function (this: unknown, ...args) {
+      const call = { options: others as LoadOptions<T, Args>, args }
+      return getOrSet(context, key.apply(this, args), () => load.apply(this, args), call)
+    }
   }
 
   /**
@@ -360,7 +363,7 @@ export class Cache<Value = unknown> {
    * If the lock may be lost, the job's signal is aborted, and the call rejects with RINGHOLD_LOCK_LOST when the job has
    * ended. Two callers can still hold the lock at the same time: see docs/using-the-sdk.md#take-a-best-effort-lock.
    *
-   * Any plain value at the key counts as a taken lock. A collection or a rate limiter rejects with RINGHOLD_NOT_A_LOCK.
+   * Text, or another plain value with a TTL, counts as a taken lock. Other data rejects with RINGHOLD_NOT_A_LOCK.
    */
   withLock<T>(
     key: string,

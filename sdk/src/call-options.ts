@@ -71,6 +71,11 @@ export interface CallSettings {
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
   readonly failOpen: boolean
+  /**
+   * Whether the call keeps or releases a lock. It is exempt from the in-flight limits and the retry budget, and goes
+   * ahead of the commands that wait to be sent. A lock has one such call at a time, which bounds their number.
+   */
+  readonly isUrgent?: boolean
 }
 
 /** The settings of a cache, which apply to calls without options and to writes without a TTL. */

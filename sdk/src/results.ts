@@ -12,6 +12,7 @@ import {
   type Hit,
   type IncrementCommand,
   keptOf,
+  lockType,
   type Miss,
   type MissReason,
   type OutcomeOf,
@@ -139,7 +140,8 @@ export function decodersFor(
 function createDecoders(decode: ValueDecoders['decode']): ValueDecoders {
   const freshValueOf = (outcome: OutcomeOf<GetCommand>) => {
     const fresh = freshOf(outcome)
-    return fresh.type === 'hit' ? decode(fresh) : undefined
+    // Without its content type, a caller could not tell the ID of a lock's holder from data.
+    return fresh.type === 'hit' && fresh.contentType !== lockType ? decode(fresh) : undefined
   }
   const freshEntryOf = (outcome: OutcomeOf<GetCommand>) => {
     const fresh = freshOf(outcome)

@@ -67,7 +67,6 @@ test('batch loads', async (t) => {
   const failing: Record<string, (cache: Cache, gate: () => Promise<number>) => Promise<unknown>> = {
     'batch throws': (cache, gate) => cache.getOrSetMany(['k', 'bad'], () => gate().then(fail)),
     'batch has the wrong length': (cache, gate) => cache.getOrSetMany(['k', 'bad'], () => gate().then(() => [1])),
-    'TTL function throws': (cache, gate) => cache.getOrSet('k', gate, { ttlMs: fail }),
     'shorter timeout passes': (cache, gate) => cache.getOrSet('k', () => gate().then(never), { loadTimeoutMs: 200 }),
     'signal is aborted': (cache, gate) => {
       const abort = new AbortController()

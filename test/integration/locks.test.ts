@@ -61,14 +61,15 @@ test('a lock is lost if its key is deleted, and is not granted with too few copi
   await t.rejects(cutOff.withLock('report', never), { code: 'RINGHOLD_NO_NODES' })
 })
 
-test('a key that holds a collection or a limiter rejects and is left alone, and any plain value is a lock', async (t) => {
+test('a key that holds data rejects and is left alone, and text or a plain value with a TTL is a lock', async (t) => {
   const client = await clientOf(t)
   const never = () => t.fail('the job ran')
   await client.hash('cart').set({ apples: '1' })
   await client.memberSet('online').add('ada')
   await client.sortedSet('scores').increment('ada')
   await client.limiter('api', { limit: 1, periodMs: ttlMs }).consume('ada')
-  const found = { cart: /a hash/, online: /a set/, scores: /a sorted set/, 'api:ada': /limiter/ }
+  await client.set('user', { name: 'Ada' })
+  const found = { user: /json/, cart: /a hash/, online: /a set/, scores: /a sorted set/, 'api:ada': /limiter/ }
   for (const [key, message] of Object.entries(found)) {
     const before = await client.getBytes(key)
     const { requests } = client.stats()
@@ -78,7 +79,7 @@ test('a key that holds a collection or a limiter rejects and is left alone, and 
   }
   const typed = client.cache('default', { codec: typedJson })
   for (const [at, value] of ['token', 1, Buffer.from([255]), { since: new Date() }].entries()) {
-    await typed.set(`foreign-${at}`, value, { ifAbsent: true })
+    await typed.set(`foreign-${at}`, value, { ifAbsent: true, ttlMs: at === 0 ? undefined : ttlMs })
     t.strictSame(await client.withLock(`foreign-${at}`, never), { acquired: false })
   }
 })

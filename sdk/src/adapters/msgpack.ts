@@ -11,7 +11,7 @@
  *       3    Set       an array
  */
 import { Decoder, Encoder, ExtensionCodec } from '@msgpack/msgpack'
-import type { Codec } from '../codecs/codec.ts'
+import { type Codec, msgpackType } from '../codecs/codec.ts'
 import { badValue, type Format, serializableOf } from '../codecs/json.ts'
 
 const extensionCodec = new ExtensionCodec()
@@ -68,7 +68,7 @@ const format: Format = {
 }
 
 export const msgpack: Codec = {
-  contentType: 'application/msgpack',
+  contentType: msgpackType,
   encode(value) {
     const data = serializableOf(value, format)
     if (data === null) throw badValue('the msgpack codec would turn the value into null: fix it, or store null')

@@ -161,6 +161,11 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     return Math.max(0, this.settings.timeoutMs - (this.sentMs - this.#startedMs))
   }
 
+  /** A read is never urgent for the transport, because it could overtake a write of its key. */
+  get isUrgent(): boolean {
+    return this.settings.isUrgent === true && this.sequence !== 0
+  }
+
   get mayHaveRun(): boolean {
     return this.inDoubtSinceMs !== undefined
   }
@@ -208,7 +213,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
       this.#failed(signal.reason)
       return
     }
-    if (!inBatch && !admission.hasCapacityFor(this.bytes)) {
+    if (!inBatch && !admission.hasCapacityFor(this.bytes) && !settings.isUrgent) {
       this.#failed(admission.refusal())
       return
     }

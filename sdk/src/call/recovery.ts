@@ -120,7 +120,9 @@ export class Recovery {
     if (call.mayHaveRun && !isIdempotent(call.command)) await fleet.handshakeAll()
     if (call.isCancelled) return
     const ringNow = fleet.routes?.ring.checksum ?? ''
-    const situation = { call: this.#routed(call), ringSent, ringNow, random: this.#runtime.random() }
+    // Without jitter, an urgent call is back as soon as the rate limit allows, before the client's other calls.
+    const random = call.settings.isUrgent && isRateLimit(failure.error) ? 0 : this.#runtime.random()
+    const situation = { call: this.#routed(call), ringSent, ringNow, random }
     const decision = decide({ ...failure, node }, situation)
     if (decision.type === 'give-up' || failure.error.facts.outcomeForgotten) {
       const isPermanent = failure.type === 'reply' && !failure.error.retryable
@@ -129,7 +131,7 @@ export class Recovery {
       return
     }
     call.attempts = decision.attempts
-    const isFree = decision.isFree || (isExpiry(failure.error) && wasSentLate(call))
+    const isFree = decision.isFree || call.settings.isUrgent || (isExpiry(failure.error) && wasSentLate(call))
     const waited = (await queue?.wait(call)) ?? 'alone'
     if (waited === 'ended') return
     if (failure.error.code === 'RINGHOLD_WRONG_OWNER') counters.redirects++

@@ -37,11 +37,12 @@ import {
 import { badValue, checkAwaited, jsonOf, typedJson } from './json.ts'
 
 export const jsonType = 'application/json'
+export const msgpackType = 'application/msgpack'
 const textType = 'text/plain; charset=utf-8'
 const bytesType = 'application/octet-stream'
 const bufferType = 'application/octet-stream; type=buffer'
 /** The content type that `curl -d` sends by default. */
-const formType = 'application/x-www-form-urlencoded'
+export const formType = 'application/x-www-form-urlencoded'
 /**
  * Strings of up to this many UTF-16 code units are encoded directly into the send buffer, which reserves three bytes
  * per unit.
@@ -128,6 +129,11 @@ export function checkCodec(codec: unknown): asserts codec is Codec | undefined {
   if (/^(text\/|application\/(json|octet-stream|x-www-form-urlencoded)\b)|;/i.test(contentType)) {
     throw badOption(`\`codec.contentType\` must be a custom media type without parameters, not ${contentType}`)
   }
+}
+
+/** Returns whether a value was written by the SDK's `msgpack` codec, and would be read as bytes with this codec. */
+export function lacksCodecFor(contentType: string, codec: Codec | undefined): boolean {
+  return contentType === msgpackType && codec?.contentType !== msgpackType
 }
 
 /** A stored value: the range of `bytes` from `at` to `end`, and its content type. */

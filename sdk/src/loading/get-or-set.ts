@@ -14,7 +14,7 @@ import { runAll } from '../call/batch.ts'
 import { Task } from '../call/deadlocks.ts'
 import type { ResultDecoder } from '../call/result-decoder.ts'
 import { type CacheSettings, type CallOptions, callSettingsOf, checkNames, checkTimeoutMs } from '../call-options.ts'
-import { copyOfEncoded, type Encoded, jsonType } from '../codecs/codec.ts'
+import { copyOfEncoded, type Encoded, jsonType, lacksCodecFor } from '../codecs/codec.ts'
 import { type CacheContext, getWithTagsCommand, listOf } from '../commands.ts'
 import type { Engine } from '../engine.ts'
 import { frozen } from '../near-cache/near-cache.ts'
@@ -23,6 +23,7 @@ import {
   checkTtlMs,
   type GetCommand,
   keptOf,
+  lockType,
   type OutcomeOf,
   packTags,
   RingholdError,
@@ -33,7 +34,7 @@ import type { Runtime, Timer } from '../time/timers.ts'
 import { settingsAfterWait } from '../validation/delayed-calls.ts'
 import type { Validator, Verdict } from '../validation/validator.ts'
 import { loadBatch } from './batch-loader.ts'
-import { type LoadRequest, type LoadSettings, loadAll, type MissingKey } from './load.ts'
+import { isNull, type LoadRequest, type LoadSettings, loadAll, type MissingKey } from './load.ts'
 import { type Flight, type LoadFailure, nextTime, type Reader } from './singleflight.ts'
 
 /**
@@ -129,8 +130,8 @@ interface CachedValue {
   readonly freshMs: number
 }
 
-/** The result of reading a key: its entry, undefined for a miss, or 'unreachable' if the read failed. */
-type Found = CachedValue | undefined | 'unreachable'
+/** The result of reading a key: its entry, undefined for a miss, 'locked' for a lock, or 'unreachable' on a failure. */
+type Found = CachedValue | undefined | 'locked' | 'unreachable'
 
 /** One key of a call, with the result of its latest read. */
 interface RequestedKey {
@@ -209,6 +210,11 @@ export async function getOrSetMany<T>(
     for (const { reader } of requested) engine.loads.leave(reader)
     engine.wholeCalls.leave()
   }
+}
+
+function lockedError(key: string): RingholdError {
+  const detail = `the key ${JSON.stringify(key.slice(0, 80))} holds a lock`
+  return new RingholdError('RINGHOLD_LOAD_NOT_STORED', { detail, advice: 'Give the lock a key of its own.' })
 }
 
 function reorderedWarning(cache: string): string {
@@ -307,7 +313,8 @@ class Caller {
       let flight = (this.#failedJoins.get(key) ?? 0) < failedJoinsMax ? loads.flightFor(reader) : undefined
       if (flight === undefined) {
         flight = loads.begin(reader, typeof tags === 'function' ? [] : tags)
-        missing.push({ key, command, flight, isReachable: found !== 'unreachable', version, canServeStale })
+        if (found === 'locked') context.engine.events.report(lockedError(key))
+        missing.push({ key, command, flight, isWritable: typeof found !== 'string', version, canServeStale })
       }
       if (isWithin(found, staleMs)) this.#serveCached(requested)
       else awaited.set(requested, flight)
@@ -331,20 +338,27 @@ class Caller {
     else if (result === undefined || (result.type === 'failed' && hasFallback)) this.#serveCached(requested)
     else if (result.type === 'failed') throw result.error
     else if (result.type === 'loaded') await this.#accept(requested.key, result.value)
+    else if (result.type === 'unencoded') {
+      if (result.schema === this.#request.context.validator?.schema) this.#values.set(requested.key, result.value)
+      else this.#countFailedJoin(requested.key)
+    }
   }
 
   /**
-   * Records this call's own copy of a loaded value. It records nothing if the value does not match the cache's schema,
-   * which happens if a handle with another schema has loaded it.
+   * Records this call's own copy of a loaded value. It records nothing if the value does not match the cache's schema
+   * or codec, which happens if another handle has loaded it.
    */
   async #accept(key: string, value: Encoded | undefined): Promise<void> {
     const { context, settings } = this.#request
+    if (value !== undefined && lacksCodecFor(value.contentType, context.target.codec))
+      return void this.#countFailedJoin(key)
     if (value === undefined || context.validator === undefined) {
       this.#values.set(key, value && shared(context, copyOfEncoded(value, context.target.codec), value.contentType))
       return
     }
     const [verdict] = (await context.validator.verdictsOf([{ key, ...value }], settings.call)) as [Verdict]
     if (verdict.error === undefined) this.#values.set(key, verdict.output)
+    else if (isNull(value) && settings.missingTtlMs !== undefined) this.#values.set(key, null)
     else if (this.#countFailedJoin(key) > failedJoinsMax) throw verdict.error
   }
 
@@ -387,13 +401,14 @@ function isWithin(found: Found, staleMs: number): boolean {
 async function validate(
   validator: Validator,
   requested: readonly RequestedKey[],
-  { call }: LoadSettings,
+  { call, missingTtlMs }: LoadSettings,
 ): Promise<void> {
   const keys = requested.map(({ key }) => key)
   const values = requested.map(({ found }) => (found instanceof Object ? found.value?.is : undefined))
   const outputs = await validator.outputsOf(keys, values, call)
   for (const [at, each] of requested.entries()) {
-    const is = outputs[at]
+    const isNotFound = values[at] === null && missingTtlMs !== undefined
+    const is = isNotFound ? (outputs[at] ?? null) : outputs[at]
     if (values[at] !== undefined) each.found = { ...(each.found as CachedValue), value: is === undefined ? is : { is } }
   }
 }
@@ -418,11 +433,13 @@ function readFailed(engine: Engine, error: unknown): 'unreachable' {
 }
 
 function cachedValueDecoder(context: CacheContext): ResultDecoder<GetCommand, Found> {
-  const read = (outcome: OutcomeOf<GetCommand>) => {
+  const read = (outcome: OutcomeOf<GetCommand>): Found => {
     if (outcome.type === 'miss') return undefined
+    if (outcome.contentType === lockType) return 'locked'
     const { hit, isMissing } = keptOf(outcome)
     const { version, ttlMs: freshMs = Number.POSITIVE_INFINITY } = hit
     if (isMissing) return { version, freshMs, value: { is: undefined } }
+    if (lacksCodecFor(hit.contentType, context.target.codec)) return { version, freshMs, value: undefined }
     try {
       const is = shared(context, context.decoders.decode(hit), hit.contentType)
       return { version, freshMs, value: is === undefined ? undefined : { is } }

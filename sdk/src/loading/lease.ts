@@ -50,7 +50,7 @@ export async function sendLeases(
   open.clear()
 }
 
-export function newLeaseId(runtime: Runtime): number {
+export function newLeaseId(runtime: Pick<Runtime, 'random'>): number {
   return 1 + Math.floor(runtime.random() * (Number.MAX_SAFE_INTEGER - 1))
 }
 

@@ -12,6 +12,7 @@ import { batchInFlightMax, runAll } from '../call/batch.ts'
 import { Task } from '../call/deadlocks.ts'
 import type { CallSettings } from '../call-options.ts'
 import { checkSize, type Encoded, encode, jsonType } from '../codecs/codec.ts'
+import { checkAwaited } from '../codecs/json.ts'
 import type { CacheContext } from '../commands.ts'
 import type { Engine } from '../engine.ts'
 import {
@@ -31,7 +32,7 @@ import { withTimeout } from '../time/aborts.ts'
 import type { Timer } from '../time/timers.ts'
 import type { Validator } from '../validation/validator.ts'
 import { Lease, renewEveryMs, sendLeases, waitMs } from './lease.ts'
-import { changed, type Flight, type LoadFailure, nextTime } from './singleflight.ts'
+import { changed, type Flight, type LoadFailure, type LoadResult, nextTime } from './singleflight.ts'
 
 /** The options of `getOrSet`, with defaults applied. Functions receive the loaded value and its key. */
 export interface LoadSettings {
@@ -65,8 +66,8 @@ export interface MissingKey {
   readonly key: string
   readonly command: GetCommand
   readonly flight: Flight
-  /** Whether the key could be read. If not, its value is loaded without a lease and is not stored. */
-  readonly isReachable: boolean
+  /** Whether the key could be read, and holds no lock. If not, its value is loaded without a lease and not stored. */
+  readonly isWritable: boolean
   /** The version of the stale or undecodable entry that the key has, if any. */
   readonly version: Version | undefined
   /** Whether a stale value is served if the load fails. */
@@ -87,10 +88,10 @@ interface Returned {
 /** A value that the loader has returned, and how to store it. */
 interface Loaded {
   readonly load: Load
-  readonly value: Encoded | undefined
+  readonly result: LoadResult
   /**
-   * The tags of the loaded value, in wire format. They are 'unknown' if the `tags` option is a function and the loader
-   * returned no value to call that function with.
+   * The tags of the loaded value, in wire format. They are 'unknown' if the `tags` option is a function that has failed
+   * or was not called.
    */
   readonly tags: Uint8Array | undefined | 'unknown'
   /** The command that stores the value, or that deletes the stale entry if there is nothing to store. */
@@ -116,8 +117,8 @@ export async function loadAll(request: LoadRequest, keys: readonly MissingKey[])
   // together.
   const loadMs = Math.ceil(timeoutMs + loadTimeoutMs + call.timeoutMs)
   const renewals = new Renewals(request)
-  let ready = loads.filter(({ isReachable }) => !isReachable)
-  let waiting = loads.filter(({ isReachable }) => isReachable)
+  let ready = loads.filter(({ isWritable }) => !isWritable)
+  let waiting = loads.filter(({ isWritable }) => isWritable)
   // In a batch, the first round of lease requests returns at once, so that keys that another client is loading do not
   // delay the others.
   for (let mayWait = loads.length === 1; waiting.length + ready.length > 0; mayWait = true) {
@@ -161,6 +162,7 @@ async function loadTogether(request: LoadRequest, loads: readonly Load[], renewa
     for (const load of loads) renewals.delete(load)
   }
   const { target, validator } = request.context
+  const unencoded: Promise<Loaded[]>[] = []
   const results = loads.flatMap((load, at): Returned[] => {
     const given = values[at]
     try {
@@ -168,19 +170,59 @@ async function loadTogether(request: LoadRequest, loads: readonly Load[], renewa
         { load, given, value: given === undefined ? given : encode(given, { limits: noLimits, codec: target.codec }) },
       ]
     } catch (error) {
-      fail(request, [load], error, 'loader')
+      unencoded.push(unencodedOf(request, { load, given }, error))
       return []
     }
   })
-  const loaded: Loaded[] = []
+  const loaded = unencoded.length === 0 ? [] : (await Promise.all(unencoded)).flat()
   for (const result of validator === undefined ? results : await validOf(request, validator, results)) {
     try {
       loaded.push(loadedOf(request, result))
     } catch (error) {
-      fail(request, [result.load], error, 'caller')
+      loaded.push(unstorable(request, { load: result.load, result: { type: 'loaded', value: result.value } }, error))
     }
   }
   await release(request, await store(request, loaded))
+}
+
+/** Returns a value that the codec has refused as it is, or fails its load if it does not match the cache's schema. */
+async function unencodedOf(
+  request: LoadRequest,
+  { load, given }: Omit<Returned, 'value'>,
+  reason: unknown,
+): Promise<Loaded[]> {
+  const { validator } = request.context
+  const { timeoutMs } = request.settings.call
+  try {
+    // A batch loader that returns promises has not loaded anything yet.
+    checkAwaited(given)
+    const value = validator === undefined ? given : await validator.outputOfUnstored(load.key, given, { timeoutMs })
+    return [unstorable(request, { load, result: { type: 'unencoded', value, schema: validator?.schema } }, reason)]
+  } catch (error) {
+    fail(request, [load], error, 'loader')
+    return []
+  }
+}
+
+/** Emits the reason why a loaded value cannot be stored. Its callers still get it. */
+function unstorable(
+  { context, settings }: LoadRequest,
+  { load, result }: Pick<Loaded, 'load' | 'result'>,
+  cause: unknown,
+): Loaded {
+  const detail = `the \`ttlMs\` or \`tags\` function failed for ${namesOf([load])}`
+  const error =
+    cause instanceof RingholdError ? cause : new RingholdError('RINGHOLD_LOAD_NOT_STORED', { detail, cause })
+  context.engine.events.emit('error', error)
+  return { load, result, tags: fixedTagsOf(settings), write: undefined }
+}
+
+function fixedTagsOf({ tags }: LoadSettings): Loaded['tags'] {
+  return typeof tags === 'function' ? 'unknown' : packTags(tags)
+}
+
+export function isNull({ value, contentType }: Encoded): boolean {
+  return value === 'null' && contentType === jsonType
 }
 
 /** Returns the results that match the cache's schema or have no value, and fails the loads of the others. */
@@ -188,9 +230,10 @@ async function validOf(request: LoadRequest, validator: Validator, results: read
   const writes = results.flatMap(({ load, value }) => (value === undefined ? [] : { ...value, key: load.key, load }))
   try {
     const verdicts = await validator.verdictsOf(writes, { timeoutMs: request.settings.call.timeoutMs })
-    for (const [at, { load }] of writes.entries()) {
+    for (const [at, write] of writes.entries()) {
       const error = verdicts[at]?.error
-      if (error !== undefined) fail(request, [load], error, 'loader')
+      const isNotFound = isNull(write) && request.settings.missingTtlMs !== undefined
+      if (error !== undefined && !isNotFound) fail(request, [write.load], error, isNull(write) ? 'caller' : 'loader')
     }
   } catch (error) {
     for (const { load } of writes) fail(request, [load], error, 'caller')
@@ -290,27 +333,22 @@ const noLimits = { ...defaultLimits, valueBytesMax: Number.POSITIVE_INFINITY }
 function loadedOf({ context: { engine, target }, settings }: LoadRequest, { load, given, value }: Returned): Loaded {
   const { cache, key } = load.command
   const { condition } = load.lease
-  const isNothing = value === undefined || (value.value === 'null' && value.contentType === jsonType)
+  const isNothing = value === undefined || isNull(value)
+  const result: LoadResult = { type: 'loaded', value }
   const deleteOld: DeleteCommand | undefined =
     load.version === undefined
       ? undefined
       : { type: 'delete', cache, key, condition: { type: 'version', versions: [load.version] } }
-  if (value === undefined && settings.missingTtlMs === undefined) {
-    return {
-      load,
-      value,
-      tags: typeof settings.tags === 'function' ? 'unknown' : packTags(settings.tags),
-      write: deleteOld,
-    }
-  }
+  if (value === undefined && settings.missingTtlMs === undefined)
+    return { load, result, tags: fixedTagsOf(settings), write: deleteOld }
   const tags = packTags(typeof settings.tags === 'function' ? (settings.tags(given, load.key) ?? []) : settings.tags)
   const ownTtlMs = (isNothing ? settings.missingTtlMs : undefined) ?? ttlMsOf(settings, given, load.key)
-  if (ownTtlMs === 0) return { load, value, tags, write: deleteOld }
+  if (ownTtlMs === 0) return { load, result, tags, write: deleteOld }
   try {
     if (value !== undefined) checkSize(value, target.limits)
   } catch (error) {
     engine.events.emit('error', error as RingholdError)
-    return { load, value, tags, write: undefined }
+    return { load, result, tags, write: undefined }
   }
   const freshMs = ownTtlMs ?? target.ttlMs
   const staleMs = isNothing || freshMs === undefined ? 0 : Math.max(settings.staleMs, settings.staleIfErrorMs)
@@ -320,7 +358,7 @@ function loadedOf({ context: { engine, target }, settings }: LoadRequest, { load
   const contentType = keptType(stored.contentType, staleMs)
   return {
     load,
-    value,
+    result,
     tags,
     write: condition && { type: 'set', cache, key, value: stored.value, contentType, ttlMs, tags, condition },
   }
@@ -358,7 +396,7 @@ async function store({ context: { engine }, settings }: LoadRequest, loaded: rea
     },
   )
   const stored = new Set(sent.filter((_, at) => results[at]))
-  for (const { load, value } of loaded) load.flight.end({ type: 'loaded', value })
+  for (const { load, result } of loaded) load.flight.end(result)
   for (const { load } of stored) load.flight.confirm(sentAt)
   const unstored = loaded.filter((each) => !stored.has(each))
   const rejected = unstored.filter(({ write }) => write?.type === 'set').map(({ load }) => load)

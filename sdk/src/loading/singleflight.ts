@@ -19,6 +19,8 @@ import type { Runtime } from '../time/timers.ts'
 /** How a load ended for one caller. 'changed' means that the caller must read the key again. */
 export type LoadResult =
   | { readonly type: 'loaded'; readonly value: Encoded | undefined }
+  /** A value without a stored form, which all callers share. It is the output of `schema`, if there is one. */
+  | { readonly type: 'unencoded'; readonly value: unknown; readonly schema: unknown }
   | LoadFailure
   | { readonly type: 'changed' }
 
@@ -33,9 +35,8 @@ export interface LoadFailure {
     readonly context: { readonly validator: { readonly schema: unknown } | undefined }
   }
   /**
-   * `'loader'`: the loader threw, or returned a value that cannot be encoded or is invalid. `'timeout'`: it exceeded
-   * `loadTimeoutMs`. `'caller'`: the call that started the load was aborted, its `ttlMs` or `tags` function failed, or
-   * its schema timed out.
+   * `'loader'`: the loader threw, or returned an invalid value. `'timeout'`: it exceeded `loadTimeoutMs`. `'caller'`:
+   * the call that started the load was aborted, its schema timed out, or it lacks `missingTtlMs` for a null.
    */
   readonly cause: 'loader' | 'timeout' | 'caller'
 }
@@ -102,7 +103,7 @@ export class Flight {
   end(result: LoadResult): void {
     this.endedAt = Math.min(this.endedAt, nextTime())
     this.#result.resolve(result)
-    if (result.type !== 'loaded') this.confirm(Number.POSITIVE_INFINITY)
+    if (result.type === 'failed' || result.type === 'changed') this.confirm(Number.POSITIVE_INFINITY)
   }
 
   /**

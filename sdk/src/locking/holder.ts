@@ -20,6 +20,7 @@ export class Holder {
   readonly #lock: LockKey
   readonly #id: string
   readonly #job: AbortController
+  readonly #onLoss: () => void
   /** Aborted when the lock is lost or about to be released, which ends the renewals. */
   readonly #ended = new AbortController()
   /** The latest known version of the lock. */
@@ -29,11 +30,12 @@ export class Holder {
   #lastFailure: unknown
   #cancelExpiry = () => {}
 
-  /** Starts renewing the lock. `job` is aborted if the lock is lost. */
-  constructor(lock: LockKey, { id, version, sentMs }: Grant, job: AbortController) {
+  /** Starts renewing the lock. If it is lost, `job` is aborted and `onLoss` is called. */
+  constructor(lock: LockKey, { id, version, sentMs }: Grant, job: AbortController, onLoss: () => void) {
     this.#lock = lock
     this.#id = id
     this.#job = job
+    this.#onLoss = onLoss
     this.#version = version
     this.#confirm(sentMs)
     checkOnRead(job.signal, () => this.#checkExpiry())
@@ -46,6 +48,7 @@ export class Holder {
     this.loss = error
     this.#end()
     this.#job.abort(error)
+    this.#onLoss()
   }
 
   /** Ends the renewals and releases the lock. Afterwards `loss` says whether it was held throughout. It never rejects. */

@@ -4,18 +4,25 @@
  * Every write is conditional, so none can change another holder's lock. A failed condition does not prove that there is
  * another holder, because an earlier write with an unknown outcome may have changed the version. The stored ID decides.
  */
+import { keyIdOf } from '../call/key-order.ts'
 import type { ResultDecoder } from '../call/result-decoder.ts'
 import type { CallSettings } from '../call-options.ts'
+import { formType } from '../codecs/codec.ts'
 import { deleteCommand, getWithTagsCommand, setCommand, type Target } from '../commands.ts'
 import type { Engine } from '../engine.ts'
+import { waitMs } from '../loading/lease.ts'
 import {
   collectionTypeOf,
   type DeleteCommand,
   type GetCommand,
+  type LeaseCommand,
+  lockTurnCondition,
+  lockType,
   RingholdError,
   type Version,
 } from '../protocol/index.ts'
 import { type SetResult, setDecoder } from '../results.ts'
+import { turnDecoder } from '../updating/turn.ts'
 
 /** The parts of the client that locks use. */
 export type LockEngine = Pick<Engine, 'step' | 'locks' | 'wholeCalls' | 'events' | 'isDestroyed'>
@@ -38,6 +45,7 @@ export interface Grant {
 interface StoredLock {
   readonly id: string
   readonly contentType: string
+  readonly ttlMs: number | undefined
   readonly version: Version
 }
 
@@ -48,17 +56,14 @@ const cleanUpEveryMs = 500
 /** The share of the TTL for which a holder trusts a write. The rest allows for clock drift, and lets the job stop. */
 const trustedShare = 0.9
 const idBytes = 36
-/**
- * The start of the content types of collections and rate limiters. Any other value counts as a lock, because other code
- * may take the same lock with a value of its own choice.
- */
+/** The start of the content types of collections and rate limiters. */
 const dataTypePrefix = 'application/vnd.ringhold.'
 
 const lockDecoder: ResultDecoder<GetCommand, StoredLock | undefined> = {
   read: (outcome) => {
     if (outcome.type !== 'hit') return undefined
-    const { value, contentType, version } = outcome
-    return { id: Buffer.from(value.subarray(0, idBytes)).toString(), contentType, version }
+    const { value, contentType, ttlMs, version } = outcome
+    return { id: Buffer.from(value.subarray(0, idBytes)).toString(), contentType, ttlMs, version }
   },
   whenUnreachable: undefined,
 }
@@ -71,6 +76,7 @@ const removalDecoder: ResultDecoder<DeleteCommand, boolean> = {
 export class LockKey {
   readonly engine: LockEngine
   readonly settings: LockSettings
+  readonly keyId: string
   /** The lock's name in error messages. */
   readonly name: string
   /** How long after sending a confirmed write its holder may rely on the lock. */
@@ -82,6 +88,7 @@ export class LockKey {
   /** Throws RINGHOLD_BAD_KEY. */
   constructor(engine: LockEngine, target: Target, key: string, settings: LockSettings) {
     this.#get = getWithTagsCommand(target, key)
+    this.keyId = keyIdOf(this.#get)
     this.engine = engine
     this.settings = settings
     this.name = `the lock ${JSON.stringify(key.slice(0, 80))}`
@@ -92,7 +99,8 @@ export class LockKey {
 
   /**
    * Takes the lock if it is free. Otherwise it returns the ID of the holder, or an empty string if that has changed in
-   * every round. If it rejects, it leaves no lock behind, as far as the fleet can be reached.
+   * every round or the lock is kept for a waiter. If it rejects, it leaves no lock behind, as far as the fleet can be
+   * reached.
    */
   async acquire(signal: AbortSignal): Promise<Grant | string> {
     const { clock, abandoned } = this.engine.locks
@@ -111,7 +119,8 @@ export class LockKey {
           await this.release(id, result.version)
           continue
         }
-        const stored = await this.read(signal)
+        if (result.version === undefined) return ''
+        const stored = await this.read(signal, false)
         if (stored === undefined) continue
         this.#checkType(stored)
         // The key has this attempt's own ID if a node has executed the write twice.
@@ -134,21 +143,50 @@ export class LockKey {
     })
   }
 
-  #checkType({ contentType }: StoredLock): void {
-    if (!contentType.startsWith(dataTypePrefix)) return
+  /**
+   * Throws if the key holds data. Other code may take the same lock with a value of its own choice, so text and any
+   * plain value with a TTL count as a holder.
+   */
+  #checkType({ contentType, ttlMs }: StoredLock): void {
+    const isText = /^text\//i.test(contentType) || contentType === formType
+    if (isText || (ttlMs !== undefined && !contentType.startsWith(dataTypePrefix))) return
     const found = collectionTypeOf(contentType)?.noun ?? `value of the type ${contentType}`
     throw new RingholdError('RINGHOLD_NOT_A_LOCK', { detail: `the key of ${this.name} holds a ${found}` })
+  }
+
+  /** Waits briefly for a turn, and returns whether to try the lock now. A node without turns always allows that. */
+  async requestTurn(place: number, leftMs: number, signal: AbortSignal): Promise<boolean> {
+    const ms = Math.ceil(Math.min(waitMs, this.settings.timeoutMs / 4, Math.max(0, leftMs)))
+    const request = { ...this.#turnRelease(place), ttlMs: 1, waitMs: ms }
+    try {
+      return (await this.engine.step(request, this.#call(signal, false), turnDecoder)) !== 'held'
+    } catch (error) {
+      if (error instanceof RingholdError && error.code === 'RINGHOLD_UNSUPPORTED') return true
+      throw error
+    }
+  }
+
+  /** Gives up a place at the coordinator in the background. If that fails, the place expires. */
+  giveUpTurn(place: number): void {
+    const send = async () => this.engine.step(this.#turnRelease(place), this.#call(undefined, false), turnDecoder)
+    send().catch(() => {})
+  }
+
+  #turnRelease(lease: number): LeaseCommand {
+    const { cache, key } = this.#get
+    return { type: 'lease', cache, key, lease, condition: lockTurnCondition, waitMs: 0 }
   }
 
   /** Stores the ID with a full TTL if the key has this version, or has no value if `ifVersion` is undefined. */
   write(id: string, ifVersion: Version | undefined, signal: AbortSignal): Promise<SetResult> {
     const { ttlMs, minCopies } = this.settings
-    const options = { ttlMs, minCopies, ifVersion, ifAbsent: ifVersion === undefined }
-    return this.engine.step(setCommand(this.#target, this.#key, id, options), this.#call(signal), setDecoder)
+    const isRenewal = ifVersion !== undefined
+    const options = { ttlMs, minCopies, ifVersion, ifAbsent: !isRenewal, contentType: lockType }
+    return this.engine.step(setCommand(this.#target, this.#key, id, options), this.#call(signal, isRenewal), setDecoder)
   }
 
-  read(signal?: AbortSignal): Promise<StoredLock | undefined> {
-    return this.engine.step(this.#get, this.#call(signal), lockDecoder)
+  read(signal?: AbortSignal, isUrgent = true): Promise<StoredLock | undefined> {
+    return this.engine.step(this.#get, this.#call(signal, isUrgent), lockDecoder)
   }
 
   /**
@@ -204,7 +242,7 @@ export class LockKey {
     return this.engine.step(deleteCommand(this.#target, this.#key, { ifVersion }), this.#call(signal), removalDecoder)
   }
 
-  #call(signal: AbortSignal | undefined): CallSettings {
-    return { timeoutMs: this.settings.timeoutMs, signal, failOpen: false }
+  #call(signal: AbortSignal | undefined, isUrgent = true): CallSettings {
+    return { timeoutMs: this.settings.timeoutMs, signal, failOpen: false, isUrgent }
   }
 }

@@ -2,6 +2,7 @@
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import type { Runtime } from '../time/timers.ts'
+import { LockQueue } from './lock-queue.ts'
 
 /**
  * The time of locks. Unlike the deadlines of calls, it counts a stall of this process in full, because the lock's TTL
@@ -34,9 +35,17 @@ export class Locks {
   readonly abandoned = new Set<string>()
   /** One listener for each unfinished call. It is called when the client starts closing, and when it is destroyed. */
   readonly closeListeners = new Set<(error: RingholdError) => void>()
+  /** The queue of each key that has an unfinished call. */
+  readonly queues = new Map<string, LockQueue>()
 
   constructor(clock: Clock) {
     this.clock = clock
+  }
+
+  queueOf(keyId: string): LockQueue {
+    const queue = this.queues.get(keyId) ?? new LockQueue(() => this.queues.delete(keyId))
+    this.queues.set(keyId, queue)
+    return queue
   }
 
   notifyClose(): void {

@@ -1,15 +1,15 @@
 /**
- * Implements `withLock`. This file validates the options, waits for the lock, runs the job, and decides what the caller
- * gets. lock-key.ts has the commands, and holder.ts renews the lock.
+ * Implements `withLock`. This file validates the options, runs the job, and decides what the caller gets.
+ * lock-wait.ts waits for the lock, lock-key.ts has the commands, and holder.ts renews the lock.
  */
-import { callSites } from '../call/deadlocks.ts'
 import { type CallOptions, type CallSettings, checkNames, checkTimeoutMs, givenSettings } from '../call-options.ts'
-import type { Target } from '../commands.ts'
+import { minCopiesOf, type Target } from '../commands.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import { checkTtlMs, RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Holder } from './holder.ts'
-import { type Grant, type LockEngine, LockKey } from './lock-key.ts'
+import { type LockEngine, LockKey } from './lock-key.ts'
+import { LockWait } from './lock-wait.ts'
 
 /**
  * The options of `withLock`. `timeoutMs` limits each command on the lock, and not the job. `signal` ends the wait for
@@ -23,7 +23,7 @@ export interface LockOptions extends Omit<CallOptions, 'failOpen'> {
   readonly ttlMs?: number | undefined
   /**
    * How many milliseconds to keep trying while the lock is taken or the fleet fails, at most one day. Waiting callers
-   * poll, and are not served in order. Default: 0.
+   * of one client are served in order, and clients take turns. Default: 0.
    */
   readonly waitMs?: number | undefined
   /**
@@ -49,9 +49,6 @@ export type LockResult<T> = { readonly acquired: true; readonly value: T } | { r
 
 const lockNames = new Set(['ttlMs', 'waitMs', 'minCopies', 'timeoutMs', 'signal'])
 const defaultTtlMs = 30_000
-/** The interval at which a waiting caller polls. It doubles up to the maximum, and has jitter. */
-const firstPollMs = 10
-const pollMsMax = 250
 
 /** Runs a job under a lock, unless another caller holds the lock for all of `waitMs`. */
 export async function withLock<T>(
@@ -63,7 +60,8 @@ export async function withLock<T>(
   if (typeof job !== 'function') throw badOption('`withLock` requires a function to run while it holds the lock')
   checkNames(options, lockNames, 'withLock')
   const { timeoutMs, signal } = givenSettings(options, context.settings)
-  const { ttlMs = defaultTtlMs, waitMs = 0, minCopies } = options
+  const { ttlMs = defaultTtlMs, waitMs = 0 } = options
+  const minCopies = minCopiesOf(options)
   checkTtlMs(ttlMs, Date.now)
   checkTimeoutMs(ttlMs, 'ttlMs')
   if (waitMs !== 0) checkTimeoutMs(waitMs, 'waitMs')
@@ -81,14 +79,15 @@ export async function withLock<T>(
   }
   if (signal !== undefined) onAbort(signal, onCallerAbort)
   engine.locks.closeListeners.add(onClose)
+  const wait = new LockWait(lock, waitMs, abort.signal)
   try {
-    const grant = await waitFor(lock, waitMs, abort.signal)
+    const grant = await wait.take()
     if (grant === undefined) return { acquired: false }
     if (abort.signal.aborted) {
       lock.abandon(grant.id)
       throw abort.signal.reason
     }
-    holder = new Holder(lock, grant, abort)
+    holder = new Holder(lock, grant, abort, () => wait.leave())
     const [outcome] = await Promise.allSettled([
       runAs(engine, grant.id, () => job({ signal: abort.signal, fence: grant.version })),
     ])
@@ -100,38 +99,9 @@ export async function withLock<T>(
     if (wasAborted) throw abort.signal.reason
     return { acquired: true, value: outcome.value }
   } finally {
+    wait.leave()
     if (signal !== undefined) offAbort(signal, onCallerAbort)
     engine.locks.closeListeners.delete(onClose)
-  }
-}
-
-/** Tries to take the lock until `waitMs` has passed. The last attempt decides between undefined and an error. */
-async function waitFor(lock: LockKey, waitMs: number, signal: AbortSignal): Promise<Grant | undefined> {
-  const { locks } = lock.engine
-  const endMs = locks.clock.now() + waitMs
-  for (let pollMs = firstPollMs; ; pollMs = Math.min(pollMsMax, 2 * pollMs)) {
-    try {
-      const result = await lock.acquire(signal)
-      if (typeof result !== 'string') return result
-      if (locks.running.has(result) && callSites().some((site) => site.getFunctionName() === result)) {
-        const detail = `${lock.name} is held by the job that is waiting for it`
-        throw new RingholdError('RINGHOLD_DEADLOCK', {
-          detail,
-          advice: 'Locks are not reentrant, so do not nest them.',
-        })
-      }
-      if (locks.clock.now() >= endMs) return undefined
-    } catch (error) {
-      if (signal.aborted || !(error instanceof RingholdError)) throw error
-      const hasTooFewCopies = error.code === 'RINGHOLD_TOO_FEW_COPIES'
-      if (!hasTooFewCopies && (!error.retryable || locks.clock.now() >= endMs)) throw error
-      if (locks.clock.now() >= endMs) {
-        const advice = 'The job did not run. Wait until more nodes are up, or require fewer copies.'
-        throw new RingholdError(error.code, { ...error.facts, advice, executed: 'no' })
-      }
-    }
-    const pauseMs = Math.min(endMs - locks.clock.now(), (pollMs * (1 + locks.clock.random())) / 2)
-    await locks.sleep(pauseMs, { signal, keepsAlive: true })
   }
 }
 

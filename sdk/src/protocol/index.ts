@@ -145,6 +145,7 @@ export {
   timestampMarginMs,
   ttlMsMax,
 } from './limits.ts'
+export { isLockTurn, lockTurnCondition, lockType } from './lock.ts'
 export { digestChars, longKeyBytesMax, shortenedStartOf } from './long-key.ts'
 export { Names } from './names.ts'
 export {

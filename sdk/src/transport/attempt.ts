@@ -29,6 +29,8 @@ import type { TlsOptions } from './upgrade.ts'
 
 /** A command together with the state that a transport keeps for it. */
 export interface Attempt {
+  /** Whether the attempt goes ahead of those that wait to be sent. */
+  readonly isUrgent?: boolean
   readonly command: Command<string | Uint8Array>
   /** Whether a node that is not the coordinator should respond with 421 instead of forwarding the command. */
   readonly isDirect: boolean

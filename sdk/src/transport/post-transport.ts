@@ -91,7 +91,8 @@ export class PostTransport implements Transport {
 
   submit(attempt: Attempt): void {
     if (this.#queue.length >= this.#sweepAt) this.#sweep()
-    this.#queue.push(attempt)
+    if (attempt.isUrgent) this.#queue.unshift(attempt)
+    else this.#queue.push(attempt)
     this.#flushSoon()
   }
 

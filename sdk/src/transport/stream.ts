@@ -194,7 +194,7 @@ export class Stream {
       return
     }
     if (this.#queue.length >= this.#sweepAt) this.#sweep()
-    const queued = this.#queue.push(attempt)
+    const queued = attempt.isUrgent ? this.#queue.unshift(attempt) : this.#queue.push(attempt)
     if (queued % flushMin === 0 && this.#isWorthWriting(queued)) this.#flush()
     else if (!this.#isScheduled) {
       this.#isScheduled = true

@@ -8,7 +8,7 @@ import { capabilities, type GetCommand, type LeaseCommand, type OutcomeOf, turnV
 /** The longest delay before asking again, if the node does not let a request wait, as over POST. */
 const pollMsMax = 20
 
-const replyDecoder: ResultDecoder<LeaseCommand, OutcomeOf<LeaseCommand>['type']> = {
+export const turnDecoder: ResultDecoder<LeaseCommand, OutcomeOf<LeaseCommand>['type']> = {
   read: ({ type }) => type,
   whenUnreachable: 'held',
 }
@@ -38,7 +38,7 @@ export class Turn {
     const request = { ...this.#release, ttlMs: 1, waitMs: Math.ceil(Math.min(waitMs, call.timeoutMs / 4)) }
     for (let polls = 0; ; polls++) {
       const sentMs = runtime.now()
-      const reply = await this.#engine.step(request, call, replyDecoder)
+      const reply = await this.#engine.step(request, call, turnDecoder)
       if (reply === 'condition-failed') this.isSupported = false
       if (reply !== 'accepted' && reply !== 'held') return false
       onHeld()

@@ -30,6 +30,9 @@ export interface ValidatedCache<Value, Input = Value>
 /** What a call returns if its loader returns `Loaded`. A loader that finds nothing may return undefined. */
 type LoadResult<Value, Loaded> = undefined extends Loaded ? Value | undefined : Value
 
+/** The options with which a loader may return null for "not found". */
+type CachesMisses = { readonly missingTtlMs: number }
+
 /** The methods whose types follow from the schema. They have no type argument that could override it. */
 interface ValidatedMethods<Value, Input> {
   /** Returns the value of a key, or undefined if it is missing or invalid. */
@@ -65,15 +68,29 @@ interface ValidatedMethods<Value, Input> {
     load: (context: LoadContext) => Loaded | Promise<Loaded>,
     options?: LoadOptions<NoInference<Loaded>>,
   ): Promise<LoadResult<Value, Loaded>>
+  getOrSet<Loaded extends Input | null | undefined>(
+    key: string,
+    load: (context: LoadContext) => Loaded | Promise<Loaded>,
+    options: LoadOptions<NoInference<Loaded>> & CachesMisses,
+  ): Promise<LoadResult<Value | null, Loaded>>
   /** Works like `getOrSet` for many keys, and returns the values in the order of the keys. */
   getOrSetMany<Loaded extends Input | undefined = Input>(
     keys: Iterable<string>,
     loadMissing: (keys: string[], context: LoadContext) => LoadedValues<Loaded> | Promise<LoadedValues<Loaded>>,
     options?: LoadOptions<NoInference<Loaded>, [key: string]>,
   ): Promise<LoadResult<Value, Loaded>[]>
+  getOrSetMany<Loaded extends Input | null | undefined>(
+    keys: Iterable<string>,
+    loadMissing: (keys: string[], context: LoadContext) => LoadedValues<Loaded> | Promise<LoadedValues<Loaded>>,
+    options: LoadOptions<NoInference<Loaded>, [key: string]> & CachesMisses,
+  ): Promise<LoadResult<Value | null, Loaded>[]>
   /** Returns a function that caches the results of `load` with `getOrSet`. */
   wrap<Args extends unknown[], Loaded extends Input | undefined = Input>(
     load: (...args: Args) => Loaded | Promise<Loaded>,
     options: WrapOptions<Args, NoInference<Loaded>>,
   ): (...args: Args) => Promise<LoadResult<Value, Loaded>>
+  wrap<Args extends unknown[], Loaded extends Input | null | undefined>(
+    load: (...args: Args) => Loaded | Promise<Loaded>,
+    options: WrapOptions<Args, NoInference<Loaded>> & CachesMisses,
+  ): (...args: Args) => Promise<LoadResult<Value | null, Loaded>>
 }

@@ -49,14 +49,17 @@ export class Validator {
     this.#timeoutMs = cache.timeoutMs
   }
 
-  /** Returns the outputs for values that were read. An invalid value becomes undefined, and is emitted as `error`. */
+  /**
+   * Returns the outputs for values that were read. An invalid value becomes undefined, and is emitted as `error` unless
+   * it is null, with which a loader says "not found".
+   */
   async outputsOf(keys: readonly string[], values: readonly unknown[], call: CallOptions): Promise<unknown[]> {
     const pending = values.map((value, at) =>
       value === undefined ? { output: undefined } : this.#judge(keys[at] as string, () => value, 'read'),
     )
-    return (await this.#all(pending, call)).map((verdict) => {
+    return (await this.#all(pending, call)).map((verdict, at) => {
       if (verdict.error === undefined) return verdict.output
-      this.#engine.events.report(verdict.error)
+      if (values[at] !== null) this.#engine.events.report(verdict.error)
       return undefined
     })
   }

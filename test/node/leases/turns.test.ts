@@ -73,3 +73,21 @@ test('beyond the limit of places, a client goes on without a turn', async (t) =>
   for (let id = 1; id <= placesMax + 1; id++) ask(id)
   t.strictSame([told(), turns.size], [['1 free', `${placesMax + 1} free`], placesMax])
 })
+
+test('a released lock is kept for its first waiter, but not after a waiter has missed its turn', async (t) => {
+  const turns = new Turns()
+  const results: string[] = []
+  for (const id of [1, 2])
+    turns.request(7, { id, client: id, token: 0, waitMs: 500, now: 0, isLocked: true }, (result) =>
+      results.push(`${id} ${result}`),
+    )
+  const refused = () => [1, 2, 3].filter((client) => turns.isReservedAgainst(7, client))
+  turns.lockChanged(7, true)
+  t.strictSame(results, [], 'a renewal wakes no waiter')
+  turns.lockChanged(7, false)
+  t.strictSame([results, refused()], [['1 given'], [2, 3]])
+  turns.tick(turnMsMax)
+  t.strictSame([results, refused()], [['1 given', '2 given'], []])
+  turns.lockChanged(7, true)
+  t.equal(turns.size, 0)
+})

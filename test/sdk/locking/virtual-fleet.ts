@@ -115,6 +115,8 @@ export class VirtualFleet implements Clock {
   #execute(command: Command, copies: number): Outcome {
     const entry = this.#live
     const condition = conditionOf(command)
+    // Like a node without turns, the model makes waiters poll. sim/sdk/locks.test.ts has the turns.
+    if (command.type === 'lease') return { type: 'condition-failed', version: entry?.version }
     if (command.type === 'get') {
       if (entry === undefined) return { type: 'miss' }
       const { value, version } = entry

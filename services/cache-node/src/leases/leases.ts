@@ -15,9 +15,10 @@
  * change of coordinator costs one extra load. Keys are identified by a 32-bit hash; on a collision, one key waits for
  * the other or is loaded again.
  *
- * The turns of `update` (turns.ts) are requested with the same command, and end on the same events.
+ * The turns of `update` and `withLock` (turns.ts) are requested with the same command, and end on the same events.
  */
 
+import { type Condition, isLockTurn, listsTurn, lockType } from '@ringhold/sdk/protocol'
 import { hash32, hash32Bytes } from '@ringhold/sdk/ring'
 import { loadKeyBytesMax } from '../memory/sizes.ts'
 import { tagHashes } from '../store/tag-log.ts'
@@ -28,6 +29,13 @@ export interface LeasedKey {
   readonly token: number
   readonly cache: string
   readonly key: Uint8Array
+}
+
+/** The fields of a lease command or a write that decide about its turn. */
+interface TurnCommand extends LeasedKey {
+  readonly condition?: Condition | undefined
+  readonly contentType?: string | undefined
+  readonly client?: number
 }
 
 /**
@@ -146,13 +154,15 @@ export class Leases {
   readonly #invalidated: InvalidatedTags
   readonly #turns = new Turns()
   readonly #limits: LeasesLimits
+  readonly #hasValue: (location: LeasedKey) => boolean
   #leases = 0
   #keyBytes = 0
   #waiting = 0
   /** The earliest time at which a lease or a load record can expire, or a waiter can time out. */
   #dueAt = Number.POSITIVE_INFINITY
 
-  constructor(limits: Partial<LeasesLimits> = {}) {
+  constructor(limits: Partial<LeasesLimits> = {}, hasValue: (location: LeasedKey) => boolean = () => false) {
+    this.#hasValue = hasValue
     this.#limits = { ...defaultLimits, ...limits }
     this.#invalidated = new InvalidatedTags(this.#limits.invalidatedTagsMax)
   }
@@ -162,23 +172,29 @@ export class Leases {
     return this.#leases + this.#turns.size
   }
 
-  /** Requests a turn to update a key. It returns its result as `request` does. */
+  /** Requests a turn to update or lock a key. It returns its result as `request` does. */
   requestTurn(
-    location: LeasedKey,
+    command: TurnCommand,
     { lease: id, waitMs, now }: Omit<LeaseRequest, 'ttlMs'>,
     onResult: (result: TurnResult) => void,
   ): TurnResult | undefined {
-    const request = { id, token: location.token, waitMs: Math.min(waitMs, waitMsMax), now }
-    return this.#turns.request(hashOf(location), request, onResult)
+    const { token, client = 0, condition } = command
+    const isLocked = isLockTurn(condition) && this.#hasValue(command)
+    const request = { id, token, waitMs: Math.min(waitMs, waitMsMax), now, client, isLocked }
+    return this.#turns.request(turnHashOf(command), request, onResult)
   }
 
-  releaseTurn(location: LeasedKey, lease: number, now: number): void {
-    this.#turns.release(hashOf(location), lease, now)
+  releaseTurn(command: TurnCommand, lease: number, now: number): void {
+    this.#turns.release(turnHashOf(command), lease, now)
   }
 
-  /** Returns whether clients are taking turns to update a key. */
-  isTurnTaken(location: LeasedKey): boolean {
-    return this.#turns.size > 0 && this.#turns.isTaken(hashOf(location))
+  /** Returns whether a write of `update` or `withLock` must fail, because it is another client's turn. */
+  isOutOfTurn(write: TurnCommand): boolean {
+    if (this.#turns.size === 0) return false
+    const { condition, contentType, client = 0 } = write
+    if (listsTurn(condition)) return this.#turns.isTaken(hashOf(write))
+    const takesLock = condition?.type === 'absent' && contentType === lockType
+    return takesLock && this.#turns.isReservedAgainst(lockHashOf(write), client)
   }
 
   /**
@@ -247,7 +263,11 @@ export class Leases {
    * Passes the key's turn on.
    */
   changed(location: LeasedKey): void {
-    if (this.#turns.size > 0) this.#turns.changed(hashOf(location))
+    if (this.#turns.size > 0) {
+      this.#turns.changed(hashOf(location))
+      const lockHash = lockHashOf(location)
+      if (this.#turns.isTaken(lockHash)) this.#turns.lockChanged(lockHash, this.#hasValue(location))
+    }
     if (this.#keys.size === 0) return
     const loads = this.#keys.get(hashOf(location))
     if (loads !== undefined) for (const record of [...loads.records.values()]) this.#drop(record, 'changed')
@@ -411,6 +431,15 @@ function textOf(bytes: Uint8Array): string {
 
 function hashOf({ cache, key }: LeasedKey): number {
   return hash32Bytes(key, hash32(cache, 0))
+}
+
+/** The waiters for a lock have a queue of their own, so that they never hold up an update. */
+function lockHashOf(location: LeasedKey): number {
+  return hashOf(location) + 2 ** 32
+}
+
+function turnHashOf(command: TurnCommand): number {
+  return isLockTurn(command.condition) ? lockHashOf(command) : hashOf(command)
 }
 
 /** The tags that were invalidated in one cache while keys in it were being loaded. */

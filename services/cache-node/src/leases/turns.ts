@@ -8,6 +8,9 @@
  *
  * A request waits only briefly, and over POST not at all. Its client keeps its place for another `turnMsMax`, so that it
  * can ask again. Like leases, turns are not replicated, and keys with the same 32-bit hash share a queue.
+ *
+ * The waiters for a lock take turns in the same way, but no turn begins while the key has a value. A release therefore
+ * wakes the first waiter, whose write of the lock ends its turn. An expiry is noticed at the next request.
  */
 
 /**
@@ -23,10 +26,15 @@ export interface TurnRequest {
   readonly token: number
   readonly waitMs: number
   readonly now: number
+  /** The ID of the client, or 0 if it is unknown. */
+  readonly client?: number
+  /** Whether the request is for a lock that has a holder. */
+  readonly isLocked?: boolean
 }
 
 interface Place {
   readonly id: number
+  readonly client: number
   /** When the request stops waiting or, if none waits, when the place or the turn is lost. */
   until: number
   /** Whether the client has been told that it has the turn. */
@@ -39,6 +47,9 @@ interface Queue {
   readonly token: number
   /** The places by ID, in order of arrival. The turn belongs to the first. */
   readonly places: Map<number, Place>
+  isLocked: boolean
+  /** Whether a client has missed its turn since the lock last had a holder. */
+  hasLapsed: boolean
 }
 
 /** The duration of a turn, and how long a client keeps its place between two requests. */
@@ -60,16 +71,33 @@ export class Turns {
     return this.#queues.has(hash)
   }
 
+  /**
+   * Returns whether a free lock is kept for another client. After a missed turn it is not, because clients that are
+   * slower than `turnMsMax` would refuse each other forever.
+   */
+  isReservedAgainst(hash: number, client: number): boolean {
+    const queue = this.#queues.get(hash)
+    const next = queue === undefined || queue.hasLapsed ? 0 : (firstOf(queue) as Place).client
+    return next !== 0 && client !== 0 && next !== client
+  }
+
   /** Requests a turn. Returns the result if it is known at once; otherwise returns undefined and calls `onResult` once. */
   request(hash: number, request: TurnRequest, onResult: (result: TurnResult) => void): TurnResult | undefined {
-    const { id, token, waitMs, now } = request
+    const { id, token, waitMs, now, client = 0, isLocked = false } = request
     this.#now = now
-    const queue = this.#queues.get(hash) ?? { hash, token, places: new Map<number, Place>() }
+    const queue = this.#queues.get(hash) ?? {
+      hash,
+      token,
+      places: new Map<number, Place>(),
+      isLocked,
+      hasLapsed: false,
+    }
+    queue.isLocked = isLocked
     const isFree = queue.places.size === 0
     let place = queue.places.get(id)
     if (place === undefined) {
       if (this.size >= placesMax) return 'free'
-      place = { id, until: now, hasTurn: false, onResult: undefined }
+      place = { id, client, until: now, hasTurn: false, onResult: undefined }
       this.size++
       this.#queues.set(hash, queue)
       queue.places.set(id, place)
@@ -77,11 +105,12 @@ export class Turns {
     if (place.hasTurn) return 'given'
     // A retry replaces the request that is still waiting.
     this.#answer(place, 'taken')
-    if (place === firstOf(queue)) {
+    if (place === firstOf(queue) && !isLocked) {
       place.hasTurn = true
       this.#keep(place, turnMsMax)
       return isFree ? 'free' : 'given'
     }
+    this.#grant(queue)
     this.#keep(place, waitMs > 0 ? waitMs : turnMsMax)
     if (waitMs <= 0) return 'taken'
     place.onResult = onResult
@@ -105,6 +134,16 @@ export class Turns {
     if (first?.hasTurn) this.release(hash, first.id, this.#now)
   }
 
+  /** Handles a write of a key that has waiters for its lock: a new holder ends the turn, and a release begins one. */
+  lockChanged(hash: number, isLocked: boolean): void {
+    const queue = this.#queues.get(hash) as Queue
+    queue.isLocked = isLocked
+    if (isLocked) {
+      queue.hasLapsed = false
+      this.changed(hash)
+    } else this.#grant(queue)
+  }
+
   /** Drops the queues of keys that this node no longer coordinates. */
   retainTokens(isOurs: (token: number) => boolean): void {
     for (const queue of this.#queues.values()) {
@@ -120,8 +159,10 @@ export class Turns {
     for (const queue of this.#queues.values()) {
       for (const place of queue.places.values()) {
         if (place.until > now) this.#dueAt = Math.min(this.#dueAt, place.until)
-        else if (place.onResult === undefined) this.#remove(queue, place)
-        else {
+        else if (place.onResult === undefined) {
+          queue.hasLapsed ||= !queue.isLocked
+          this.#remove(queue, place)
+        } else {
           this.#keep(place, turnMsMax)
           this.#answer(place, 'taken')
         }
@@ -133,7 +174,7 @@ export class Turns {
   /** Gives the turn to the first client if its request is waiting. Otherwise that client gets it when it asks again. */
   #grant(queue: Queue): void {
     const first = firstOf(queue)
-    if (first?.onResult === undefined) return
+    if (first?.onResult === undefined || queue.isLocked) return
     first.hasTurn = true
     this.#keep(first, turnMsMax)
     this.#answer(first, 'given')

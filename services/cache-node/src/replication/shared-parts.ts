@@ -42,7 +42,7 @@ export function sharedParts(options: ReplicationContextOptions): SharedParts {
     retained,
     dedup: new DedupTable(options.settings, retained),
     openRounds: new OpenRounds(),
-    leases: new Leases(),
+    leases: new Leases({}, (location) => context.currentVersion(location) !== undefined),
     watches: new Watches(options.seed),
   }
 }

@@ -114,7 +114,7 @@ export class Contender implements Clock {
     signal?.throwIfAborted()
     const { name, bytes, token } = this.key
     const sent = { ...command, key: bytes, ...(command.type === 'set' && { value: Buffer.from(command.value) }) }
-    const isWrite = command.type !== 'get'
+    const isWrite = command.type !== 'get' && command.type !== 'lease'
     if (isWrite) this.#writes.began(token)
     this.pending++
     return new Promise((resolve, reject) => {

@@ -13,7 +13,6 @@ import {
   assert,
   cachesMax,
   keepsExpiry,
-  listsTurn,
   type Outcome,
   RingholdError,
   type Version,
@@ -302,8 +301,8 @@ export class Writes {
     const { now } = this.#context
     const hasLease =
       condition?.type === 'lease' && this.#options.leases.isValid(command, condition.versions[0], now, tags)
-    // An update that has not asked for a turn must not spoil that of another client.
-    const isOutOfTurn = listsTurn(condition) && this.#options.leases.isTurnTaken(command)
+    // An update or a lock that has not asked for a turn must not spoil that of another client.
+    const isOutOfTurn = this.#options.leases.isOutOfTurn(command)
     if (condition === undefined || hasLease || (conditionHolds(condition, present) && !isOutOfTurn)) return undefined
     return { type: 'condition-failed', version: present }
   }

@@ -1,0 +1,103 @@
+/** Tests what the loading methods return if the cache cannot store a result, or cannot use what the key holds. */
+import { type Test, test } from 'tap'
+import { msgpack } from '#sdk/adapters/msgpack.js'
+import { type LoadOptions, Ringhold, type StandardSchema } from '#sdk/index.js'
+import { patienceMs } from '#support/until.js'
+import { sharedFleet } from './in-process-fleet.ts'
+
+async function stage(t: Test) {
+  const nodes = (await sharedFleet(3)).map(({ clientUrl }) => clientUrl)
+  const client = await Ringhold.connect({ nodes, connectTimeoutMs: patienceMs, timeoutMs: patienceMs })
+  const errors: string[] = []
+  client.on('error', ({ code }) => errors.push(code))
+  t.teardown(() => client.destroy())
+  return { client, errors }
+}
+
+type Row = { id: number | bigint }
+const validate = (value: unknown) => ((value as Row)?.id ? { value: value as Row } : { issues: [{ message: 'no ID' }] })
+const schema: StandardSchema<Row, Row> = { '~standard': { version: 1, validate } }
+const badValue = { code: 'RINGHOLD_BAD_VALUE' }
+const ttlMs = 10 * patienceMs
+
+test('a result that cannot be stored is returned to all its callers, with one event', async (t) => {
+  const { client, errors } = await stage(t)
+  const validated = client.cache('default', { schema })
+  const rows: [Row, LoadOptions, string][] = [
+    [{ id: 1 }, { tags: () => Array.from({ length: 129 }, (_, at) => `row:${at}`) }, 'RINGHOLD_BAD_OPTION'],
+    [{ id: 1 }, { tags: () => JSON.parse('') }, 'RINGHOLD_LOAD_NOT_STORED'],
+    [{ id: 1 }, { ttlMs: () => Number.NaN }, 'RINGHOLD_BAD_TTL'],
+    [{ id: 1 }, { ttlMs: () => '5' as never }, 'RINGHOLD_BAD_TTL'],
+    [{ id: 1 }, { ttlMs: () => Date.now() }, 'RINGHOLD_BAD_TTL'],
+    [{ id: 1n }, {}, 'RINGHOLD_BAD_VALUE'],
+  ]
+  for (const [row, options, code] of rows) {
+    t.strictSame(await Promise.all([1, 2].map(() => client.getOrSet('row', () => row, options))), [row, row])
+    t.strictSame(await validated.getOrSetMany(['other'], () => [row], options), [row])
+    t.strictSame(
+      [await client.getMany(['row', 'other']), errors.splice(0)],
+      [
+        [undefined, undefined],
+        [code, code],
+      ],
+    )
+  }
+  await t.rejects(
+    validated.getOrSet('row', () => ({ id: 0n })),
+    badValue,
+    'the schema still applies',
+  )
+  await t.rejects(
+    client.getOrSetMany(['row'], () => [Promise.resolve(1)]),
+    badValue,
+    'a promise is no result',
+  )
+})
+
+test('with missingTtlMs, null means "not found" under a schema', async (t) => {
+  const { client, errors } = await stage(t)
+  const rows = client.cache('default', { schema, nearCache: {} })
+  await t.rejects(
+    rows.getOrSet('7', () => null as never),
+    badValue,
+  )
+  t.equal(await rows.getOrSet('7', () => null, { missingTtlMs: ttlMs }), null)
+  const load = (keys: string[]) => keys.map((key) => ({ id: Number(key) }))
+  t.strictSame(await rows.getOrSetMany(['7', '8'], load, { missingTtlMs: ttlMs }), [null, { id: 8 }])
+  t.strictSame([await rows.get('7'), errors], [undefined, []])
+})
+
+test('an entry of the msgpack codec is loaded again without that codec, and other types give bytes', async (t) => {
+  const { client } = await stage(t)
+  const packed = client.cache('default', { codec: msgpack })
+  await packed.getOrSet('row', () => ({ id: 1 }), { ttlMs, staleMs: ttlMs })
+  t.strictSame(await client.getOrSet('row', () => ({ id: 2 })), { id: 2 })
+  t.strictSame(await packed.getOrSet('row', () => ({ id: 3 })), { id: 2 })
+  const shared = await Promise.all([packed, client].map((cache) => cache.getOrSet('shared', () => ({ id: 4 }))))
+  t.strictSame(shared, [{ id: 4 }, { id: 4 }])
+  await client.set('image', Uint8Array.of(1), { contentType: 'image/png' })
+  t.strictSame(await client.getOrSet('image', () => 0), Uint8Array.of(1))
+})
+
+test('a lock is not returned as data, and no load overwrites it', async (t) => {
+  const { client, errors } = await stage(t)
+  const job = async () => [
+    await client.getOrSet('row', () => ({ id: 1 })),
+    await client.getOrSet('row', () => undefined),
+    await client.cache('default', { schema, nearCache: {} }).getOrSetMany(['row'], () => [{ id: 2 }]),
+    await client.get('row'),
+    await client.has('row'),
+  ]
+  const value = [{ id: 1 }, undefined, [{ id: 2 }], undefined, true]
+  t.strictSame(await client.withLock('row', job, { ttlMs }), { acquired: true, value })
+  t.equal(errors[0], 'RINGHOLD_LOAD_NOT_STORED')
+})
+
+test('wrap passes on `this`', async (t) => {
+  const { client } = await stage(t)
+  function nameOf(this: { table: string }, id: number): string {
+    return `${this.table}:${id}`
+  }
+  const users = { table: 'users', find: client.wrap(nameOf, { key: nameOf }) }
+  t.strictSame([await users.find(7), await client.get('users:7')], ['users:7', 'users:7'])
+})
