@@ -19,7 +19,12 @@ export abstract class HitSink extends ReadTarget {
   abstract override onFound(): void
 }
 
+/** `now + ttlMs - now` can exceed `ttlMs` by a rounding error, which is below this for TTLs of up to 1,000 years. */
+const roundingErrorMs = 0.01
+
 /** Returns the remaining TTL in milliseconds, rounded up so that a readable value never reports 0. */
 export function ttlMsLeft(expiresAt: number | undefined, now: number): number | undefined {
-  return expiresAt === undefined ? undefined : Math.ceil(expiresAt - now)
+  if (expiresAt === undefined) return undefined
+  const leftMs = expiresAt - now
+  return Math.ceil(leftMs > 1 ? leftMs - roundingErrorMs : leftMs)
 }
