@@ -32,6 +32,8 @@ services:
       RINGHOLD_URL: 'http://{{.Task.Name}}:7001'
       # Swarm publishes that name only while the task is healthy, so the node replaces it with its IP address for peers.
       RINGHOLD_PEER_URL: 'http://{{.Task.Name}}:7101'
+      # The copies of a key are placed on different machines.
+      RINGHOLD_MACHINE: '{{.Node.Hostname}}'
       # A node accepts names with a dot only if they are listed.
       RINGHOLD_ALLOWED_HOSTS: 'tasks.node,tasks.{{.Service.Name}}'
       RINGHOLD_RESP_PORT: '7201'

@@ -20,6 +20,7 @@ const pathParameters = {
     description: 'The name of a cache, which need not exist yet.',
   },
   key: { type: 'string', minLength: 1, maxLength: 512, description: '1 to 512 bytes of UTF-8, percent-encoded.' },
+  name: { type: 'string', minLength: 1, description: 'The name of a member.' },
   channel: {
     type: 'string',
     minLength: 1,

@@ -141,12 +141,15 @@ console:
     limits: { memory: 256Mi }
 
 # How to spread the nodes evenly: `preferred`, `required` (a pod stays pending rather than upset the balance) or `none`.
-# From Kubernetes 1.35, nodes also learn their zone, and place the copies of a key in different zones.
 spread:
   # Example: zones: none
   zones: preferred
   # Example: hosts: required
   hosts: preferred
+  # Whether the copies of a key go to different `zones` or `hosts`. Choose `hosts` in a cluster with one zone. Nodes learn
+  # their zone from Kubernetes 1.35 on, and use their host without one.
+  # Example: copies: hosts
+  copies: zones
 
 disruptionBudget:
   # Whether Kubernetes may evict only one node at a time, for example while it drains hosts.

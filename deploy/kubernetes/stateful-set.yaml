@@ -49,6 +49,11 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            # Without a zone, copies are spread over machines. In a cluster with one zone, remove RINGHOLD_ZONE.
+            - name: RINGHOLD_MACHINE
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
             - name: RINGHOLD_RESP_PORT
               value: '7201'
             - name: POD_NAME

@@ -24,6 +24,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/rebalance/incomplete-handovers#listedHandoversMax',
     ],
   },
+  'node/config/machine': {
+    'RINGHOLD_MACHINE names the machine of a pod, and a long name is truncated': ['config/machine#machineCharsMax'],
+  },
   'node/config/caches-file': { 'a long reason is shortened': ['config/caches-file#refusalCharsMax'] },
   'node/replication/hedging/hedging': {
     'a replica declines a large value, and a key that it has evicted': [

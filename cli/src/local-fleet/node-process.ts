@@ -149,6 +149,7 @@ export function envOf(plan: NodePlan, seeds: readonly NodePlan[], settings: Node
   return {
     ...Object.fromEntries(inherited),
     RINGHOLD_NAME: plan.name,
+    RINGHOLD_MACHINE: 'localhost',
     RINGHOLD_FLEET: settings.fleet,
     RINGHOLD_HOST: localHost,
     RINGHOLD_PORT: String(plan.port),

@@ -43,10 +43,16 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            {{- if ne (toString .Values.spread.copies) "hosts" }}
             - name: RINGHOLD_ZONE
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            {{- end }}
+            - name: RINGHOLD_MACHINE
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
             - name: RINGHOLD_FLEET
               value: {{ include "ringhold.fleet" . | quote }}
             - name: RINGHOLD_COPIES

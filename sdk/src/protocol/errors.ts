@@ -273,6 +273,8 @@ export const errorTable = {
     'The port is already in use',
     'Stop the process that listens on it, or choose another port.',
   ),
+  RINGHOLD_MEMBER_NOT_FOUND: entry(404, 'Member not found', 'List the members with `ringhold members`.'),
+  RINGHOLD_MEMBER_NOT_DEAD: entry(409, 'Only a dead member can be forgotten', 'Stop the node with SIGTERM instead.'),
   RINGHOLD_NAME_TAKEN: entry(
     undefined,
     'Another live node already has this name',

@@ -12,6 +12,8 @@ export interface TopologyMember {
   readonly incarnation: number
   readonly zone: string
   readonly weight: number
+  /** True if the member is dead and is not expected back, because it was replaced or an operator has forgotten it. */
+  readonly isWrittenOff?: boolean
 }
 
 /** The response body of `GET /v1/topology`. Its ETag changes whenever any field changes. */

@@ -15,6 +15,7 @@ import { clientsRoute } from './http/admin/clients-route.ts'
 import { documentRoutes, rootRoute } from './http/admin/document-routes.ts'
 import { eventsRoute } from './http/admin/events-route.ts'
 import { explainRoute } from './http/admin/explain-route.ts'
+import { forgetRoute } from './http/admin/forget-route.ts'
 import { type HealthOptions, healthRoutes } from './http/admin/health-routes.ts'
 import { keySizesRoute } from './http/admin/key-sizes-route.ts'
 import { type Durations, metricsRoute } from './http/admin/metrics-route.ts'
@@ -285,6 +286,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   })
   app.register(slowLogRoute, { self, slowLog: node.slowLog, authorizer })
   app.register(clientsRoute, { self, clients: node.clients, authorizer })
+  app.register(forgetRoute, { writeOffs: () => node.writeOffs, authorizer })
   app.register(eventsRoute, { events: node.events, whenRevoked })
   app.register(documentRoutes, { folder: new URL('.', import.meta.url) })
   app.register(explainRoute, { explain: (cache, key) => explanationOf(node, cache, key) })

@@ -21,6 +21,7 @@ import { CachesFile } from './config/caches-file.ts'
 import { Certificates } from './config/certificates.ts'
 import { type NodeConfig, slowMsDefault } from './config/config.ts'
 import { shortfallBytes } from './config/container.ts'
+import { defaultZoneOf, machineOf } from './config/machine.ts'
 import { watchSecretFile } from './config/secret-file.ts'
 import { refuseEqualPorts } from './config/start-failures.ts'
 import { withTaskAddress } from './config/swarm.ts'
@@ -40,6 +41,7 @@ import { groupingOf } from './membership/grouping.ts'
 import { type DetectorCounts, Membership, type PeerMessage } from './membership/membership.ts'
 import { RingOfView } from './membership/ring-of-view.ts'
 import type { MembershipSettings } from './membership/settings.ts'
+import type { WriteOffs } from './membership/write-offs.ts'
 import { tickMs as accountsTickMs } from './memory/account.ts'
 import { Accounts } from './memory/accounts.ts'
 import { type AccountSizes, accountSizesFor } from './memory/sizes.ts'
@@ -123,6 +125,8 @@ export class CacheNode {
   readonly operationNotices = new NoticeCounts()
   readonly largeCollections = new LargeCollections()
   readonly events: EventLog
+  /** The name of the node's machine. Undefined if it is unknown, and until the node listens. */
+  machine: string | undefined
   readonly #instance = randomUUID()
   readonly #observer: Observer
   readonly samples = new CommandSamples(Math.random, performance.now())
@@ -292,6 +296,17 @@ export class CacheNode {
     return this.#membership?.view ?? emptyView
   }
 
+  /** The dead members that are not expected back. Undefined until the node is listening. */
+  get writeOffs(): WriteOffs | undefined {
+    return this.#membership?.writeOffs
+  }
+
+  /** The files that the node reloads, by kind. */
+  get watchedFiles(): Readonly<Record<string, WatchedFiles | undefined>> {
+    const { certificates, authorizer, cachesFile } = this
+    return { tls: certificates?.files, tokens: authorizer.files, secret: this.#secretFile, caches: cachesFile?.files }
+  }
+
   /** The fleet IDs that this node answers to, the preferred one first. Empty until the node has found its fleet. */
   get fleetIds(): readonly string[] {
     return this.#membership?.fleetIds ?? []
@@ -439,7 +454,9 @@ export class CacheNode {
       logger.warn(
         'client authentication is off, so anyone who can reach the client port can read and write all data: set RINGHOLD_TOKENS to require access tokens',
       )
-    const { name, zone, weight, fleet, copies, joinTimeoutMs } = config
+    this.machine = await machineOf({ machine: config.machine, peerUrl: urls.peer })
+    const zone = config.zone || defaultZoneOf(this.machine)
+    const { name, weight, fleet, copies, joinTimeoutMs } = config
     this.#membership = new Membership({
       self: { name, urls, zone, weight, instance: this.#instance },
       fleet: { name: fleet, copies, grouping: groupingOf(groupingCachesOf(this.config.caches)) },
@@ -451,6 +468,10 @@ export class CacheNode {
       random: Math.random,
       settings: { outageMsMax: defaultReplicationSettings.tombstoneGraceMs / 2, ...membershipSettings },
     })
+    this.#membership.writeOffs.onAdded = (member) => {
+      logger.info({ member }, 'wrote off a dead member')
+      this.topologyFeed.changed()
+    }
     this.#gossiper = new Gossiper({
       membership: this.#membership,
       counters: this.#gossip,
@@ -478,7 +499,7 @@ export class CacheNode {
     this.#stopWatching.push(this.#timer.every(clientTickMs, () => this.clients.tick()))
     this.#stopWatching.push(tickSlowLog(this.slowLog, this.#timer, this.clock))
     this.#stopWatching.push(this.#timer.every(sharingTickMs, () => this.scripts.sharing.tick()))
-    for (const files of [this.certificates?.files, this.authorizer.files, this.#secretFile, this.cachesFile?.files])
+    for (const files of Object.values(this.watchedFiles))
       if (files !== undefined) this.#stopWatching.push(files.watch(this.#timer, logger))
     this.replicator.start()
     this.pubsub.start(this.#timer)
@@ -558,6 +579,10 @@ export class CacheNode {
     const now = performance.now()
     this.#observer.poll({ pulledEntries, isPulling: isSyncing, evictions }, now)
     this.samples.hotKeys.tick(now)
+    this.writeOffs?.addReplaced(() => {
+      const hasEnoughNodes = this.ring.members.length >= this.config.copies
+      return hasEnoughNodes && this.isReplicated && !isSyncing && this.replication.underReplicatedTokens === 0
+    })
     this.counters.cacheReads.tick(this.clock.now() - this.startedAt)
   }
 

@@ -10,6 +10,7 @@ import type { Explanation } from './http/admin/explain-route.ts'
 import type { ProcessMetrics } from './http/admin/metrics-route.ts'
 import { listedMax, type NodeStats } from './http/admin/stats-route.ts'
 import type { OwnCopy } from './http/keys/read.ts'
+import type { WriteOffs } from './membership/write-offs.ts'
 import type { Accounts } from './memory/accounts.ts'
 import type { FleetIdentity } from './net/fleet-check.ts'
 import type { Unreadiness } from './observability/health.ts'
@@ -34,6 +35,7 @@ export interface FleetSource extends FleetIdentity {
   readonly config: NodeConfig
   readonly ring: Ring
   readonly view: View
+  readonly writeOffs?: WriteOffs | undefined
 }
 
 /** The parts of a node that are needed to read its store directly. */
@@ -46,6 +48,8 @@ export interface StoreSource extends Pick<FleetSource, 'config' | 'ring'> {
 export interface StatsSource extends StoreSource {
   readonly self: Member | undefined
   readonly startedAt: number
+  readonly machine: string | undefined
+  readonly watchedFiles: Readonly<Record<string, { readonly isRejected: boolean } | undefined>>
   readonly counters: Counters
   readonly samples: CommandSamples
   readonly replication: ReplicationStatus
@@ -77,11 +81,13 @@ const { version: release } = JSON.parse(readFileSync(new URL('../package.json', 
 }
 
 /** Returns the fleet's topology as this node sees it. */
-export function topologyOf({ config, ring, view, fleetIds }: FleetSource): Topology {
+export function topologyOf({ config, ring, view, fleetIds, writeOffs }: FleetSource): Topology {
   const members = [...view.values()]
     .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .map(({ name, urls, status, incarnation, zone, weight }) => {
-      return { name, url: urls.client, status, incarnation, zone, weight }
+    .map((record) => {
+      const { name, urls, status, incarnation, zone, weight } = record
+      const member = { name, url: urls.client, status, incarnation, zone, weight }
+      return writeOffs?.has(record) ? { ...member, isWrittenOff: true } : member
     })
   const { fleet, copies, name: node } = config
   return {
@@ -117,6 +123,7 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
     status: node.self?.status ?? 'joining',
     incarnation: node.self?.incarnation ?? 0,
     ring: node.ring.checksum,
+    placement: placementOf(node),
     uptimeMs: Math.floor(now - node.startedAt),
     entries: entryCounts.coordinated,
     bytes,
@@ -131,6 +138,7 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
       }),
     ),
     ...(node.cachesFile && { cachesFile: node.cachesFile.status }),
+    rejectedFiles: Object.entries(node.watchedFiles).flatMap(([kind, files]) => (files?.isRejected ? kind : [])),
     cacheCount: caches.size,
     tokens: tokens.held + tokens.provisional,
     copies,
@@ -153,6 +161,20 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
     ...node.operationNotices.counts,
     ...(node.resp && { refusedCommands: node.resp.refusedCommands }),
   }
+}
+
+function placementOf({ config, ring, machine, self }: StatsSource): NodeStats['placement'] {
+  const { members, table, ownersPerToken } = ring
+  const zone = self?.zone ?? config.zone
+  const own = members.findIndex(({ name }) => name === config.name)
+  let singleZoneTokens = 0
+  for (let at = 0; at < table.length; at += ownersPerToken) {
+    if (table[at] !== own) continue
+    let rank = 1
+    while (rank < ownersPerToken && members[table[at + rank] as number]?.zone === zone) rank++
+    if (rank === ownersPerToken) singleZoneTokens++
+  }
+  return { ...(machine !== undefined && { machine }), zone, replicationFactor: config.copies, singleZoneTokens }
 }
 
 /** Adds empty statistics for caches that are configured but hold no entries. */
@@ -179,10 +201,11 @@ function coordinatedOf({ entries, replicas, bytes }: CacheStats): CacheStats {
   return { entries: entries - replicas, replicas, bytes }
 }
 
-/** Counts the members in this node's view of the fleet by status. */
-export function membersOf({ view }: Pick<FleetSource, 'view'>): ReadonlyMap<string, number> {
+/** Counts the members in this node's view of the fleet by status, except those that are written off. */
+export function membersOf({ view, writeOffs }: FleetSource): ReadonlyMap<string, number> {
   const counts = new Map<string, number>()
-  for (const { status } of view.values()) counts.set(status, (counts.get(status) ?? 0) + 1)
+  for (const record of view.values())
+    if (!writeOffs?.has(record)) counts.set(record.status, (counts.get(record.status) ?? 0) + 1)
   return counts
 }
 

@@ -15,6 +15,7 @@ test('a node inherits the fleet-wide RINGHOLD_* variables and no others', async 
   t.strictSame(envOf(plan as never, [other as never], settings), {
     ...shared,
     RINGHOLD_NAME: 'node-1',
+    RINGHOLD_MACHINE: 'localhost',
     RINGHOLD_FLEET: 'f',
     RINGHOLD_HOST: '127.0.0.1',
     RINGHOLD_PORT: '7001',
@@ -25,7 +26,7 @@ test('a node inherits the fleet-wide RINGHOLD_* variables and no others', async 
 })
 
 test('every node variable is inherited, unless up sets it or it is specific to one node', async (t) => {
-  const set = ['NAME', 'FLEET', 'HOST', 'PORT', 'PEER_PORT', 'RESP_PORT', 'SEEDS']
+  const set = ['NAME', 'MACHINE', 'FLEET', 'HOST', 'PORT', 'PEER_PORT', 'RESP_PORT', 'SEEDS']
   const ofOne = ['URL', 'PEER_URL', 'ZONE', 'WEIGHT']
   const others = [...set, ...ofOne].map((name) => `RINGHOLD_${name}`)
   t.strictSame([...sharedVariables, ...others].sort(), Object.keys(variables.properties).sort())

@@ -260,6 +260,7 @@ const routes: Readonly<Record<string, Row>> = {
   'GET /metrics': totals(http('GET /metrics')),
   'GET /v1/slowlog': totals(http('GET /v1/slowlog', { queries: ['limit=1', 'cache=:cache'] })),
   'GET /v1/clients': totals(http('GET /v1/clients?sort=age&limit=1')),
+  'DELETE /v1/members/:name': http('DELETE /v1/members/unknown'),
   'GET /v1/misses': http('GET /v1/misses', byCache),
   'GET /v1/events': events,
   'POST /v1/channels/:channel': http('POST /v1/channels/unheard', { json: 1 }),

@@ -64,6 +64,7 @@ const needs: Readonly<Record<string, RequiredScope>> = {
   'GET /v1/stats': any,
   'GET /v1/slowlog': any,
   'GET /v1/clients': { scope: 'admin' },
+  'DELETE /v1/members/:name': { scope: 'admin' },
   'GET /v1/caches': any,
   'GET /v1/events': any,
   'POST /v1/channels/:channel': { scope: 'write' },

@@ -97,6 +97,9 @@ const reads = (method: string): Row[] => [
     .map((path): Row => [`${method} ${path}`, 200]),
 ]
 const rows: readonly Row[] = [
+  ['DELETE /v1/members/unknown', 404],
+  ['DELETE /v1/members/n1', 409],
+  ['DELETE /v1/members/gone', 204],
   stored,
   [`POST ${cache}/batch`, 200, { 'ringhold-include': 'tags', 'min-copies': '1' }, { commands }],
   [`POST ${cache}/batch?ack=none`, 200, {}, { commands }],
@@ -170,6 +173,7 @@ test('the OpenAPI document describes what the routes take and answer', async (t)
   writeFileSync(tokens, lines.join('\n'))
   const config = { tokens, secrets: ['the secret of this test fleet'] }
   const first = await addNode(t, [], 'n1', config)
+  await (await addNode(t, [first], 'gone', config)).stop()
   const second = await addNode(t, [first], 'n2', { ...config, consoleUrl: 'http://127.0.0.1:7000' })
   const nodes = [first, second, await addNode(t, [first], 'n3', config)]
   await agree(nodes)

@@ -147,8 +147,14 @@ export const variables = Type.Object({
     maxLength: 64,
     examples: ['eu-west-1a'],
     default: '',
-    description: 'Availability zone of the node. Copies of a key are placed in different zones where possible',
+    description:
+      'Availability zone of the node. Copies of a key are placed in different zones where possible. If empty, the machine is the zone',
   }),
+  RINGHOLD_MACHINE: Type.Optional(
+    Type.String({
+      description: "Name of the node's machine (default: the host in the peer URL, unless that is a container's own)",
+    }),
+  ),
   RINGHOLD_WEIGHT: Type.Integer({
     minimum: 1,
     maximum: maxWeight,
@@ -254,7 +260,10 @@ export interface NodeConfig {
   readonly hosts: readonly string[]
   /** The maximum number of client connections from one IP address. If undefined, only the overall limit applies. */
   readonly connectionsPerAddress: number | undefined
+  /** The availability zone. If empty, the machine is the zone. */
   readonly zone: string
+  /** The name of the node's machine. If undefined, it is derived from the advertised peer URL. */
+  readonly machine?: string | undefined
   readonly weight: number
   /** The URL of the web console, for browsers that open the node's root URL. */
   readonly consoleUrl: string | undefined
@@ -307,6 +316,7 @@ export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = contai
     hosts: listOf(values.RINGHOLD_ALLOWED_HOSTS),
     connectionsPerAddress: values.RINGHOLD_CONNECTIONS_PER_ADDRESS,
     zone: values.RINGHOLD_ZONE,
+    ...(values.RINGHOLD_MACHINE !== undefined && { machine: values.RINGHOLD_MACHINE }),
     weight: values.RINGHOLD_WEIGHT,
     consoleUrl: baseUrl('RINGHOLD_CONSOLE_URL', values.RINGHOLD_CONSOLE_URL),
     logLevel: values.RINGHOLD_LOG_LEVEL,

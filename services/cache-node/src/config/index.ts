@@ -6,6 +6,7 @@ export { leaveMsMax } from '../replication/rebalance/handover.ts'
 export { setV8Flag } from '../runtime/tuning/v8-flags.ts'
 export { allocatorEnv } from './allocator.ts'
 export { groupingCachesIn } from './caches-variable.ts'
+export { isLocalHost } from './machine.ts'
 export { appendedLine, decodeText, encodingOf } from './text-file.ts'
 export {
   booleanOf,

@@ -18,7 +18,7 @@ export interface Container {
   readonly lookUp: typeof addressesOf
 }
 
-const thisContainer: Container = {
+export const thisContainer: Container = {
   hostname: hostname(),
   interfaces: () => Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []),
   lookUp: addressesOf,

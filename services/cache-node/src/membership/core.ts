@@ -16,6 +16,7 @@ import { PartitionTracker } from './partition.ts'
 import { PeerOrder } from './peer-order.ts'
 import type { MembershipSettings } from './settings.ts'
 import type { Suspicion } from './suspicion.ts'
+import { WriteOffs } from './write-offs.ts'
 
 /** Counters of failure detector events. They only increase, and they stay constant in a healthy fleet. */
 export interface DetectorCounts {
@@ -39,6 +40,7 @@ export class MembershipCore {
   readonly fleet: MembershipCoreOptions['fleet']
   readonly random: () => number
   readonly memberList: MemberList
+  readonly writeOffs: WriteOffs
   readonly heartbeats: Heartbeats
   readonly broadcasts = new BroadcastQueue()
   readonly suspicions = new Map<string, Suspicion>()
@@ -67,6 +69,7 @@ export class MembershipCore {
     this.fleet = fleet
     this.random = random
     this.memberList = new MemberList({ self, membersMax: settings.membersMax, rememberMs: settings.rememberMs })
+    this.writeOffs = new WriteOffs(this.memberList)
     this.heartbeats = new Heartbeats(settings.gossipIntervalMs)
     this.falseDeaths = new FalseDeathNotices(this)
     this.partition = new PartitionTracker(this)

@@ -205,6 +205,10 @@ export class Membership {
     return this.#core.health.multiplier
   }
 
+  get writeOffs(): MembershipCore['writeOffs'] {
+    return this.#core.writeOffs
+  }
+
   get view(): View {
     return this.#core.memberList.view
   }

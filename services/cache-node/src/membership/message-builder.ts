@@ -148,8 +148,9 @@ export class MessageBuilder {
       const accusers = suspicions.get(name)?.accusers
       return draft.addUpdate(accusers?.length ? { member, accusers: [...accusers] } : { member }, reserve)
     }
-    if (isGone(member.status)) return draft.addUpdate({ member, ageMs: memberList.goneMs(name, now) ?? 0 }, reserve)
-    return draft.addUpdate({ member }, reserve)
+    if (!isGone(member.status)) return draft.addUpdate({ member }, reserve)
+    const update = { member, ageMs: memberList.goneMs(name, now) ?? 0 }
+    return draft.addUpdate(this.#core.writeOffs.has(member) ? { ...update, isWrittenOff: true } : update, reserve)
   }
 
   #addHeartbeats(draft: MessageDraft): void {

@@ -81,13 +81,15 @@ export class MessageHandler {
     if (this.#core.heartbeats.merge(heartbeat, this.#core.awake)) this.#detector.alive(heartbeat[0], heartbeat[1])
   }
 
-  #mergeUpdate({ member, accusers, ageMs }: MemberUpdate, { received = true, full = false, outdated }: Source): void {
+  #mergeUpdate(update: MemberUpdate, { received = true, full = false, outdated }: Source): void {
+    const { member, accusers, ageMs } = update
     const { memberList, self, now } = this.#core
     if (member.name === self.name) {
       this.#events.ownName(member, ageMs ?? 0)
       return
     }
     const merged = memberList.merge(member, { now, adoptGone: full, ...(ageMs !== undefined && { ageMs }) })
+    if (update.isWrittenOff) this.#core.writeOffs.add(member)
     if (merged.type === 'older') outdated?.add(member.name)
     if (merged.type === 'newer') {
       this.#onChanged(member, merged.before)

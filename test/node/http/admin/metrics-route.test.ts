@@ -8,7 +8,7 @@ import { writeEntry } from '../../store/entries.ts'
 import { send } from '../wire.ts'
 
 /** Matches a Prometheus sample line: a metric name, optional labels and a value. */
-const sample = /^([a-z_]+)(\{(?:[a-z]+="(?:[^"\\\n]|\\["\\n])*",?)+\})? (-?[\d.e+-]+)$/
+const sample = /^([a-z_]+)(\{(?:[a-z_]+="(?:[^"\\\n]|\\["\\n])*",?)+\})? (-?[\d.e+-]+)$/
 
 test('metrics use the Prometheus format, with descriptions and base units, and contain no keys', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]

@@ -80,6 +80,7 @@ function textOf({
   }
   const node = stats()
   addNode(add, node, members())
+  addRisks(add, node)
   addAccounts(add, node)
   addPubSub(add, node)
   addCacheReads(add, cacheReads)
@@ -247,6 +248,26 @@ function addNode(add: Add, node: NodeStats, members: ReadonlyMap<string, number>
     gossip.suspicions,
   ])
   add('ringhold_deaths_total', 'counter', 'Times that a member was declared dead.', [gossip.deaths])
+}
+
+function addRisks(add: Add, { placement, rejectedFiles }: NodeStats): void {
+  const { machine = '', zone, replicationFactor, singleZoneTokens } = placement
+  add('ringhold_replication_factor', 'gauge', 'Copies that each key should have (RINGHOLD_COPIES).', [
+    replicationFactor,
+  ])
+  add(
+    'ringhold_single_zone_tokens',
+    'gauge',
+    'Ring tokens that this node coordinates and whose owners are all in its zone. The labels say where the node runs.',
+    // Service discovery often adds the labels `machine` and `zone`, which would take precedence.
+    [singleZoneTokens, { node_machine: machine, node_zone: zone }],
+  )
+  add(
+    'ringhold_file_rejected',
+    'gauge',
+    '1 for each kind of file whose changed contents are unusable, so that the previous ones stay in use.',
+    ...rejectedFiles.map((file): Sample => [1, { file }]),
+  )
 }
 
 /** Among caches with equally many reads, the oldest are listed, so that made-up names do not keep adding series. */

@@ -146,6 +146,12 @@ const NodeStats = Type.Object({
   status: Type.String(),
   incarnation: Count,
   ring: Type.String({ description: 'Checksum of the ring.' }),
+  placement: Type.Object({
+    machine: Type.Optional(Type.String({ description: 'Absent if the node does not know its machine.' })),
+    zone: Type.String(),
+    replicationFactor: Count,
+    singleZoneTokens: count('Ring tokens that this node coordinates and whose owners are all in its zone.'),
+  }),
   uptimeMs: Count,
   entries: count('Entries that this node coordinates. The sum over all nodes is the number of keys.'),
   bytes: Count,
@@ -164,6 +170,9 @@ const NodeStats = Type.Object({
       { description: 'Present if RINGHOLD_CACHES names a file, which the node reloads.' },
     ),
   ),
+  rejectedFiles: Type.Array(Type.String(), {
+    description: 'The kinds of file (tls, tokens, secret, caches) whose changed contents the node cannot use.',
+  }),
   tokens: count('Number of ring tokens that this node coordinates.'),
   streams: count('Open binary protocol connections from clients and peers.'),
   unsentBytes: count('Bytes waiting in client output buffers.'),

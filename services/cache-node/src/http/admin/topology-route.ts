@@ -24,6 +24,7 @@ const Member = Type.Object({
   incarnation: Count,
   zone: Type.String(),
   weight: Count,
+  isWrittenOff: Type.Optional(Type.Boolean({ description: 'True if the member is dead and is not expected back.' })),
 })
 
 const TopologyReply = Type.Object({

@@ -37,6 +37,8 @@ export interface MemberUpdate {
   readonly accusers?: readonly string[]
   /** How many milliseconds ago the member was marked dead or left. */
   readonly ageMs?: number
+  /** Present if the dead member is written off. See write-offs.ts. */
+  readonly isWrittenOff?: true
 }
 
 /** The heartbeat counter of one incarnation of a member, as [name, incarnation, heartbeat]. */

@@ -134,11 +134,12 @@ function member(value: unknown): Member {
 }
 
 function memberUpdate(value: unknown): MemberUpdate {
-  const { member: record, accusers, ageMs } = plain(value)
+  const { member: record, accusers, ageMs, isWrittenOff } = plain(value)
   return {
     member: member(record),
     ...(accusers !== undefined && { accusers: names(accusers) }),
     ...(ageMs !== undefined && { ageMs: integer(ageMs, 0, ageMsMax) }),
+    ...(isWrittenOff === true && { isWrittenOff }),
   }
 }
 
