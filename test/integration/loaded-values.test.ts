@@ -79,16 +79,17 @@ test('an entry of the msgpack codec is loaded again without that codec, and othe
   t.strictSame(await client.getOrSet('image', () => 0), Uint8Array.of(1))
 })
 
-test('a lock is not returned as data, and no load overwrites it', async (t) => {
+test('a lock is not returned as data, and no load or update overwrites it', async (t) => {
   const { client, errors } = await stage(t)
   const job = async () => [
     await client.getOrSet('row', () => ({ id: 1 })),
     await client.getOrSet('row', () => undefined),
     await client.cache('default', { schema, nearCache: {} }).getOrSetMany(['row'], () => [{ id: 2 }]),
+    await client.update('row', () => 1).catch(({ code }) => code),
     await client.get('row'),
     await client.has('row'),
   ]
-  const value = [{ id: 1 }, undefined, [{ id: 2 }], undefined, true]
+  const value = [{ id: 1 }, undefined, [{ id: 2 }], 'RINGHOLD_BAD_KEY', undefined, true]
   t.strictSame(await client.withLock('row', job, { ttlMs }), { acquired: true, value })
   t.equal(errors[0], 'RINGHOLD_LOAD_NOT_STORED')
 })

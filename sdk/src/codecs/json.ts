@@ -92,7 +92,7 @@ function isEmptied(value: object): boolean {
 }
 
 /** Returns whether a value is a plain object from any realm, or an object without a prototype. */
-function isPlain(value: object): boolean {
+export function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value)
   return prototype === null || Object.getPrototypeOf(prototype) === null
 }

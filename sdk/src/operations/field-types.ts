@@ -1,17 +1,20 @@
 /**
  * Converts the fields of a hash by their declared types. The stored form records no type, so that Redis clients see
- * plain text and can increment numbers.
+ * plain text and can increment numbers. Only a value that needs the cache's codec is marked:
+ *
+ *       NUL · the codec's content type · NUL · the encoded value
  */
-import { copyOf } from '../codecs/codec.ts'
-import { jsonOf } from '../codecs/json.ts'
+import { type Codec, copyOf, encode } from '../codecs/codec.ts'
+import { jsonOf, typedJson } from '../codecs/json.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import { bufferOf, quoted } from '../protocol/element-names.ts'
-import { RingholdError } from '../protocol/index.ts'
+import { defaultLimits, RingholdError } from '../protocol/index.ts'
 import { checkSchema, type StandardSchema, summaryOf } from '../validation/standard-schema.ts'
 
 /**
  * How a field is stored: as UTF-8, as a decimal number, as bytes or as JSON. A Standard Schema, which must be
- * synchronous, validates JSON on writes and reads.
+ * synchronous, validates on writes and reads. It writes JSON, or uses the cache's codec if the JSON would not match it.
+ * It also reads plain text.
  */
 export type FieldType = 'string' | 'number' | 'bytes' | 'json' | StandardSchema
 
@@ -44,6 +47,9 @@ export type NumberFieldsOf<Types> = [Types] extends [FieldType]
     : never
   : { [Field in keyof Types]: Types[Field] extends 'number' ? Field : never }[keyof Types]
 
+/** The size of the fields is checked when they are sent. */
+const noLimits = { ...defaultLimits, valueBytesMax: Number.POSITIVE_INFINITY }
+const integer = /^-?\d+$/
 const decimal = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i
 
 /** Throws RINGHOLD_BAD_OPTION unless the argument is a field type, or an object of them. */
@@ -73,16 +79,41 @@ export function typeOfField(types: FieldTypes, field: string): FieldType | undef
 }
 
 /** Returns the stored form of a field. Throws RINGHOLD_BAD_VALUE if the value does not have the type. */
-export function encodeField(type: FieldType, field: string, value: unknown): string | Uint8Array {
+export function encodeField(
+  type: FieldType,
+  field: string,
+  value: unknown,
+  codec: Codec | undefined,
+): string | Uint8Array {
   if (type === 'string' && typeof value === 'string') return value
   if (type === 'number' && Number.isFinite(value)) return String(value)
   if (type === 'bytes' && ArrayBuffer.isView(value)) return bufferOf(value)
   if (typeof type === 'string' && type !== 'json') throw badField(field, mismatches[type])
-  const json = typeof value === 'string' ? JSON.stringify(value) : jsonOf(value)
-  // A schema sees the value as it would be read back.
-  const decoded = type === 'json' ? undefined : decodeField(type, json)
-  if (decoded !== undefined && 'fault' in decoded) throw badField(field, decoded)
-  return json
+  if (type === 'json') return jsonFieldOf(value)
+  try {
+    const json = jsonFieldOf(value)
+    // A schema sees the value as it would be read back.
+    checkMatch(field, validated(type, JSON.parse(json)))
+    return json
+  } catch (error) {
+    const encoded = codec && encode(value, { codec, limits: noLimits })
+    if (codec === undefined || encoded?.contentType !== codec.contentType) throw error
+    const stored = Buffer.concat([markOf(codec), Buffer.from(encoded.value)])
+    checkMatch(field, decodedByCodec(type, stored, codec))
+    return stored
+  }
+}
+
+function jsonFieldOf(value: unknown): string {
+  return typeof value === 'string' ? JSON.stringify(value) : jsonOf(value)
+}
+
+function markOf({ contentType }: Codec): Buffer {
+  return Buffer.from(`\0${contentType}\0`)
+}
+
+function checkMatch(field: string, decoded: Decoded): void {
+  if ('fault' in decoded) throw badField(field, decoded)
 }
 
 function badField(field: string, { fault, cause }: Mismatch): RingholdError {
@@ -108,18 +139,62 @@ const mismatches: Readonly<Record<keyof NamedTypes, Mismatch>> = {
 }
 
 /** Decodes a stored field, which is a string if it is UTF-8. */
-export function decodeField(type: FieldType, stored: string | Uint8Array): Decoded {
+export function decodeField(type: FieldType, stored: string | Uint8Array, codec: Codec | undefined): Decoded {
+  if (typeof type !== 'string') {
+    const isText = typeof stored === 'string' && !stored.startsWith('\0')
+    return isText ? decodedText(type, stored) : decodedByCodec(type, Buffer.from(stored), codec)
+  }
   if (type === 'bytes') return { value: copyOf(typeof stored === 'string' ? Buffer.from(stored) : stored) }
-  if (typeof stored !== 'string') return mismatches[typeof type === 'string' ? type : 'json']
+  if (typeof stored !== 'string') return mismatches[type]
   if (type === 'string') return { value: stored }
   if (type === 'number') return isNumber(stored) ? { value: Number(stored) } : mismatches.number
-  let value: unknown
+  return parsed(stored)
+}
+
+function parsed(text: string): Decoded {
   try {
-    value = JSON.parse(stored)
+    return { value: JSON.parse(text) }
   } catch {
     return mismatches.json
   }
-  return type === 'json' ? { value } : validated(type, value)
+}
+
+/**
+ * Returns the schema's output for the first form of a field that it accepts: JSON, the text itself, or a BigInt. An
+ * integer is never rounded, and a JSON string is never read with its quotes.
+ */
+function decodedText(schema: StandardSchema, text: string): Decoded {
+  const isInteger = integer.test(text)
+  const json = isInteger && !isNumber(text) ? mismatches.number : parsed(text)
+  const asJson = 'value' in json ? validated(schema, json.value) : undefined
+  if (asJson !== undefined && ('value' in asJson || text.startsWith('"'))) return asJson
+  const asText = guessed(schema, text)
+  const other = 'fault' in asText && isInteger ? guessed(schema, BigInt(text)) : asText
+  return 'value' in other ? other : (asJson ?? asText)
+}
+
+/** Decodes a field that a codec may have written. Like a whole value, one of `typedJson` needs no `codec` option. */
+function decodedByCodec(schema: StandardSchema, stored: Buffer, codec: Codec | undefined): Decoded {
+  for (const each of codec === undefined ? [typedJson] : [codec, typedJson]) {
+    const mark = markOf(each)
+    if (!mark.equals(stored.subarray(0, mark.length))) continue
+    try {
+      return validated(schema, each.decode(copyOf(stored.subarray(mark.length))))
+    } catch (cause) {
+      if (cause instanceof RingholdError) throw cause
+      return { fault: `cannot be decoded as ${each.contentType}`, cause }
+    }
+  }
+  return { fault: "is neither text nor a value of the cache's codec" }
+}
+
+/** Validates a form that the schema may not expect. zod answers with a promise if a transform throws on it. */
+function guessed(schema: StandardSchema, value: unknown): Decoded {
+  try {
+    return validated(schema, value)
+  } catch (cause) {
+    return { fault: 'does not match its schema', cause }
+  }
 }
 
 /** Returns whether a text is a finite number. A large integer that would lose digits, such as an ID, is not. */

@@ -76,7 +76,8 @@ export class Hash<Fields = Record<string, string>, Input = Fields, Counter = Num
   ): Promise<ChangeResult<{ readonly added: number }>> {
     const given = pairsOf(fields, 'the fields').filter(([, value]) => value !== undefined)
     const names = given.map(([field]) => field)
-    const values = given.map(([field, value]) => encodeField(this.#typeOf(field), field, value))
+    const { codec } = this.#collection.context.target
+    const values = given.map(([field, value]) => encodeField(this.#typeOf(field), field, value, codec))
     return await this.#collection.change('hash.set', { names, values }, options)
   }
 
@@ -112,9 +113,9 @@ export class Hash<Fields = Record<string, string>, Input = Fields, Counter = Num
   }
 
   #decode(type: FieldType, field: string, stored: string | Uint8Array): unknown {
-    const decoded = decodeField(type, stored)
-    if ('value' in decoded) return decoded.value
     const { context, key } = this.#collection
+    const decoded = decodeField(type, stored, context.target.codec)
+    if ('value' in decoded) return decoded.value
     const detail = `the stored field ${quoted(String(field))} of the key ${quoted(key)} ${decoded.fault}`
     const advice = 'It counts as missing. That is expected after its type has changed.'
     context.engine.events.report(new RingholdError('RINGHOLD_BAD_VALUE', { detail, advice, cause: decoded.cause }))

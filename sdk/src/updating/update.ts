@@ -13,23 +13,25 @@ import { Task } from '../call/deadlocks.ts'
 import { keyIdOf } from '../call/key-order.ts'
 import type { ResultDecoder } from '../call/result-decoder.ts'
 import { type CallSettings, callSettingsOf } from '../call-options.ts'
+import { decode } from '../codecs/codec.ts'
 import { type CacheContext, deleteCommand, getWithTagsCommand, type SetOptions, setCommand } from '../commands.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import {
   collectionTypeOf,
   type DeleteCommand,
   type GetCommand,
-  type Hit,
   isEmptyCollection,
   keepExpiryVersion,
+  lockType,
   RingholdError,
   storedCollectionOf,
   turnVersion,
   withUnknownOutcome,
 } from '../protocol/index.ts'
-import { deleteDecoder, setDecoder, type ValueDecoders } from '../results.ts'
+import { bytesDecoder, deleteDecoder, type Entry, setDecoder, type ValueDecoders } from '../results.ts'
 import { type TimeLimit, untilAborted, withTimeout } from '../time/aborts.ts'
 import type { Runtime } from '../time/timers.ts'
+import { strippedFieldsOf, withStrippedFields } from './stripped-fields.ts'
 import { offersTurns, Turn } from './turn.ts'
 import type { UpdateQueue } from './update-queues.ts'
 
@@ -143,7 +145,7 @@ async function checkForDeadlock<T>(runtime: Runtime, round: Round<T>, result: Pr
   }
 }
 
-type StoredValue = Pick<Hit, 'value' | 'contentType'>
+type StoredValue = Entry<Uint8Array>
 
 /** The state of one update. */
 interface Round<T> {
@@ -165,7 +167,7 @@ interface Round<T> {
   isRefused: boolean
   /** Whether the update has sent a write that is not known to have conflicted. */
   isWriting: boolean
-  /** The last result of `compute` after a conflict, with the stored value from which it was computed. */
+  /** The last result of `compute`, with the stored value from which it was computed. */
   computed: { readonly from: StoredValue; readonly value: T } | undefined
   conflicts: number
 }
@@ -220,57 +222,70 @@ async function tryOnce<T>(
     round.isComputing = queue.isComputing = false
     return result
   }
-  // Most updates never conflict, and need no copy of the stored value.
-  const decoder: ReadDecoder = round.conflicts === 0 ? decoders.present : withStoredValue(decoders.present)
+  // Most updates never conflict, and find a value that they can use as it is. They need no copy of the stored value.
+  const needsCopy = round.conflicts > 0 || validator !== undefined || target.codec !== undefined
+  const decoder: ReadDecoder = needsCopy ? withStoredValue(decoders.present) : decoders.present
   const { entry: found, version, from } = await engine.step(read, call, decoder)
+  if (found?.contentType === lockType) throw lockedKeyError(key)
+  // An entry that is invalid or cannot be decoded still passes on its TTL and tags.
+  const replaced = found ?? from
   const entry = validator && found ? await computing(() => validator.entry(key, Promise.resolve(found), call)) : found
+  // The stored value is decoded again, because a schema may change its input in place.
+  const stripped =
+    validator && entry && from ? strippedFieldsOf(decode(from.value, from.contentType, target.codec), entry.value) : []
   // A touch changes only the version. If `compute` ran again for each, a slow one would never win against frequent touches.
   const known = from && round.computed && isSameValue(from, round.computed.from) ? round.computed : undefined
   const value = known ? known.value : await computing(() => compute(entry?.value as T | undefined))
   if (value === undefined) return undefined
   round.computed = from && { from, value }
-  let output: unknown = value
   const givesWay = round.turn === undefined && offersTurns(engine, read.key)
-  const keepsExpiry = options.ttlMs === undefined && entry?.ttlMs !== undefined
+  const keepsExpiry = options.ttlMs === undefined && replaced?.ttlMs !== undefined
   const markers = [...(keepsExpiry ? [keepExpiryVersion] : []), ...(givesWay ? [turnVersion] : [])]
   const condition = version === undefined ? { ifAbsent: true } : { ifVersion: [version, ...markers] }
   // A Redis hash, set or sorted set keeps its type, because Redis clients could not read its elements from JSON.
   const { contentType = collectionTypeOf(found?.contentType)?.contentType } = options
   const collection = collectionTypeOf(contentType)
-  let isWritten: boolean
-  if (collection !== undefined && isEmptyCollection(collection, value)) {
-    if (validator !== undefined) output = await computing(() => validator.outputOfUnstored(key, value, call))
-    if (version === undefined) return output as T
-    const command = deleteCommand(target, key, { ...options, ...condition })
-    engine.loads.supersede(command)
-    round.isWriting = true
-    isWritten = await engine.step(command, call, removalDecoder)
-  } else {
-    const ttlMs = options.ttlMs ?? (entry === undefined ? target.ttlMs : entry.ttlMs)
-    const { tags = entry?.tags } = options
-    const stored = collection === undefined ? value : storedCollectionOf(collection, value)
-    const command = setCommand({ ...target, ttlMs }, key, stored, { ...options, tags, contentType, ...condition })
-    if (validator !== undefined) output = await computing(() => validator.outputOfWritten(command, call))
-    engine.loads.supersede(command)
-    round.isWriting = true
-    isWritten = (await engine.step(command, call, setDecoder)).stored
+  const ttlMs = options.ttlMs ?? (replaced === undefined ? target.ttlMs : replaced.ttlMs)
+  const { tags = replaced?.tags } = options
+  /** Returns the command that stores a value, or undefined for an empty collection, which deletes the key. */
+  const setOf = (input: unknown) => {
+    if (collection !== undefined && isEmptyCollection(collection, input)) return undefined
+    const stored = collection === undefined ? input : storedCollectionOf(collection, input)
+    return setCommand({ ...target, ttlMs }, key, stored, { ...options, tags, contentType, ...condition })
   }
+  const outputOf = async (input: unknown, set = setOf(input)) =>
+    set === undefined ? validator?.outputOfUnstored(key, input, call) : validator?.outputOfWritten(set, call)
+  const whole = stripped.length === 0 ? value : await computing(() => withStrippedFields(value, stripped, outputOf))
+  const set = setOf(whole)
+  const output = validator === undefined ? value : await computing(() => outputOf(whole, set))
+  if (set === undefined && version === undefined) return output as T
+  const command = set ?? deleteCommand(target, key, { ...options, ...condition })
+  engine.loads.supersede(command)
+  round.isWriting = true
+  const isWritten =
+    command.type === 'set'
+      ? (await engine.step(command, call, setDecoder)).stored
+      : await engine.step(command, call, removalDecoder)
   round.isWriting = isWritten
   if (!isWritten) return conflict
   round.turn = undefined
   return output as T
 }
 
-type ReadDecoder = ResultDecoder<GetCommand, ReturnType<ValueDecoders['present']['read']> & { from?: StoredValue }>
+function lockedKeyError(key: string): RingholdError {
+  const detail = `the key ${JSON.stringify(key.slice(0, 80))} holds a lock, which \`update\` would overwrite`
+  return new RingholdError('RINGHOLD_BAD_KEY', { detail, advice: 'Give the lock a key of its own.' })
+}
+
+type ReadDecoder = ResultDecoder<
+  GetCommand,
+  ReturnType<ValueDecoders['present']['read']> & { from?: StoredValue | undefined }
+>
 
 /** Adds a copy of a fresh entry's stored value to the result of a read. `compute` may change the original's bytes. */
 function withStoredValue({ read, whenUnreachable }: ValueDecoders['present']): ReadDecoder {
   return {
-    read: (outcome, command) => {
-      const result = read(outcome, command)
-      if (outcome.type !== 'hit' || result.entry === undefined) return result
-      return { ...result, from: { value: Buffer.from(outcome.value), contentType: outcome.contentType } }
-    },
+    read: (outcome, command) => ({ ...read(outcome, command), from: bytesDecoder.read(outcome, command) }),
     whenUnreachable,
   }
 }

@@ -55,7 +55,8 @@ interface ValidatedMethods<Value, Input> {
   setMany(entries: Iterable<SetEntry<Input>>, options?: SetOptions & ManyOptions): Promise<SetResult[]>
   /**
    * Performs an atomic read-modify-write. `compute` receives the schema's output, or undefined for a missing or invalid
-   * value, and returns a new input. It is called again after a conflict, so it must not have side effects.
+   * value, and returns a new input. It is called again after a conflict, so it must not have side effects. Stored
+   * fields that the schema strips are kept, except inside arrays.
    */
   update(
     key: string,

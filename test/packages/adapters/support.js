@@ -3,7 +3,7 @@ import { Ringhold } from '@ringhold/sdk'
 import { afterAll } from 'vitest'
 
 export const nodes = process.env.NODES
-const client = new Ringhold({ nodes, timeoutMs: 30_000 })
+export const client = new Ringhold({ nodes, timeoutMs: 30_000 })
 const servers = []
 let caches = 0
 
