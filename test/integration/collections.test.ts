@@ -61,6 +61,8 @@ for (const options of [{}, { transport: 'post' }, { routing: 'forwarded' }] as c
 
     const limiter = cache.limiter('api', { limit: 1, periodMs: hourMs, burst: 3 })
     t.match(await limiter.consume('ada', { cost: 2 }), { allowed: true, limit: 1, remaining: 1, retryAfterMs: 0 })
+    t.match(await limiter.consume('ada', { cost: 4 }), { allowed: false, remaining: 1, retryAfterMs: hourMs })
+    t.match(await cache.limiter('closed', { limit: 0, periodMs: hourMs }).consume('ada'), { allowed: false })
     const denied = await limiter.consume('ada', { cost: 2 })
     t.match(denied, { allowed: false, remaining: 1 })
     t.ok(denied.retryAfterMs > hourMs - patienceMs && denied.retryAfterMs <= hourMs)
@@ -127,8 +129,8 @@ test('fields have their declared types, and one that does not is missing and rep
   const given = { name: '\ufeffAda', visits: 1e21, photo: Uint8Array.of(65, 66), extra: null, born: '1815-12-10' }
   await user.set(given)
   t.strictSame(await user.getAll(), { ...given, born: new Date('1815-12-10') })
-  await cache.hash('user').set({ visits: '9007199254740993', extra: '{', born: '7', other: 'x' })
-  await cache.hash('user', 'bytes').set({ name: Uint8Array.of(255) })
+  await cache.hash('user').set({ visits: '9007199254740993', extra: '{', other: 'x' })
+  await cache.hash('user', 'bytes').set({ name: Uint8Array.of(255), born: Uint8Array.of(255) })
   t.strictSame(await user.getAll(), { photo: given.photo })
   t.equal(await user.get('visits'), undefined)
   await until(() => errors.length > 0, 'an error is emitted')
@@ -195,7 +197,7 @@ test('bad input, a wrong type and a bad number are errors that `failOpen` does n
       () => sorted.set(any(['a', 1])),
       () => sorted.increment('a', 1, { keepHighest: 0 }),
       () => sorted.range({ min: Number.NaN }),
-      () => limiter.consume('id', { cost: 3 }),
+      () => limiter.consume('id', { cost: 3.5 }),
     ],
   }
   for (const [name, calls] of Object.entries(rejections))

@@ -9,7 +9,7 @@ import { sendRead, sendWrite, writeDecoder } from './send.ts'
 
 /** A token bucket. It starts full, so one period can allow up to `burst` + `limit` requests. */
 export interface LimitPolicy {
-  /** The number of tokens that the bucket gains in each period, at an even rate. */
+  /** The number of tokens that the bucket gains in each period, at an even rate. With 0, every request is denied. */
   readonly limit: number
   readonly periodMs: number
   /** The size of the bucket, which is the total that can be taken at once. Default: `limit`. */
@@ -18,8 +18,8 @@ export interface LimitPolicy {
 
 export interface ConsumeOptions extends CallOptions {
   /**
-   * The number of tokens to take: an integer up to `burst`. With 0, the call takes nothing, and reports whether a cost
-   * of 1 would be allowed. Default: 1.
+   * The number of tokens to take: an integer. More than `burst` is denied. With 0, the call takes nothing, and reports
+   * whether a cost of 1 would be allowed. Default: 1.
    */
   readonly cost?: number | undefined
   /**
@@ -35,7 +35,7 @@ export interface LimitResult {
   readonly limit: number
   /** The number of whole tokens that are left. */
   readonly remaining: number
-  /** Milliseconds until the same request would be allowed, or 0 if it was. */
+  /** Milliseconds until the same request would be allowed, or 0 if it was. If it never would, this is `periodMs`. */
   readonly retryAfterMs: number
   /** Milliseconds until the bucket is full again. */
   readonly resetAfterMs: number
@@ -83,6 +83,14 @@ export class Limiter {
     const operation = { type: 'limiter.consume', limit, periodMs, burst, cost } as const
     const minCopies = minCopiesOf(options)
     const { whenUnreachable, whenKeyBusy } = this.#decoder
+    if (limit === 0 || Math.max(1, cost) > burst) {
+      // The client decides this itself, because neither an outage nor a node of 0.5.0 would deny the request.
+      checkOperation(operation)
+      const denial = { allowed: false, limit, remaining: 0, retryAfterMs: periodMs, resetAfterMs: 0 }
+      if (limit === 0 || burst === 0) return denial
+      const deny = ({ remaining, resetAfterMs }: LimitResult) => ({ ...denial, remaining, resetAfterMs })
+      return await sendRead(call, { ...operation, cost: 0 }, deny, denial)
+    }
     if (cost === 0) return await sendRead(call, operation, unchanged<LimitResult>, whenUnreachable, whenKeyBusy)
     return await sendWrite(call, operation, this.#decoder, minCopies)
   }

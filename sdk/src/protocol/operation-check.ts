@@ -32,12 +32,11 @@ function checkRange({ descending, min, max, offset, limit }: OperationSettings):
 }
 
 function checkBucket({ limit, periodMs, burst = limit, cost = 1 }: OperationSettings): void {
-  checkCount(limit, 'limit', 1)
+  checkCount(limit, 'limit', 0)
   checkCount(periodMs, 'periodMs', 1)
-  checkCount(burst, 'burst', 1)
+  checkCount(burst, 'burst', 0)
   checkCount(cost, 'cost', 0)
-  if (cost > burst) throw badOption(`a \`cost\` of ${cost} is never allowed, because \`burst\` is only ${burst}`)
-  if ((burst / limit) * periodMs > ttlMsMax)
+  if (limit > 0 && (burst / limit) * periodMs > ttlMsMax)
     throw badOption(`the limiter would take more than ${ttlMsMax} ms to refill; lower \`periodMs\` or \`burst\``)
 }
 

@@ -131,7 +131,27 @@ test('a key with another value, or with a damaged bucket, is an error and stays 
 })
 
 test('an invalid policy or cost is refused', async (t) => {
-  const changes = [{ limit: 0 }, { limit: 1.5 }, { periodMs: Number.NaN }, { burst: 0 }, { cost: -1 }, { cost: 6 }]
+  const changes = [{ limit: -1 }, { limit: 1.5 }, { periodMs: Number.NaN }, { burst: -1 }, { cost: -1 }, { cost: 6.5 }]
   for (const change of [...changes, { burst: 2 ** 50, periodMs: 2 ** 50 }])
     t.throws(() => consume(new TypedKey(), { limit: 5, periodMs: 1_000, ...change }), { code: 'RINGHOLD_BAD_OPTION' })
+})
+
+test('a request that no bucket could grant is denied, and takes nothing', async (t) => {
+  for (const change of [{ limit: 0 }, { limit: 0, burst: 5 }, { burst: 0 }, { burst: 0, cost: 0 }, { cost: 6 }]) {
+    const key = new TypedKey()
+    t.match(consume(key, { limit: 5, periodMs: 1_000, ...change }), { allowed: false, retryAfterMs: 1_000 })
+    t.equal(key.writes, 0)
+  }
+})
+
+test('a changed TTL never makes a caller wait longer than an empty bucket does', async (t) => {
+  const policy = { limit: 5, periodMs: 1_000 }
+  for (const expiresAt of [undefined, 10, 1_500, 86_400_000]) {
+    const key = new TypedKey()
+    consume(key, { ...policy, cost: 5 })
+    key.entry = key.entry && { ...key.entry, expiresAt }
+    key.now += 200
+    t.match(consume(key, policy), { allowed: true })
+    t.ok(Number(key.entry?.expiresAt) <= key.now + 1_000)
+  }
 })

@@ -14,10 +14,13 @@ import { numbersResult } from './results.ts'
 
 export const bucketType = 'application/vnd.ringhold.limiter'
 const bucketBytes = 3 * float64Bytes
+/** Each replication rounds the remaining TTL up, so that can exceed the stored one by this much. */
+const ttlRoundingMs = 5
 
 /** Takes `cost` tokens if the bucket has them. With a cost of 0, it only reports whether the bucket has one. */
 export function consume(head: OperationHead, stored: OperationEntry | undefined, now: number): OperationResult {
   const { limit, periodMs, burst, cost } = head
+  if (limit === 0) return { isWritten: false, entry: stored, reply: numbersResult(0, periodMs, 0), hits: 0, misses: 0 }
   const capacity = burst * periodMs
   const before = stored === undefined ? 0 : debtOf(stored, limit, periodMs, now)
   const lack = Math.max(0, before + Math.max(1, cost) * periodMs - capacity)
@@ -27,7 +30,9 @@ export function consume(head: OperationHead, stored: OperationEntry | undefined,
   const ttlMs = Math.ceil(debt / limit)
   // After a change to a slower policy, the entry expires before the debt is paid, which fills the bucket.
   const fullInMs = isWritten ? ttlMs : Math.min(ttlMs, Math.max(1, Math.ceil((stored?.expiresAt ?? now) - now)))
-  const reply = numbersResult(remaining, Math.min(Math.ceil(lack / limit), fullInMs), fullInMs)
+  // No wait helps a cost above the burst, but clients need a finite time for `Retry-After`.
+  const retryAfterMs = Math.max(1, cost) > burst ? periodMs : Math.min(Math.ceil(lack / limit), fullInMs)
+  const reply = numbersResult(remaining, retryAfterMs, fullInMs)
   if (!isWritten) return { isWritten, entry: stored, reply, hits: 0, misses: 0 }
   const value = new Uint8Array(bucketBytes)
   putFloat64(value, 0, debt)
@@ -45,8 +50,8 @@ function debtOf(stored: OperationEntry, limit: number, periodMs: number, now: nu
   const ttlMs = float64At(value, 2 * float64Bytes)
   const isValid = Number.isSafeInteger(storedPeriodMs) && storedPeriodMs > 0 && Number.isSafeInteger(ttlMs)
   if (!isValid || !Number.isFinite((debt / storedPeriodMs) * periodMs)) throw notABucket(stored)
-  // A bucket whose TTL was removed would never refill.
-  if (expiresAt === undefined) return 0
+  // A bucket whose TTL was removed or extended has lost its age. It counts as full, because it would not refill.
+  if (expiresAt === undefined || expiresAt - now > ttlMs + ttlRoundingMs) return 0
   // The write computed `expiresAt` with the same addition, so at the same instant the difference is exactly 0.
   const elapsedMs = now + ttlMs - expiresAt
   // A changed policy keeps the number of missing tokens.
