@@ -3,9 +3,10 @@
  *
  *      await fastify.register(ringholdPlugin, { nodes: 'http://127.0.0.1:7001' })
  */
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, RegisterOptions } from 'fastify'
+import { type EnvOptions, optionsFrom } from '../environment.ts'
 import { Ringhold } from '../index.ts'
-import type { RingholdOptions } from '../options.ts'
+import { badOption } from '../protocol/bad-option.ts'
 
 declare module 'fastify' {
   interface FastifyInstance {
@@ -13,18 +14,38 @@ declare module 'fastify' {
   }
 }
 
-export async function ringholdPlugin(fastify: FastifyInstance, options: RingholdOptions): Promise<void> {
-  const { prefix: _, ...own } = options as RingholdOptions & { prefix?: string }
-  const client = await Ringhold.connect(own)
-  client.on('error', (error) => fastify.log.warn(error))
+/** The options of a new client. Without `nodes`, they are completed from the environment, as in `Ringhold.fromEnv`. */
+export type RingholdPluginOptions = EnvOptions & {
+  /** An existing client to use instead. The plugin neither connects nor closes it. */
+  readonly client?: Ringhold | undefined
+}
+
+export async function ringholdPlugin(fastify: FastifyInstance, options: RingholdPluginOptions): Promise<void> {
+  const { prefix, logLevel, logSerializers, client: given, ...own } = options as RingholdPluginOptions & RegisterOptions
+  if (given !== undefined) checkClient(given, own)
+  const { nodes } = own
+  const client =
+    given ?? (await Ringhold.connect(nodes === undefined ? optionsFrom(process.env, own) : { ...own, nodes }))
+  const log = (error: Error) => fastify.log.warn(error)
+  client.on('error', log)
+  fastify.addHook('onClose', async () => {
+    if (given === undefined) await client.close()
+    else client.off('error', log)
+  })
   fastify.decorate('ringhold', client)
-  fastify.addHook('onClose', () => client.close())
+}
+
+function checkClient(client: Ringhold, others: EnvOptions): void {
+  if (typeof client?.cache !== 'function') throw badOption('`client` must be a client from `Ringhold.connect`')
+  const [name] = Object.entries(others).find(([, value]) => value !== undefined) ?? []
+  if (name !== undefined) throw badOption(`\`${name}\` has no effect on an existing \`client\`; remove one of the two`)
 }
 
 // Disable Fastify's encapsulation, as fastify-plugin does, so that the decorator is visible to the whole application.
 Object.assign(ringholdPlugin, {
   [Symbol.for('skip-override')]: true,
   [Symbol.for('fastify.display-name')]: '@ringhold/sdk',
+  [Symbol.for('plugin-meta')]: { name: '@ringhold/sdk' },
 })
 
 export default ringholdPlugin

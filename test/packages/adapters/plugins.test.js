@@ -3,8 +3,8 @@ import { ringholdPlugin } from '@ringhold/sdk/fastify'
 import { ringholdDriver } from '@ringhold/sdk/unstorage'
 import Fastify from 'fastify'
 import { createStorage } from 'unstorage'
-import { expect, test } from 'vitest'
-import { emptyCache, nodes } from './support.js'
+import { expect, test, vi } from 'vitest'
+import { client, emptyCache, nodes } from './support.js'
 
 test('unstorage', async () => {
   const storage = createStorage()
@@ -42,4 +42,26 @@ test('the Fastify plugin closes its client when the application closes', async (
   expect((await app.inject('/')).json()).toBe(1)
   await app.close()
   await expect(app.ringhold.get('visits')).rejects.toMatchObject({ code: 'RINGHOLD_CLOSED' })
+})
+
+test("the Fastify plugin reads the environment, accepts Fastify's options, and can be a dependency", async () => {
+  vi.stubEnv('RINGHOLD_NODES', nodes)
+  const routes = Object.assign(async () => {}, { [Symbol.for('plugin-meta')]: { dependencies: ['@ringhold/sdk'] } })
+  const app = Fastify()
+  await app.register(ringholdPlugin, { logLevel: 'warn', logSerializers: {} }).register(routes).ready()
+  vi.unstubAllEnvs()
+  expect(app.ringhold.status).toBe('ready')
+  await app.close()
+})
+
+test('the Fastify plugin leaves an existing client open, and refuses options for it', async () => {
+  const app = Fastify()
+  await app.register(ringholdPlugin, { client })
+  expect(app.ringhold).toBe(client)
+  await app.close()
+  expect(await client.has('nothing')).toBe(false)
+  for (const options of [{ client, nodes }, { client: null }])
+    await expect(Fastify().register(ringholdPlugin, options).ready()).rejects.toMatchObject({
+      code: 'RINGHOLD_BAD_OPTION',
+    })
 })
