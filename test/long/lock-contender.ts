@@ -1,6 +1,7 @@
 /** An application process for locks.long.ts. It takes one lock again and again, and reports each job to its parent. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { type LockContext, Ringhold, type RingholdError } from '@ringhold/sdk'
+import { releasedSdk } from './released-build.ts'
 
 /** Times are on the machine's monotonic clock, which all processes share. */
 export type Report =
@@ -13,10 +14,11 @@ export type Report =
 /** The parent's instruction to make the next job last this long, or to exit. */
 export type Order = { readonly jobMs: number } | 'stop'
 
-const [nodes = '', key = '', ttlMs] = process.argv.slice(2)
+const [nodes = '', key = '', ttlMs, release] = process.argv.slice(2)
 const nowMs = () => Number(process.hrtime.bigint()) / 1e6
 const tell = (report: Report) => process.send?.(report)
-const cache = await Ringhold.connect({ nodes, connectTimeoutMs: 30_000, failOpen: true })
+const Client = release ? await releasedSdk(release) : Ringhold
+const cache = await Client.connect({ nodes, connectTimeoutMs: 30_000, failOpen: true })
 let isStopping = false
 let nextJobMs: number | undefined
 let lastFence: number | undefined

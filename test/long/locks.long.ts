@@ -1,14 +1,22 @@
 /**
  * Ten processes compete for one lock with `minCopies: 2` for at least a minute. Meanwhile the owners of its key are
- * restarted, crashed and paused, and its holder is paused and crashed, one at a time.
+ * restarted, crashed and paused, and its holder is paused and crashed, one at a time. Half of the processes use the SDK
+ * of the previous version, which polls.
  */
 import { type ChildProcess, fork } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { test } from 'tap'
 import { Fleet } from '#chaos/fleet.js'
+import { lineOf } from '#node/auth/token-list.js'
+import { Ringhold } from '#sdk/index.js'
 import { ringOf, type Topology } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
+import { stateFolder } from '../cli/ringhold.ts'
+import { addNode } from '../integration/in-process-fleet.ts'
 import type { Order, Report } from './lock-contender.ts'
+import { releasedBuild, releases } from './released-build.ts'
 
 const key = 'report'
 const ttlMs = 3_000
@@ -30,13 +38,15 @@ class Contenders {
   /** The number of jobs that have started, which exceeds the size of `jobs` if a fencing number was given twice. */
   starts = 0
   readonly #nodes: string
+  #added = 0
 
   constructor(nodes: string) {
     this.#nodes = nodes
   }
 
   async add(): Promise<void> {
-    const child = fork(new URL('lock-contender.js', import.meta.url), [this.#nodes, key, String(ttlMs)], {
+    const release = this.#added++ % 2 === 0 ? '' : releases.previous
+    const child = fork(new URL('lock-contender.js', import.meta.url), [this.#nodes, key, String(ttlMs), release], {
       execArgv: [],
       env: { PATH: process.env.PATH },
       serialization: 'advanced',
@@ -85,6 +95,7 @@ class Contenders {
 }
 
 test('jobs overlap only after a signal has aborted, and fencing numbers rise', { timeout: 600_000 }, async (t) => {
+  await releasedBuild(releases.previous)
   const fleet = await Fleet.start({ size: 3, memory: '64MiB' })
   const contenders = new Contenders(fleet.urls.join())
   t.teardown(async () => {
@@ -154,3 +165,15 @@ test('jobs overlap only after a signal has aborted, and fencing numbers rise', {
   t.equal(contenders.starts, jobs.length, 'no fencing number is given twice')
   t.strictSame(fleet.unexpectedExits, [])
 })
+
+for (const transport of ['stream', 'post'] as const) {
+  test(`a job that uses up its client's rate limit keeps its lock (${transport})`, async (t) => {
+    const tokens = join(stateFolder(t), 'tokens')
+    writeFileSync(tokens, lineOf('slow', 'slow', ['write', '500/s']))
+    const { clientUrl } = await addNode(t, [], 'n1', { tokens })
+    await using client = await Ringhold.connect({ nodes: clientUrl, token: 'slow', transport })
+    const write = (_: unknown, at: number) => client.set(`row:${at}`, at, { timeoutMs: runMs })
+    const job = () => Promise.all(Array.from({ length: 4_000 }, write))
+    t.match(await client.withLock(key, job, { ttlMs }), { acquired: true })
+  })
+}
