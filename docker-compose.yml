@@ -24,8 +24,8 @@ x-node: &node
   <<: *image
   init: true
   restart: unless-stopped
-  # A graceful shutdown takes up to RINGHOLD_LEAVE_TIMEOUT_MS (10 s) plus 8 s.
-  stop_grace_period: 20s
+  # A node exits once it has handed over its entries, which may take up to 10 minutes.
+  stop_grace_period: 620s
   # With RINGHOLD_MEMORY=auto, a node derives its memory for entries from this limit; see docs/configuration.md#memory.
   mem_limit: 512m
   read_only: true

@@ -21,8 +21,8 @@ services:
       - /tmp
     cap_drop:
       - ALL
-    # A graceful shutdown takes up to RINGHOLD_LEAVE_TIMEOUT_MS (10 s) plus 8 s.
-    stop_grace_period: 20s
+    # A node exits once it has handed over its entries, which may take up to 10 minutes.
+    stop_grace_period: 620s
     environment:
       RINGHOLD_FLEET: ringhold
       # This DNS name resolves to the addresses of all tasks.

@@ -15,8 +15,8 @@ spec:
     metadata:
       labels: *labels
     spec:
-      # This covers the preStop pause (5 s) and a graceful shutdown: RINGHOLD_LEAVE_TIMEOUT_MS (10 s) plus 8 s.
-      terminationGracePeriodSeconds: 30
+      # This covers the preStop pause (5 s) and a graceful shutdown: a handover of up to 10 minutes, plus 8 s.
+      terminationGracePeriodSeconds: 620
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true

@@ -10,7 +10,6 @@ const read = (path: string) => readFileSync(`${root}${path}`, 'utf8')
 /** The values that ask for the fleet of deploy/kubernetes. */
 const plain = {
   image: { tag: 'latest' },
-  env: { RINGHOLD_LEAVE_TIMEOUT_MS: 10_000 },
   secret: { existingSecret: 'ringhold' },
   accessTokens: { enabled: false },
 }
@@ -37,7 +36,7 @@ function withoutAdditions(objects: Objects): Yaml {
   const { metadata, spec } = specs['StatefulSet ringhold'].spec.template
   const [container] = spec.containers
   container.image = container.image.replace(/:latest$/, '')
-  for (const name of ['FLEET', 'COPIES', 'CACHES', 'LEAVE_TIMEOUT_MS']) delete container.env[`RINGHOLD_${name}`]
+  for (const name of ['FLEET', 'COPIES', 'CACHES']) delete container.env[`RINGHOLD_${name}`]
   delete specs['ConfigMap ringhold-caches']
   delete container.volumeMounts.caches
   delete spec.volumes.caches
@@ -70,4 +69,14 @@ test('the chart installs the alerts of deploy/prometheus', async (t) => {
 test('the chart has the version of the project', async (t) => {
   const { version } = JSON.parse(read('package.json'))
   t.has(parse(read('deploy/helm/Chart.yaml')), { version, appVersion: version })
+})
+
+test('an explicit leave timeout sets the grace period', async (t) => {
+  for (const [timeoutMs, seconds] of [
+    [0, 20],
+    [120_000, 140],
+  ]) {
+    const specs = specsOf(await render({ ...plain, env: { RINGHOLD_LEAVE_TIMEOUT_MS: timeoutMs } }))
+    t.equal(specs['StatefulSet ringhold'].spec.template.spec.terminationGracePeriodSeconds, seconds)
+  }
 })

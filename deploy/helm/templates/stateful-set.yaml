@@ -18,8 +18,8 @@ spec:
       labels: {{- merge (include "ringhold.nodeLabels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations: {{- merge (dict "ringhold/must-match" (include "ringhold.mustMatch" .)) (.Values.podAnnotations | default dict) | toYaml | nindent 8 }}
     spec:
-      # This covers the preStop pause (5 s), RINGHOLD_LEAVE_TIMEOUT_MS, and the rest of a graceful shutdown (8 s).
-      terminationGracePeriodSeconds: {{ add 20 (div (int .Values.env.RINGHOLD_LEAVE_TIMEOUT_MS) 1000) }}
+      # This covers the preStop pause (5 s), the longest handover, and the rest of a graceful shutdown (8 s).
+      terminationGracePeriodSeconds: {{ add 20 (div (int (dig "RINGHOLD_LEAVE_TIMEOUT_MS" 600000 .Values.env)) 1000) }}
       {{- include "ringhold.pod" . | nindent 6 }}
       topologySpreadConstraints:
         {{- range list (list "topology.kubernetes.io/zone" .Values.spread.zones) (list "kubernetes.io/hostname" .Values.spread.hosts) }}

@@ -1,11 +1,35 @@
 import { readFileSync } from 'node:fs'
 import { test } from 'tap'
 import { configOf } from '#node/config/config.js'
+import { longestLeaveMs } from '#node/replication/rebalance/handover.js'
+import { newNode } from '#node/start-node.js'
 
 test('a Kubernetes pod pauses before it stops, and still has the time to leave', async (t) => {
   const manifest = readFileSync(new URL('../../../../deploy/kubernetes/stateful-set.yaml', import.meta.url), 'utf8')
   const pauseMs = 1_000 * Number(/preStop:\s+exec:\s+command: \[sleep, '(\d+)'\]/.exec(manifest)?.[1])
   const graceMs = 1_000 * Number(/terminationGracePeriodSeconds: (\d+)/.exec(manifest)?.[1])
   t.ok(pauseMs >= 2_000, 'the Service has time to stop routing to the pod')
-  t.ok(graceMs > pauseMs + configOf({}).leaveTimeoutMs)
+  t.ok(graceMs > pauseMs + longestLeaveMs(configOf({})))
+})
+
+test('Compose, Swarm and systemd give a node the time to leave', async (t) => {
+  for (const path of ['docker-compose.yml', 'deploy/swarm.yml', 'docs/production.md']) {
+    const text = readFileSync(new URL(`../../../../${path}`, import.meta.url), 'utf8')
+    const graceMs = 1_000 * Number(/(?:stop_grace_period: |TimeoutStopSec=)(\d+)/.exec(text)?.[1])
+    t.ok(graceMs > longestLeaveMs(configOf({})), path)
+  }
+})
+
+test('an explicit leave timeout is a fixed limit, even if it equals the default', async (t) => {
+  for (const [config, ms] of [
+    [{}, 600_000],
+    [configOf({ RINGHOLD_LEAVE_TIMEOUT_MS: '' }), 600_000],
+    [configOf({ RINGHOLD_LEAVE_TIMEOUT_MS: '10000' }), 10_000],
+    [{ leaveTimeoutMs: 10_000 }, 10_000],
+    [{ ...configOf({}), leaveTimeoutMs: 5 }, 5],
+  ] as const) {
+    const node = newNode({ ...config, logLevel: 'silent' })
+    t.equal(longestLeaveMs(node.config), ms)
+    await node.cut()
+  }
 })
