@@ -445,8 +445,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: "a client's read does not wait for its held reply",
     caughtBy: heldTest('a client reads what its held reply shows'),
     file: '#node/replication/commands/held-replies.js',
-    find: 'const { location, epoch, slot } = base;',
-    replace: 'const { location, epoch, slot } = base; client = 0;',
+    find: 'const { client } = command;',
+    replace: 'const client = 0;',
   },
   {
     name: 'a reply is held for a write that has already ended',

@@ -49,9 +49,8 @@ function keepsOneCoordinator({ type }: SdkFault): boolean {
   return !['split', 'bridge', 'flap', 'lose', 'slow', 'reset'].includes(type)
 }
 
-/** A jump of a clock would be hidden too, but for the known limit in faults.test.ts. */
 function outageMsOf(faults: readonly SdkFault[]): number | undefined {
-  const hidden = ['crash', 'leave', 'join', 'roll', 'replay-gossip']
+  const hidden = ['crash', 'leave', 'join', 'roll', 'replay-gossip', 'jump-clock']
   if (faults.length < 2 && faults.every(({ type }) => hidden.includes(type))) return undefined
   const silent = faults.map((fault) => (fault.type === 'cut-client' || fault.type === 'cut-replies' ? fault.node : 0))
   return silent.every((node) => node > 0 && node === silent[0]) ? failoverMs : Number.POSITIVE_INFINITY

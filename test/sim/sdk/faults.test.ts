@@ -39,7 +39,7 @@ test('a plan has the same events in every run, and another seed has others', asy
   t.equal(await hashOf(1), hash)
 })
 
-test("a known limit: after a coordinator's clock jumps ahead, forwarded writes time out until it gets a direct one", async (t) => {
+test("forwarded writes succeed after their coordinator's clock has jumped ahead", async (t) => {
   const { oracle } = await simulate({ seed: 1, nodes: 2, copies: 2, latencyMs: [1, 1] }, async (world) => {
     const { time } = world
     const direct = await time.until(world.connect())
@@ -48,8 +48,6 @@ test("a known limit: after a coordinator's clock jumps ahead, forwarded writes t
     const errorOf = async (cache: Cache) => (await time.until(timed(time, () => cache.set(key, 1)))).error?.code
     t.equal(await errorOf(forwarded.cache), undefined)
     world.chaos.inject({ type: 'jump-clock', at: 0, node: 2, byMs: 7_200_000 })
-    t.equal(await errorOf(forwarded.cache), 'RINGHOLD_TIMEOUT', 'it is still violated; if it is fixed, update calls.ts')
-    t.equal(await errorOf(direct.cache), undefined)
     t.equal(await errorOf(forwarded.cache), undefined)
   })
   t.strictSame(oracle.breaches, [])

@@ -114,6 +114,11 @@ export class ReplicationContext {
     return this.#forwardingClient
   }
 
+  /** Returns whether this node has given a write its idempotency key. */
+  isForwardingClient(client: number): boolean {
+    return client !== 0 && client === this.#forwardingClient
+  }
+
   /** Returns the sequence number for the idempotency key of the next write that this node forwards. */
   nextForwardedSequence(): number {
     this.#forwardedSequence = (this.#forwardedSequence % 0xffff_ffff) + 1
@@ -145,6 +150,9 @@ export class ReplicationContext {
   }
 
   sendReply(requestId: number, reply: PeerReply): void {
+    // A forwarded write looks late if this node's wall clock is ahead. With that reading, its retry will not.
+    if (reply.type === 'refused' && reply.error.code === 'RINGHOLD_TIMEOUT')
+      this.clock.accept(this.clock.readAt(this.wallMs))
     this.effects.push({ type: 'reply', requestId, envelope: this.envelope, reply })
   }
 

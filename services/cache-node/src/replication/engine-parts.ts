@@ -88,7 +88,7 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const permits: Permits = new Permits({ ...shared, onFenceLifted })
   const replicas = new ReplicaLogs({ ...shared, hints, memory })
   const queues: KeyQueues = new KeyQueues({ ...shared, replicas, resume: (pending) => routing.resume(pending) })
-  const heldReplies = new HeldReplies({ ...shared, permits, queues })
+  const heldReplies = new HeldReplies({ ...shared, permits, queues, waiting })
   const operations = new Operations({ ...shared, heldReplies, operate, largeCollections })
   const writes = new Writes({
     ...shared,

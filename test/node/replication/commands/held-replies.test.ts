@@ -8,6 +8,7 @@ import { type Box, busyFleet, type Call, range, resultOf, roundTripMs } from '..
 
 const { replicaTimeoutMs } = defaultReplicationSettings
 const unknown = { executed: 'unknown' }
+const retried = { code: 'RINGHOLD_RING_UNSETTLED', executed: 'no' }
 const add = (name: string) => ({ operation: { type: 'memberSet.add', names: [name] } }) as const
 const remove = (name: string) => ({ operation: { type: 'memberSet.remove', names: [name] } }) as const
 const has = (name: string) => ({ operation: { type: 'memberSet.has', name } }) as const
@@ -125,7 +126,7 @@ for (const [name, { before, first, second }] of Object.entries(pairs)) {
       return () => Object.assign(store, { overwriteRanges, writeIfNewer })
     })
     finish(boxes)
-    t.match(boxes.map(resultOf), [unknown, unknown])
+    t.match(boxes.map(resultOf), [unknown, retried])
     for (const restore of restores) restore()
     t.match(send([command]), [{ copies: 2 }], 'the retry is a write')
     t.strictSame(borrowed(), [])
@@ -135,10 +136,27 @@ for (const [name, { before, first, second }] of Object.entries(pairs)) {
     const { a, boxes, finish, borrowed } = start()
     a.perform(a.engine.woke(a.moment))
     finish(boxes)
-    t.match(boxes.map(resultOf), [unknown, unknown])
+    t.match(boxes.map(resultOf), [unknown, retried])
     t.strictSame(borrowed(), [])
   })
 }
+
+test('a Redis or HTTP write that has changed nothing runs again after a pause, also if it was forwarded', async (t) => {
+  const { net, a, c, commandOf, finish, borrowed } = busyFleet()
+  for (const node of [a, c]) {
+    const sadd = commandOf({ redis: ['SADD', node.name] })
+    const overHttp = Object.assign(commandOf(add(node.name)), { client: 0, sequence: 0 })
+    const first = a.execute(commandOf(add(node.name)))
+    const boxes = node.pipeline([Object.assign(sadd, { retryMs: 1_000 }), overHttp])
+    net.run(roundTripMs - 1)
+    t.ok(a.engine.borrowed.heldReplyBytes)
+    a.perform(a.engine.woke(a.moment))
+    finish(boxes)
+    t.match([first, ...boxes].map(resultOf), [unknown, { type: 'hit' }, { type: 'hit' }])
+    t.match(typedResultOf(add(node.name), boxes[1]), { added: 0 })
+  }
+  t.strictSame(borrowed(), [])
+})
 
 test('a result that was not reported because of a pause is not kept for a retry', async (t) => {
   const { net, a, commandOf, finish, run } = busyFleet()

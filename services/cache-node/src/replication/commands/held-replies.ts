@@ -1,7 +1,8 @@
 /**
  * Holds the replies of writes that change nothing, such as the addition of a member that a set already has, if they
  * have run on the entry of a write in flight (group-commit.ts). Such a reply shows that entry, so it leaves when that
- * write ends, and fails if that write fails. The key's later writes do not wait for it.
+ * write ends. The key's later writes do not wait for it. If that write fails or the node pauses, the command has still
+ * changed nothing, so it runs again: this node routes it, or asks the client or peer that has sent it to retry.
  *
  *      add x ───────────── replicated, applied ─► added
  *            add x ─ held ──────────────────────► not added
@@ -9,19 +10,21 @@
  *
  * Meanwhile the command counts as an unapplied write of its client, so the client's reads and retries wait too.
  */
-import type { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/protocol'
 import { reduced } from '../counts.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
 import type { NodeCommand } from '../node-command.ts'
+import type { PeerRpc } from '../rpc.ts'
 import { type AcknowledgeOptions, acknowledge, type Unacknowledged } from './acknowledge.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
 import type { Write } from './in-flight-write.ts'
 import type { KeyQueues } from './key-queues.ts'
 import { mapWithout } from './map-without.ts'
+import { bytesOf, newPendingCommand, type WaitingCommands } from './waiting.ts'
 
 /** The memory for held replies. A command whose reply does not fit waits, and runs again after the key's writes. */
 export const heldRepliesBytesMax = 4_194_304
-/** The estimated memory of a held reply or error and of its command's callback, not counting the reply's value. */
+/** The estimated memory of a held reply or error and of its command's callback, without the value and the command's bytes. */
 export const heldOverheadBytes = 1_024
 
 /** The result of a command, with its entry in the deduplication table, or 0 if it has none. */
@@ -38,6 +41,8 @@ interface HeldReply extends RecordedResult, Unacknowledged {
 export interface HeldRepliesOptions extends AcknowledgeOptions {
   readonly dedup: DedupTable
   readonly queues: KeyQueues
+  readonly waiting: WaitingCommands
+  readonly rpc: PeerRpc
 }
 
 export class HeldReplies {
@@ -54,16 +59,24 @@ export class HeldReplies {
    * Returns whether a command's reply can be held, given the size of its value. That of a write in doubt cannot,
    * because routing.ts must see its result.
    */
-  admits({ reserved }: NodeCommand, valueBytes: number): boolean {
-    return reserved === 0 && this.bytes + heldOverheadBytes + valueBytes <= heldRepliesBytesMax
+  admits(command: NodeCommand, valueBytes: number): boolean {
+    return command.reserved === 0 && this.bytes + this.#bytesOf(command, valueBytes) <= heldRepliesBytesMax
   }
 
   /** Holds a command's result until the write `base` has ended. */
-  add(base: Write, { client }: NodeCommand, { result, dedupNumber }: RecordedResult, done: CommandCallback): void {
+  add(base: Write, command: NodeCommand, { result, dedupNumber }: RecordedResult, done: CommandCallback): void {
     const { location, epoch, slot } = base
-    const bytes =
-      heldOverheadBytes + ('outcome' in result && result.outcome.type === 'hit' ? result.outcome.value.length : 0)
-    const reply = { location, epoch, done, client, result, dedupNumber, bytes }
+    const { client } = command
+    const bytes = this.#bytesOf(
+      command,
+      'outcome' in result && result.outcome.type === 'hit' ? result.outcome.value.length : 0,
+    )
+    const own = this.#isOwn(command) ? command.kept() : undefined
+    const orRetry: CommandCallback = {
+      succeed: (outcome) => done.succeed(outcome),
+      fail: (error) => (error === result ? done.fail(error) : this.#retry(own, done)),
+    }
+    const reply = { location, epoch, done: orRetry, client, result, dedupNumber, bytes }
     const replies = this.#replies.get(base)
     if (replies === undefined) this.#replies.set(base, [reply])
     else replies.push(reply)
@@ -86,5 +99,27 @@ export class HeldReplies {
       acknowledge(this.#options, reply, base.error ?? reply.result)
     }
     this.#replies = mapWithout(this.#replies, base)
+  }
+
+  /** Returns whether only this node can retry a command, as for its Redis and HTTP clients. */
+  #isOwn({ client, sequence }: NodeCommand): boolean {
+    return sequence === 0 || this.#options.context.isForwardingClient(client)
+  }
+
+  #bytesOf(command: NodeCommand, valueBytes: number): number {
+    return heldOverheadBytes + valueBytes + (this.#isOwn(command) ? bytesOf(command) : 0)
+  }
+
+  /** Routes this node's own command again. Any other gets an error that nodes and SDKs of every version retry. */
+  #retry(command: NodeCommand | undefined, done: CommandCallback): void {
+    const { context, waiting, rpc } = this.#options
+    if (command === undefined) {
+      const detail = 'an earlier write of the key was interrupted, and this one has changed nothing; retry it'
+      done.fail(new RingholdError('RINGHOLD_RING_UNSETTLED', { detail, node: context.self, executed: 'no' }))
+      return
+    }
+    const { token, dueAt } = command
+    const pending = newPendingCommand({ command, token, origin: 'plain', done, dueAt }, context, rpc.roundTrips)
+    waiting.delay(pending)
   }
 }
