@@ -42,8 +42,10 @@ export class Findings {
   httpRetries = 0
   /** Number of keys in the calls that the Redis port has answered. */
   redisKeys = 0
-  /** Number of Redis calls whose outcome is unknown, because their connection closed or a node was killed. */
+  /** Number of Redis calls whose outcome is unknown, because their connection closed. */
   unknownOutcomes = 0
+  /** Number of Redis calls whose connection stayed open, and whose reply reports an unknown outcome. */
+  unknownReplies = 0
   /** Number of Redis calls that ended with a `RetryableReply`. */
   retryableReplies = 0
   slowestCall = { name: 'none', ms: 0 }
@@ -78,10 +80,7 @@ export class Findings {
   /** Counts a call that has thrown. It is a failed call, unless the error is one of the two classes above. */
   addFailure(name: string, error: unknown): void {
     if (this.#isClosed) return
-    // A write that was in flight to a crashed node may report an unknown outcome (docs/redis-protocol.md).
-    const isInDoubt =
-      this.isNodeKilled && error instanceof RetryableReply && /an earlier attempt may have executed/.test(error.message)
-    if (error instanceof UnknownOutcome || isInDoubt) {
+    if (error instanceof UnknownOutcome) {
       this.unknownOutcomes++
       return
     }
@@ -90,6 +89,7 @@ export class Findings {
     const reason = cause instanceof Error ? ` (${cause.message})` : ''
     const first = `at ${(performance.now() / 1000).toFixed(3)} s: ${message}${reason}`
     if (error instanceof RetryableReply) {
+      if (message.includes('may have taken effect')) this.unknownReplies++
       if (++this.retryableReplies <= examplesPerKindMax) this.examples.push(`retryable: ${label}, ${first}`)
       return
     }

@@ -239,6 +239,13 @@ test('a lost Redis connection fails a call, unless its node was told to stop', a
   }
 })
 
+test('a crash does not excuse an unknown outcome on a Redis connection that stays open', async (t) => {
+  const findings = Object.assign(new Findings(), { isNodeKilled: true })
+  const reply = '-ERR an earlier attempt may have executed this write. The command may have taken effect.'
+  findings.addFailure('set', new RetryableReply(reply))
+  t.strictSame([findings.unknownOutcomes, findings.unknownReplies], [0, 1])
+})
+
 test('a broken promise fails every run, and slowness fails only a strict one', async (t) => {
   const options = { memoryBytes: 64 * 2 ** 20, deletesPerSecond: 10, tagsPerSecond: 0 } as SoakOptions
   const failedRows = (changes: Partial<SoakResult>, durationMs = 180_000): number[] => {

@@ -47,7 +47,9 @@ export const dataParts: PartsFactory = (shared, memory = heapMemory) => {
   const followers = new Followers({ ...shared, memory })
   const applier = new RecordApplier({
     ...shared,
-    onNewerRecord: (token) => {
+    onNewerRecord: (token, from) => {
+      if (shared.ownership.holds(token)) shared.gaps.pulledAsCoordinator(token)
+      else shared.gaps.open(token, from)
       repair.receivedRecords(token)
       followers.receivedRecord(token)
     },

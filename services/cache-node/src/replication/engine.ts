@@ -248,7 +248,7 @@ export class ReplicationEngine {
    */
   fill(futureRing: () => Ring, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#parts.data.fill.start(futureRing, this.#options.fleet.copies)
+    this.#parts.data.fill.start(futureRing)
     return this.#end()
   }
 
@@ -329,13 +329,13 @@ export class ReplicationEngine {
   tick(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     const { data, background, urgency, ownership, rpc, claims } = this.#parts
-    const { hints, invalidator, replicas, leases, dedup, permits } = this.#parts
+    const { hints, invalidator, replicas, leases, dedup, gaps, permits } = this.#parts
     this.#tickedAt = moment.now
     this.#context.clock.advance(moment.now, moment.wallMs)
     this.#context.tickDueAt = moment.now + skippedMs
     const { sync, repair, strays, evictions, followers, fill, firstCopies } = data
     background.isUrgent = urgency.update(ownership.isClaiming)
-    for (const part of [rpc, background, claims, hints, invalidator]) part.tick()
+    for (const part of [rpc, background, claims, hints, invalidator, gaps]) part.tick()
     replicas.flush()
     leases.tick(moment.now)
     dedup.tick(moment.now)

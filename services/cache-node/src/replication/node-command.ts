@@ -1,5 +1,12 @@
 import { type ByteCommand, CommandView, type Names, type Version } from '@ringhold/sdk/protocol'
 
+/** The node that has received a write without replying, and how often it has been checked for a crash since. */
+export interface SilentReceiver {
+  readonly member: string
+  readonly instance: string | undefined
+  checks: number
+}
+
 /** A command with the fields that only nodes use. A node creates no other views, so that V8 sees one object shape. */
 export class NodeCommand extends CommandView {
   /**
@@ -23,6 +30,8 @@ export class NodeCommand extends CommandView {
   reserved: Version
   /** For a retried write: when the first attempt that may have been executed was sent, on the node's monotonic clock. */
   inDoubtSince: number | undefined = undefined
+  /** The process that has received those attempts, 'ended' if it has crashed, or undefined if it is not known. */
+  receiver: SilentReceiver | 'ended' | undefined = undefined
   /**
    * The connection that is waiting for this command's result. It is set only for connections that can close before the
    * response. The node does not start the command if the connection has been destroyed.
@@ -59,6 +68,7 @@ export class NodeCommand extends CommandView {
     kept.dueAt = this.dueAt
     kept.reserved = this.reserved
     kept.inDoubtSince = this.inDoubtSince
+    kept.receiver = this.receiver
     kept.caller = this.caller
     kept.retryMs = this.retryMs
     kept.operation = this.operation?.slice()
@@ -74,6 +84,6 @@ export class NodeCommand extends CommandView {
     this.dueAt = Number.POSITIVE_INFINITY
     this.reserved = this.retryMs = 0
     this.isBorrowed = this.isMove = false
-    this.caller = this.operation = this.operationType = this.guard = this.inDoubtSince = undefined
+    this.caller = this.operation = this.operationType = this.guard = this.inDoubtSince = this.receiver = undefined
   }
 }

@@ -17,6 +17,7 @@
  */
 import { isGone, type View } from '@ringhold/sdk/membership'
 import type { ReplicationContext } from './context.ts'
+import { MissedWrites } from './dedup/gaps.ts'
 
 export type PeerState = 'responding' | 'silent' | 'unresponsive'
 
@@ -32,8 +33,9 @@ const unreachableMs = 250
 const mergeWindowMs = 60_000
 const never = Number.NEGATIVE_INFINITY
 
-/** What this node has observed of one peer. Only this file uses the fields. */
+/** What this node has observed of one peer. Only this file uses the fields, except for `missed`. */
 export class Peer {
+  readonly missed = new MissedWrites()
   lastContactAt = never
   probedAt = never
   isSilent = false

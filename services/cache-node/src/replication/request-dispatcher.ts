@@ -84,7 +84,7 @@ export class RequestDispatcher {
   }
 
   #serveCommand(
-    { command, failover, hedge, guard, inDoubtMs }: PeerRequest & { type: 'command' },
+    { command, failover, hedge, guard, inDoubtMs, isOrphaned }: PeerRequest & { type: 'command' },
     sentAt: Version,
     sender: Sender,
     reply: (reply: PeerReply) => void,
@@ -108,6 +108,7 @@ export class RequestDispatcher {
       const sentAtMs = now - context.clock.agoMs(sentAt, wallMs)
       if (view.sequence !== 0) view.dueAt = sentAtMs + view.leftMs
       view.inDoubtSince = inDoubtMs === undefined ? undefined : sentAtMs - inDoubtMs
+      if (isOrphaned) view.receiver = 'ended'
       if (guard !== undefined) view.guard = { version: guard.version, lateAt: sentAtMs + guard.leftMs }
       const executed = this.#parts.execute(view, hedge ? 'hedge' : failover ? 'failover' : 'forwarded', done)
       if (executed === undefined) done.startTimer(slowLog, view, sender)

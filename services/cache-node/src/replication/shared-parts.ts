@@ -5,6 +5,7 @@ import { BackgroundWork } from './background-work.ts'
 import { Completeness } from './completeness.ts'
 import { ReplicationContext, type ReplicationContextOptions } from './context.ts'
 import { DedupTable } from './dedup/dedup-table.ts'
+import { Gaps } from './dedup/gaps.ts'
 import { FloorExchange } from './floor-exchange.ts'
 import { OpenRounds } from './invalidation/open-rounds.ts'
 import { PeerStates } from './peer-states.ts'
@@ -21,6 +22,7 @@ export interface SharedParts {
   readonly floorExchange: FloorExchange
   readonly retained: RetainedAccount
   readonly dedup: DedupTable
+  readonly gaps: Gaps
   readonly openRounds: OpenRounds
   readonly leases: Leases
   readonly watches: Watches
@@ -41,6 +43,7 @@ export function sharedParts(options: ReplicationContextOptions): SharedParts {
     floorExchange: new FloorExchange({ context, peers, completeness }),
     retained,
     dedup: new DedupTable(options.settings, retained),
+    gaps: new Gaps(context, peers),
     openRounds: new OpenRounds(),
     leases: new Leases({}, (location) => context.currentVersion(location) !== undefined),
     watches: new Watches(options.seed),

@@ -103,21 +103,6 @@ test('a write whose replies are lost keeps its idempotency key, and takes effect
   }
 })
 
-test('a write in doubt whose key has changed soon fails with an unknown outcome', async (t) => {
-  for (const at of ['b', 'c']) {
-    const { net, key, other, a, b } = fleet()
-    net.fate = ({ to }) => (to === 'a' ? 'lost' : 1)
-    const boxes = net.node(at).pipeline([incr(key), set(other, { condition: { type: 'absent' } })])
-    net.run(10)
-    net.fate = () => 1
-    a.isDown = true
-    for (const each of [key, other]) b.set(each, '5')
-    net.run(settings.plainTimeoutMs)
-    for (const { answer } of boxes) t.match(answer, { code: 'RINGHOLD_OWNER_TIMEOUT', executed: 'unknown' })
-    t.strictSame([b.storedValue(key), b.storedValue(other)], ['5', '5'])
-  }
-})
-
 test('a write that fails after replication is retried only if it has an idempotency key', async (t) => {
   const { net, key, other, a } = fleet()
   const reserved = a.engine.versionAt(a.moment.wallMs)

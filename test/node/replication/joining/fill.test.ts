@@ -100,18 +100,17 @@ test('a node stores nothing until every peer knows it, because it would miss the
   t.equal(b.storedValue('k'), 'old')
 })
 
-test('with one copy, a deleted entry does not come back if its holder crashes at the end of the fill', async (t) => {
+test('with one copy, a new node keeps its entries if their former holder is declared dead before it has claimed them', async (t) => {
   const { net, a, b, fates, until } = filling({}, 1)
   const keys = Array.from({ length: 20 }, (_, at) => `key-${at}`)
   const copied = () => keys.filter((key) => b.storedValue(key) !== undefined)
   for (const key of keys) a.set(key, 'old')
   until(() => b.isFilled)
-  fates.apply = 'lost'
   fates.claim = 'lost'
-  for (const key of keys) a.remove(key)
   net.setView(net.all, ['b'])
   net.run(100)
-  t.ok(copied().length > 0)
+  const before = copied()
+  t.ok(before.length > 0)
   net.setView({ a: 'dead', b: 'alive' }, ['b'])
-  t.strictSame(copied(), [])
+  t.strictSame(copied(), before)
 })

@@ -141,6 +141,7 @@ export class HintedHandoff {
   /** Stores a hint that an owner missed a write. If there is no space for it, the write is left to anti-entropy repair. */
   add(owner: string, write: Write): void {
     const { token, cache, key } = write.location
+    if (write.sequence !== 0) this.#options.peers.get(owner).missed.add(token)
     const savedReply = hintedReplyOf(write)
     const bytes = key.length + overheadBytes + (savedReply?.type === 'hit' ? savedReply.value.length : 0)
     if (!this.#makeSpace(bytes)) {
@@ -196,8 +197,11 @@ export class HintedHandoff {
       return
     }
     const timeoutMs = this.#context.settings.replicaTimeoutMs + Math.floor(bytes / slowestBytesPerMs)
-    const onResult = (outcome: RpcResult) => this.#replayCompleted(owner, backlog, { sent, outcome })
-    this.#options.rpc.request(owner, { type: 'apply', records: encodeRecords(records) }, onResult, timeoutMs)
+    const { count: missed } = this.#options.peers.get(owner).missed
+    const onResult = (outcome: RpcResult) => this.#replayCompleted(owner, backlog, { sent, missed, outcome })
+    // A key's current value may include writes whose hints come later, or were dropped.
+    const encoded = encodeRecords(records, { isAfterGap: true })
+    this.#options.rpc.request(owner, { type: 'apply', records: encoded }, onResult, timeoutMs)
   }
 
   /** Discards all hints. Called when the store is emptied. */
@@ -245,7 +249,7 @@ export class HintedHandoff {
   #replayCompleted(
     owner: string,
     backlog: HintBacklog,
-    { sent, outcome }: { sent: readonly SentHint[]; outcome: RpcResult },
+    { sent, missed, outcome }: { sent: readonly SentHint[]; missed: number; outcome: RpcResult },
   ): void {
     if (this.#backlogs.get(owner) !== backlog) return
     if (outcome.type !== 'reply' || outcome.reply.type !== 'applied') {
@@ -255,7 +259,10 @@ export class HintedHandoff {
     const { results } = outcome.reply
     for (const [at, { hint, version }] of sent.entries()) {
       if (results[at] !== 'stored') this.leaveToRepair(owner, hint.location)
-      else if (hint.isPatch && version > 0) this.#confirm(backlog, hint.location, version)
+      else if (version > 0) {
+        this.#options.peers.get(owner).missed.reported(hint.location.token, missed)
+        if (hint.isPatch) this.#confirm(backlog, hint.location, version)
+      }
     }
     this.#delivered(owner, backlog)
   }

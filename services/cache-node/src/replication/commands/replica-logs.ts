@@ -13,7 +13,7 @@
  * The same holds for the query of a retry (confirmation.ts).
  *
  * A replica that does not reply is skipped (see `PeerStates.admitsWrite`), and gets hints for the writes that it
- * misses.
+ * misses. The next records of their ring tokens report the gap (dedup/gaps.ts).
  */
 
 import { FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
@@ -28,7 +28,7 @@ import { ttlMsOf } from '../record.ts'
 import type { PeerRpc, RpcCall } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { PeerRequest, RpcResult } from '../wire/messages.ts'
-import { encodedBytes, markAsPatch, receipt, writeRecord } from '../wire/records.ts'
+import { encodedBytes, markAfterGap, markAsPatch, receipt, writeRecord } from '../wire/records.ts'
 import type { Draft } from './draft.ts'
 import type { HintedHandoff } from './hinted-handoff.ts'
 import type { Write } from './in-flight-write.ts'
@@ -107,6 +107,8 @@ class Batch implements RpcCall, Pooled {
   /** The first `count` items are the writes, in the order of their records. A receipt has none. */
   readonly writes: (Write | undefined)[] = []
   count = 0
+  /** How many writes the replica had missed when the first record was encoded. */
+  missed = 0
   /** The pooled buffer of the request, if the batch owns one. */
   buffer: Uint8Array | undefined = undefined
   to = ''
@@ -248,7 +250,9 @@ export class ReplicaLogs {
     const { location, change, idempotencyKey } = write
     replica.reserve(bytes)
     const { log } = replica
+    const recordAt = log.length
     location.moveTo(log.buffer, writeRecord(log, location, change, ttlMs, idempotencyKey))
+    if (replica.peer.missed.has(location.token)) markAfterGap(log, recordAt)
     moveValue(write, log)
     this.#addToBatch(replica, write, 0)
   }
@@ -257,6 +261,7 @@ export class ReplicaLogs {
   #addToBatch(replica: Replica, write: Write, receipts: number): void {
     if (replica.batch === undefined) {
       replica.batch = this.#batches.take()
+      replica.batch.missed = replica.peer.missed.count
       this.#pending[this.#pendingCount++] = replica
     }
     const { batch } = replica
@@ -272,6 +277,9 @@ export class ReplicaLogs {
       const writer = this.#largeWriter
       writer.reserve(bytes)
       writeRecord(writer, write.location, write.change, ttlMs, write.idempotencyKey)
+      // All replicas share this record, so it reports a gap if any of them has one.
+      const { token } = write.location
+      if (this.of(token).some(({ peer }) => peer.missed.has(token))) markAfterGap(writer, 0)
       moveValue(write, writer)
       write.largeRecord = writer.handOver()
       // Copy the key, because it may be needed after the record's buffer has returned to the pool.
@@ -287,6 +295,7 @@ export class ReplicaLogs {
     const batch = this.#batches.take()
     batch.writes[batch.count++] = write
     batch.buffer = buffer
+    batch.missed = replica.peer.missed.count
     this.#request(replica, records, batch)
   }
 
@@ -325,6 +334,7 @@ export class ReplicaLogs {
     const recordAt = writer.length
     writeRecord(writer, location, content, ttlMsOf(content, this.#context.now), idempotencyKey)
     if (isPatch) markAsPatch(writer, recordAt)
+    if (replica.peer.missed.has(location.token)) markAfterGap(writer, recordAt)
     for (const key of keys) writeRecord(writer, location, receipt, receipt.ttlMs, key)
     if (!isLarge) return void this.#addToBatch(replica, write, keys.length)
     const { bytes: records, buffer } = writer.handOver()
@@ -372,6 +382,7 @@ export class ReplicaLogs {
       const isStored = results?.[at] === 'stored'
       if (results === undefined) this.#hint(replica, write)
       else if (!isStored) this.#options.hints.leaveToRepair(replica.name, write.location)
+      else replica.peer.missed.reported(write.location.token, batch.missed)
       if (isStored && write.copies < write.copiesMax) write.copies++
       write.pendingReplicas = reduced(write.pendingReplicas, 1, "a write's pending replicas")
       const largeRecord = write.pendingReplicas === 0 ? write.largeRecord : undefined

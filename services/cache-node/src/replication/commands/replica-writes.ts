@@ -12,6 +12,7 @@ import { type ApplyResult, EntryView, type WriteResult } from '../../store/store
 import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable, OutcomeType } from '../dedup/dedup-table.ts'
+import type { Gaps } from '../dedup/gaps.ts'
 import type { FloorExchange } from '../floor-exchange.ts'
 import type { Claims } from '../ownership/claims.ts'
 import type { Ownership } from '../ownership/ownership.ts'
@@ -31,6 +32,7 @@ export interface ReplicaWritesOptions {
   readonly context: ReplicationContext
   readonly floorExchange: FloorExchange
   readonly dedup: DedupTable
+  readonly gaps: Gaps
   readonly leases: Leases
   readonly watches: Watches
   readonly ownership: Pick<Ownership, 'holds'>
@@ -72,7 +74,7 @@ export class ReplicaWrites {
     const results = new Array<RecordResult>(count)
     for (let done = 0; count > 0; count = this.#readAhead()) {
       for (let at = 0; at < count; at++)
-        results[done++] = isRefused ? unconfirmed : this.#applyRecord(this.#views[at] as RecordView)
+        results[done++] = isRefused ? unconfirmed : this.#applyRecord(this.#views[at] as RecordView, from)
     }
     // The sender coordinates ring tokens that this node coordinates too. Take back those that the ring assigns here.
     if (this.#contested !== undefined) this.#options.claims.handleAnnouncement(this.#contested, from)
@@ -98,7 +100,7 @@ export class ReplicaWrites {
     return count
   }
 
-  #applyRecord(record: RecordView): RecordResult {
+  #applyRecord(record: RecordView, from: string): RecordResult {
     const context = this.#context
     const { location, version } = record
     const { token } = location
@@ -107,7 +109,7 @@ export class ReplicaWrites {
     context.observeVersion(version)
     // This write arrived so late that a tombstone for it may have been dropped, so refuse it. If the entry still
     // exists, anti-entropy repair will deliver it later.
-    if (this.#options.floorExchange.isTooLate(location, record)) return unconfirmed
+    if (this.#options.floorExchange.isTooLate(location, record)) return this.#refuse(record, from, unconfirmed)
     let type: OutcomeType = 'replaced'
     let applied: ApplyResult | WriteResult | 'no-base'
     if (record.type === 'entry') {
@@ -122,14 +124,18 @@ export class ReplicaWrites {
       type = context.currentVersion(location) === undefined ? 'absent' : 'deleted'
       applied = context.store.apply(location, changeOf(record, context.now), context.now)
     }
-    if (applied === 'too-large' || applied === 'full' || applied === 'no-base') return applied
+    if (applied === 'no-base') return applied
+    if (applied === 'too-large' || applied === 'full') return this.#refuse(record, from, applied)
     // This node has reached its limit on caches. The coordinator accepted the cache name, so report this replica as
     // full.
-    if (applied === 'caches') return 'full'
+    if (applied === 'caches') return this.#refuse(record, from, 'full')
     // Hinted handoff or a retry can deliver the same write twice. Keep the outcome of the first delivery.
     const isNew = record.hasIdempotencyKey && (applied !== 'stale' || !this.#options.dedup.hasExecuted(record))
     if (isNew) this.#options.dedup.add(record, token, version, type)
-    if (!this.#options.ownership.holds(token)) return 'stored'
+    const isReplica = !this.#options.ownership.holds(token)
+    if (record.isAfterGap === undefined) this.#options.gaps.unreportedAt = context.now
+    else if (record.isAfterGap && (isReplica || applied !== 'stale')) this.#options.gaps.open(token, from)
+    if (isReplica) return 'stored'
     if (applied !== 'stale') {
       this.#options.leases.changed(location)
       this.#options.watches.changed(location)
@@ -137,6 +143,12 @@ export class ReplicaWrites {
       this.#contested.add(token)
     }
     return unconfirmed
+  }
+
+  /** Returns the result of a record that was not stored. A later value may include its write, so it leaves a gap. */
+  #refuse({ location }: RecordView, from: string, result: RecordResult): RecordResult {
+    this.#options.gaps.open(location.token, from)
+    return result
   }
 
   /** Records the write with this version for its retries, unless this node has no value that includes or replaces it. */

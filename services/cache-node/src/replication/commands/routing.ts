@@ -14,9 +14,11 @@
  * This is the only loop that retries a command, and the only code that changes a write's idempotency key. It retries
  * every command while its token changes owners. A command with `retryMs`, whose Redis client does not retry, is also
  * retried after any other retryable error. A write that may have been executed (is in doubt) keeps the key and the
- * reserved version of that attempt, so it takes effect at most once.
+ * reserved version of that attempt, so it takes effect at most once. Some such writes can run again only if
+ * that attempt's receiver has crashed (in-doubt.ts), so this file checks that before it reports an unknown outcome.
  */
 import { type ErrorCode, type Outcome, RingholdError, type Version, withUnknownOutcome } from '@ringhold/sdk/protocol'
+import { nowhere } from '../../store/store.ts'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
@@ -43,6 +45,8 @@ const retryAfterMs = 1_000
 const behindMax = 8
 /** While peers are replying late, the extra wait for the reply to a forwarded write grows by at most this factor. */
 const replyMarginFactor = 8
+/** How often a write checks whether its receiver has crashed. The crash itself can break the first check's connection. */
+export const crashChecksMax = 2
 /** The error codes of a node that is not yet ready to serve a token. A forwarded command that gets one is retried. */
 const transientCodes = new Set<ErrorCode>(['RINGHOLD_WRONG_OWNER', 'RINGHOLD_NOT_READY', 'RINGHOLD_RING_UNSETTLED'])
 
@@ -179,15 +183,17 @@ export class Routing {
   }
 
   #succeed(pending: PendingCommand, result: CommandResult): void {
-    const { command, done } = pending
+    const { condition, receiver } = pending.command
+    const mayConflictWithItself = condition !== undefined && (receiver !== 'ended' || condition.type === 'lease')
+    const isUnknown = pending.mayBeExecuted && mayConflictWithItself && isConflict(result.outcome)
+    if (isUnknown && this.#checkForCrash(pending)) return
     this.#options.waiting.dismiss(pending)
     // The Redis port submits the same command again if it was late.
     releaseKey(pending)
-    if (pending.mayBeExecuted && command.condition !== undefined && isConflict(result.outcome)) {
-      // The conflict may have been caused by this command's own earlier attempt, so its outcome is unknown.
+    if (isUnknown) {
       const detail = 'the reply to a conditional write was lost, and the key has changed since'
-      done.fail(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail }))
-    } else done.succeed(result)
+      pending.done.fail(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail }))
+    } else pending.done.succeed(result)
   }
 
   /** Handles the error of an attempt, which the node `by` has reported. */
@@ -201,10 +207,12 @@ export class Routing {
   /** Schedules another attempt after an error, if that is safe and `retryMs` has not passed. Returns whether it did. */
   #retryAfter(pending: PendingCommand, error: RingholdError, by = this.#context.self): boolean {
     const { command } = pending
+    const isUndecided = error.code === 'RINGHOLD_OWNER_TIMEOUT' && error.facts.node === by
+    if (isUndecided && this.#checkForCrash(pending)) return true
     if (!error.retryable || pending.retryUntil <= this.#context.now || command.caller?.destroyed) return false
     if (command.isWrite && error.executed === 'unknown' && command.reserved === 0) return false
     // A coordinator that cannot tell the outcome gets one more attempt, because it may only have been paused.
-    if (error.code === 'RINGHOLD_OWNER_TIMEOUT' && error.facts.node === by) {
+    if (isUndecided) {
       if (pending.wasOutcomeUnknown) return false
       pending.wasOutcomeUnknown = true
     }
@@ -215,6 +223,55 @@ export class Routing {
     pending.rank = 0
     this.#options.waiting.delay(pending)
     return true
+  }
+
+  /**
+   * Checks whether the process that has received a write in doubt has ended, and then retries the write. Returns false,
+   * and does neither, if that cannot help. Silence proves nothing, but a refused connection or a new process does.
+   */
+  #checkForCrash(pending: PendingCommand): boolean {
+    const { command } = pending
+    const { receiver } = command
+    const timeoutMs = Math.min(this.#context.settings.suspectTimeoutMs, pending.dueAt - this.#context.now)
+    if (typeof receiver !== 'object' || timeoutMs <= 0 || !this.#retriesFor(pending)) return false
+    if (++receiver.checks > crashChecksMax) return false
+    const { member, instance } = receiver
+    const onResult = ({ type }: RpcResult) => {
+      if (type === 'refused' || this.#peers.processOf(member) !== instance) command.receiver = 'ended'
+      this.#retry(pending)
+    }
+    pending.isFetched = false
+    this.#options.rpc.request(member, { type: 'apply', records: nowhere }, onResult, timeoutMs)
+    return true
+  }
+
+  /** Returns whether a forwarded write may have no client that can retry it, as with Redis and plain HTTP. */
+  #retriesFor({ command, origin }: PendingCommand): boolean {
+    return command.type !== 'lease' && (origin === 'failover' || this.#context.isForwardingClient(command.client))
+  }
+
+  /**
+   * Returns whether a write in doubt is left to its client to retry. A conditional write is, if the client can retry: a
+   * node that has no record of the first attempt could report a conflict with that attempt.
+   */
+  #isUnsafeToRepeat(pending: PendingCommand): boolean {
+    return pending.command.condition !== undefined && !this.#retriesFor(pending)
+  }
+
+  /**
+   * Marks a forwarded command as possibly executed. Its retries then carry the version that was reserved for the first
+   * attempt, so that a second execution cannot overwrite later writes.
+   */
+  #markInDoubt(pending: PendingCommand, { owner: member, sentAt }: Forward): void {
+    const { command } = pending
+    pending.mayBeExecuted = true
+    if (!command.isWrite) return
+    const { receiver, inDoubtSince } = command
+    const instance = this.#peers.processOf(member)
+    if (inDoubtSince === undefined || receiver === 'ended') command.receiver = { member, instance, checks: 0 }
+    else if (receiver?.instance !== instance) command.receiver = undefined
+    command.inDoubtSince ??= sentAt
+    pending.command.reserved ||= pending.reserved
   }
 
   /**
@@ -317,6 +374,7 @@ export class Routing {
     const guard = command.guard && { version: command.guard.version, leftMs: Math.max(0, command.guard.lateAt - now) }
     const doubt = command.inDoubtSince !== undefined && {
       inDoubtMs: Math.max(1, Math.ceil(now - command.inDoubtSince)),
+      ...(command.receiver === 'ended' && { isOrphaned: true }),
     }
     const request = {
       type: 'command',
@@ -364,7 +422,7 @@ export class Routing {
   /** Like `forwardCompleted`, for a write that is still queued behind an earlier one of the same batch. */
   completedEarly(pending: PendingCommand, { owner, sentAt }: Forward, result: RpcResult): void {
     if (result.type === 'reply') pending.earlyResult = { owner, sentAt, result }
-    else if (result.type === 'failed') markInDoubt(pending, sentAt)
+    else if (result.type === 'failed') this.#markInDoubt(pending, { owner, sentAt })
   }
 
   /** Handles the reply to a command that was forwarded to `owner` at the time `sentAt`, or the failure of the request. */
@@ -385,10 +443,10 @@ export class Routing {
     // Retry a command that reached the owner after its deadline, if this node set that deadline on the client's behalf.
     // The next attempt gets a new one.
     const wasTooLate = error.code === 'RINGHOLD_TIMEOUT' && pending.origin === 'plain' && !mayBeExecuted
-    if (!(wasTooLate || transientCodes.has(error.code)) || (mayBeExecuted && isUnsafeToRepeat(pending)))
+    if (!(wasTooLate || transientCodes.has(error.code)) || (mayBeExecuted && this.#isUnsafeToRepeat(pending)))
       this.#fail(pending, error, owner)
     else {
-      if (mayBeExecuted) markInDoubt(pending, sentAt)
+      if (mayBeExecuted) this.#markInDoubt(pending, { owner, sentAt })
       if (!wasTooLate) pending.done.waitsFor?.('ring-change', pending.command)
       pending.waitReason = `${owner} replied with ${error.code}`
       this.#retry(pending)
@@ -400,8 +458,8 @@ export class Routing {
     // If a message from the owner arrived after the request was sent, the owner has restarted. Only the owner's
     // previous process failed to reply.
     const isBack = this.#peers.hasContactSince(owner, sentAt)
-    const isLost = type === 'failed' && (isUnsafeToRepeat(pending) || pending.dueAt <= now)
-    if (type === 'failed') markInDoubt(pending, sentAt)
+    const isLost = type === 'failed' && (this.#isUnsafeToRepeat(pending) || pending.dueAt <= now)
+    if (type === 'failed') this.#markInDoubt(pending, { owner, sentAt })
     pending.waitReason = `${owner} did not reply`
     if (isLost) {
       const detail = `${owner} did not reply to the forwarded command in time`
@@ -444,16 +502,6 @@ function isAnsweredByHedge({ isHedged, isAdmitted }: PendingCommand): boolean {
 }
 
 /**
- * Marks a forwarded command as possibly executed. Its retries then reuse the version that was reserved for the first
- * attempt, so that a second execution cannot overwrite later writes.
- */
-function markInDoubt(pending: PendingCommand, sentAt: number): void {
-  pending.mayBeExecuted = true
-  if (pending.command.isWrite) pending.command.inDoubtSince ??= sentAt
-  pending.command.reserved ||= pending.reserved
-}
-
-/**
  * Removes the idempotency key of a Redis client's write that no attempt has executed. The next attempt gets a new one,
  * because nodes might refuse the old one as too old.
  */
@@ -464,14 +512,6 @@ function releaseKey({ command, mayBeExecuted }: PendingCommand): void {
 /** Returns the error for the client, which must learn if any attempt of its write may have been executed. */
 function reportedError({ command, mayBeExecuted }: PendingCommand, error: RingholdError): RingholdError {
   return mayBeExecuted && command.isWrite ? withUnknownOutcome(error) : error
-}
-
-/**
- * Returns whether a write in doubt is left to its client to retry. A conditional write is, if the client can retry: a
- * node that has no record of the first attempt could report a conflict with that attempt.
- */
-function isUnsafeToRepeat({ command }: PendingCommand): boolean {
-  return command.condition !== undefined && command.retryMs === 0
 }
 
 /** Returns whether a conditional write found the key in another state than it expected, and changed nothing. */

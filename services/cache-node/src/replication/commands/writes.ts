@@ -24,6 +24,7 @@ import type { Change, Entry, EntryView, KeyLocation, WriteRefusal, WriteResult }
 import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
+import { RefusedWrites } from '../dedup/refused-writes.ts'
 import type { OpenRounds } from '../invalidation/open-rounds.ts'
 import type { Followers } from '../joining/followers.ts'
 import type { NodeCommand } from '../node-command.ts'
@@ -38,6 +39,7 @@ import { type DerivedWrite, derive, isDeduplicated, isDerived, isTypedWrite, sav
 import { Draft } from './draft.ts'
 import { GroupCommit, type PendingEntry, usesGroupCommit } from './group-commit.ts'
 import type { HeldReplies } from './held-replies.ts'
+import { checkIsUpdate, type InDoubtOptions, repetitionOf } from './in-doubt.ts'
 import { type Applied, conditionHolds, needsEntry, Write } from './in-flight-write.ts'
 import { type KeyQueues, slotOf, slots } from './key-queues.ts'
 import { LateWrites, late, unlessOverwriting } from './late-writes.ts'
@@ -53,7 +55,7 @@ const absent: Outcome = { type: 'absent' }
 /** A write to send, or what `Writes.begin` returns for a command that writes nothing. */
 type Prepared = Write | CommandResult | 'must-wait' | undefined
 
-export interface WritesOptions extends AcknowledgeOptions {
+export interface WritesOptions extends AcknowledgeOptions, InDoubtOptions {
   readonly dedup: DedupTable
   readonly openRounds: OpenRounds
   readonly leases: Leases
@@ -80,6 +82,7 @@ export class Writes {
   #applied = new Map<number, KeyVersion>()
   readonly #groupCommit: GroupCommit
   readonly #late: LateWrites
+  readonly #refused: RefusedWrites
   readonly #pool = new ObjectPool(() => new Write(this.#onReplicaResult))
 
   constructor(options: WritesOptions) {
@@ -88,6 +91,7 @@ export class Writes {
     this.#queues = options.queues
     this.#groupCommit = new GroupCommit(options.replicas)
     this.#late = new LateWrites(options.context, slots)
+    this.#refused = new RefusedWrites(options)
   }
 
   /**
@@ -135,7 +139,7 @@ export class Writes {
   /** Computes a command's change and assigns its version. Returns the result instead if there is nothing to write. */
   #prepare(command: NodeCommand, done: CommandCallback): Prepared {
     const pendingEntry = this.#pendingEntry(command)
-    const reserved = command.reserved > 0 ? this.#checkInDoubt(command, pendingEntry) : 0
+    const repetition = command.reserved > 0 ? repetitionOf(this.#options, command, pendingEntry?.version) : 'new'
     const newer = this.#late.isLate(command) ? this.#late.newerVersion(command, slotOf(command)) : undefined
     if (newer !== undefined && command.guard?.version !== unlessOverwriting.version) return this.#resultOf(late(newer))
     const derived = isDerived(command) ? this.#derive(command, pendingEntry) : undefined
@@ -143,8 +147,9 @@ export class Writes {
     if (derived !== undefined && !('effect' in derived)) return this.#unchanged(command, derived, pendingEntry, done)
     if (newer !== undefined && (derived === undefined ? command.type === 'set' : derived.effect === 'overwrite'))
       return this.#resultOf(late(newer))
+    if (repetition === 'only-update') checkIsUpdate(this.#context, derived)
     this.#admit(command)
-    return this.#newWrite(command, derived, reserved, pendingEntry)
+    return this.#newWrite(command, derived, repetition === 'reserved' ? command.reserved : 0, pendingEntry)
   }
 
   /** Returns whether the write has to wait for any replica. */
@@ -266,29 +271,6 @@ export class Writes {
   }
 
   /**
-   * Checks a retried write that another node may already have executed. If the key has not changed since the first
-   * attempt, the retry runs with the version reserved for that attempt. If the key has changed, the first attempt may
-   * be the cause, so this method throws an error with an unknown outcome. Returns the version to use, or 0 for a
-   * new one.
-   */
-  #checkInDoubt(command: NodeCommand, pendingEntry: Entry | undefined): Version {
-    const { ownership } = this.#options
-    const { clock, now, wallMs } = this.#context
-    const { token, type, reserved } = command
-    const heldMs = ownership.state(token) === 'held' ? now - ownership.heldSince(token) : 0
-    const last = Math.max(this.#context.lastVersion(command), pendingEntry?.version ?? 0)
-    // If this node has coordinated the token since before the write was forwarded, it would have seen any earlier
-    // execution.
-    const isNew = heldMs > clock.agoMs(reserved, wallMs)
-    if (last < reserved && !isNew) return reserved
-    // Touching an entry twice is harmless.
-    if (isNew || type === 'touch' || type === 'get-and-touch') return 0
-    const detail =
-      'an earlier attempt may have executed this write, and the key has changed since; read the key to check'
-    throw new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: this.#context.self })
-  }
-
-  /**
    * Returns the outcome of a conditional command whose precondition fails, or undefined if the command may run. A
    * missing key takes precedence over a failed precondition, as in RFC 9110 §13.2.1.
    */
@@ -404,6 +386,7 @@ export class Writes {
     write.draft?.release()
     this.#queues.writeEnded(write)
     if (write.usesGroupCommit) this.#groupCommit.ended(write)
+    if (this.#queues.writesIn(slot) === 0) this.#refused.drained(slot)
     this.#options.ownership.writeEnded(location.token)
     if (this.#queues.writesIn(slot) === 0 && this.#applied.size > 0) this.#applied = mapWithout(this.#applied, slot)
     this.#queues.resumeAfter(slot)
@@ -434,7 +417,7 @@ export class Writes {
     // This comes before any waiting command resumes, because the next write may change a draft in place.
     if (write.error === undefined) this.#options.followers.written(write)
     if (write.draft !== undefined) this.#shareResult(write)
-    this.#options.dedup.complete(write.dedupNumber, write.applied)
+    this.#refused.record(write)
     if (write.isTracked) this.#queues.writeApplied(write)
     if (write.error !== undefined) return
     this.#keyChanged(location)
@@ -448,7 +431,7 @@ export class Writes {
       earlier.applied = applied
       earlier.error = error
       if (error === undefined) this.#options.counters.sets++
-      this.#options.dedup.complete(earlier.dedupNumber, applied)
+      this.#refused.record(earlier)
     }
     for (const earlier of unapplied) this.#queues.writeApplied(earlier)
   }

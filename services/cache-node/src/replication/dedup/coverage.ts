@@ -3,7 +3,8 @@
  * the table is new only if its first attempt was sent after that time.
  *
  * A node's coverage begins when it becomes an owner of the token. A claim extends it to that of the peers, because
- * their replies bring their entries. So coverage is lost only if all owners end before any has passed it on.
+ * their replies bring their entries. So coverage is lost only if all owners end before any has passed it on, or
+ * if the node has missed a write (gaps.ts).
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
@@ -11,6 +12,7 @@ import type { Ownership } from '../ownership/ownership.ts'
 import type { PeerStates } from '../peer-states.ts'
 import { tokensOf } from '../ring-tokens.ts'
 import type { TokenSet } from '../token-set.ts'
+import type { Gaps } from './gaps.ts'
 import { watermarkKeptMs } from './sequence-watermarks.ts'
 
 const uncovered = Number.POSITIVE_INFINITY
@@ -19,6 +21,7 @@ export interface CoverageOptions {
   readonly context: ReplicationContext
   readonly peers: PeerStates
   readonly ownership: Ownership
+  readonly gaps: Gaps
 }
 
 export class Coverage {
@@ -31,6 +34,7 @@ export class Coverage {
 
   /** Returns whether the table has an entry or a watermark for every write of a ring token since the time `at`. */
   covers(token: number, at: number): boolean {
+    if (this.#options.gaps.hasSince(token, at)) return false
     return this.#options.context.now - at < this.#coveredMs(token)
   }
 
@@ -50,22 +54,35 @@ export class Coverage {
     }
   }
 
-  /** Returns for how many milliseconds each claimed ring token has been covered. A former owner's coverage ends here. */
+  /**
+   * Returns for how many milliseconds each claimed ring token has been covered, followed by the token and the age of
+   * each gap. A former owner's coverage ends here.
+   */
   handOver(tokens: TokenSet): number[] {
-    return Array.from(tokens, (token) => {
+    const covered = Array.from(tokens, (token) => {
       const coveredMs = Math.floor(this.#coveredMs(token))
       if (!this.#options.ownership.isOwner(token)) this.#since[token] = uncovered
       return coveredMs
     })
+    for (const [token, at] of this.#options.gaps.orphansIn(tokens)) {
+      const ageMs = Math.floor(this.#options.context.now - at)
+      if (ageMs < watermarkKeptMs) covered.push(token, ageMs)
+    }
+    return covered
   }
 
-  /** Adds the coverage that a peer has handed over. */
-  takeOver(tokens: TokenSet, coveredMs: readonly number[]): void {
-    const { context, ownership } = this.#options
+  /** Adds the coverage and the gaps that the peer `from` has handed over. */
+  takeOver(tokens: TokenSet, coveredMs: readonly number[], from: string): void {
+    const { context, ownership, gaps } = this.#options
     let at = 0
     for (const token of tokens) {
       const ms = coveredMs[at++] ?? 0
       if (ownership.isOwner(token)) this.#since[token] = Math.min(this.#since[token] as number, context.now - ms)
+      gaps.close(token, from, context.now - ms)
+    }
+    for (; at + 1 < coveredMs.length; at += 2) {
+      const token = coveredMs[at] as number
+      if (tokens.has(token)) gaps.open(token, undefined, context.now - (coveredMs[at + 1] as number))
     }
   }
 

@@ -13,7 +13,6 @@
  */
 import type { Ring } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
-import type { Ownership } from '../ownership/ownership.ts'
 import type { PeerStates } from '../peer-states.ts'
 import type { Pull } from '../rebalance/pull-queue.ts'
 import type { PullListener, Pulls } from '../rebalance/pulls.ts'
@@ -51,7 +50,6 @@ export interface FillOptions {
   readonly context: ReplicationContext
   readonly rpc: PeerRpc
   readonly peers: PeerStates
-  readonly ownership: Ownership
   readonly pulls: Pulls
   readonly applier: RecordApplier
   /** Called at the end with the ring tokens that were filled, or with undefined if the fleet has no entries. */
@@ -69,9 +67,6 @@ export class Fill implements PullListener {
   /** The ring for which the wanted tokens were computed, or undefined if they must be computed again. */
   #plannedFor: Ring | undefined
   #hasFollowed = false
-  #hasReplicas = true
-  /** After a fill in a fleet without replicas: the sources whose ring tokens this node has yet to claim. */
-  #soleHolders: Source[] = []
   readonly #pulling = new TokenSet()
   readonly #filled = new TokenSet()
   /** The ring tokens whose streams broke in this round. */
@@ -96,9 +91,7 @@ export class Fill implements PullListener {
     return this.#hasFollowed
   }
 
-  /** Starts the fill. `copies` is the fleet's replication factor. */
-  start(futureRing: () => Ring, copies: number): void {
-    this.#hasReplicas = copies > 1
+  start(futureRing: () => Ring): void {
     this.#futureRing = futureRing
     this.#progress.at = this.#context.now
     this.viewChanged()
@@ -106,7 +99,6 @@ export class Fill implements PullListener {
   }
 
   viewChanged(): void {
-    this.#dropUnverifiable()
     if (!this.isRunning) return
     const { peers } = this.#options
     // A node that is stopped during its fill has nothing to hand over, so it drops the tokens of all sources.
@@ -125,8 +117,6 @@ export class Fill implements PullListener {
   }
 
   tick(): void {
-    if (this.#soleHolders.length > 0 && !this.#context.isJoining && !this.#options.ownership.isClaiming)
-      this.#soleHolders = []
     if (this.#futureRing === undefined) return
     const { now, ring } = this.#context
     const sources = [...this.#sources.values()]
@@ -149,17 +139,6 @@ export class Fill implements PullListener {
     if (purpose !== 'fill' || !this.#pulling.delete(token)) return
     this.#sources.get(source)?.followed.delete(token)
     this.#broken.add(token)
-  }
-
-  /**
-   * Drops the ring tokens whose only holder crashed before this node claimed them. The end of their stream may be lost,
-   * and no replica can correct the entries.
-   */
-  #dropUnverifiable(): void {
-    const { peers, ownership } = this.#options
-    const crashed = this.#soleHolders.filter(({ name }) => peers.hasCrashed(name))
-    this.#soleHolders = this.#soleHolders.filter((source) => !crashed.includes(source))
-    for (const { followed } of crashed) this.#empty(followed.without(ownership.holding))
   }
 
   #hasStalled(): boolean {
@@ -252,7 +231,6 @@ export class Fill implements PullListener {
   }
 
   #end(filled?: TokenSet): void {
-    if (this.#hasFollowed && !this.#hasReplicas) this.#soleHolders = [...this.#sources.values()]
     this.#futureRing = undefined
     this.#sources.clear()
     if (this.#hasFollowed) {

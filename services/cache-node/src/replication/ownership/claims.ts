@@ -403,7 +403,7 @@ export class Claims {
       const reply = result.type === 'reply' ? result.reply : undefined
       if (reply?.type === 'released') {
         this.#options.dedup.importEntries(reply.dedupEntries ?? [])
-        this.#options.coverage.takeOver(tokens, reply.coveredMs ?? [])
+        this.#options.coverage.takeOver(tokens, reply.coveredMs ?? [], name)
         // Apply the peer's cache and tag invalidations before serving any of the claimed tokens.
         this.#options.invalidator.fromClaim(name, reply, () => onReleased(reply))
       } else if (this.#open.has(claim) && request === progress.requests) this.#scheduleRetry(progress, name, result)

@@ -205,7 +205,11 @@ export class PullBatch implements Pull {
     // A fill has emptied the tokens that it has cancelled, and they must stay empty.
     const isWanted = (token: number) => this.purpose !== 'fill' || this.#tokens.has(token)
     if (
-      !applier.apply(reply.records, (location, record) => isWanted(location.token) && accepts(location, record, this))
+      !applier.apply(
+        reply.records,
+        this.source,
+        (location, record) => isWanted(location.token) && accepts(location, record, this),
+      )
     )
       return false
     this.entriesLeft = Math.max(0, this.entriesLeft - (applier.entries - entriesBefore))

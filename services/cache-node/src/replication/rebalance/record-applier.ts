@@ -18,8 +18,8 @@ export type RecordFilter = (location: KeyLocation, record: RecordView) => boolea
 export interface RecordApplierOptions {
   readonly context: ReplicationContext
   readonly watches: Watches
-  /** Called with each token for which a reply has brought records that were newer than the local ones. */
-  readonly onNewerRecord: (token: number) => void
+  /** Called with each token for which a peer has sent records that were newer than the local ones. */
+  readonly onNewerRecord: (token: number, from: string) => void
 }
 
 export class RecordApplier {
@@ -47,7 +47,7 @@ export class RecordApplier {
    * Applies encoded records, except those that expired in transit or that `accepts` rejects. Returns false if it had to
    * stop at a malformed record.
    */
-  apply(records: Uint8Array, accepts: RecordFilter): boolean {
+  apply(records: Uint8Array, from: string, accepts: RecordFilter): boolean {
     const { store, ring, now } = this.#context
     let highest = 0
     const updated = new Set<number>()
@@ -62,7 +62,7 @@ export class RecordApplier {
       this.#options.watches.changed(location)
       updated.add(location.token)
     })
-    for (const token of updated) this.#options.onNewerRecord(token)
+    for (const token of updated) this.#options.onNewerRecord(token, from)
     this.#context.observeVersion(highest)
     this.#rate.add(records.length, now)
     if (!isValid) this.#context.log('warn', 'a peer sent a malformed record')

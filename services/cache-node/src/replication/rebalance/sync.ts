@@ -488,7 +488,7 @@ export class Fetches {
     queue.isInFlight = false
     const reply = result.type === 'reply' && result.reply.type === 'records' ? result.reply : undefined
     const records =
-      reply && this.#options.applier.apply(reply.records, this.#options.accepts)
+      reply && this.#options.applier.apply(reply.records, source, this.#options.accepts)
         ? decodeRecords(reply.records)
         : undefined
     // If the reply reached its size limit, its cursor is the number of requested keys that the peer processed.

@@ -19,7 +19,7 @@
  *      verify            entries u32 · low u32 · high u32 · token set
  *      compared          differing u16 · digest … · digest …       the differing digests, then the known ones
  *      released          [position u53] · [count u16 · invalidation …] · token set · [count u32 · dedup entry …] ·
- *                        [count u16 · covered time u32 …] · digest …
+ *                        [count u16 · covered time u32 … · (token u32 · age of its gap u32) …] · digest …
  *      applied           result u8 …
  *      other-ring        checksum chars u8 · checksum
  *      noted             empty
@@ -120,14 +120,27 @@ export const frameFlags = {
    * bit with `ring`, which commands do not have.
    */
   guard: 64,
+  /** On a command: the receiver of its earlier attempt has ended. It shares its bit with `floors`. */
+  orphaned: 16,
   /** On the reply to a claim: it has each token's covered time. It shares its bit with `ring`, which replies lack. */
   coverage: 64,
   /** On a reply: the sender is busy with commands. It shares its bit with `clearing`, which replies do not have. */
   busy: 128,
 } as const
 
-/** The flag bits of an encoded record. */
-export const recordFlags = { tombstone: 1, ttl: 2, idempotencyKey: 4, savedReply: 8, tags: 16 } as const
+/**
+ * The flag bits of an encoded record. With `afterGap`, the receiver may have missed an earlier write of the ring token
+ * (dedup/gaps.ts). Every record has `reportsGaps`, except those of version 0.5.0, which ignores both bits.
+ */
+export const recordFlags = {
+  tombstone: 1,
+  ttl: 2,
+  idempotencyKey: 4,
+  savedReply: 8,
+  tags: 16,
+  reportsGaps: 32,
+  afterGap: 64,
+} as const
 
 /** The bit that marks a record's value as a patch. It is the top bit of the value's size. */
 export const patchBit = 0x8000_0000

@@ -105,7 +105,8 @@ export type PeerRequest =
    * Forwards a command to its token's coordinator. With `failover`, the sender could not reach the coordinator and asks
    * a replica to forward the command or to take over the token. With `hedge`, it asks a replica to answer a read from
    * its own copy. With `guard`, a write delayed beyond `leftMs` fails if its key has changed since `version`. With
-   * `inDoubtMs`, an attempt of the write that was sent that long ago may have been executed.
+   * `inDoubtMs`, an attempt of the write that was sent that long ago may have been executed. With `isOrphaned`, the
+   * process that received that attempt has ended.
    */
   | {
       readonly type: 'command'
@@ -114,6 +115,7 @@ export type PeerRequest =
       readonly hedge?: boolean
       readonly guard?: { readonly version: Version; readonly leftMs: number }
       readonly inDoubtMs?: number
+      readonly isOrphaned?: boolean
     }
   /**
    * Forwards a batch of encoded commands (see forwarded.ts) to their coordinator. `client` is the client id in the
@@ -241,7 +243,10 @@ export type PeerReply =
       readonly digests: readonly TokenDigest[]
       /** Deduplication entries for recent writes to these tokens, which clients may still retry. */
       readonly dedupEntries?: readonly DedupEntry[]
-      /** For each claimed token in ascending order, for how long the replying node has recorded all of its writes. */
+      /**
+       * For each claimed token in ascending order, for how long the replying node has recorded its writes. Pairs of a
+       * token and the age of its gap (dedup/gaps.ts) follow, which version 0.5.0 ignores.
+       */
       readonly coveredMs?: readonly number[]
       readonly invalidations?: readonly ReplicatedInvalidation[]
       /**

@@ -204,7 +204,8 @@ export class PeerReader extends FrameReader {
     const failover = this.#has(frameFlags.failover) && { failover: true }
     const hedge = this.#has(frameFlags.hedge) && { hedge: true }
     const doubt = command instanceof NodeCommand && command.id > 0 && { inDoubtMs: command.id }
-    return { type: 'command', command, ...failover, ...hedge, ...guard, ...doubt }
+    const orphaned = this.#has(frameFlags.orphaned) && { isOrphaned: true }
+    return { type: 'command', command, ...failover, ...hedge, ...guard, ...doubt, ...orphaned }
   }
 
   #released(): PeerReply {

@@ -144,11 +144,19 @@ export class PeerWriter extends FrameWriter {
     }
   }
 
-  #command({ command, failover, hedge, guard, inDoubtMs = 0 }: Extract<PeerRequest, { type: 'command' }>): boolean {
+  #command({
+    command,
+    failover,
+    hedge,
+    guard,
+    inDoubtMs = 0,
+    isOrphaned,
+  }: Extract<PeerRequest, { type: 'command' }>): boolean {
     const view = command instanceof NodeCommand ? command : withoutIdempotencyKey
     const { client, sequence, leftMs, reserved } = view
     const sentMs = reserved === 0 ? 0 : Math.min(this.#envelope.clock - reserved, 0xffff_ffff)
-    const route = (failover ? frameFlags.failover : 0) | (hedge ? frameFlags.hedge : 0)
+    const route =
+      (failover ? frameFlags.failover : 0) | (hedge ? frameFlags.hedge : 0) | (isOrphaned ? frameFlags.orphaned : 0)
     const flags = route | (client > 0 ? frameFlags.idempotencyKey : 0) | (guard ? frameFlags.guard : 0)
     const start = this.length
     this.#begin('command', u53Bytes + guardBytes, { flags })

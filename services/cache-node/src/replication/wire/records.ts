@@ -102,7 +102,8 @@ export function writeRecord(
   const savedReply = idempotencyKey?.savedReply
   const { cache, bytes, from, to } = key
   writer.u8(
-    (entry === undefined ? recordFlags.tombstone : 0) |
+    recordFlags.reportsGaps |
+      (entry === undefined ? recordFlags.tombstone : 0) |
       (ttlMs === undefined ? 0 : recordFlags.ttl) |
       (idempotencyKey === undefined ? 0 : recordFlags.idempotencyKey) |
       (savedReply === undefined ? 0 : recordFlags.savedReply) |
@@ -139,15 +140,24 @@ export function markAsPatch({ buffer }: FrameWriter, recordAt: number): void {
   buffer[at] = (buffer[at] as number) | (patchBit >>> 24)
 }
 
+/** Marks the record that starts at an offset as one that follows a missed write. */
+export function markAfterGap({ buffer }: FrameWriter, recordAt: number): void {
+  buffer[recordAt] = (buffer[recordAt] as number) | recordFlags.afterGap
+}
+
 /** Returns an upper bound on the encoded size of a list of records. */
 function recordsBytes(records: readonly ReplicatedRecord[]): number {
   return records.reduce((bytes, record) => bytes + encodedBytes(rangeOf(record), record, record.idempotencyKey), 0)
 }
 
 /** Returns the records in the form in which messages carry them. */
-export function encodeRecords(records: readonly ReplicatedRecord[]): Uint8Array {
+export function encodeRecords(records: readonly ReplicatedRecord[], { isAfterGap = false } = {}): Uint8Array {
   const writer = new FrameWriter(recordsBytes(records))
-  for (const record of records) writeRecord(writer, rangeOf(record), record, record.ttlMs, record.idempotencyKey)
+  for (const record of records) {
+    const recordAt = writer.length
+    writeRecord(writer, rangeOf(record), record, record.ttlMs, record.idempotencyKey)
+    if (isAfterGap) markAfterGap(writer, recordAt)
+  }
   return writer.bytes
 }
 
@@ -171,6 +181,8 @@ export class RecordView implements IdempotencyKey {
   tags: Uint8Array | undefined = undefined
   /** Whether the value is an encoded patch. */
   isPatch = false
+  /** Whether the receiver may have missed an earlier write, or undefined if the sender does not report that. */
+  isAfterGap: boolean | undefined = undefined
   /** Whether the record has an idempotency key. If not, the next three fields are left over from an earlier record. */
   hasIdempotencyKey = false
   client = 0
@@ -232,6 +244,7 @@ export class RecordReader {
       throw reader.bad(`a value has ${valueBytes} bytes, but the limit is ${this.#limits.valueBytesMax}`)
     view.type = (flags & recordFlags.tombstone) === 0 ? 'entry' : 'tombstone'
     view.isPatch = size !== valueBytes
+    view.isAfterGap = (flags & recordFlags.reportsGaps) === 0 ? undefined : (flags & recordFlags.afterGap) !== 0
     view.version = fields.number()
     view.ttlMs = (flags & recordFlags.ttl) === 0 ? undefined : fields.number()
     if (view.type === 'tombstone' && view.ttlMs === undefined) throw reader.bad('a tombstone has no TTL')

@@ -1,0 +1,113 @@
+/**
+ * A gap means that this node's values may include a write for which its deduplication table has no entry. Its retry
+ * would look new, and take effect twice. So a retry whose first attempt is older than a gap of its ring token fails.
+ *
+ *      coordinator   +2 ─╳     +1 ──────────────┐      crash
+ *      replica                                  ▼ 3, flagged: a gap      the retry of +2 has an unknown outcome
+ *
+ * A gap arises when a record says that an earlier one may be lost (`MissedWrites`), when this replica refuses a record,
+ * and when it pulls records, which carry no idempotency keys. Only the process that sent the values has the missing
+ * entries, so only its reply to a claim closes the gap. If that process is gone, claims pass the gap on.
+ */
+import type { ReplicationContext } from '../context.ts'
+import type { PeerStates } from '../peer-states.ts'
+import type { TokenSet } from '../token-set.ts'
+import { watermarkKeptMs } from './sequence-watermarks.ts'
+
+const never = Number.NEGATIVE_INFINITY
+
+/** The gaps that one process can close, as the time of each ring token's latest one. */
+interface GapSource {
+  readonly member: string | undefined
+  readonly times: Map<number, number>
+  lastAt: number
+}
+
+export class Gaps {
+  /** When the last record arrived from a node of version 0.5.0, which does not report gaps. */
+  unreportedAt = never
+  readonly #context: ReplicationContext
+  readonly #peers: PeerStates
+  /** The sources by the id of their process. No peer can close the gaps under `undefined`. */
+  readonly #sources = new Map<string | undefined, GapSource>()
+  /** For each ring token, when this coordinator last forgot a failed write that a replica may have stored. */
+  readonly #abandoned = new Map<number, number>()
+
+  constructor(context: ReplicationContext, peers: PeerStates) {
+    this.#context = context
+    this.#peers = peers
+  }
+
+  /** Returns whether a ring token has a gap that may hide a write which was sent at the time `at`. */
+  hasSince(token: number, at: number): boolean {
+    for (const { times } of this.#sources.values()) if ((times.get(token) ?? never) >= at) return true
+    return false
+  }
+
+  /** Records a gap in the writes up to the time `at`. `member` has the missing entries, if any node does. */
+  open(token: number, member: string | undefined, at = this.#context.now): void {
+    const id = member && this.#peers.processOf(member)
+    const source = this.#sources.get(id) ?? { member: id && member, times: new Map(), lastAt: at }
+    this.#sources.set(id, source)
+    source.times.set(token, Math.max(at, source.times.get(token) ?? at))
+    source.lastAt = Math.max(at, source.lastAt)
+  }
+
+  /** Records that a member has passed on its entries for a ring token's writes after the time `since`. */
+  close(token: number, member: string, since: number): void {
+    const id = this.#peers.processOf(member)
+    const times = id === undefined ? undefined : this.#sources.get(id)?.times
+    if ((times?.get(token) ?? never) > since) times?.set(token, since)
+  }
+
+  /** Records that this coordinator has forgotten a failed write, which a replica may have stored. */
+  abandoned(token: number): void {
+    this.#abandoned.set(token, this.#context.now)
+  }
+
+  /** Handles newer records from a replica. The coordinator knows their writes, except those that it has abandoned. */
+  pulledAsCoordinator(token: number): void {
+    const at = this.#abandoned.get(token)
+    if (at !== undefined) this.open(token, undefined, at)
+  }
+
+  /** Returns the times of the gaps in these ring tokens that no peer can close, by token. */
+  orphansIn(tokens: TokenSet): Map<number, number> {
+    const orphans = new Map<number, number>()
+    for (const [id, { member, times }] of this.#sources) {
+      if (member !== undefined && !this.#peers.isAway(member) && this.#peers.processOf(member) === id) continue
+      for (const [token, at] of times)
+        if (tokens.has(token) && at > (orphans.get(token) ?? never)) orphans.set(token, at)
+    }
+    return orphans
+  }
+
+  /** Forgets the sources whose gaps are older than any coverage. */
+  tick(): void {
+    if (this.#sources.size === 0) return
+    for (const [id, { lastAt }] of this.#sources)
+      if (this.#context.now - lastAt > watermarkKeptMs) this.#sources.delete(id)
+  }
+}
+
+/** The coordinator's side: the ring tokens in which one replica may have missed a write, and does not know it yet. */
+export class MissedWrites {
+  /** The number of missed writes so far. */
+  count = 0
+  /** The value of `count` after each ring token's last missed write. */
+  readonly #tokens = new Map<number, number>()
+
+  add(token: number): void {
+    this.#tokens.set(token, ++this.count)
+  }
+
+  /** Returns whether the next record of a ring token must report a gap. */
+  has(token: number): boolean {
+    return this.#tokens.size > 0 && this.#tokens.has(token)
+  }
+
+  /** Records that the replica has stored a record of the ring token, which was encoded after `count` missed writes. */
+  reported(token: number, count: number): void {
+    if (this.has(token) && (this.#tokens.get(token) as number) <= count) this.#tokens.delete(token)
+  }
+}
