@@ -172,7 +172,7 @@ function requestSchemaOf({ url, schema }, { keyUrl, openPaths, sharedFields }) {
 
 /** Returns the OpenAPI responses of a route: the ones that it declares, and the errors that it shares with others. */
 function responsesOf({ method, url, schema }, { errorTable, openPaths }) {
-  const { response = {}, replies = {}, errors = [], fields = {} } = schema
+  const { response = {}, replies = {}, errors = [] } = schema
   const shared = [
     ...[400, 408, 421, 431, 500, 503],
     ...(openPaths.has(url) ? [] : [401, 403]),
@@ -193,13 +193,7 @@ function responsesOf({ method, url, schema }, { errorTable, openPaths }) {
   }
   return mapValues(all, ({ description, content, headers = [] }, status) => {
     const body = status >= 400 ? { 'application/problem+json': { $ref: '#/components/schemas/Problem' } } : content
-    // A route that reads ttl-ms reports a misspelling of it, whatever the outcome.
-    const names = [
-      ...headers,
-      ...(errorHeaders[status] ?? []),
-      ...('ttl-ms' in fields ? ['ringhold-warning'] : []),
-      'cache-control',
-    ]
+    const names = [...headers, ...(errorHeaders[status] ?? []), 'ringhold-warning', 'cache-control']
     return {
       description,
       headers: Object.fromEntries(names.map((name) => [name, { $ref: `#/components/headers/${name}` }])),
@@ -242,7 +236,7 @@ td, th { text-align: left; vertical-align: top; padding: .2rem 1rem .2rem 0 }
 </style>
 <h1>${textOf(info.title)} HTTP API</h1>
 <p>${textOf(info.description)} Machine-readable version: <a href="/openapi.json">openapi.json</a>, OpenAPI 3.1.</p>
-<p>Every route accepts the headers traceparent and ringhold-fleet-id, and HEAD works wherever GET does, except for the event streams. Replies have a cache-control header.</p>
+<p>Every route accepts the headers traceparent and ringhold-fleet-id, and HEAD works wherever GET does, except for the event streams. Replies have a cache-control header, and can have ringhold-warning.</p>
 ${operations.join('\n')}
 <h2>Path parameters</h2>
 ${tableOf(['parameter', ''], segments)}
@@ -266,7 +260,7 @@ function operationOf(method, path, { summary, description = '', parameters = [],
   const replies = Object.entries(responses)
     .filter(([status]) => status < 400 || ['404', '409', '412', '426'].includes(status))
     .map(([status, { description, headers, content = {} }]) => {
-      const names = Object.keys(headers).filter((name) => name !== 'cache-control')
+      const names = Object.keys(headers).filter((name) => name !== 'cache-control' && name !== 'ringhold-warning')
       return [status, Object.keys(content).join(', '), names.join(', '), description]
     })
   return `<details><summary><b>${method}</b> <code>${textOf(path)}</code> ${textOf(summary)}</summary>

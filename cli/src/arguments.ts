@@ -61,6 +61,12 @@ export function repeated(text: string, earlier: readonly string[] = []): string[
   return [...earlier, text]
 }
 
+/** Returns a warning if a tag has a comma, which separates tags in HTTP but not here. */
+export function tagListWarning(tags: readonly string[] = []): string | undefined {
+  const list = tags.find((tag) => tag.includes(','))
+  return list && `${JSON.stringify(list)} is one tag, including its comma; pass several tags separately`
+}
+
 /** Formats the example command lines that open a command's `--help`. */
 export function examples(...lines: string[]): string {
   return ['Examples:', ...lines.map((line) => `  ${line}`), ''].join('\n')

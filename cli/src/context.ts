@@ -40,6 +40,7 @@ export class Context {
   addressNotes: readonly string[] = []
   readonly #options: GlobalOptions
   readonly #strayPaths = new Set<string>()
+  readonly #warned = new Set<string>()
 
   constructor(terminal: Terminal, env: NodeJS.ProcessEnv, options: GlobalOptions) {
     this.terminal = terminal
@@ -52,6 +53,13 @@ export class Context {
   /** Returns a context with the same options and another environment. */
   withEnv(env: NodeJS.ProcessEnv): Context {
     return new Context(this.terminal, env, this.#options)
+  }
+
+  /** Prints a warning about ignored or probably misread input on stderr, once, and also with `--json`. */
+  warn(text: string | undefined): void {
+    if (text === undefined || this.#warned.has(text)) return
+    this.terminal.stderr.write(`warning: ${text}\n`)
+    this.#warned.add(text)
   }
 
   get seeds(): string[] {
@@ -96,7 +104,7 @@ export class Context {
    */
   get tls(): TlsOptions | undefined {
     const files = tlsFilesOf(this.env) ?? this.#localTlsFiles()
-    return files && readTls(files)
+    return readTls(files, this.env, (text) => this.warn(text))
   }
 
   #localTlsFiles(): TlsFiles | undefined {

@@ -40,6 +40,15 @@ export class KeyPattern {
   }
 }
 
+/** Returns the warning for a `--prefix` that no key has, if it looks like a pattern, and otherwise undefined. */
+export function unmatchedPrefixWarning(prefix = ''): string | undefined {
+  const pattern = new KeyPattern(prefix)
+  if (pattern.isLiteral) return undefined
+  const cure =
+    pattern.prefix !== '' && prefix === `${pattern.prefix}*` ? `; did you mean ${JSON.stringify(pattern.prefix)}?` : ''
+  return `no key starts with ${JSON.stringify(prefix)}: --prefix is literal text, not a pattern${cure}`
+}
+
 function elementOf([text, negation, set, literal]: RegExpMatchArray): Element {
   if (text === '*') return '*'
   if (text === '?') return { accepts: () => true }

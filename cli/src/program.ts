@@ -44,6 +44,7 @@ import { home } from './home.ts'
 import { escaping } from './output/escaping.ts'
 import { errorLine, type Terminal } from './output/report.ts'
 import { OutputEnded } from './output/terminal.ts'
+import { warnOfRepeatedOptions } from './repeated-options.ts'
 
 const timeoutMsMax = 3_600_000
 
@@ -125,6 +126,7 @@ function programFor(shell: Shell, terminal: Terminal): Command {
   addGroup(program, 'Caches:', cacheCommands, shell)
   addGroup(program, 'Channels:', [addPublish, addSubscribe], shell)
   addGroup(program, 'Access:', accessCommands, shell)
+  warnOfRepeatedOptions(program, (text) => terminal.stderr.write(`warning: ${text}\n`))
   return program
 }
 

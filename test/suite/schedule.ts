@@ -16,6 +16,7 @@ export const schedule: Schedule = {
     'cli/diagnosis/slow-commands',
     'cli/endings',
     'cli/fleet/identity',
+    'cli/inputs',
     'cli/local-fleet/local-fleet',
     'cli/local-fleet/parent-guard',
     'cli/local-fleet/rolling-restart',
@@ -115,6 +116,7 @@ export const schedule: Schedule = {
   steps: {
     gate: [
       'long/examples',
+      'long/http-inputs',
       'long/upgrade-under-load',
       'packages/adapters',
       'redis/differential',
@@ -155,6 +157,7 @@ export const schedule: Schedule = {
     'long/benchmarks',
     'long/endings',
     'long/examples',
+    'long/http-inputs',
     'long/interfaces',
     'long/one-address',
     'long/secret',

@@ -5,6 +5,7 @@ import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { groupPrefix } from '../fleet/key-type.ts'
 import { withCache } from '../fleet/with-cache.ts'
+import { unmatchedPrefixWarning } from '../key-pattern.ts'
 import type { Report } from '../output/report.ts'
 import type { Selection } from './keys.ts'
 
@@ -23,22 +24,28 @@ export async function clearCache(context: Context, { cache, ...selection }: Sele
   checkCacheName(cache)
   const { prefix } = selection
   const timeoutMs = context.explicitTimeoutMs
-  const keptGroups = await withCache(context, cache, async (target) => {
+  const warning = unmatchedPrefixWarning(prefix)
+  const { isUnmatched, keptGroups } = await withCache(context, cache, async (target) => {
+    // A listing only words the note, so its failure must not make the clear look failed.
+    const hasKeys = (start: string | undefined) =>
+      target
+        .keys({ prefix: start, timeoutMs })
+        .next()
+        .then(
+          ({ done }) => !done,
+          () => undefined,
+        )
+    const isUnmatched = warning !== undefined && (await hasKeys(prefix)) === false
     await target.clear({ ...selection, timeoutMs })
-    if (prefix === undefined) return false
-    // The listing only words the note, so its failure must not make the clear look failed.
-    const first = await target
-      .keys({ prefix: groupPrefix, timeoutMs })
-      .next()
-      .catch(() => undefined)
-    return first?.done === false
+    return { isUnmatched, keptGroups: prefix !== undefined && (await hasKeys(groupPrefix)) }
   })
+  if (isUnmatched) context.warn(warning)
   const what = prefix === undefined ? 'all keys' : `all keys with the prefix ${JSON.stringify(prefix)}`
   const exception = keptGroups
     ? ', except Redis keys that are grouped by hash tag; delete those with SCAN and DEL on the Redis port'
     : ''
   return {
     document: { cache, prefix, cleared: true, ...(keptGroups && { keptGroups }) },
-    note: `deleted ${what} in cache "${cache}"${exception}`,
+    note: isUnmatched ? `deleted no keys in cache "${cache}"` : `deleted ${what} in cache "${cache}"${exception}`,
   }
 }

@@ -5,6 +5,7 @@ import { examples } from '../arguments.ts'
 import { failureOf, readFleet } from '../backup/read-fleet.ts'
 import type { Context, Shell } from '../context.ts'
 import { lineOf } from '../fleet/entry-document.ts'
+import { unmatchedPrefixWarning } from '../key-pattern.ts'
 import { plural } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
 import { progressBar, writeTo } from '../output/terminal.ts'
@@ -56,6 +57,7 @@ async function dump(context: Context, { cache, prefix }: Selection, isCacheNamed
         return output
       },
     })
+    if (entries === 0) context.warn(unmatchedPrefixWarning(prefix))
     const hint = isCacheNamed ? '' : '; other caches are not included, but `ringhold backup FILE` saves all of them'
     const summary = `dumped ${plural(entries, 'entry', 'entries')} from cache "${cache}"${hint}`
     return { note: [...warnings.map((warning) => `warning: ${warning}`), summary].join('\n') }

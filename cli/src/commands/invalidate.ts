@@ -1,7 +1,7 @@
 /** `ringhold invalidate` deletes all entries in a cache that have one of the given tags. */
 import { checkCacheName, encodeTag } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
-import { examples } from '../arguments.ts'
+import { examples, tagListWarning } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
 import type { Report } from '../output/report.ts'
@@ -22,6 +22,7 @@ export function addInvalidate(program: Command, shell: Shell): void {
 export async function invalidate(context: Context, cache: string, tags: readonly string[]): Promise<Report> {
   checkCacheName(cache)
   for (const tag of tags) encodeTag(tag)
+  context.warn(tagListWarning(tags))
   await withCache(context, cache, (target) => target.invalidateTag(tags))
   const named = tags.map((tag) => JSON.stringify(tag)).join(' or ')
   return { document: { cache, tags, invalidated: true }, note: `deleted all keys tagged ${named} in cache "${cache}"` }

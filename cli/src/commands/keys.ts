@@ -7,7 +7,7 @@ import { examples, integerInRange } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { keyTypeOf } from '../fleet/key-type.ts'
 import { withCache } from '../fleet/with-cache.ts'
-import { KeyPattern } from '../key-pattern.ts'
+import { KeyPattern, unmatchedPrefixWarning } from '../key-pattern.ts'
 import { jsonLine, type Report } from '../output/report.ts'
 import { printable, writeTo } from '../output/terminal.ts'
 import { showKeySizes } from './key-sizes.ts'
@@ -118,6 +118,7 @@ export async function listKeys(context: Context, search: Search): Promise<Report
     if (search.types) for await (const listed of withTypes(target, keys)) await print(listed)
     else for await (const key of keys) await print({ key })
   })
+  if (isEmpty && pattern === undefined) context.warn(unmatchedPrefixWarning(search.prefix))
   const isExact = pattern !== undefined && new KeyPattern(pattern).isLiteral
   return isEmpty && isExact
     ? { note: 'No key has exactly this name. To search by prefix, end the pattern with *.' }
@@ -133,6 +134,7 @@ export async function countKeys(context: Context, search: Search): Promise<Repor
     for await (const _key of matchingKeys(target, search)) matches++
     return matches
   })
+  if (count === 0 && pattern === undefined) context.warn(unmatchedPrefixWarning(prefix))
   return { document: { cache, prefix, pattern, count }, text: String(count) }
 }
 

@@ -1,7 +1,7 @@
 /** `ringhold set` stores a value, either an argument as text or stdin as bytes. */
 import { checkCacheName, checkKey, checkTtlMs, highestLimits, ttlMsMax } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
-import { DurationOption, examples, repeated } from '../arguments.ts'
+import { DurationOption, examples, repeated, tagListWarning } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
 import type { Report } from '../output/report.ts'
@@ -51,6 +51,7 @@ export async function setValue(
   checkKey(key)
   checkCacheName(cache)
   if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
+  context.warn(tagListWarning(request.tag))
   const content = await contentOfArgument(request.value, stdinBytesMax, 'RINGHOLD_VALUE_TOO_LARGE')
   const { value } = content
   const { contentType = content.contentType } = request

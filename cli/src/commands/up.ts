@@ -1,5 +1,5 @@
 /** `ringhold up` runs a local fleet in the foreground until Ctrl-C. */
-import { secretWarnings } from '@ringhold/cache-node/settings'
+import { variableWarnings } from '@ringhold/cache-node/settings'
 import { ringOf, type Topology } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import { examples, integerInRange } from '../arguments.ts'
@@ -14,6 +14,7 @@ import { tryRedis, tryThis } from '../local-fleet/example-commands.ts'
 import { withSecurityDefaults } from '../local-fleet/fleet-security.ts'
 import { LocalFleet } from '../local-fleet/local-fleet.ts'
 import { nodesMax } from '../local-fleet/node-plan.ts'
+import { sharedVariables } from '../local-fleet/node-process.ts'
 import { SignalHold } from '../local-fleet/signal-hold.ts'
 import type { NodeRecord } from '../local-fleet/state-folder.ts'
 import { StopSignals } from '../local-fleet/stop-signals.ts'
@@ -130,7 +131,8 @@ async function superviseFleet(context: Context, options: UpOptions, data: DataFi
   })
   try {
     show({ event: 'starting', nodes, fleet: name })
-    for (const message of secretWarnings(context.env)) show({ event: 'warning', message })
+    const inherited = Object.fromEntries(sharedVariables.map((name) => [name, context.env[name]]))
+    for (const message of variableWarnings(inherited)) show({ event: 'warning', message })
     const views = await fleet.start({ deadlineMs: context.convergenceTimeoutMs, signal: stop.signal })
     const isReady =
       views && (data === undefined || (await restoreData(data, accessTo(fleet, context), stop.signal, show)))

@@ -13,6 +13,7 @@ import { isIP } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { decodeText, encodingOf } from '@ringhold/cache-node/settings'
 import { RingholdError } from '@ringhold/sdk/protocol'
 
 const run = promisify(execFile)
@@ -68,8 +69,9 @@ export async function makeCertificates(
   const work = mkdtempSync(join(tmpdir(), 'ringhold-certs-'))
   try {
     if (!existsSync(ca)) await makeAuthority(work, { ca, caKey })
+    const authority = { ca: asUtf8(ca, join(work, 'issuer.pem')), caKey: asUtf8(caKey, join(work, 'issuer-key.pem')) }
     const made: CertificateFiles[] = []
-    for (const list of lists) made.push(await sign(work, { folder, ca, caKey, list, isClient }))
+    for (const list of lists) made.push(await sign(work, { folder, ...authority, list, isClient }))
     return { ca, made }
   } finally {
     rmSync(work, { recursive: true, force: true })
@@ -129,6 +131,18 @@ async function sign(work: string, { folder, ca, caKey, list, isClient }: Signing
   move(key, files.key, 0o600)
   move(cert, files.cert, 0o644)
   return { name, hosts, ...files }
+}
+
+/** Returns the path of a PEM file for `openssl`, which cannot read UTF-16: the file itself, or a decoded `copy`. */
+function asUtf8(path: string, copy: string): string {
+  try {
+    const bytes = readFileSync(path)
+    if (encodingOf(bytes) === 'utf-8') return path
+    writeFileSync(copy, decodeText(bytes), { mode: 0o600 })
+    return copy
+  } catch (error) {
+    throw badOption(`cannot read ${path} (${(error as NodeJS.ErrnoException).code})`)
+  }
 }
 
 function newKey(path: string): string {

@@ -127,10 +127,10 @@ function problemsFirst(findings: readonly Finding[]): Finding[] {
   return [...findings.filter(isProblem), ...findings.filter((finding) => !isProblem(finding))]
 }
 
-/** Returns the notices in the nodes' health reports as findings, once for each node and code. */
+/** Returns the notices in the nodes' health reports as findings, once for each node and text. */
 export function ownNotices(reports: Iterable<NodeHealth>): Finding[] {
   const notices = [...reports].flatMap((report) => report.notices ?? [])
-  const distinct = new Map(notices.map((each) => [`${each.node} ${each.code}`, each]))
+  const distinct = new Map(notices.map((each) => [`${each.node} ${each.text}`, each]))
   return [...distinct.values()].map(({ code, node, text, advice }) => notice(code, [node], `${node}: ${text}`, advice))
 }
 

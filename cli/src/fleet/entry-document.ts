@@ -6,7 +6,7 @@
  * JSON cannot hold raw bytes, so a value that is not valid UTF-8 is written in a `base64` field instead of `text`.
  */
 import type { Entry } from '@ringhold/sdk'
-import { checkKey, checkTtlMs, defaultContentType, packTags, RingholdError } from '@ringhold/sdk/protocol'
+import { checkKey, checkTtlMs, defaultContentType, isWellFormed, packTags, RingholdError } from '@ringhold/sdk/protocol'
 import { printable } from '../output/terminal.ts'
 
 /** Returns an entry's value and metadata as a JSON document. */
@@ -64,7 +64,9 @@ const timestampMin = 1e11
  * Throws a RingholdError if the line is invalid.
  */
 export function entryOf(line: string, cache: string): DumpEntry {
-  const fields = objectOf(line)
+  // Joined files have a byte-order mark at the start of a later line, and jq writes null for an absent field.
+  const fields = objectOf(line.replace(/^\ufeff/, ''))
+  for (const name in fields) if (fields[name] === null) delete fields[name]
   const { ttlMs, expiresAt } = fields
   const content = contentOf(fields)
   if (ttlMs !== undefined) checkTtlMs(ttlMs)
@@ -79,6 +81,8 @@ export function entryOf(line: string, cache: string): DumpEntry {
 
 /** Returns advice on a field that looks like a mistake, and undefined for any other field. */
 function adviceOn(name: string, fields: Record<string, unknown>, cache: string): string | undefined {
+  if (name === 'base64' && typeof fields.text === 'string') return 'the value comes from `text`'
+  if (name === 'text' && typeof fields.text !== 'string') return 'it is not a string, so the value comes from `base64`'
   if (knownFields.has(name)) return undefined
   if (name === 'cache') return fields.cache === cache ? undefined : `all lines go to the cache "${cache}" (see --cache)`
   const plain = name.toLowerCase().replace(/[^a-z]/g, '')
@@ -92,6 +96,8 @@ export function contentOf(fields: Record<string, unknown>): EntryContent {
   checkKey(key)
   if (typeof contentType !== 'string') throw badLine('`contentType` must be a string')
   if (tags !== undefined) packTags(tags)
+  if (typeof text === 'string' && !isWellFormed(text))
+    throw badLine('`text` has a lone surrogate, which UTF-8 cannot encode', 'Write binary values as `base64`.')
   if (typeof text === 'string') return { key, value: Buffer.from(text), contentType, tags }
   if (typeof base64 !== 'string') throw badLine('the line needs a string field `text` or `base64`')
   const value = Buffer.from(base64, 'base64')

@@ -140,7 +140,7 @@ export const timedOutReason = 'timed out'
 
 /** A warning in a node's health report about a setting that is probably a mistake, but may be intended. */
 export interface NodeNotice {
-  readonly code: 'no-access-tokens' | 'truncated-permissions'
+  readonly code: 'no-access-tokens' | 'truncated-permissions' | 'misread-setting'
   readonly node: string
   readonly text: string
   readonly advice: string

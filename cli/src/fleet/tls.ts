@@ -5,6 +5,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { clientTlsOf, credentialAsPathIn, decodeText, type PemFile } from '@ringhold/cache-node/settings'
 import type { TlsOptions } from '@ringhold/sdk'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { RequestInit as RequestOfUndici } from 'undici'
@@ -16,15 +17,55 @@ export interface TlsFiles {
   readonly own?: { readonly cert: string; readonly key: string } | undefined
 }
 
+/** Returns the paths in the environment, if it names a CA. Throws RINGHOLD_BAD_OPTION if one is a credential. */
 export function tlsFilesOf(env: NodeJS.ProcessEnv): TlsFiles | undefined {
-  const { RINGHOLD_TLS_CA: ca, RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_KEY: key } = env
-  if (!ca) return undefined
-  return { ca: resolve(ca), own: cert && key ? { cert: resolve(cert), key: resolve(key) } : undefined }
+  const { RINGHOLD_TLS_CA } = env
+  if (!RINGHOLD_TLS_CA) return undefined
+  checkPaths({ RINGHOLD_TLS_CA })
+  return { ca: resolve(RINGHOLD_TLS_CA), own: ownFilesOf(env) }
 }
 
-/** Reads the TLS files into options for the SDK. Throws RINGHOLD_BAD_OPTION, naming the file, if one cannot be read. */
-export function readTls({ ca, own }: TlsFiles): TlsOptions {
-  return { ca: read(ca), ...(own && { cert: read(own.cert), key: read(own.key) }) }
+/** Throws RINGHOLD_BAD_OPTION if a variable holds a credential in place of its path. */
+export function checkPaths(env: NodeJS.ProcessEnv): void {
+  const detail = credentialAsPathIn(env)
+  if (detail !== undefined) throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
+}
+
+/**
+ * Reads the TLS files into options for the SDK. Throws RINGHOLD_BAD_OPTION, naming the file, if one cannot be read.
+ * Without `files`, it uses the environment's client certificate if it can, with the CAs that Node.js trusts.
+ */
+export function readTls(
+  files: TlsFiles | undefined,
+  env: NodeJS.ProcessEnv,
+  warn: (text: string) => void,
+): TlsOptions | undefined {
+  if (!env.RINGHOLD_TLS_CERT !== !env.RINGHOLD_TLS_KEY)
+    warn('only one of RINGHOLD_TLS_CERT and RINGHOLD_TLS_KEY is set, so it is ignored; set both')
+  if (files === undefined) return readCertificateAlone(env, warn)
+  const { options, problems } = clientTlsOf(read('RINGHOLD_TLS_CA', files.ca), readOwn(files.own))
+  for (const problem of problems) warn(problem)
+  return options
+}
+
+/** Never throws for a bad file, because the variables may be meant for a node that shares the environment. */
+function readCertificateAlone(env: NodeJS.ProcessEnv, warn: (text: string) => void): TlsOptions | undefined {
+  try {
+    const own = readOwn(ownFilesOf(env))
+    const { options, problems } = clientTlsOf(undefined, own)
+    if (problems.length === 0) return own && options
+    warn(`the client certificate is ignored: ${problems[0]}`)
+  } catch (error) {
+    if (!(error instanceof RingholdError)) throw error
+    warn(`the client certificate is ignored: ${error.facts.detail}`)
+  }
+  return undefined
+}
+
+function ownFilesOf({ RINGHOLD_TLS_CERT, RINGHOLD_TLS_KEY }: NodeJS.ProcessEnv): TlsFiles['own'] {
+  if (!RINGHOLD_TLS_CERT || !RINGHOLD_TLS_KEY) return undefined
+  checkPaths({ RINGHOLD_TLS_CERT, RINGHOLD_TLS_KEY })
+  return { cert: resolve(RINGHOLD_TLS_CERT), key: resolve(RINGHOLD_TLS_KEY) }
 }
 
 let optionsNow: () => TlsOptions | undefined = () => undefined
@@ -56,11 +97,17 @@ async function fetchWith(options: TlsOptions | undefined): Promise<typeof fetch>
   return secured as unknown as typeof fetch
 }
 
-function read(path: string): Buffer {
+function readOwn(own: TlsFiles['own']): { cert: PemFile; key: PemFile } | undefined {
+  return own && { cert: read('RINGHOLD_TLS_CERT', own.cert), key: read('RINGHOLD_TLS_KEY', own.key) }
+}
+
+function read(variable: string, path: string): PemFile {
   try {
-    return readFileSync(path)
+    return { variable, path, text: decodeText(readFileSync(path)) }
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: `cannot read the TLS file ${path} (${code})` })
+    throw new RingholdError('RINGHOLD_BAD_OPTION', {
+      detail: `cannot read the TLS file ${path} (${code}); check ${variable}`,
+    })
   }
 }

@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { decodeText } from '@ringhold/cache-node/settings'
 import { TokenList } from '@ringhold/cache-node/tokens'
 import { RingholdError } from '@ringhold/sdk/protocol'
+import { checkPaths } from '../fleet/tls.ts'
 import { schemeOf } from './node-process.ts'
 
 /**
@@ -12,6 +13,7 @@ import { schemeOf } from './node-process.ts'
  * they use access tokens, and the certificate authority (CA) of their certificate if they use TLS.
  */
 export function withSecurityDefaults(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  checkPaths(env)
   const needsSecret = env.RINGHOLD_TOKENS && !env.RINGHOLD_SECRET && !env.RINGHOLD_SECRET_FILE
   const needsCa = schemeOf(env) === 'https' && !env.RINGHOLD_TLS_CA && !env.NODE_EXTRA_CA_CERTS
   const ca = needsCa ? issuerOf(env.RINGHOLD_TLS_CERT as string) : undefined
@@ -24,9 +26,10 @@ export function withSecurityDefaults(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv 
 
 /** Returns the path of a certificate's issuer: the ca.pem that `ringhold certs` writes next to it, or the file itself. */
 function issuerOf(cert: string): string | undefined {
+  const read = (path: string) => new X509Certificate(decodeText(readFileSync(path)))
   return [join(dirname(cert), 'ca.pem'), cert].find((issuer) => {
     try {
-      return new X509Certificate(readFileSync(cert)).verify(new X509Certificate(readFileSync(issuer)).publicKey)
+      return read(cert).verify(read(issuer).publicKey)
     } catch {
       return false
     }

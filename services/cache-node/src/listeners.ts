@@ -20,12 +20,14 @@ import { type HealthOptions, healthRoutes } from './http/admin/health-routes.ts'
 import { keySizesRoute } from './http/admin/key-sizes-route.ts'
 import { type Durations, metricsRoute } from './http/admin/metrics-route.ts'
 import { missesRoute } from './http/admin/misses-route.ts'
+import { settingNoticesFor } from './http/admin/setting-notices.ts'
 import { slowLogRoute } from './http/admin/slow-log-route.ts'
 import { statsRoute } from './http/admin/stats-route.ts'
 import { type TopologyFeed, topologyRoute } from './http/admin/topology-route.ts'
 import { publishRoute } from './http/channels/publish-route.ts'
 import { subscribeRoutes } from './http/channels/subscribe-routes.ts'
 import { HttpClients } from './http/http-clients.ts'
+import { checkRouteInputs, readWarningOf } from './http/inputs/route-inputs.ts'
 import { type BatchRouteOptions, batchRoute } from './http/keys/batch.ts'
 import { keyChanges } from './http/keys/changes.ts'
 import { collectionRoutes } from './http/keys/collections.ts'
@@ -101,6 +103,7 @@ interface PortParts {
 /** The parts of a node that the health probes report on. */
 interface HealthParts extends ReadinessSource, Pick<PortParts, 'config' | 'authorizer'> {
   readonly warnings: readonly string[]
+  readonly settingWarnings: readonly string[]
 }
 
 /** The parts of a node that the client port and the Redis port use to execute commands. */
@@ -218,6 +221,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   })
   upgradeTo(app.server, offers, self)
   countLargeReplies(app, accounts.output, (route) => largeReplyRoute.test(route))
+  checkRouteInputs(app)
   app.register(rootRoute, { self, consoleUrl: node.config.consoleUrl })
   app.register(streamRoute)
   app.register(commandsRoute, { handlerOf })
@@ -229,6 +233,7 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   app.register(keyChanges, { writes, accounts })
   app.register(operationRoutes, { writes, accounts, caches: config.caches })
   app.register(keysRoutes, {
+    accounts,
     enter: (request, action) => {
       authorizer.authorize(request, action)
       return httpClients.scansFor(request, action)
@@ -294,12 +299,16 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   return { app, streams }
 }
 
-/** Returns an offer whose 101 response repeats the fleet ID of the request. */
+/** Returns an offer whose 101 response repeats the fleet ID of the request, and names its unused headers. */
 function confirmingFleet(offer: UpgradeOffer): UpgradeOffer {
   const accept: UpgradeOffer['accept'] = (request) => {
     const accepted = offer.accept(request)
     if (accepted instanceof RingholdError) return accepted
-    return { ...accepted, headers: { ...accepted.headers, ...fleetConfirmation(request) } }
+    const warning = readWarningOf(request, { upgrade: offer.protocol })
+    return {
+      ...accepted,
+      headers: { ...accepted.headers, ...fleetConfirmation(request), ...(warning && { 'Ringhold-Warning': warning }) },
+    }
   }
   return { ...offer, accept }
 }
@@ -398,7 +407,11 @@ function healthOf(node: HealthParts): HealthOptions {
   return {
     unreadiness: () => unreadinessOf(node) ?? (node.isReplicated ? undefined : 'joining'),
     warnings: () => node.warnings,
-    notices: () => node.authorizer.notices.map((notice) => ({ ...notice, node: node.config.name })),
+    notices: (request) =>
+      [...node.authorizer.notices, ...settingNoticesFor(request, node)].map((notice) => ({
+        ...notice,
+        node: node.config.name,
+      })),
   }
 }
 

@@ -7,7 +7,7 @@ import closeWithGrace from 'close-with-grace'
 import { configOf } from './config/config.ts'
 import { checkContainer, containerLimit, serviceVariables, withParentLimits } from './config/container.ts'
 import { exitCodeOf } from './config/start-failures.ts'
-import { isAuto, secretWarnings } from './config/values.ts'
+import { isAuto } from './config/values.ts'
 import type { CacheNode } from './node.ts'
 import { longestLeaveMs } from './replication/rebalance/handover.ts'
 import { freeEarly } from './runtime/tuning/free.ts'
@@ -50,7 +50,7 @@ export async function runNode(): Promise<void> {
       const ignored = serviceVariables(process.env)
       if (ignored.length > 0)
         newLogger(config).warn({ ignored }, 'ignoring variables injected for Kubernetes Services or Docker links')
-      for (const warning of secretWarnings(process.env)) newLogger(config).warn(warning)
+      for (const warning of config.warnings ?? []) newLogger(config).warn(warning)
       if (debuglog('ringhold').enabled) {
         selfChecks.poisons = true
         selfChecks.listeners.add(({ stack }) => process.stderr.write(`${stack}\n`))

@@ -403,6 +403,12 @@ export class CacheNode {
     return this.#names?.warnings ?? []
   }
 
+  /** The probable mistakes in the node's variables, and in the files that it uses now. */
+  get settingWarnings(): readonly string[] {
+    const sources = [this.config, this.certificates?.files, this.#secretFile, this.cachesFile?.files]
+    return sources.flatMap((source) => source?.warnings ?? [])
+  }
+
   /** The number of open binary protocol connections from clients, plus the replication connections from peers. */
   get streams(): number {
     return this.#clients.streams.size + this.replicator.server.size

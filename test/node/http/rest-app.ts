@@ -3,6 +3,7 @@ import { Ring } from '@ringhold/sdk/ring'
 import inject, { type InjectOptions, type Response } from 'light-my-request'
 import { pino } from 'pino'
 import type { Test } from 'tap'
+import { checkRouteInputs } from '#node/http/inputs/route-inputs.js'
 import { batchRoute } from '#node/http/keys/batch.js'
 import { keyChanges } from '#node/http/keys/changes.js'
 import { KeyOrder, type RestExecute } from '#node/http/keys/exchange.js'
@@ -92,6 +93,7 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
   })
   const logger = pino({ level: 'warn' }, { write: (line) => void rest.logged.push(JSON.parse(line).msg) })
   const app = newListener({ self: 'n1', logger, fastPath })
+  checkRouteInputs(app)
   const writes = new KeyWrites(keys)
   app.register(keyRoutes, { writes, accounts, valueBytesMaxOf: () => defaultLimits.valueBytesMax })
   app.register(keyChanges, { writes, accounts })

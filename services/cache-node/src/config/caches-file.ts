@@ -1,5 +1,6 @@
 /** Reloads the per-cache settings when the file in RINGHOLD_CACHES changes. A file applies as a whole or not at all. */
 import { type CacheSettings, type Caches, checkSameGrouping, readCaches } from './caches.ts'
+import { cachesWarnings } from './caches-variable.ts'
 import { WatchedFiles } from './watched-files.ts'
 
 /** The longest reason for a refusal in a node's statistics. A reason can quote a value of any length from the file. */
@@ -15,6 +16,7 @@ export class CachesFile {
    */
   constructor(path: string, onApplied: (caches: Caches) => void) {
     let isReload = false
+    let warnings: readonly string[] = []
     this.files = new WatchedFiles({
       paths: { RINGHOLD_CACHES: path },
       use: ({ RINGHOLD_CACHES: text = '' }) => {
@@ -23,8 +25,10 @@ export class CachesFile {
         isReload = true
         this.#caches.clear()
         for (const [name, settings] of caches) this.#caches.set(name, settings)
+        warnings = cachesWarnings(text)
         onApplied(caches)
       },
+      warnings: () => warnings,
     })
   }
 

@@ -2,22 +2,31 @@
 import { readFileSync, statSync } from 'node:fs'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type Caches, groupingCachesOf, readCaches } from './caches.ts'
+import { pathText, walkJson } from './json-source.ts'
 import { readFailure } from './start-failures.ts'
 import { decodeText } from './text-file.ts'
 import { unquotedEnvironment } from './values.ts'
 
 const inlineJson = /^[{[]/
 
-/** Returns the per-cache settings, and their file if it can be reloaded. Throws RINGHOLD_BAD_CONFIG. */
-export function cachesOf(text: string): { readonly caches: Caches; readonly cachesFile?: string } {
+interface CachesVariable {
+  readonly caches: Caches
+  /** The file of the settings, if it can be reloaded. */
+  readonly cachesFile?: string
+  /** Warnings about settings that cannot be reloaded. Those about a file come from `CachesFile`. */
+  readonly warnings?: readonly string[]
+}
+
+/** Returns the per-cache settings. Throws RINGHOLD_BAD_CONFIG. */
+export function cachesOf(text: string): CachesVariable {
   if (text === '') return { caches: new Map() }
+  const read = (json: string) => ({ caches: readCaches(json, Date.now()), warnings: cachesWarnings(json) })
   // Inline JSON may come from a double-quoted value in an env file, so unescape its quotes if necessary.
-  if (inlineJson.test(text))
-    return { caches: readCaches(text.includes('{\\"') ? text.replaceAll('\\"', '"') : text, Date.now()) }
+  if (inlineJson.test(text)) return read(text.includes('{\\"') ? text.replaceAll('\\"', '"') : text)
   try {
-    const caches = readCaches(decodeText(readFileSync(text)), Date.now())
+    const { caches, warnings } = read(decodeText(readFileSync(text)))
     // A pipe can be read only once.
-    return statSync(text).isFile() ? { caches, cachesFile: text } : { caches }
+    return statSync(text).isFile() ? { caches, cachesFile: text } : { caches, warnings }
   } catch (error) {
     if (error instanceof RingholdError) throw error
     throw readFailure(
@@ -39,4 +48,11 @@ export function groupingCachesIn(environment: NodeJS.ProcessEnv): string[] | und
   } catch {
     return undefined
   }
+}
+
+/** Returns a warning for each cache or setting that valid per-cache settings name more than once. */
+export function cachesWarnings(json: string): string[] {
+  const repeated = new Set<string>()
+  walkJson(json, { visit: (path, _source, isRepeated) => isRepeated && repeated.add(JSON.stringify(pathText(path))) })
+  return [...repeated].map((name) => `RINGHOLD_CACHES has ${name} more than once, and only the last counts; merge them`)
 }

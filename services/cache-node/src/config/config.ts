@@ -1,7 +1,6 @@
 /**
  * Reads a node's configuration from RINGHOLD_* environment variables. One schema validates them and generates `--help`.
  */
-import { existsSync } from 'node:fs'
 import { hostname, totalmem } from 'node:os'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { maxWeight } from '@ringhold/sdk/ring'
@@ -14,7 +13,9 @@ import type { Caches } from './caches.ts'
 import { cachesOf } from './caches-variable.ts'
 import type { CertificateFiles } from './certificates.ts'
 import { autoMemoryBytes, containerLimit, isServiceVariable, withParentLimits } from './container.ts'
+import { credentialAsPathIn } from './credential-paths.ts'
 import { booleanOf, bytesOf, isAuto, listOf, unquotedEnvironment, withoutCredentials } from './values.ts'
+import { variableWarnings } from './variable-warnings.ts'
 
 /** The default of RINGHOLD_SLOW_MS, which is also that of Redis. */
 export const slowMsDefault = 10
@@ -247,6 +248,8 @@ export interface NodeConfig {
   readonly caches: Caches
   /** The path of a file from which the node loads and reloads `caches`. */
   readonly cachesFile?: string | undefined
+  /** The probable mistakes in the variables, which the node logs and reports to `ringhold doctor`. */
+  readonly warnings?: readonly string[]
   /** The TLS settings, or undefined if TLS is off. */
   readonly tls: TlsConfig | undefined
   /** The shared secrets with which nodes authenticate each other, newest first. Empty if `secretFile` is used. */
@@ -294,6 +297,7 @@ export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = contai
     throw badConfig(
       'RINGHOLD_TOKENS requires RINGHOLD_SECRET or RINGHOLD_SECRET_FILE, because without a secret anyone could join as a node and read all data; generate one with `openssl rand -hex 32`',
     )
+  const { warnings = [], ...caches } = cachesOf(values.RINGHOLD_CACHES)
   return {
     name: values.RINGHOLD_NAME ?? nameOfHost(hostname()),
     fleet: values.RINGHOLD_FLEET,
@@ -307,7 +311,8 @@ export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = contai
     seeds: seedsOf(values.RINGHOLD_SEEDS, tls),
     copies: values.RINGHOLD_COPIES,
     memoryBytesMax: memoryOf(values.RINGHOLD_MEMORY, limitBytes),
-    ...cachesOf(values.RINGHOLD_CACHES),
+    ...caches,
+    warnings: [...variableWarnings(environment), ...warnings],
     tls,
     secrets: secretsOf(values.RINGHOLD_SECRET, values.RINGHOLD_SECRET_FILE),
     secretFile: values.RINGHOLD_SECRET_FILE,
@@ -344,10 +349,10 @@ function nodeVariables(environment: NodeJS.ProcessEnv): Record<string, string> {
     if (!name.startsWith('RINGHOLD_') || otherProgramsVariables.has(name)) continue
     if (isServiceVariable(name, value)) continue
     if (!Object.hasOwn(variables.properties, name)) throw badConfig(`unknown variable ${name}${suggestionFor(name)}`)
-    if (!value) continue
-    refuseCredentialAsPath(name, value)
-    own[name] = value
+    if (value) own[name] = value
   }
+  const problem = credentialAsPathIn(own)
+  if (problem !== undefined) throw badConfig(problem)
   return own
 }
 
@@ -358,28 +363,6 @@ function suggestionFor(unknown: string): string {
     (name) => stem(name).includes(stem(unknown)) || stem(unknown).endsWith(stem(name)),
   )
   return similar.length === 1 ? ` (did you mean ${similar[0]}?)` : ''
-}
-
-/**
- * For each variable that takes the path of a credential: a pattern that detects the credential itself, if a user has
- * pasted it there by mistake, and an example of a path for the error message.
- */
-const credentials: Readonly<Record<string, { readonly pattern: RegExp; readonly path: string }>> = {
-  RINGHOLD_TLS_CERT: { pattern: /-----BEGIN /, path: 'tls/cache-1.pem' },
-  RINGHOLD_TLS_KEY: { pattern: /-----BEGIN /, path: 'tls/cache-1-key.pem' },
-  RINGHOLD_TLS_CA: { pattern: /-----BEGIN /, path: 'tls/ca.pem' },
-  RINGHOLD_SECRET_FILE: { pattern: /^([\da-f]{32,}|[a-z\d+/]{22,}=+)$/i, path: '/run/secrets/ringhold' },
-  RINGHOLD_TOKENS: { pattern: /^rh_[\w-]{43}/, path: '/etc/ringhold/tokens' },
-}
-
-/**
- * Throws if a variable that expects a file path holds the credential itself. Otherwise the "file not found" error would
- * print the credential.
- */
-function refuseCredentialAsPath(name: string, value: string): void {
-  const credential = credentials[name]
-  if (credential?.pattern.test(value) && !existsSync(value))
-    throw badConfig(`${name} must be the path of a file, such as ${credential.path}, but holds a credential itself`)
 }
 
 /** The parts of a variable's schema that parsing and error messages need. */

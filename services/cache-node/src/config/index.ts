@@ -6,8 +6,10 @@ export { leaveMsMax } from '../replication/rebalance/handover.ts'
 export { setV8Flag } from '../runtime/tuning/v8-flags.ts'
 export { allocatorEnv } from './allocator.ts'
 export { groupingCachesIn } from './caches-variable.ts'
+export { credentialAsPathIn } from './credential-paths.ts'
 export { isLocalHost } from './machine.ts'
 export { appendedLine, decodeText, encodingOf } from './text-file.ts'
+export { clientTlsOf, type PemFile } from './tls-files.ts'
 export {
   booleanOf,
   bytesOf,
@@ -18,3 +20,4 @@ export {
   unquotedEnvironment,
   withoutCredentials,
 } from './values.ts'
+export { variableWarnings } from './variable-warnings.ts'

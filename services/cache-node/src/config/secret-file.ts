@@ -9,6 +9,7 @@
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type Keyring, problemOfSecrets, secretsMax, splitSecrets } from '../peers/keyring.ts'
 import { decodeText, encodingOf, linesOf } from './text-file.ts'
+import { secretAssignment } from './values.ts'
 import { WatchedFiles } from './watched-files.ts'
 
 export interface SecretFile {
@@ -93,6 +94,8 @@ function warningsOf(line: Line, number: number, before: SecretFile | undefined):
     return [`${source} begins with "#", and stays a secret only until the node restarts. ${hashAdvice}`]
   if (/[a-z\d]/i.test(word) && problemOfSecrets([word]) === undefined)
     return [`${source} has a comment that looks like a secret, and the node ignores it. ${hashAdvice}`]
+  if (line.secrets.some((secret) => secretAssignment.test(secret)))
+    return [`${source} begins with a name and "=", which are part of the secret; write only the secret`]
   const isQuoted = line.secrets.some((secret) => /^["']|["']$/.test(secret))
   return isQuoted ? [`${source} begins or ends with a quote, which is part of the secret`] : []
 }

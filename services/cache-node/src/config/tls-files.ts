@@ -1,5 +1,5 @@
 /**
- * Validates the contents of a node's TLS files. `tls.createSecureContext` is not enough for that: it treats an empty
+ * Validates the contents of the TLS files. `tls.createSecureContext` is not enough for that: it treats an empty
  * file as an absent option, silently stops reading a CA bundle at a damaged certificate, and accepts a key of another
  * type than the certificate's.
  */
@@ -34,8 +34,7 @@ export interface TlsFileInfo {
 export function checkTlsFiles({ cert, key, ca }: TlsFiles): TlsFileInfo {
   const chain = certificatesOf(cert)
   const [own] = chain
-  if (!own.checkPrivateKey(privateKeyOf(key)))
-    throw unusable(`${nameOf(key)} is not the key of the first certificate in ${nameOf(cert)}; replace both together`)
+  checkPair(cert, key)
   // Node.js calls the extended key usages `keyUsage`.
   if (!allowsUsage(own.keyUsage, 'server'))
     throw unusable(
@@ -73,8 +72,45 @@ export function salvagedCa(cert: PemFile, ca: PemFile): { ca: PemFile; warning: 
   const chain = certificatesOf(cert)
   const isIssuer = ({ certificate }: PemBlock) => certificate && chain.some((link) => isTrustedBy(link, certificate))
   if (damaged === undefined || !blocks.some(isIssuer)) return undefined
-  const text = blocks.flatMap(({ certificate, text }) => (certificate === undefined ? [] : text)).join('')
+  const text = intactTextOf(blocks)
   return { ca: { ...ca, text }, warning: `${damageOf(ca, damaged)}. The node trusts only the intact certificates` }
+}
+
+/**
+ * Returns the TLS options of a client, which may have only a CA or only a certificate, and the problems of its files.
+ * It does not throw, because the client may never open a TLS connection.
+ */
+export function clientTlsOf(
+  ca: PemFile | undefined,
+  own: Omit<TlsFiles, 'ca'> | undefined,
+): { readonly options: Partial<Record<keyof TlsFiles, Buffer>>; readonly problems: readonly string[] } {
+  const [caProblem, ownProblem] = [() => ca && certificatesOf(ca), () => own && checkPair(own.cert, own.key)].map(
+    problemOf,
+  )
+  const options = {
+    ...(ca && { ca: Buffer.from((caProblem && intactTextOf(blocksOf(ca))) || ca.text) }),
+    ...(own && { cert: Buffer.from(own.cert.text), key: Buffer.from(own.key.text) }),
+  }
+  return { options, problems: [caProblem, ownProblem].filter((problem) => problem !== undefined) }
+}
+
+function problemOf(check: () => unknown): string | undefined {
+  try {
+    check()
+    return undefined
+  } catch (error) {
+    if (error instanceof RingholdError) return error.facts.detail
+    throw error
+  }
+}
+
+function checkPair(cert: PemFile, key: PemFile): void {
+  if (!certificatesOf(cert)[0].checkPrivateKey(privateKeyOf(key)))
+    throw unusable(`${nameOf(key)} is not the key of the first certificate in ${nameOf(cert)}; replace both together`)
+}
+
+function intactTextOf(blocks: readonly PemBlock[]): string {
+  return blocks.flatMap(({ certificate, text }) => (certificate === undefined ? [] : text)).join('')
 }
 
 /** One PEM block with the comments that follow it. The text before a file's first block counts as a block too. */

@@ -22,8 +22,19 @@ export function unquotedEnvironment(environment: NodeJS.ProcessEnv): NodeJS.Proc
   return Object.fromEntries(entries)
 }
 
-/** Returns warnings about quotes and spaces around RINGHOLD_SECRET. They never contain the secret. */
+/** Matches a value that a shell, Kubernetes or a template should have replaced. */
+export const placeholder = /^\$[A-Z_]+$|\$\{\w+[^}]*\}|\$\(\w+\)|^%\w+%$|\{\{.*\}\}/
+
+/** Matches a line of an env file that assigns a secret. The `=` that pads base64 does not count. */
+export const secretAssignment = /^\w*SECRET\w*=[^=]/i
+
+/** Returns warnings about probable mistakes in RINGHOLD_SECRET. They never contain the secret. */
 export function secretWarnings({ RINGHOLD_SECRET: secret = '' }: NodeJS.ProcessEnv): string[] {
+  if (secretAssignment.test(secret)) return ['RINGHOLD_SECRET begins with a name and "=", which are part of the secret']
+  if (placeholder.test(secret))
+    return ['RINGHOLD_SECRET has a placeholder that was not replaced, which is easy to guess']
+  if (existsSync(secret))
+    return ['RINGHOLD_SECRET is the path of a file, and the path itself is the secret; use RINGHOLD_SECRET_FILE']
   if (/(^|[\s,])["']|["']([\s,]|$)/.test(secret))
     return [
       'RINGHOLD_SECRET begins or ends with a quote, which is part of the secret. A node that has the secret without the quotes cannot join',

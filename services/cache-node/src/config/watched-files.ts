@@ -71,6 +71,11 @@ export class WatchedFiles {
     return this.#rejected?.reason
   }
 
+  /** The warnings about the contents that are in use. */
+  get warnings(): readonly string[] {
+    return this.#options.warnings?.() ?? []
+  }
+
   /** Starts polling the files, and returns a function that stops the polling. */
   watch(timer: Pick<SharedTimer, 'every'>, logger: Logger): () => void {
     this.#warn(logger)
@@ -110,8 +115,7 @@ export class WatchedFiles {
   }
 
   #warn(logger: Logger): void {
-    const { paths, warnings } = this.#options
-    for (const warning of warnings?.() ?? []) logger.warn({ files: namesOf(paths) }, warning)
+    for (const warning of this.warnings) logger.warn({ files: namesOf(this.#options.paths) }, warning)
   }
 }
 

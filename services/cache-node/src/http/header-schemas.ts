@@ -72,7 +72,7 @@ export const responseHeaders = {
   [headerNames.ring]: text('The checksum of the ring on the node.'),
   [headerNames.tags]: text('The tags of the entry, if requested, separated by commas and percent-encoded.'),
   [headerNames.ttl]: integer(0, 'The remaining TTL in milliseconds. Absent if the entry does not expire.'),
-  [headerNames.warning]: text('Names a request header that was ignored, such as a misspelled ttl-ms.'),
+  [headerNames.warning]: text('Names the parts of the request that were ignored or probably misread.'),
 }
 
 export type ResponseHeader = keyof typeof responseHeaders

@@ -5,7 +5,7 @@ import * as Type from 'typebox'
 import type { ResponseHeader } from './header-schemas.ts'
 
 declare module 'fastify' {
-  /** Extra route documentation, from which scripts/http-document.js generates the OpenAPI document. */
+  /** Describes a route for the OpenAPI document (scripts/http-document.js) and for inputs/route-inputs.ts. */
   interface FastifySchema {
     /** The name of the operation, after which generated clients name their functions. */
     readonly operationId?: string
@@ -17,6 +17,8 @@ declare module 'fastify' {
     readonly parsedQuery?: TObject
     /** The request body for the OpenAPI document, if `body` is absent or less strict than the handler. */
     readonly takes?: { readonly required: boolean; readonly content: Content }
+    /** Present if the route deletes or overwrites entries. If it takes no body, it must still read one as bytes. */
+    readonly destroys?: Destruction
     /**
      * The route's replies, by HTTP status. A string instead of a `Reply` is the media type of a text body. JSON bodies
      * are described in `response`. Errors that every route can return need not be listed.
@@ -25,6 +27,13 @@ declare module 'fastify' {
     /** More HTTP error statuses that the route can return. Their descriptions come from the table of error codes. */
     readonly errors?: readonly number[]
   }
+}
+
+/** Says which entries a route deletes or overwrites: named keys, those with some tags, or those of a cache. */
+export interface Destruction {
+  readonly scope: 'key' | 'tags' | 'cache'
+  /** Returns whether a request with this valid body changes anything. Default: every request does. */
+  readonly when?: (body: unknown) => boolean
 }
 
 /** The schema of a body for each of its media types. */

@@ -18,6 +18,11 @@ export function checkCoding({ headers }: IncomingMessage): void {
   })
 }
 
+/** Returns whether a request announces a body. A chunked one may still turn out to be empty. */
+export function hasBody({ headers }: IncomingMessage): boolean {
+  return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
+}
+
 function ambiguityOf({ headers, rawHeaders, httpVersion, httpVersionMajor }: IncomingMessage): string | undefined {
   if (httpVersionMajor < 1) return 'the request line has no HTTP version; use HTTP/1.1'
   const { expect, 'transfer-encoding': coding } = headers

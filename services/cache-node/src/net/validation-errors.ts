@@ -34,9 +34,10 @@ const quotedLength = 64
 
 /** Returns the error detail for a part of a request that failed validation. */
 export function validationDetail(errors: readonly ValidationError[], part: keyof typeof fieldNouns = 'body'): string {
-  // Use the last error. All errors concern the first invalid field, and for a union, Ajv lists the error of the whole
-  // union after those of its alternatives.
-  const { instancePath, params, data, parentSchema: schema = {} } = errors.at(-1) as ValidationError
+  // All errors concern the first invalid field. Use the deepest, which comes from the alternative of a union that fits
+  // best. Of equally deep errors, the last is that of the whole union.
+  const error = errors.reduce((best, each) => (each.instancePath.length >= best.instancePath.length ? each : best))
+  const { instancePath, params, data, parentSchema: schema = {} } = error
   const { additionalProperty: unknown, missingProperty: missing } = params
   const noun = fieldNouns[part]
   if (unknown !== undefined) {
@@ -76,6 +77,8 @@ function fieldName(pointer: string, property?: string): string {
   const path = pointer
     .replace(/\/(\d+)(?=\/|$)/g, '[$1]')
     .replaceAll('/', '.')
+    .replaceAll('~1', '/')
+    .replaceAll('~0', '~')
     .slice(1)
   if (property === undefined) return quoted(path)
   return quoted(path === '' ? property : `${path}.${property}`)

@@ -16,6 +16,7 @@ import type { FastifyPluginCallback } from 'fastify'
 import * as Type from 'typebox'
 import { repliesSent } from '../net/connection-end.ts'
 import { rawProblem } from '../net/problems.ts'
+import { hasBody } from '../net/strictness.ts'
 import { serve } from '../net/tls-server.ts'
 import type { ClientRecord } from '../observability/client-list.ts'
 import type { ChannelHost } from './channel-stream.ts'
@@ -170,10 +171,6 @@ function answerWithBody(
   })
   if (headers.expect?.toLowerCase() === '100-continue') response.writeContinue()
   server.emit('request', request, response)
-}
-
-function hasBody({ headers }: IncomingMessage): boolean {
-  return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
 }
 
 const schema = {

@@ -60,5 +60,5 @@ test('the API reference page is small and loads no other resources', async (t) =
   t.ok(body.length < 65_536)
   t.notMatch(body.toString(), /<script|src=|https?:\/\//)
   t.match(body.toString(), 'POST</b> <code>/v1/caches/{cache}/batch')
-  t.match(body.toString(), '  burst?: integer  // The number of tokens in a full bucket.')
+  t.match(body.toString(), '  burst?: integer (min 0, max 9007199254740991)  // The number of tokens in a full bucket.')
 })

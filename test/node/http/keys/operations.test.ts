@@ -180,7 +180,7 @@ test('an invalid operation gets a coded error that names the mistake, and change
 
   const malformed: readonly (readonly [object, RegExp])[] = [
     [{ type: 'hash.pop' }, /type" must be .*"hash.get"/],
-    [{ ...set, fields: { id: 2 ** 60 } }, /fields" must be an object whose values/],
+    [{ ...set, fields: { id: 2 ** 60 } }, /fields.id" must be a string, a number up to/],
     [{ type: 'sortedSet.set', scores: { a: 'high' } }, /scores.a" must be a number/],
   ]
   for (const [operation, detail] of malformed) {

@@ -11,6 +11,7 @@ import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebo
 import * as Type from 'typebox'
 import { abortSoon } from '../../net/abort-socket.ts'
 import type { EventLog, LoggedEvent } from '../../observability/event-log.ts'
+import { ignoredHeader, warn } from '../inputs/warnings.ts'
 import { NoQuery } from '../schema.ts'
 
 export interface EventsRouteOptions {
@@ -66,7 +67,10 @@ export const eventsRoute: FastifyPluginCallbackTypebox<EventsRouteOptions> = (ap
   })
 
   app.get('/v1/events', { schema, exposeHeadRoute: false }, async (request, reply) => {
-    const missed = events.since(request.headers['last-event-id']?.toString()).map(textOf).join('')
+    const lastId = request.headers['last-event-id']?.toString()
+    if (lastId !== undefined && !/^[^-]+-\d+$/.test(lastId))
+      warn(reply.raw, ignoredHeader('last-event-id', 'it is not the ID of an event'))
+    const missed = events.since(lastId).map(textOf).join('')
     // Tell proxies not to buffer events.
     reply.type('text/event-stream').headers({ 'cache-control': 'no-store', 'x-accel-buffering': 'no' })
     if (isClosing)

@@ -1,8 +1,10 @@
+import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import * as Type from 'typebox'
 import { isPlaintextProbe } from '../../net/plaintext.ts'
 import type { Notice, Unreadiness } from '../../observability/health.ts'
+import type { SettingNotice } from './setting-notices.ts'
 
 const Live = Type.Object({ status: Type.Literal('live') })
 const Ready = Type.Object({
@@ -18,7 +20,7 @@ export interface HealthOptions {
   /** Returns messages about problems that need attention but do not stop the node from serving. Default: none. */
   readonly warnings?: () => readonly string[]
   /** Returns advice about settings that are probably mistakes, each with the node's name. Default: none. */
-  readonly notices?: () => readonly (Notice & { readonly node: string })[]
+  readonly notices?: (request: IncomingMessage) => readonly ((Notice | SettingNotice) & { readonly node: string })[]
 }
 
 /**
@@ -55,7 +57,7 @@ export const healthRoutes: FastifyPluginCallbackTypebox<HealthOptions> = (app, o
       // Warnings and notices name hosts and nodes, so a port that requires TLS does not send them in plaintext.
       if (isPlaintextProbe(raw)) return { status: 'ready' } as const
       const warnings = [...(options.warnings?.() ?? [])]
-      const notices = [...(options.notices?.() ?? [])]
+      const notices = [...(options.notices?.(raw) ?? [])]
       return {
         status: 'ready',
         ...(warnings.length > 0 && { warnings }),

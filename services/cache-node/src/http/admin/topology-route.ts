@@ -2,8 +2,10 @@ import { createHash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import { statuses } from '@ringhold/sdk/membership'
-import { headerNames, type Topology } from '@ringhold/sdk/protocol'
+import { headerNames, parseEtags, type Topology } from '@ringhold/sdk/protocol'
+import type { FastifyReply } from 'fastify'
 import * as Type from 'typebox'
+import { ignoredHeader, warn } from '../inputs/warnings.ts'
 import { Count, NoQuery } from '../schema.ts'
 
 export interface TopologyRouteOptions {
@@ -74,7 +76,9 @@ export const topologyRoute: FastifyPluginCallbackTypebox<TopologyRouteOptions> =
   app.get('/v1/topology', { schema }, async (request, reply) => {
     const known = request.headers['if-none-match']
     const isKnown = (): boolean => known !== undefined && lists(known, feed.current().etag)
-    const waitMs = waitMsOf(request.headers.prefer)
+    if (known !== undefined && !isKnown() && parseEtags(known, 'weak') === undefined)
+      warn(reply.raw, ignoredHeader('if-none-match', 'it must be an ETag with its quotes'))
+    const waitMs = waitMsOf(reply)
     if (waitMs > 0 && isKnown()) {
       const waiting = new AbortController()
       const end = () => waiting.abort()
@@ -96,8 +100,16 @@ function lists(ifNoneMatch: string, etag: string): boolean {
   return ifNoneMatch.split(',').some((tag) => tag.trim() === '*' || tag.trim().replace(/^W\//, '') === etag)
 }
 
-function waitMsOf(prefer: string | string[] | undefined): number {
+function waitMsOf({ request, raw }: FastifyReply): number {
+  const { prefer, 'if-none-match': known } = request.headers
+  if (prefer === undefined) return 0
   const seconds = /(?:^|[,\s])wait\s*=\s*"?(\d{1,4})"?(?=$|[,;\s])/i.exec([prefer].flat().join(','))?.[1]
+  if (seconds === undefined || known === undefined)
+    warn(
+      raw,
+      ignoredHeader('prefer', `it must be wait=N with up to ${waitSecondsMax} seconds, and needs if-none-match`),
+    )
+  else if (Number(seconds) > waitSecondsMax) warn(raw, `the header "prefer" was lowered to wait=${waitSecondsMax}`)
   return Math.min(Number(seconds ?? 0), waitSecondsMax) * 1000
 }
 

@@ -1,11 +1,20 @@
 /** The schemas of a batch's commands and outcomes. */
-import { batchCommandsMax, headerNames } from '@ringhold/sdk/protocol'
+import { batchCommandsMax, defaultLimits, headerNames } from '@ringhold/sdk/protocol'
 import type { Static, TProperties, TSchema } from 'typebox'
 import * as Type from 'typebox'
 import { minCopiesField } from '../header-schemas.ts'
 import { problemFields } from '../problem-schema.ts'
 import { strict, validTtlMs, WriteQuery } from '../schema.ts'
-import { CollectionResult, collectionOperationTypes, JsonOperation, LimitResult, Score } from './operation-schemas.ts'
+import {
+  byType,
+  CollectionResult,
+  collectionOperationTypes,
+  JsonOperation,
+  LimitResult,
+  ruleOf,
+  Score,
+  withLimits,
+} from './operation-schemas.ts'
 import { Counter, counterFields } from './write.ts'
 
 const plainTypes = ['get', 'set', 'delete', 'increment', 'touch', 'get-and-touch', 'take'] as const
@@ -33,6 +42,17 @@ const PlainCommand = Type.Object(
   strict,
 )
 export type PlainCommand = Omit<Static<typeof PlainCommand>, 'type'> & { readonly type: (typeof plainTypes)[number] }
+
+/** The fields that each command type allows besides `type` and `key`. */
+export const plainFields: Readonly<Record<PlainCommand['type'], readonly string[]>> = {
+  get: [],
+  set: ['value', 'base64', 'contentType', 'ttlMs', 'tags', 'ifMatch', 'ifNoneMatch'],
+  delete: ['ifMatch', 'ifNoneMatch'],
+  increment: ['by', 'initial', 'min', 'max', 'ttlMs', 'ifMatch', 'ifNoneMatch'],
+  touch: ['ttlMs', 'ifMatch', 'ifNoneMatch'],
+  'get-and-touch': ['ttlMs', 'ifMatch', 'ifNoneMatch'],
+  take: ['ifMatch', 'ifNoneMatch'],
+}
 
 const OperationCommand = Type.Object({ type: CommandType, key: Type.String(), ...JsonOperation.properties }, strict)
 export type OperationCommand = JsonOperation & { readonly key: string }
@@ -89,6 +109,12 @@ const commandTtlMs = Type.Union([validTtlMs('The TTL in milliseconds.'), Type.Nu
 /** Returns the schema of a field that is an integer for a counter, and a score for an operation. */
 const operand = (counter: { readonly anyOf: TSchema[] }) =>
   Type.Optional(Type.Unsafe({ ...counter, anyOf: [...counter.anyOf, ...Score.anyOf] }))
+const plainRuleOf = (type: PlainCommand['type']): object => ({
+  properties: { type: { const: type }, ...(type === 'increment' && counterFields) },
+  propertyNames: { enum: ['type', 'key', ...plainFields[type]] },
+  ...(type.endsWith('touch') && { required: ['ttlMs'] }),
+  ...(type === 'set' && { oneOf: [{ required: ['value'] }, { required: ['base64'] }] }),
+})
 /** The fields of all types in one object, for which client generators create one class. */
 const DocumentedCommand = Type.Object(
   {
@@ -99,7 +125,7 @@ const DocumentedCommand = Type.Object(
     max: operand(counterFields.max),
     ttlMs: Type.Optional(commandTtlMs),
   },
-  strict,
+  byType([...plainTypes.map(plainRuleOf), ...operationTypes.map(ruleOf)]),
 )
 const batchOf = <Command extends TSchema>(command: Command) =>
   Type.Object({ commands: Type.Array(command, { maxItems: batchCommandsMax }) }, strict)
@@ -121,7 +147,9 @@ export const batchSchema = {
   takes: {
     required: true,
     content: {
-      'application/json': batchOf(DocumentedCommand),
+      'application/json': batchOf(
+        withLimits(DocumentedCommand, { key: { minLength: 1, maxLength: defaultLimits.keyBytesMax } }),
+      ),
     },
   },
   // The handler serializes the reply itself, so this schema only documents it.

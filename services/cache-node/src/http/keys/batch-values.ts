@@ -9,6 +9,7 @@
  * `1.0` as `1`, reorder numeric keys, and overflow the stack on deeply nested values.
  */
 import { defaultContentType, isUtf8, isWellFormed, RingholdError } from '@ringhold/sdk/protocol'
+import { type JsonPath, walkJson } from '../../config/json-source.ts'
 import { quoted } from '../../net/validation-errors.ts'
 
 /** The source text of one valid JSON value. */
@@ -41,10 +42,18 @@ export interface StoredValue {
 export function keepValueTexts(body: unknown, text: string): void {
   const commands = (body as { commands?: unknown } | null)?.commands
   if (!Array.isArray(commands)) return
-  for (const [index, valueText] of valueTextsOf(text)) {
-    const command = commands[index] as { value?: unknown } | null | undefined
-    if (command?.value !== undefined && typeof command.value !== 'string') command.value = new JsonText(valueText)
+  // As in `JSON.parse`, the last of several fields with the same name counts.
+  const visit = (path: JsonPath, source: string): void => {
+    if (!isValuePath(path)) return
+    const command = commands[path[1] as number] as { value?: unknown } | null | undefined
+    if (command?.value !== undefined && typeof command.value !== 'string') command.value = new JsonText(source)
   }
+  walkJson(text, { visit, isOpaque: isValuePath })
+}
+
+/** Returns whether a path in a batch leads to the `value` of a command. */
+export function isValuePath(path: JsonPath): boolean {
+  return path.length === 3 && path[0] === 'commands' && typeof path[1] === 'number' && path[2] === 'value'
 }
 
 /**
@@ -83,52 +92,6 @@ export function outcomeTextOf({ status, ...fields }: BatchValue & { readonly sta
   const { value, ...others } = fields
   if (!(value instanceof JsonText)) return JSON.stringify({ status, ...fields })
   return `${JSON.stringify({ status, ...others }).slice(0, -1)},"value":${value.text}}`
-}
-
-/** The JSON nesting depths of the `commands` array and of each command in it. The body itself has depth 1. */
-const listDepth = 2
-const commandDepth = 3
-
-/**
- * Returns the source text of each command's `value` field, by the command's index. `text` must be valid JSON. As in
- * `JSON.parse`, the last of several fields with the same name counts.
- */
-function valueTextsOf(text: string): Map<number, string> {
-  const sources = new Map<number, string>()
-  let depth = 0
-  let index = 0
-  let stringFrom = 0
-  let valueFrom: number | undefined
-  for (let at = 0; at < text.length; at++) {
-    const character = text[at]
-    if (character === '"') {
-      stringFrom = at
-      at = closingQuoteAt(text, at)
-    } else if (character === ':') {
-      if (depth === commandDepth && isValueName(text.slice(stringFrom, at))) valueFrom = at + 1
-    } else if (character === '{' || character === '[') {
-      if (++depth === listDepth) index = 0
-    } else if (character === ',' || character === '}' || character === ']') {
-      if (depth === commandDepth && valueFrom !== undefined) {
-        sources.set(index, text.slice(valueFrom, at).trim())
-        valueFrom = undefined
-      }
-      if (character !== ',') depth--
-      else if (depth === listDepth) index++
-    }
-  }
-  return sources
-}
-
-function closingQuoteAt(text: string, openingAt: number): number {
-  let at = openingAt + 1
-  while (text[at] !== '"') at += text[at] === '\\' ? 2 : 1
-  return at
-}
-
-/** Returns whether a quoted field name is "value". JSON allows escape sequences in names too. */
-function isValueName(name: string): boolean {
-  return name.includes('\\') ? JSON.parse(name) === 'value' : name.startsWith('"value"')
 }
 
 function isJson(text: string): boolean {

@@ -11,6 +11,7 @@ import {
   checkCacheName,
   checkKey,
   freshOf,
+  headerNames,
   type Outcome,
   operationKindOf,
   packTags,
@@ -25,6 +26,7 @@ import type { WriteTarget } from '../../observability/oversized-writes.ts'
 import type { CommandResult } from '../../replication/executor.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
+import { readOrWarn, warn } from '../inputs/warnings.ts'
 import {
   type BatchCommand,
   type BatchOutcome,
@@ -32,13 +34,14 @@ import {
   isOperation,
   type OperationCommand,
   type PlainCommand,
+  plainFields,
 } from './batch-schema.ts'
-import { batchValueOf, keepValueTexts, outcomeTextOf, storedOf } from './batch-values.ts'
+import { batchValueOf, isValuePath, keepValueTexts, outcomeTextOf, storedOf } from './batch-values.ts'
 import { acceptOnlyJson } from './body.ts'
-import { includesTags, metadataOf, minCopiesIn, resultOf } from './exchange.ts'
+import { includesTags, metadataOf, minCopiesOf, resultOf } from './exchange.ts'
 import { HttpOperation, type RequestSettings } from './operation-json.ts'
 import { conditionOf, executeWithAnyCondition } from './preconditions.ts'
-import { type CommandFields, commandOf, countedOf } from './write.ts'
+import { type CommandFields, commandOf, countedOf, uncountedCopies } from './write.ts'
 
 export interface BatchRouteOptions {
   /** Called for each write of a batch that is refused as too large. */
@@ -57,11 +60,17 @@ export interface BatchRouteOptions {
 /** The most commands of a batch that run concurrently. Each may fetch a value of the maximum size from another node. */
 const concurrencyMax = 32
 
+const changesEntries = (body: unknown): boolean =>
+  (body as { commands: BatchCommand[] }).commands.some(
+    (command) => command.type !== 'get' && !isCollectionRead(command),
+  )
+const schema = { ...batchSchema, destroys: { scope: 'key', when: changesEntries } } as const
+
 export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app, options, done) => {
   const { self, execute, accounts, caches, onOversizedWrite } = options
-  acceptOnlyJson(app, { accounts, bytesMax: batchBytesMax, onParsed: keepValueTexts })
+  acceptOnlyJson(app, { accounts, bytesMax: batchBytesMax, onParsed: keepValueTexts, isVerbatim: isValuePath })
 
-  app.post('/v1/caches/:cache/batch', { schema: batchSchema }, async (request, reply) => {
+  app.post('/v1/caches/:cache/batch', { schema }, async (request, reply) => {
     const { cache } = request.params
     checkCacheName(cache)
     const batch = new BatchExecution({
@@ -69,7 +78,7 @@ export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app,
       caches,
       onOversizedWrite: (key) => onOversizedWrite?.(request.raw, { cache, key }),
       ack: request.query.ack,
-      minCopies: minCopiesIn(request.headers, request.query),
+      minCopies: readOrWarn(reply, headerNames.minCopies, minCopiesOf),
       includesTags: includesTags(request.headers),
       execute: (command) => {
         command.caller = request.raw.socket
@@ -82,6 +91,7 @@ export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app,
       },
     })
     const { commands } = request.body
+    if (headerNames.minCopies in request.headers && commands.some(isReadAndWrite)) warn(reply.raw, uncountedCopies)
     const outcomes: BatchOutcome[] = []
     while (outcomes.length < commands.length) {
       outcomes.push(...(await batch.run(distinctFrom(commands, outcomes.length))))
@@ -232,25 +242,14 @@ function distinctFrom(commands: readonly BatchCommand[], from: number): readonly
   return commands.slice(from, to)
 }
 
-/** The fields that each command type allows besides `type` and `key`. */
-const fields: Readonly<Record<PlainCommand['type'], readonly string[]>> = {
-  get: [],
-  set: ['value', 'base64', 'contentType', 'ttlMs', 'tags', 'ifMatch', 'ifNoneMatch'],
-  delete: ['ifMatch', 'ifNoneMatch'],
-  increment: ['by', 'initial', 'min', 'max', 'ttlMs', 'ifMatch', 'ifNoneMatch'],
-  touch: ['ttlMs', 'ifMatch', 'ifNoneMatch'],
-  'get-and-touch': ['ttlMs', 'ifMatch', 'ifNoneMatch'],
-  take: ['ifMatch', 'ifNoneMatch'],
-}
-
 /** Validates one command of a batch, and parses its value, tags and condition. */
 function fieldsOf(command: PlainCommand): CommandFields {
   const { type, ttlMs, tags } = command
   const unexpected = Object.keys(command).find(
-    (name) => name !== 'type' && name !== 'key' && !fields[type].includes(name),
+    (name) => name !== 'type' && name !== 'key' && !plainFields[type].includes(name),
   )
   if (unexpected !== undefined) {
-    const allowed = ['type', 'key', ...fields[type]].join(', ')
+    const allowed = ['type', 'key', ...plainFields[type]].join(', ')
     throw bad(`field ${quoted(unexpected)} does not apply to ${type} commands, which take ${allowed}`)
   }
   checkKey(command.key)

@@ -8,11 +8,14 @@ import { isUtf8 } from 'node:buffer'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { assert, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { isRounded, type JsonPath, pathText, walkJson } from '../../config/json-source.ts'
 import { allowanceBytes, type Holder } from '../../memory/account.ts'
 import { type Accounts, InputBuffers } from '../../memory/accounts.ts'
 import { abortResponse, isAborted, whenClosed } from '../../net/connection-end.ts'
 import { checkCoding } from '../../net/strictness.ts'
+import { quoted } from '../../net/validation-errors.ts'
 import { free, isFromWire } from '../../runtime/tuning/free.ts'
+import { warn } from '../inputs/warnings.ts'
 
 const nothing = new Uint8Array(0)
 
@@ -51,35 +54,77 @@ export function bodyReaderOf(app: FastifyInstance, accounts: Accounts): ReadBody
     })
 }
 
+/** Makes the routes of a Fastify plugin read a body of any content type as a `Body`. */
+export function acceptBytes(
+  app: FastifyInstance,
+  accounts: Accounts,
+  bytesMaxOf: (request: FastifyRequest) => number,
+): void {
+  const readBody = bodyReaderOf(app, accounts)
+  app.addContentTypeParser('*', (request: FastifyRequest) => readBody(request, bytesMaxOf(request)))
+}
+
 export interface JsonBodyOptions {
   readonly accounts: Accounts
   /** The largest body that is accepted, in bytes. */
   readonly bytesMax: number
   /** Called with the parsed body and its source text, before the body is validated. It may modify the body. */
   readonly onParsed?: (body: unknown, text: string) => void
+  /** Returns whether the route keeps the source text of a value, so that parsing loses nothing of it. */
+  readonly isVerbatim?: (path: JsonPath) => boolean
 }
 
-/** Makes the routes of a Fastify plugin accept JSON bodies, and reject all others with RINGHOLD_BAD_CONTENT. */
-export function acceptOnlyJson(app: FastifyInstance, { accounts, bytesMax, onParsed }: JsonBodyOptions): void {
+/**
+ * Makes the routes of a Fastify plugin accept JSON bodies, and reject all others with RINGHOLD_BAD_CONTENT. A JSON
+ * object counts under any content type, because `curl -d` and `fetch` choose another one by default. A route that takes
+ * no body gets it as a `Body`.
+ */
+export function acceptOnlyJson(
+  app: FastifyInstance,
+  { accounts, bytesMax, onParsed, isVerbatim = () => false }: JsonBodyOptions,
+): void {
   const readBody = bodyReaderOf(app, accounts)
-  app.addContentTypeParser('application/json', async (request: FastifyRequest) => {
+  app.addContentTypeParser('*', async (request: FastifyRequest) => {
     checkCoding(request.raw)
     const body = await readBody(request, bytesMax)
+    const unused = request.routeOptions.schema?.body === undefined ? body : undefined
     try {
-      // Treat an empty body as absent, because generated clients send a Content-Type even without a body.
-      if (body.bytes.length === 0) return undefined
+      if (body.bytes.length === 0) return unused
+      checkIsJson(request.headers['content-type'], body.bytes)
       const { value, text } = jsonIn(body.bytes)
       onParsed?.(value, text)
-      return value
+      warnOfLosses(request.getDecorator<ServerResponse>('response'), text, isVerbatim)
+      return unused ?? value
     } finally {
-      body.release()
+      if (unused === undefined) body.release()
     }
   })
-  app.addContentTypeParser('*', (_request, _payload, parsed) => {
-    parsed(
-      new RingholdError('RINGHOLD_BAD_CONTENT', { detail: 'the Content-Type for this route must be application/json' }),
-    )
+}
+
+function checkIsJson(type: string | undefined, bytes: Uint8Array): void {
+  if (/^application\/json\b/i.test(type ?? '') || /^\s*\{/.test(Buffer.from(bytes.subarray(0, 64)).toString())) return
+  throw new RingholdError('RINGHOLD_BAD_CONTENT', {
+    detail: `the body is not a JSON object, and its Content-Type is ${type === undefined ? 'missing' : quoted(type)}`,
+    advice: 'Send the fields as a JSON object, with the header "Content-Type: application/json".',
   })
+}
+
+/** Warns of the repeated fields that parsing has dropped, and of the numbers that it has rounded. */
+function warnOfLosses(response: ServerResponse, text: string, isVerbatim: (path: JsonPath) => boolean): void {
+  let isFull = false
+  const report = (path: JsonPath, loss: string): void => {
+    isFull = !warn(response, `the body field ${quoted(pathText(path))} ${loss}`)
+  }
+  const visit = (path: JsonPath, source: string, isRepeated: boolean): void => {
+    if (isFull) return
+    if (isRepeated) report(path, 'is given more than once; only the last counts')
+    if (isVerbatim(path) || !isRounded(source)) return
+    report(
+      path,
+      `was rounded to ${Number(source)}${path.at(-2) === 'fields' ? '; send it as a string to keep all digits' : ''}`,
+    )
+  }
+  walkJson(text, { visit, isOpaque: isVerbatim })
 }
 
 /**
@@ -103,7 +148,7 @@ function jsonIn(bytes: Uint8Array): { readonly value: unknown; readonly text: st
   }
 }
 
-interface BodyReaderOptions extends Omit<JsonBodyOptions, 'onParsed'> {
+interface BodyReaderOptions extends Pick<JsonBodyOptions, 'accounts' | 'bytesMax'> {
   readonly request: IncomingMessage
   readonly response: ServerResponse
   readonly resolve: (body: Body) => void

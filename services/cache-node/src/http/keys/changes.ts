@@ -3,14 +3,15 @@
  * JSON.
  */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { headerNames, isTtlMs } from '@ringhold/sdk/protocol'
-import type { FastifyRequest, preValidationHookHandler } from 'fastify'
+import { checkTtlMs, headerNames } from '@ringhold/sdk/protocol'
+import type { FastifyReply, FastifyRequest, preValidationHookHandler } from 'fastify'
 import * as Type from 'typebox'
 import type { Accounts } from '../../memory/accounts.ts'
 import { writeFields } from '../header-schemas.ts'
+import { ignoredHeader, readOrWarn, warn } from '../inputs/warnings.ts'
 import { strict, validTtlMs, WriteQuery } from '../schema.ts'
 import { acceptOnlyJson } from './body.ts'
-import { keyUrl, ttlMsIn } from './exchange.ts'
+import { keyUrl, ttlMsOf } from './exchange.ts'
 import { changeConditionOf } from './leases.ts'
 import { accepted, hit, miss, writeErrors, written } from './replies.ts'
 import { type CommandFields, Counter, countedOf, counterFields, type KeyWrites } from './write.ts'
@@ -26,6 +27,7 @@ const common = {
   // The handler ignores these parameters. It parses the cache and key from the raw request line; see exchange.ts.
   params: Type.Object({ cache: Type.String(), key: Type.String() }),
   querystring: WriteQuery,
+  destroys: { scope: 'key' } as const,
   description: 'Requires the write permission.',
   fields: writeFields,
   errors: [413],
@@ -79,8 +81,8 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
     writes.begin(request, reply)
     next()
   })
-  const run = (request: FastifyRequest, fields: CommandFields) =>
-    writes.run(request, () => ({ ...fields, condition: changeConditionOf(request.headers) }))
+  const run = (reply: FastifyReply, fields: CommandFields) =>
+    writes.run(reply.request, () => ({ ...fields, condition: changeConditionOf(reply) }))
 
   // An increment may have no body, in which case it adds 1.
   const preValidation: preValidationHookHandler = (request, _reply, next) => {
@@ -88,26 +90,33 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
     next()
   }
   app.post(`${keyUrl}/increment`, { schema: increment, preValidation }, async (request, reply) => {
-    writes.warnOfMisspelledTtl(request, reply)
-    const headerTtlMs = ttlMsIn(request.headers)
-    const { ttlMs = isTtlMs(headerTtlMs) ? headerTtlMs : undefined } = request.body
-    const executed = await run(request, { type: 'increment', ...request.body, ttlMs })
+    const headerTtlMs = readOrWarn(reply, headerNames.ttl, counterTtlMsOf)
+    const { ttlMs = headerTtlMs } = request.body
+    if (headerTtlMs !== undefined && headerTtlMs !== ttlMs)
+      warn(reply.raw, ignoredHeader(headerNames.ttl, 'the body has "ttlMs"'))
+    const executed = await run(reply, { type: 'increment', ...request.body, ttlMs })
     const { outcome } = executed
     return writes.answer(reply, executed, outcome.type === 'counted' ? countedOf(outcome) : undefined)
   })
 
   app.patch(keyUrl, { schema: touch }, async (request, reply) => {
-    const executed = await run(request, { type: 'touch', ...request.body })
+    const executed = await run(reply, { type: 'touch', ...request.body })
     return writes.answer(reply, executed)
   })
   app.post(`${keyUrl}/get-and-touch`, { schema: getAndTouch }, async (request, reply) => {
-    const executed = await run(request, { type: 'get-and-touch', ...request.body })
+    const executed = await run(reply, { type: 'get-and-touch', ...request.body })
     return writes.answer(reply, executed)
   })
 
-  app.post(`${keyUrl}/take`, { schema: take }, async (request, reply) => {
-    const executed = await run(request, { type: 'take' })
+  app.post(`${keyUrl}/take`, { schema: take }, async (_request, reply) => {
+    const executed = await run(reply, { type: 'take' })
     return writes.answer(reply, executed)
   })
   done()
+}
+
+function counterTtlMsOf({ headers }: FastifyRequest): number | undefined {
+  const ttlMs = ttlMsOf(headers)
+  if (ttlMs !== undefined) checkTtlMs(ttlMs)
+  return ttlMs
 }

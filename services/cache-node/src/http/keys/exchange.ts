@@ -24,6 +24,7 @@ import {
   type Written,
 } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
+import type { FastifyRequest } from 'fastify'
 import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/executor.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
@@ -163,35 +164,26 @@ export function replyHeaders({ self, rings }: ReplyingNode, by: string, found?: 
 const statuses = { hit: 200, created: 201, replaced: 204, deleted: 204, accepted: 202, held: 202 } as const
 
 /**
- * Returns the number in the `min-copies` header. Returns undefined if the header is missing or malformed, or if `ack`
- * is not `all`.
+ * Returns the number in the `min-copies` header, if there is one. Throws RINGHOLD_BAD_REQUEST if it is malformed, or is
+ * used with an `ack` level that does not wait for all replicas.
  */
-export function minCopiesIn(headers: IncomingHttpHeaders, { ack = 'all' }: { readonly ack?: Ack }): number | undefined {
+export function minCopiesOf({ headers, query }: Pick<FastifyRequest, 'headers' | 'query'>): number | undefined {
   const field = headers[headerNames.minCopies]
-  return typeof field === 'string' && /^[1-9]\d?$/.test(field) && ack === 'all' ? Number(field) : undefined
-}
-
-/**
- * Throws if the `min-copies` header is malformed or is used without ack=all. Writes with another `ack` level do not
- * wait for all replicas.
- */
-export function checkMinCopies(headers: IncomingHttpHeaders, query: { readonly ack?: Ack }): void {
-  if (headers[headerNames.minCopies] === undefined || minCopiesIn(headers, query) !== undefined) return
-  const detail = `the ${headerNames.minCopies} header must be an integer from 1 to 99 and requires ack=all, but is ${quoted(headers[headerNames.minCopies])} with ack=${query.ack ?? 'all'}`
+  if (field === undefined) return undefined
+  const { ack = 'all' } = query as { readonly ack?: Ack }
+  if (/^[1-9]\d?$/.test(String(field)) && ack === 'all') return Number(field)
+  const detail = `the ${headerNames.minCopies} header must be an integer from 1 to 99 and requires ack=all, but is ${quoted(field)} with ack=${ack}`
   throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
 }
 
-/** Returns the number in the `ttl-ms` header, or undefined if it has none. The range is not checked. */
-export function ttlMsIn(headers: IncomingHttpHeaders): number | undefined {
-  const field = headers[headerNames.ttl]
-  return typeof field === 'string' && /^\d{1,16}$/.test(field) ? Number(field) : undefined
-}
-
-/** Parses the TTL header, and throws RINGHOLD_BAD_TTL unless it is an integer. */
+/**
+ * Parses the TTL header, and throws RINGHOLD_BAD_TTL unless it is an integer. The range is not checked. Python and Java
+ * print an integral float as `60000.0`, which counts. `60.000` does not, because its dot may separate thousands.
+ */
 export function ttlMsOf(headers: IncomingHttpHeaders): number | undefined {
   const field = headers[headerNames.ttl]
-  const ttlMs = ttlMsIn(headers)
-  if (field === undefined || ttlMs !== undefined) return ttlMs
+  if (field === undefined) return undefined
+  if (/^\d{1,16}(?:\.(?!000$)0+)?$/.test(String(field))) return Number(field)
   throw new RingholdError('RINGHOLD_BAD_TTL', {
     detail: `the ${headerNames.ttl} header must be a positive integer of milliseconds, but is ${quoted(field)}`,
   })

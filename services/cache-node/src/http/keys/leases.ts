@@ -8,8 +8,10 @@
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { type ByteCommand, type Condition, headerNames, RingholdError } from '@ringhold/sdk/protocol'
+import type { FastifyReply } from 'fastify'
 import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/executor.ts'
+import { ignoredHeader, warn } from '../inputs/warnings.ts'
 import { conditionOf } from './preconditions.ts'
 
 /** The longest lease that a client may request for loading a missing key. */
@@ -45,19 +47,23 @@ export function leaseMsOf(headers: IncomingHttpHeaders): number | undefined {
 export function leaseConditionOf(headers: IncomingHttpHeaders): (Condition & { readonly type: 'lease' }) | undefined {
   const lease = leaseIn(headers)
   if (lease === undefined) return undefined
-  if (headers['if-match'] === undefined && headers['if-none-match'] === undefined) {
-    return { type: 'lease', versions: [lease] }
-  }
-  throw badLease('cannot be combined with If-Match or If-None-Match')
+  return soleCondition(headers, lease)
 }
 
 /**
- * Returns the write condition of an increment, touch or take request: that of If-Match and If-None-Match if present,
- * and otherwise that of the lease header. A malformed lease header gives a condition that always fails.
+ * Returns the write condition of an increment, touch or take request. Unlike in `leaseConditionOf`, a malformed lease
+ * header gives a condition that always fails, and an empty one is ignored.
  */
-export function changeConditionOf(headers: IncomingHttpHeaders): Condition | undefined {
+export function changeConditionOf({ request: { headers }, raw }: FastifyReply): Condition | undefined {
   const field = headers[headerNames.lease]
-  return conditionOf(headers) ?? (field ? { type: 'lease', versions: [numberIn(field)] } : undefined)
+  if (field === '') warn(raw, ignoredHeader(headerNames.lease, 'it is empty'))
+  return field ? soleCondition(headers, numberIn(field)) : conditionOf(headers)
+}
+
+function soleCondition(headers: IncomingHttpHeaders, lease: number): Condition & { readonly type: 'lease' } {
+  if (headers['if-match'] === undefined && headers['if-none-match'] === undefined)
+    return { type: 'lease', versions: [lease] }
+  throw badLease('cannot be combined with If-Match or If-None-Match')
 }
 
 /**

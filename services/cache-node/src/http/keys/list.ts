@@ -1,12 +1,14 @@
 /** Routes that list, count, clear or invalidate the keys of whole caches. Single-key routes are in routes.ts. */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { checkCacheName, parseTags, RingholdError } from '@ringhold/sdk/protocol'
+import { batchBytesMax, checkCacheName, parseTags, RingholdError } from '@ringhold/sdk/protocol'
 import * as Type from 'typebox'
 import type { Authorizer } from '../../auth/authorizer.ts'
 import { completeListing } from '../../auth/listable-caches.ts'
+import type { Accounts } from '../../memory/accounts.ts'
 import type { Scans } from '../../scans/scans.ts'
 import { Count, NoQuery, strict } from '../schema.ts'
+import { acceptBytes } from './body.ts'
 
 export interface KeysRoutesOptions {
   /** Authorizes a request for a fleet-wide operation and returns the scan API. Throws if the request is not allowed. */
@@ -15,6 +17,7 @@ export interface KeysRoutesOptions {
     asked: { readonly type: 'keys' | 'count' | 'clear' | 'invalidate'; readonly cache: string },
   ) => Pick<Scans, 'keys' | 'count' | 'clear' | 'invalidate'>
   readonly localKeys: Scans['localKeys']
+  readonly accounts: Accounts
   readonly authorizer: Authorizer
   /** Returns the names of the caches that have entries on this node. */
   readonly storedCaches: () => Iterable<string>
@@ -97,7 +100,9 @@ const clearSchema = {
   parsedQuery: Type.Object({
     prefix: Type.Optional(Type.String({ minLength: 1, description: 'Delete only keys that start with this prefix.' })),
   }),
+  destroys: { scope: 'cache' } as const,
   replies: deleted,
+  errors: [413],
 }
 
 const invalidateSchema = {
@@ -110,10 +115,13 @@ const invalidateSchema = {
     tags: Type.String(),
   }),
   querystring: NoQuery,
+  destroys: { scope: 'tags' } as const,
+  errors: [413],
 }
 
 export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app, options, done) => {
   const { enter, localKeys, authorizer, storedCaches, countCommand } = options
+  acceptBytes(app, options.accounts, () => batchBytesMax)
   app.addHook('onSend', async (_request, reply) => {
     reply.header('cache-control', 'no-store')
   })

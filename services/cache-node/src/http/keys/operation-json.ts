@@ -26,35 +26,7 @@ import type { NodeCommand } from '../../replication/node-command.ts'
 import { ackOf } from '../schema.ts'
 import { bytesOf } from './batch-values.ts'
 import { conditionFailed, tooFewCopies } from './exchange.ts'
-import type { JsonOperation, Score } from './operation-schemas.ts'
-
-type Argument = Exclude<keyof JsonOperation, 'type'>
-
-const change = ['ttlMs', 'renewTtl', 'tags', 'ifPresent'] as const
-const trim = ['keepHighest', 'removeBelow'] as const
-/** The required and the optional arguments of each operation. */
-const argumentsOf: Readonly<Record<OperationType, readonly [readonly Argument[], readonly Argument[]]>> = {
-  'hash.get': [['field'], []],
-  'hash.getAll': [[], []],
-  'hash.set': [['fields'], change],
-  'hash.increment': [['field'], ['by', ...change]],
-  'hash.remove': [['fields'], change],
-  'memberSet.has': [['member'], []],
-  'memberSet.getAll': [[], []],
-  'memberSet.count': [[], []],
-  'memberSet.add': [['members'], change],
-  'memberSet.remove': [['members'], change],
-  'sortedSet.get': [['member'], ['descending']],
-  'sortedSet.range': [[], ['min', 'max', 'descending', 'offset', 'limit']],
-  'sortedSet.count': [[], ['min', 'max']],
-  'sortedSet.set': [['scores'], ['only', ...trim, ...change]],
-  'sortedSet.increment': [['member'], ['by', ...trim, ...change]],
-  'sortedSet.remove': [['members'], change],
-  'limiter.consume': [
-    ['limit', 'periodMs'],
-    ['burst', 'cost'],
-  ],
-}
+import { argumentsOf, type JsonOperation, type Score } from './operation-schemas.ts'
 
 /** About what the JSON of a ranked member adds to its stored bytes. Other elements take as long to convert. */
 const bytesPerElement = 40

@@ -1,16 +1,19 @@
 /** The routes that run a typed operation on one key: a call on a hash, a set or a sorted set, and the rate limiter. */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { type Ack, batchBytesMax, headerNames, RingholdError } from '@ringhold/sdk/protocol'
+import { type Ack, batchBytesMax, headerNames, operationKindOf, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
 import type { Caches } from '../../config/caches.ts'
 import { minCopiesField, routeField, tagsField } from '../header-schemas.ts'
+import { conditionHeaders } from '../inputs/unused-headers.ts'
+import { ignoredHeader, warn } from '../inputs/warnings.ts'
 import { type Reply, strict, validTtlMs, WriteQuery } from '../schema.ts'
 import { acceptOnlyJson } from './body.ts'
 import type { KeyChangesOptions } from './changes.ts'
-import { checkMinCopies, keyUrl, minCopiesIn, tagsOf, ttlMsOf } from './exchange.ts'
+import { keyUrl, minCopiesOf, tagsOf, ttlMsOf } from './exchange.ts'
 import { HttpOperation } from './operation-json.ts'
 import {
+  byType,
   CollectionResult,
   collectionArguments,
   collectionOperationTypes,
@@ -18,6 +21,8 @@ import {
   type JsonOperation,
   LimitResult,
   limitArguments,
+  ruleOf,
+  withLimits,
 } from './operation-schemas.ts'
 import { accepted, nodeHeaders, writeErrors } from './replies.ts'
 
@@ -39,9 +44,14 @@ const operate = {
   description:
     'Requires the read permission to read, and the write permission to change. A missing key reads as empty, and removing the last element deletes the key.',
   body: Operation,
+  destroys: { scope: 'key', when: (body: unknown) => !isRead(body as Type.Static<typeof Operation>) },
   takes: {
     required: true,
-    content: { 'application/json': Type.Object({ ...Operation.properties, ttlMs: creationTtlMs }, strict) },
+    content: {
+      'application/json': withLimits(
+        Type.Object({ ...Operation.properties, ttlMs: creationTtlMs }, byType(collectionOperationTypes.map(ruleOf))),
+      ),
+    },
   },
   fields: {
     [headerNames.ttl]: validTtlMs('The default for "ttlMs" in the body.'),
@@ -71,7 +81,7 @@ const limit = {
   description:
     'Requires the write permission, or the read permission if "cost" is 0. Deleting the key refills the bucket.',
   body: Policy,
-  takes: { required: true, content: { 'application/json': Policy } },
+  takes: { required: true, content: { 'application/json': withLimits(Policy) } },
   fields: { ...minCopiesField, ...routeField },
   replies: {
     200: {
@@ -85,9 +95,6 @@ const limit = {
   },
 }
 
-/** Operations have no conditions. Ignoring one of these headers would turn a conditional write into a plain one. */
-const conditionHeaders = ['if-match', 'if-none-match', headerNames.lease]
-
 export const operationRoutes: FastifyPluginCallbackTypebox<KeyChangesOptions & { readonly caches: Caches }> = (
   app,
   { writes, accounts, caches },
@@ -98,19 +105,20 @@ export const operationRoutes: FastifyPluginCallbackTypebox<KeyChangesOptions & {
     writes.begin(request, reply)
     next()
   })
+  // Operations have no conditions. Ignoring one of these headers would turn a conditional write into a plain one.
+  app.addHook('preHandler', ({ headers }, _reply, next) => {
+    const condition = conditionHeaders.find((name) => headers[name] !== undefined)
+    if (condition === undefined) return next()
+    const detail = `this route does not accept the ${condition} header; to change only an existing key, set "ifPresent"`
+    next(new RingholdError('RINGHOLD_BAD_CONDITION', { detail }))
+  })
   const run = (request: FastifyRequest, reply: FastifyReply, json: JsonOperation): Promise<FastifyReply> => {
     const { headers } = request
     const query = request.query as { readonly ack?: Ack }
-    const condition = conditionHeaders.find((name) => headers[name] !== undefined)
-    if (condition !== undefined) {
-      const detail = `this route does not accept the ${condition} header; to change only an existing key, set "ifPresent"`
-      throw new RingholdError('RINGHOLD_BAD_CONDITION', { detail })
-    }
-    checkMinCopies(headers, query)
     const settings = {
       caches,
       ack: query.ack,
-      minCopies: minCopiesIn(headers, query),
+      minCopies: minCopiesOf(request),
       ttlMs: ttlMsOf(headers),
       tags: tagsOf(headers[headerNames.tags]),
     }
@@ -118,11 +126,31 @@ export const operationRoutes: FastifyPluginCallbackTypebox<KeyChangesOptions & {
   }
 
   app.post(`${keyUrl}/operations`, { schema: operate }, async (request, reply) => {
-    writes.warnOfMisspelledTtl(request, reply)
+    warnOfUnusedSettings(reply, request.body)
     return run(request, reply, request.body)
   })
   app.post(`${keyUrl}/limit`, { schema: limit }, async (request, reply) =>
     run(request, reply, { type: 'limit', ...request.body }),
   )
   done()
+}
+
+function isRead({ type }: Type.Static<typeof Operation>): boolean {
+  return operationKindOf(type).role === 'reads'
+}
+
+/** Warns of the settings outside the body that a read does not use, or that the body overrides. */
+function warnOfUnusedSettings({ request, raw }: FastifyReply, json: Type.Static<typeof Operation>): void {
+  const ignore = (name: string, reason: string): void => {
+    if (request.headers[name] !== undefined) warn(raw, ignoredHeader(name, reason))
+  }
+  if (isRead(json)) {
+    const reason = `${json.type} only reads`
+    for (const name of [headerNames.ttl, headerNames.tags, headerNames.minCopies]) ignore(name, reason)
+    if ('ack' in (request.query as object)) warn(raw, `the query parameter "ack" was ignored; ${reason}`)
+    return
+  }
+  if (json.ttlMs !== undefined && json.ttlMs !== ttlMsOf(request.headers))
+    ignore(headerNames.ttl, 'the body has "ttlMs"')
+  if (json.tags !== undefined) ignore(headerNames.tags, 'the body has "tags"')
 }

@@ -1,6 +1,13 @@
 /** The JSON schemas of typed operations and of their results, which the routes for one key and batches share. */
-import { type OperationType, operationKinds } from '@ringhold/sdk/protocol'
-import type { Static } from 'typebox'
+import {
+  hashFieldsMax,
+  type OperationType,
+  operationKindOf,
+  operationKinds,
+  tagBytesMax,
+  tagsMax,
+} from '@ringhold/sdk/protocol'
+import type { Static, TProperties } from 'typebox'
 import * as Type from 'typebox'
 import { Count, strict, validTtlMs } from '../schema.ts'
 
@@ -18,7 +25,9 @@ const ExactNumber = Type.Number({ minimum: Number.MIN_SAFE_INTEGER, maximum: Num
 const Values = Type.Object(
   {},
   {
-    additionalProperties: Type.Union([Type.String(), ExactNumber, Base64]),
+    additionalProperties: Type.Union([Type.String(), ExactNumber, Base64], {
+      title: 'a string, a number up to 2^53 or {"base64": "…"} (send any other value as a string)',
+    }),
     title: 'an object whose values are strings, numbers up to 2^53 or {"base64": "…"}',
   },
 )
@@ -67,6 +76,78 @@ export const JsonOperation = Type.Object({
 })
 /** An operation that has passed the schemas above. `limit` is the rate limiter. */
 export type JsonOperation = Static<typeof JsonOperation> & { readonly type: OperationType | 'limit' }
+
+type Argument = Exclude<keyof JsonOperation, 'type'>
+
+const change = ['ttlMs', 'renewTtl', 'tags', 'ifPresent'] as const
+const trim = ['keepHighest', 'removeBelow'] as const
+/** The required and the optional arguments of each operation. */
+export const argumentsOf: Readonly<Record<OperationType, readonly [readonly Argument[], readonly Argument[]]>> = {
+  'hash.get': [['field'], []],
+  'hash.getAll': [[], []],
+  'hash.set': [['fields'], change],
+  'hash.increment': [['field'], ['by', ...change]],
+  'hash.remove': [['fields'], change],
+  'memberSet.has': [['member'], []],
+  'memberSet.getAll': [[], []],
+  'memberSet.count': [[], []],
+  'memberSet.add': [['members'], change],
+  'memberSet.remove': [['members'], change],
+  'sortedSet.get': [['member'], ['descending']],
+  'sortedSet.range': [[], ['min', 'max', 'descending', 'offset', 'limit']],
+  'sortedSet.count': [[], ['min', 'max']],
+  'sortedSet.set': [['scores'], ['only', ...trim, ...change]],
+  'sortedSet.increment': [['member'], ['by', ...trim, ...change]],
+  'sortedSet.remove': [['members'], change],
+  'limiter.consume': [
+    ['limit', 'periodMs'],
+    ['burst', 'cost'],
+  ],
+}
+
+const atLeast = (minimum: number) => ({ minimum, maximum: Number.MAX_SAFE_INTEGER })
+const limits: Readonly<Record<string, object>> = {
+  keepHighest: atLeast(1),
+  offset: atLeast(0),
+  limit: atLeast(0),
+  periodMs: atLeast(1),
+  burst: atLeast(0),
+  cost: atLeast(0),
+  members: { maxItems: hashFieldsMax },
+  scores: { maxProperties: hashFieldsMax },
+  tags: { maxItems: tagsMax, items: Type.String({ minLength: 1, maxLength: tagBytesMax }) },
+}
+
+/**
+ * Adds the limits of the arguments to an object's schema, for the OpenAPI document. Validation leaves them to the
+ * operation, whose errors have specific codes and fail only one command of a batch.
+ */
+export function withLimits(schema: { readonly properties: TProperties }, more: typeof limits = {}): Type.TSchema {
+  const fields = Object.entries(schema.properties).map(([name, field]) => [
+    name,
+    { ...field, ...limits[name], ...more[name] },
+  ])
+  return Type.Unsafe({ ...schema, properties: Object.fromEntries(fields) })
+}
+
+/** Returns the schema of the fields that one type of operation requires and allows. */
+export function ruleOf(type: JsonOperation['type']): object {
+  const kind = operationKindOf(type === 'limit' ? 'limiter.consume' : type)
+  const [required, optional] = argumentsOf[kind.type]
+  const properties = {
+    type: { const: type },
+    ...(type === 'hash.increment' && { by: { type: 'number' } }),
+    ...(type === 'hash.set' && { fields: { type: 'object', maxProperties: hashFieldsMax } }),
+    ...(type === 'hash.remove' && { fields: { type: 'array', maxItems: hashFieldsMax } }),
+  }
+  return { properties, required, propertyNames: { enum: ['type', 'key', ...required, ...optional] } }
+}
+
+/** Returns the keywords that require one of the rules. Client generators skip `if`, so they still create one class. */
+export function byType(rules: readonly object[]): Type.TObjectOptions {
+  // biome-ignore lint/suspicious/noThenProperty: this is a keyword of JSON Schema
+  return { ...strict, if: { required: ['type'] }, then: { anyOf: rules } }
+}
 
 export const CollectionResult = Type.Partial(
   Type.Object({

@@ -28,6 +28,7 @@ import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/executor.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
 import { etags, routeField } from '../header-schemas.ts'
+import { checkReadInputs } from '../inputs/route-inputs.ts'
 import {
   conditionFailed,
   includesTags,
@@ -89,7 +90,7 @@ interface Read {
   readonly leaseMs: number | undefined
 }
 
-/** The schema of HEAD for a key, for the OpenAPI document only. The fast path validates requests itself. */
+/** The schema of HEAD for a key. The fast path validates requests itself. */
 export const headSchema = {
   operationId: 'headValue',
   summary: 'Check whether a key exists, and read its version, TTL and content type',
@@ -120,7 +121,7 @@ export const headSchema = {
   errors: [415],
 } satisfies FastifySchema
 
-/** The schema of GET for a key, for the OpenAPI document only. */
+/** The schema of GET for a key. */
 export const readSchema = {
   ...headSchema,
   operationId: 'getValue',
@@ -167,6 +168,8 @@ export class KeyReads implements FastPath {
     const request = response.req
     checkHead(request)
     checkCoding(request)
+    // Only a GET that asks the coordinator can acquire a lease.
+    checkReadInputs(response, request.method === 'GET' && query === '' ? readSchema.fields : headSchema.fields)
     if (query === 'copy=own') {
       this.#replyWithOwnCopy(cache, key, response)
       return

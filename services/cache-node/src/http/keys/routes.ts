@@ -4,13 +4,13 @@
  */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import { defaultContentType, headerNames, RingholdError } from '@ringhold/sdk/protocol'
-import type { FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
 import type { Accounts } from '../../memory/accounts.ts'
 import { tagsField, writeFields } from '../header-schemas.ts'
+import { ignoredHeader, warn } from '../inputs/warnings.ts'
 import { anyValue, validTtlMs, WriteQuery } from '../schema.ts'
-import { type Body, bodyReaderOf } from './body.ts'
-import { checkMinCopies, keyUrl, tagsOf, ttlMsOf } from './exchange.ts'
+import { acceptBytes, type Body } from './body.ts'
+import { keyUrl, minCopiesOf, tagsOf, ttlMsOf } from './exchange.ts'
 import { leaseConditionOf } from './leases.ts'
 import { conditionOf } from './preconditions.ts'
 import { accepted, writeErrors, written } from './replies.ts'
@@ -27,6 +27,7 @@ const common = {
   // The handler ignores these parameters. It parses the cache and key from the raw request line; see exchange.ts.
   params: Type.Object({ cache: Type.String(), key: Type.String() }),
   querystring: WriteQuery,
+  destroys: { scope: 'key' } as const,
 }
 
 const putSchema = {
@@ -70,24 +71,20 @@ const noBytes = Buffer.alloc(0)
 
 export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, options, done) => {
   const { writes, valueBytesMaxOf, accounts } = options
-  const readBody = bodyReaderOf(app, accounts)
-  app.addContentTypeParser('*', (request: FastifyRequest) =>
-    readBody(request, valueBytesMaxOf((request.params as { cache: string }).cache)),
-  )
+  acceptBytes(app, accounts, (request) => valueBytesMaxOf((request.params as { cache: string }).cache))
   app.addHook('onRequest', (request, reply, next) => {
     writes.begin(request, reply)
     next()
   })
 
   app.put(keyUrl, { schema: putSchema }, async (request, reply) => {
-    const { headers, query } = request
+    const { headers } = request
     if (headers['content-range'] !== undefined) {
       throw new RingholdError('RINGHOLD_BAD_REQUEST', {
         detail: 'the Content-Range header is not supported; send the whole value',
       })
     }
-    checkMinCopies(headers, query)
-    writes.warnOfMisspelledTtl(request, reply)
+    minCopiesOf(request)
     const body = request.body as Body | undefined
     const executed = await writes.run(
       request,
@@ -107,6 +104,8 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
   app.delete(keyUrl, { schema: deleteSchema }, async (request, reply) => {
     const { headers } = request
     const condition = leaseConditionOf(headers)
+    if (condition !== undefined && headers[headerNames.minCopies] !== undefined)
+      warn(reply.raw, ignoredHeader(headerNames.minCopies, 'releasing a lease writes nothing'))
     const executed = await writes.run(request, () => {
       // A DELETE with a lease header only gives up the client's right to load the key. It does not delete the key.
       if (condition !== undefined) return { type: 'release-lease', lease: condition.versions[0], condition }

@@ -19,12 +19,13 @@ import { sendProblem } from '../../net/problems.ts'
 import { checkCoding } from '../../net/strictness.ts'
 import type { CommandResult } from '../../replication/executor.ts'
 import { NodeCommand } from '../../replication/node-command.ts'
+import { ignoredHeader, readOrWarn, warn } from '../inputs/warnings.ts'
 import { ackOf, type WriteQuery } from '../schema.ts'
 import {
   type KeyOrder,
   keyPathOf,
   metadataOf,
-  minCopiesIn,
+  minCopiesOf,
   originOf,
   type ReplyingNode,
   type RestExecute,
@@ -94,22 +95,11 @@ interface QueuedWrite extends Target {
   readonly complete: () => void
 }
 
-/** Matches the names of headers that were probably meant to set a TTL, such as `ttl`, `ttl_ms` and `x-ttl-seconds`. */
-const ttlLikeHeader = /^(?:x[-_])?(?:(?:ringhold|cache)[-_])?ttl(?:[-_]?(?:ms|millis|milliseconds|s|secs?|seconds))?$/
-/**
- * The minimum interval between two log lines about the same misspelled TTL header, which a client sends with every
- * write.
- */
-const misspellingLogIntervalMs = 60_000
+export const uncountedCopies = ignoredHeader(headerNames.minCopies, 'take and get-and-touch do not count their copies')
 
 export class KeyWrites {
   readonly #options: KeyWritesOptions
   readonly #queued = new WeakMap<FastifyRequest, QueuedWrite>()
-  /**
-   * When each misspelled TTL header was last logged. The map stays small, because only a few hundred header names count
-   * as misspellings.
-   */
-  readonly #misspellingLoggedAt = new Map<string, number>()
 
   constructor(options: KeyWritesOptions) {
     this.#options = options
@@ -122,23 +112,6 @@ export class KeyWrites {
   begin(request: FastifyRequest, reply: FastifyReply): void {
     checkCoding(request.raw)
     this.#queued.set(request, this.#enqueue(request, reply))
-  }
-
-  /** Reports request headers that look like a misspelled `ttl-ms`, in a response header and in the log. */
-  warnOfMisspelledTtl({ headers, log, raw }: FastifyRequest, reply: FastifyReply): void {
-    for (const name in headers) {
-      if (name === headerNames.ttl || !ttlLikeHeader.test(name)) continue
-      const warning = `the header "${name}" was ignored; use "${headerNames.ttl}" to set a TTL in milliseconds`
-      const earlier = reply.getHeader(headerNames.warning)
-      reply.header(headerNames.warning, earlier === undefined ? warning : `${earlier}, ${warning}`)
-      const now = performance.now()
-      if (now - (this.#misspellingLoggedAt.get(name) ?? Number.NEGATIVE_INFINITY) < misspellingLogIntervalMs) continue
-      this.#misspellingLoggedAt.set(name, now)
-      log.warn(
-        { header: name, cache: this.#queued.get(reply.request)?.cache, address: raw.socket.remoteAddress },
-        warning,
-      )
-    }
   }
 
   /**
@@ -181,10 +154,9 @@ export class KeyWrites {
     if (etag !== undefined) reply.header('etag', etag)
     if (copies !== undefined) reply.header(headerNames.copies, String(copies))
     if (ttlMs !== undefined) reply.header(headerNames.ttl, String(ttlMs))
-    const result = resultOf(
-      outcome,
-      minCopiesIn(reply.request.headers, reply.request.query as Static<typeof WriteQuery>),
-    )
+    const minCopies = readOrWarn(reply, headerNames.minCopies, minCopiesOf)
+    if (minCopies !== undefined && outcome.type === 'hit') warn(reply.raw, uncountedCopies)
+    const result = resultOf(outcome, minCopies)
     if (result instanceof RingholdError) return sendProblem(reply, result, this.#options.self)
     reply.code(result)
     if (outcome.type !== 'hit') return reply.send(body)

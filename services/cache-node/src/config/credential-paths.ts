@@ -1,0 +1,25 @@
+/** Detects a credential in a variable that takes its path, where a "file not found" error would print it. */
+import { existsSync } from 'node:fs'
+
+/** Matches PEM, PEM in base64 as in a Kubernetes Secret, and the base64 between the BEGIN and END lines. */
+const pem = /-----(BEGIN|END) |LS0tLS1CRUdJTi|^M[A-Za-z\d+/]{63}/
+const secret = /^([\da-f]{32,}([\s,].*)?|[a-z\d+/]{22,}=+([\s,].*)?|(?=.*\d)[^/\\.]{24,}|RINGHOLD_SECRET=.*)$/i
+
+/** The pattern of each variable's credential, and an example of a path. */
+const credentials: Readonly<Record<string, { readonly pattern: RegExp; readonly path: string }>> = {
+  RINGHOLD_TLS_CERT: { pattern: pem, path: 'tls/cache-1.pem' },
+  RINGHOLD_TLS_KEY: { pattern: pem, path: 'tls/cache-1-key.pem' },
+  RINGHOLD_TLS_CA: { pattern: pem, path: 'tls/ca.pem' },
+  RINGHOLD_SECRET_FILE: { pattern: secret, path: '/run/secrets/ringhold' },
+  RINGHOLD_TOKENS: { pattern: /rh_[\w-]{43}|[\s:][\da-f]{64}\b/, path: '/etc/ringhold/tokens' },
+}
+
+/** Returns an error detail for the first variable that holds a credential in place of a path, or undefined. */
+export function credentialAsPathIn(environment: NodeJS.ProcessEnv): string | undefined {
+  for (const [name, { pattern, path }] of Object.entries(credentials)) {
+    const value = environment[name] ?? ''
+    if ((pattern.test(value) || value.includes('\n')) && !existsSync(value))
+      return `${name} must be the path of a file, such as ${path}, but holds a credential itself`
+  }
+  return undefined
+}
