@@ -27,6 +27,12 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/config/machine': {
     'RINGHOLD_MACHINE names the machine of a pod, and a long name is truncated': ['config/machine#machineCharsMax'],
   },
+  'sim/sdk/key-batches': {
+    'calls beyond the limits of a batch follow in the next one': [
+      'protocol/limits#keyBatchCommandsMax',
+      'protocol/limits#keyBatchBytesMax',
+    ],
+  },
   'node/config/caches-file': { 'a long reason is shortened': ['config/caches-file#refusalCharsMax'] },
   'node/replication/hedging/hedging': {
     'a replica declines a large value, and a key that it has evicted': [

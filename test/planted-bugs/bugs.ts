@@ -473,8 +473,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'an operation ignores the writes in flight that it should build on',
     caughtBy: lostReplies,
     file: '#node/replication/commands/writes.js',
-    find: 'operations.derive(command, pending)',
-    replace: 'operations.derive(command, undefined)',
+    find: 'operations.derive(command, pending,',
+    replace: 'operations.derive(command, undefined,',
   },
   {
     name: 'a follower ignores a broken stream',
@@ -677,9 +677,23 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'the queue sends all waiting writes together',
     caughtBy: orderTest,
-    file: '#sdk/call/key-queue.js',
-    find: 'call !== first && ',
-    replace: 'false && ',
+    file: '#sdk/call/key-order.js',
+    find: '!canPipeline(first, command)',
+    replace: 'false',
+  },
+  {
+    name: 'a batch runs each command on the stored entry',
+    caughtBy: sdkPlan(healthyFleet, 'a (write is out of order|read is wrong)'),
+    file: '#node/operations/key-batch/run.js',
+    find: 'this.#entry = write.entry;',
+    replace: ';',
+  },
+  {
+    name: "a batch's retry leaves out a delete that has failed open",
+    caughtBy: { file: 'sim/sdk/key-batches.test', sign: /not ok \d+ - after a lost request/ },
+    file: '#sdk/call/batch-call.js',
+    find: 'sent.has(member) || (',
+    replace: 'sent.has(member) || (false && ',
   },
   {
     name: 'an overwritten set is retried',
@@ -747,7 +761,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: "a limiter allows the calls that its key's queue refuses",
-    caughtBy: { file: 'sim/sdk/busy-keys.test', sign: /not ok \d+ - the flood has got \d{4} of 100 tokens/ },
+    caughtBy: { file: 'sdk/call/busy-key.test', sign: /not ok \d+ - with failOpen, a flood is denied/ },
     file: '#sdk/engine.js',
     find: 'isKeyBusy ? decoder.whenKeyBusy : undefined',
     replace: 'undefined',

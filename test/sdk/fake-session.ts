@@ -2,6 +2,7 @@
 import {
   type Command,
   CommandView,
+  capabilities,
   FrameReader,
   FrameWriter,
   frameFlags,
@@ -111,7 +112,9 @@ export class FakeSession {
     this.#sink = sink
     this.#ring = node.topology().ring
     const writer = new FrameWriter()
-    writeHello(writer, { limits: node.limits, name: node.name, ring: this.#ring, knows: node.knows })
+    // Like a node of version 0.5.0, a fake node cannot run key batches.
+    const knows = node.knows & ~capabilities.keyBatches
+    writeHello(writer, { limits: node.limits, name: node.name, ring: this.#ring, knows })
     sink.write(writer.take())
   }
 

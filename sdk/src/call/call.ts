@@ -30,8 +30,9 @@ import { type Runtime, Waiters } from '../time/timers.ts'
 import { type Attempt, type AttemptFailure, type Carrier, cancel } from '../transport/attempt.ts'
 import type { BusyWait } from '../tuning/busy-wait.ts'
 import type { Backlog } from './backlog.ts'
+import type { BatchCall } from './batch-call.ts'
 import type { Hedge, Hedging } from './hedging.ts'
-import { isOverwrite, type KeyOrder, mustWait, type OrderedCall } from './key-order.ts'
+import { isOverwrite, type KeyOrder, type OrderedCall } from './key-order.ts'
 import type { KeyQueue } from './key-queue.ts'
 import type { LateDeletes } from './late-deletes.ts'
 import { type RetryBudget, tokensMax } from './retry-budget.ts'
@@ -73,6 +74,7 @@ export interface CallDependencies {
     /** Number of keys on which a new call may have to queue behind an earlier write. */
     readonly queuedKeys: number
     mustQueue(call: Call): boolean
+    mustWait(call: Call): boolean
     route(call: Call): Promise<void>
     recover(call: Call, failure: AttemptFailure): Promise<void>
     requeue(call: Call): Promise<void>
@@ -138,6 +140,10 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
    * on its key, because the queued calls are waiting for this delete.
    */
   skipsQueue = false
+  /** The batch that carries this call, which then has no attempts of its own. */
+  batch: BatchCall | undefined = undefined
+  /** Whether a batch has failed to run this call, so that it is sent without one. */
+  avoidsBatches = false
   /** The call's result, once it has succeeded. */
   value: R | undefined = undefined
   #state: 'new' | 'running' | 'ended' = 'new'
@@ -145,8 +151,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   #isRepeated = false
   readonly #dependencies: CallDependencies
   readonly #read: (outcome: OutcomeOf<C>, command: C) => R
-  #resolve: (value: R, call: this) => void = noop
-  #reject: (error: unknown, call: this) => void = noop
+  #resolve: (value: R, call: Call<C, R>) => void = noop
+  #reject: (error: unknown, call: Call<C, R>) => void = noop
   #onAbort: (() => void) | undefined = undefined
 
   /** `read` converts the node's outcome to the call's result. If it throws, the call rejects with that error. */
@@ -176,6 +182,27 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     return isRetry && isOverwrite(this.command) && ackOf(this.command) === 'none'
   }
 
+  /** Whether the call may join a batch. One that may have run must keep its own idempotency key. */
+  get mayJoinBatch(): boolean {
+    if (this.avoidsBatches || this.settings.isUrgent) return false
+    return !this.mayHaveRun && this.overwrittenBy === undefined && this.hedge === undefined
+  }
+
+  /** The application's calls for which this call makes its attempts. */
+  get carried(): Call[] {
+    return [this as unknown as Call]
+  }
+
+  /**
+   * Whether this is a delete whose caller would not see its failure, so that the client retries it in the background. A
+   * background retry itself (`skipsQueue`) is still queued, or was dropped to make space for a newer one.
+   */
+  get isRetriedLate(): boolean {
+    const { command, settings } = this
+    const isSwallowed = !this.skipsQueue && (settings.failOpen || ackOf(command) === 'none')
+    return isSwallowed && command.type === 'delete' && isOverwrite(command) && this.overwrittenBy === undefined
+  }
+
   get #isWrite(): boolean {
     return this.sequence !== 0 && this.command.type !== 'lease'
   }
@@ -187,8 +214,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
    */
   begin(
     settings: CallSettings,
-    resolve: (value: R, call: this) => void,
-    reject: (error: unknown, call: this) => void,
+    resolve: (value: R, call: Call<C, R>) => void,
+    reject: (error: unknown, call: Call<C, R>) => void,
     inBatch = false,
   ): void {
     if (this.#state !== 'new') {
@@ -210,11 +237,11 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     }
     const { signal } = settings
     if (signal?.aborted) {
-      this.#failed(signal.reason)
+      this.rejectWith(signal.reason)
       return
     }
     if (!inBatch && !admission.hasCapacityFor(this.bytes) && !settings.isUrgent) {
-      this.#failed(admission.refusal())
+      this.rejectWith(admission.refusal())
       return
     }
     this.#state = 'running'
@@ -231,11 +258,22 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     const isUnblocked =
       lateDeletes.size === 0 &&
       (recovery.queuedKeys === 0 || !recovery.mustQueue(this as unknown as Call)) &&
-      !mustWait(this)
+      (this.previous === undefined || !recovery.mustWait(this as unknown as Call))
     if (endpoint?.breaker.failures === 0 && isUnblocked) {
       this.send(endpoint)
       if (admission.calls === 1) busyWait.begin(this.sentMs)
     } else void recovery.route(this as unknown as Call)
+  }
+
+  protected static dependenciesOf(call: Call): CallDependencies {
+    return call.#dependencies
+  }
+
+  /** Starts a batch, whose members hold the capacity and the deadlines. */
+  protected beginUnadmitted(): void {
+    this.#state = 'running'
+    this.sentMs = this.#startedMs = this.#dependencies.runtime.now()
+    this.#takeSequence()
   }
 
   /** Sends one attempt to the given node. */
@@ -335,6 +373,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   /** Ends the call because its deadline has passed or the client was destroyed. */
   expire(): void {
     const { isDestroyed, recovery } = this.#dependencies
+    this.batch?.explainTimeout(this as unknown as Call)
     const isSent = cancel(this) || this.mayHaveRun
     const executed = isSent ? 'unknown' : 'no'
     if (isDestroyed) this.end(new RingholdError('RINGHOLD_CLOSED', { executed, cause: this.lastError }))
@@ -343,7 +382,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
 
   /** Rejects the call with the given error. */
   end(error: unknown, refusedBy?: Endpoint): void {
-    if (this.#leave(refusedBy)) this.#failed(error)
+    if (this.#leave(refusedBy)) this.rejectWith(error)
   }
 
   #expectsResult(): boolean {
@@ -357,26 +396,28 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     this.sequence = lastSequence
   }
 
-  #failed(error: unknown): void {
+  protected rejectWith(error: unknown): void {
     const { counters, lateDeletes } = this.#dependencies
-    const { command, settings } = this
+    const { command } = this
     counters.failures++
-    // If the caller will not see that its delete failed, retry the delete in the background. Do not add a delete that
-    // is itself a background retry (`skipsQueue`): it is still queued, or was dropped to make space for a newer one.
-    const isSwallowed = !this.skipsQueue && (settings.failOpen || ackOf(command) === 'none')
-    const isObsolete = this.overwrittenBy !== undefined
-    if (isSwallowed && command.type === 'delete' && isOverwrite(command) && !isObsolete && isRetryable(error))
+    if (command.type === 'delete' && this.isRetriedLate && isRetryable(error))
       lateDeletes.add({ command, number: this.number })
     this.#reject(error, this)
   }
 
-  /** Releases everything that the running call holds. Returns false, and does nothing, if the call is not running. */
+  /** Marks the call as ended. Returns false, and does nothing, if the call is not running. */
   #leave(answeredBy?: Endpoint, outcome?: Outcome): boolean {
     if (this.#state !== 'running') {
       violated('a call ends once')
       return false
     }
     this.#state = 'ended'
+    this.release(answeredBy, outcome)
+    return true
+  }
+
+  /** Releases everything that the call has held while it was running. */
+  protected release(answeredBy: Endpoint | undefined, outcome: Outcome | undefined): void {
     const { runtime, admission, deadlines, near, hedging, order, recovery, lateDeletes } = this.#dependencies
     deadlines.remove(this)
     order.remove(this as unknown as Call, outcome)
@@ -389,11 +430,11 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     if (this.skipsQueue && outcome !== undefined) recovery.deletedLate(this.command, versionOf(outcome) ?? 0)
     if (this.queue !== undefined) {
       if (this.#isWrite && outcome !== undefined) this.queue.version = versionOf(outcome) ?? 0
-      recovery.leave(this as unknown as Call, answeredBy)
+      if (this.batch === undefined) recovery.leave(this as unknown as Call, answeredBy)
+      else this.batch.left(this as unknown as Call)
     }
     admission.leave(this.bytes)
     if (this.#onAbort !== undefined) offAbort(this.settings.signal as AbortSignal, this.#onAbort)
-    return true
   }
 
   /** Returns whether a write that ended with this outcome has left every owner of its key up to date. */

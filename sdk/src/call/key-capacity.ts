@@ -8,8 +8,8 @@
  * it would miss its deadline even at the fastest of the recent round trips. This is a pure state machine that takes the
  * time as an argument.
  */
-import { type Command, RingholdError } from '../protocol/index.ts'
-import { canPipeline, isWrite } from './key-order.ts'
+import { type Command, keyBatchBytesMax, keyBatchCommandsMax, RingholdError } from '../protocol/index.ts'
+import { batchedBytesOf, canPipeline, isWrite, type WaitingCall } from './key-order.ts'
 
 /** The number of recent round trips that the estimate uses. It needs a few, because one may contain a pause. */
 const roundsKept = 9
@@ -20,8 +20,7 @@ const outageShare = 1 / 4
 const searchPauseMs = 0.001
 
 /** The fields of a call that decide whether it can finish in time. */
-export interface PacedCall {
-  readonly command: Command
+export interface PacedCall extends WaitingCall {
   readonly settings: { readonly timeoutMs: number }
   /** The call had `leftMs` of its timeout left at the time `sentMs`. */
   readonly sentMs: number
@@ -40,6 +39,8 @@ export class KeyCapacity {
   /** The longest timeout that has passed since shedding began, or 0 if the queue is open. */
   #timeoutMs = 0
   #searchedMs = Number.NEGATIVE_INFINITY
+  /** The most calls that a batch is expected to run. */
+  #batchLength = keyBatchCommandsMax
 
   /** The fastest of the recent round trips, or 0 if too few are known. */
   get roundTripMs(): number {
@@ -56,6 +57,11 @@ export class KeyCapacity {
     if (sentMs < this.#roundEndedMs) return
     this.#roundEndedMs = nowMs
     if (this.#roundsMs.push(nowMs - sentMs) > roundsKept) this.#roundsMs.shift()
+  }
+
+  /** Records how many calls the latest batch has run, or undefined if it has run all of its calls. */
+  batchEnded(length: number | undefined): void {
+    this.#batchLength = length ?? keyBatchCommandsMax
   }
 
   /** Records that an attempt on the key has failed in a way that needs a retry. */
@@ -94,7 +100,7 @@ export class KeyCapacity {
 
   /**
    * Returns the waiting writes to refuse. It assumes the best case: the first run leaves now, each run takes the
-   * fastest round trip, and a write that cannot finish takes no time. A call that joins a run is always kept.
+   * fastest round trip, and a write that cannot finish takes no time. A call that joins a run or a batch is kept.
    */
   excessOf<C extends PacedCall>(waiting: readonly C[], nowMs: number): C[] {
     this.#searchedMs = nowMs
@@ -102,12 +108,20 @@ export class KeyCapacity {
     const excess: C[] = []
     let runs = 0
     let run: Command | undefined
+    let [length, bytes] = [0, 0]
     for (const call of waiting) {
       const { command, settings } = call
-      if (!isWrite(command) || (run !== undefined && canPipeline(run, command))) continue
-      if ((runs + 1) * roundTripMs <= remainingMsOf(call, nowMs)) {
+      const callBytes = command.type === 'lease' ? 0 : batchedBytesOf(call)
+      const isPipelined = !isWrite(command) || (run !== undefined && canPipeline(run, command))
+      if (isPipelined || (runs > 0 && length < this.#batchLength && bytes + callBytes <= keyBatchBytesMax)) {
+        if (!isPipelined) run = undefined
+        length++
+        bytes += callBytes
+      } else if ((runs + 1) * roundTripMs <= remainingMsOf(call, nowMs)) {
         runs++
         run = command
+        length = 1
+        bytes = callBytes
       } else if (settings.timeoutMs <= this.#timeoutMs && this.isSteady(call, nowMs)) excess.push(call)
     }
     return excess

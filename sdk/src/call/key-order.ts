@@ -2,7 +2,8 @@
  * Knows which calls on a key are in flight, and which of its writes may be in flight together.
  *
  * If a client pipelines the writes A and B, a node can execute B although A has failed and must be retried. The client
- * therefore pipelines only writes for which that is harmless. Any other write waits in the key's queue (key-queue.ts).
+ * therefore pipelines only writes for which that is harmless. Any other write waits in the key's queue (key-queue.ts),
+ * and the calls that have waited travel together as a batch (batch-call.ts), whatever their kinds.
  *
  *       plain sets and deletes        A is not retried, and counts as overwritten by B
  *       increments, equal touches     A is retried, because the two commute
@@ -14,6 +15,9 @@ import {
   conditionOf,
   type Deleted,
   type IncrementCommand,
+  keyBatchBytesMax,
+  keyBatchCommandsMax,
+  needsOnlyEntry,
   type OperationSettings,
   type Outcome,
   type TouchCommand,
@@ -26,6 +30,19 @@ import {
  * searching it slower.
  */
 const listCount = 4_096
+/**
+ * A node makes a client's write wait for its earlier read, and that read for the write before it. Pipelined calls may
+ * contain this many such waits. Beyond that, they travel as a batch.
+ */
+const nodeWaitsMax = 4
+/** An upper bound for the fields of a command frame that have a fixed size. */
+const fixedFrameBytes = 96
+
+/** The fields of a waiting call that decide which calls leave a key's queue together. */
+export interface WaitingCall {
+  readonly command: Command
+  readonly mayJoinBatch: boolean
+}
 
 /** The fields of a call that `KeyOrder` reads and maintains. */
 export interface OrderedCall {
@@ -106,7 +123,7 @@ export function isWrite({ type }: { readonly type: string }): boolean {
 
 /** Returns whether a command leaves the same entry whatever the key held before: an unconditional set or delete. */
 export function isOverwrite(command: Command): boolean {
-  const isPlain = command.type === 'set' ? command.typed === undefined : command.type === 'delete'
+  const isPlain = command.type === 'set' ? command.typed === undefined && !command.isBatch : command.type === 'delete'
   return isPlain && conditionOf(command) === undefined
 }
 
@@ -128,6 +145,69 @@ export function canPipeline(first: Command, second: Command): boolean {
 export function mustWait(call: OrderedCall): boolean {
   const earlier = call.previous !== undefined && isWrite(call.command) ? writeBefore(call) : undefined
   return earlier !== undefined && !canPipeline(earlier.command, call.command)
+}
+
+/** Returns whether a new write could be pipelined, but the nodes would then need a round trip for each call. */
+export function isSlowIfPipelined(call: OrderedCall): boolean {
+  const { command } = call
+  if (!isWrite(command)) return false
+  if (isTouch(command)) return writeBefore(call) !== undefined
+  let waits = 0
+  let isAfterRead = false
+  for (let other = call.previous; other !== undefined && waits <= nodeWaitsMax; other = other.previous) {
+    if (other.command.type === 'lease' || !hasSameKey(other.command, command)) continue
+    const isRead = other.command.type === 'get'
+    if (!isRead && isAfterRead) waits++
+    else if (!isRead && waits === 0) return false
+    isAfterRead = isRead
+  }
+  return waits > nodeWaitsMax
+}
+
+/** Returns how many of a key's calls can be pipelined: all before the first write that conflicts with an earlier one. */
+export function runLengthOf(calls: Iterable<WaitingCall>): number {
+  let length = 0
+  let first: Command | undefined
+  for (const { command } of calls) {
+    // Not even a read follows a batch, because it would overtake the members that the node does not run.
+    if (first !== undefined && (isBatch(first) || (isWrite(command) && !canPipeline(first, command)))) break
+    if (isWrite(command)) first ??= command
+    length++
+  }
+  return length
+}
+
+/** Returns the first of a key's waiting calls that fit into a batch, or none if pipelining them is at least as fast. */
+export function batchOf<C extends WaitingCall>(waiting: Iterable<C>): C[] {
+  const members: C[] = []
+  let [bytes, touches, waits] = [0, 0, 0]
+  let next: C | undefined
+  for (const call of waiting) {
+    if (call.command.type === 'lease') continue
+    bytes += batchedBytesOf(call)
+    if (bytes > keyBatchBytesMax) next = call
+    if (next !== undefined || members.length === keyBatchCommandsMax) break
+    if (isTouch(call.command)) touches++
+    if (isWrite(call.command) && members.at(-1)?.command.type === 'get') waits++
+    members.push(call)
+  }
+  const runLength = runLengthOf(next === undefined ? members : [...members, next])
+  const isRunSlow = touches > 1 || waits > nodeWaitsMax
+  return members.length > runLength || (isRunSlow && members.length === runLength) ? members : []
+}
+
+/** Returns an upper bound for a call's size in a batch, which is infinite if it cannot join one. */
+export function batchedBytesOf({ command, mayJoinBatch }: WaitingCall): number {
+  if (!mayJoinBatch || isBatch(command) || !needsOnlyEntry(command)) return Number.POSITIVE_INFINITY
+  const condition = conditionOf(command)
+  const bytes =
+    fixedFrameBytes + (condition !== undefined && 'versions' in condition ? 8 * condition.versions.length : 0)
+  if (command.type !== 'set') return bytes + (typedOf(command)?.request.length ?? 0)
+  return bytes + Buffer.byteLength(command.value) + command.contentType.length + (command.tags?.length ?? 0)
+}
+
+export function isBatch(command: Command): boolean {
+  return command.type === 'set' && command.isBatch === true
 }
 
 /** Returns the outcome of a set or delete that counts as executed just before the write with the outcome `later`. */

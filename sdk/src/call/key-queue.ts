@@ -1,29 +1,39 @@
 /**
  * The per-key queue, which preserves the order of a client's calls on one key. A key has one while a write waits for
  * writes of another kind (key-order.ts), or while a call is being retried. Later calls wait in the order in which they
- * were started, and leave in runs that can be pipelined. If they went one at a time, the queue of a hot key would never
- * drain. After a failure, one write (the leader) first finds a node that responds.
+ * were started. They leave in runs that can be pipelined, or else as a batch, which counts as one write. If they went
+ * one at a time, the queue of a hot key would never drain. After a failure, one write (the leader) first finds a node
+ * that responds.
  *
  *       in flight │ waiting
- *       A         │ B  C  D  x    A ends without a response, so B becomes the leader.
- *       B         │ C  D  x       B succeeds, so C and D are sent to the same node, in order, on one connection.
- *       C  D      │ x             x is of another kind, so it waits for both. When it is sent, the queue ends.
+ *       A         │ B  C  D       A ends without a response, so B becomes the leader.
+ *       B         │ C  D          B succeeds, so C and D are sent to the same node, in order, on one connection.
+ *       C  D      │ x  E  y       x is of another kind, so it waits for both, and the later calls wait behind it.
+ *       [x E y]   │               They travel as a batch. When that has ended, so does the queue.
  *
  * A write waits for all earlier reads and writes, and a read only for earlier writes. No call waits for a lease request,
  * which may itself be waiting for a write. The key's capacity (key-capacity.ts) and the client's limit on calls in
  * flight bound a queue.
  */
 
-import type { Command, RingholdError, Version } from '../protocol/index.ts'
+import type { RingholdError, Version } from '../protocol/index.ts'
 import { KeyCapacity } from './key-capacity.ts'
-import { canPipeline, isWrite } from './key-order.ts'
+import { batchOf, canPipeline, isBatch, isWrite, runLengthOf, type WaitingCall } from './key-order.ts'
 
 /** The fields of a call that are needed to keep calls on the same key in order. */
-export interface QueuedCall {
+export interface QueuedCall extends WaitingCall {
   /** The position of this call in the order in which the client started its calls. */
   readonly number: number
-  readonly command: Command
 }
+
+/** A call in the queue, and the function that ends its wait. */
+export interface Waiter<C> {
+  readonly call: C
+  readonly resolve: (result: WaitResult) => void
+}
+
+/** Returns the batch that takes the place of some waiting calls, or undefined if their key cannot use one now. */
+export type Combine<C> = (calls: readonly C[]) => Waiter<C> | undefined
 
 /** A route to a node that has just responded, which the queued calls can reuse. */
 export interface KnownRoute<C> {
@@ -34,7 +44,8 @@ export interface KnownRoute<C> {
 
 /**
  * How a call's wait in the queue ended. `'alone'`: the call must now choose a node itself. `'sent'`: the queue has sent
- * the call to the node that has just answered an earlier call on the key. `'ended'`: the call timed out or was aborted.
+ * the call to the node that has just answered an earlier call on the key, or a batch carries it. `'ended'`: the call
+ * timed out or was aborted.
  */
 export type WaitResult = 'alone' | 'sent' | 'ended'
 
@@ -54,7 +65,8 @@ export class KeyQueue<C extends QueuedCall> {
   readonly #failedWrites = new Set<C>()
   /** The reads that have failed at least once, and have not ended yet. */
   readonly #failedReads = new Set<C>()
-  readonly #waiting: { readonly call: C; readonly resolve: (result: WaitResult) => void }[] = []
+  #waiting: Waiter<C>[] = []
+  readonly #combine: Combine<C>
   readonly #onDrained: () => void
   /**
    * The call that most recently left the queue to be sent. If a node answers it, the waiting calls go to that node too.
@@ -65,7 +77,8 @@ export class KeyQueue<C extends QueuedCall> {
   #isDrained = false
 
   /** `onDrained` is called once, when no call has to wait any more and the queue can be discarded. */
-  constructor(onDrained: () => void) {
+  constructor(onDrained: () => void, combine: Combine<C>) {
+    this.#combine = combine
     this.#onDrained = onDrained
   }
 
@@ -136,6 +149,10 @@ export class KeyQueue<C extends QueuedCall> {
       this.#drain()
   }
 
+  *#calls(): Generator<C> {
+    for (const { call } of this.#waiting) yield call
+  }
+
   #removeInFlight(call: C): boolean {
     this.#failedWrites.delete(call)
     return this.#writesInFlight.delete(call) || this.#readsInFlight.delete(call)
@@ -143,9 +160,29 @@ export class KeyQueue<C extends QueuedCall> {
 
   #advance(route: KnownRoute<C> | undefined): void {
     if (this.#writesInFlight.size > 0) return
+    if (this.#readsInFlight.size === 0) this.#combineFirst(route)
     if (route !== undefined && this.#readsInFlight.size === 0) this.#sendRun(route)
     else this.#releaseNext(route)
     if (this.#writesInFlight.size + this.#readsInFlight.size === 0) this.#drain()
+  }
+
+  /** Replaces the first waiting calls with a batch. Without a route, the reads before the first write go on their own. */
+  #combineFirst(route: KnownRoute<C> | undefined): void {
+    if (this.#waiting.length < 2 || (route === undefined && this.#waiting[0]?.call.command.type === 'get')) return
+    const members = batchOf(this.#calls())
+    const batch = members.length === 0 ? undefined : this.#combine(members)
+    if (batch === undefined) return
+    let taken = 0
+    const others: Waiter<C>[] = []
+    for (const waiter of this.#waiting) {
+      if (waiter.call !== members[taken]) others.push(waiter)
+      else {
+        if (taken++ === 0) others.push(batch)
+        this.#failedReads.delete(waiter.call)
+        waiter.resolve('sent')
+      }
+    }
+    this.#waiting = others
   }
 
   #drain(): void {
@@ -173,13 +210,10 @@ export class KeyQueue<C extends QueuedCall> {
 
   /** Sends the waiting calls up to the first write that cannot be pipelined with an earlier one of them. */
   #sendRun(route: KnownRoute<C>): void {
-    const first = this.#waiting.find(({ call }) => isWrite(call.command))?.call
-    const end = this.#waiting.findIndex(
-      ({ call }) => call !== first && isWrite(call.command) && !canPipeline((first as C).command, call.command),
-    )
-    const isQueueKept = end >= 0 || !route.isDefault
+    const run = this.#waiting.splice(0, runLengthOf(this.#calls()))
+    const isQueueKept = this.#waiting.length > 0 || !route.isDefault || run.some(({ call }) => isBatch(call.command))
     this.#leader = undefined
-    for (const { call, resolve } of this.#waiting.splice(0, end < 0 ? this.#waiting.length : end)) {
+    for (const { call, resolve } of run) {
       if (isQueueKept) this.enter(call)
       route.send(call)
       resolve('sent')

@@ -30,6 +30,7 @@ import type { RoutingChoice } from '../fleet/routing-choice.ts'
 import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
 import {
   type Command,
+  capabilities,
   capabilityOf,
   conditionOf,
   isOtherFleet,
@@ -41,10 +42,11 @@ import { type Runtime, soon } from '../time/timers.ts'
 import { commandNameOf, retryChannel } from '../tracing/channels.ts'
 import { type AttemptFailure, cancel } from '../transport/attempt.ts'
 import { readLagAdvice } from '../transport/read-lag.ts'
+import { BatchCall } from './batch-call.ts'
 import type { Call, Counters } from './call.ts'
 import { busyKeyError, responseMsOf } from './key-capacity.ts'
-import { isWrite, type KeyOrder, keyIdOf, mustWait, overwrittenOutcome } from './key-order.ts'
-import { KeyQueue, type KnownRoute } from './key-queue.ts'
+import { isSlowIfPipelined, isWrite, type KeyOrder, keyIdOf, mustWait, overwrittenOutcome } from './key-order.ts'
+import { KeyQueue, type KnownRoute, type Waiter } from './key-queue.ts'
 import type { FailedDelete, LateDeletes } from './late-deletes.ts'
 import type { RetryBudget } from './retry-budget.ts'
 
@@ -85,6 +87,11 @@ export class Recovery {
   /** Returns whether the call must queue behind an earlier call on the same key. */
   mustQueue({ command, skipsQueue }: Call): boolean {
     return !skipsQueue && this.#queues.has(keyIdOf(command))
+  }
+
+  /** Returns whether a new call must wait for the calls in flight on its key, which has no queue yet. */
+  mustWait(call: Call): boolean {
+    return mustWait(call) || (isSlowIfPipelined(call) && this.#acceptsBatches(call.command))
   }
 
   /** Returns the latest refusal because of the rate limit, or undefined if there was none since the given time. */
@@ -156,7 +163,7 @@ export class Recovery {
     // While the key's coordinator is unknown or failing, one call may go to the coordinator and the next to a replica, so
     // calls on the key must queue to stay in order.
     const isInDoubt = fleet.coordinatorOf(call.command.key)?.breaker.failures !== 0
-    const isBlocked = this.mustQueue(call) || mustWait(call) || lateDeletes.precedes(call.command)
+    const isBlocked = this.mustQueue(call) || this.mustWait(call) || lateDeletes.precedes(call.command)
     const isQueued = !call.skipsQueue && (isInDoubt || isBlocked)
     await (isQueued ? this.requeue(call) : this.#sendWhenPossible(call))
   }
@@ -415,11 +422,13 @@ export class Recovery {
     }
   }
 
-  #countRetry({ command, lastError }: Call): void {
-    this.#options.counters.retries++
+  #countRetry({ carried, lastError }: Call): void {
+    this.#options.counters.retries += carried.length
     if (!retryChannel.hasSubscribers) return
-    const { cache, key } = command
-    retryChannel.publish({ command: commandNameOf(command), cache, key, code: lastError?.code })
+    for (const { command } of carried) {
+      const { cache, key } = command
+      retryChannel.publish({ command: commandNameOf(command), cache, key, code: lastError?.code })
+    }
   }
 
   /** Waits for the first topology. If it cannot be fetched, rejects the call and returns false. */
@@ -460,9 +469,34 @@ export class Recovery {
     const queue = new KeyQueue<Call>(() => {
       this.#queues.delete(id)
       this.queuedKeys = this.#queues.size
-    })
+    }, this.#combine)
     this.queuedKeys = this.#queues.set(id, queue).size
     return queue
+  }
+
+  readonly #combine = (members: readonly Call[]): Waiter<Call> | undefined => {
+    const { command, queue, number } = members.at(-1) as Call
+    if (this.#options.lateDeletes.precedes(command, number)) return undefined
+    if (!this.#acceptsBatches(command)) return void queue?.capacity.batchEnded(0)
+    for (const member of members) this.#track(member)
+    const call = new BatchCall(members)
+    return { call, resolve: (result) => result === 'alone' && soon(() => void this.#sendWhenPossible(call)) }
+  }
+
+  /**
+   * Returns whether the node that gets a key's commands accepts batches, and no node to which a retry could go is known
+   * to refuse them. Starts the handshakes that are missing for this.
+   */
+  #acceptsBatches({ key }: Command): boolean {
+    const { fleet } = this.#options
+    const accepts = (announced = 0) => (announced & capabilities.keyBatches) !== 0
+    if (!accepts(fleet.coordinatorOf(key)?.connection.capabilities)) return false
+    if (fleet.gateway !== undefined) return true
+    return (fleet.routes as Routes).ring.owners(fleet.tokenOf(key)).every((name) => {
+      const connection = fleet.node(name)?.connection
+      if (connection?.capabilities === 0) void connection.handshake()
+      return !connection?.capabilities || accepts(connection.capabilities)
+    })
   }
 
   /** Returns the route on which a call got its response, or undefined if queued calls cannot safely reuse it. */

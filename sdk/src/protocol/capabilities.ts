@@ -81,6 +81,8 @@ export const capabilities = {
   typedOperations: 16_777_216,
   /** A replica applies a patch to the value that it holds, so a change to a large value need not carry all of it. */
   patches: 33_554_432,
+  /** A node accepts a client's commands on one key as a batch; see key-batch.ts. */
+  keyBatches: 536_870_912,
 } as const
 
 /** Bit mask of all capabilities that this version supports. */
@@ -90,6 +92,7 @@ export const allCapabilities: number = Object.values(capabilities).reduce((all, 
 export function capabilityOf(command: Command<string | Uint8Array>): number {
   if (typedOf(command) !== undefined) return capabilities.typedOperations
   const { type } = command
+  if (type === 'set' && command.isBatch) return capabilities.keyBatches
   const lease = type === 'lease' || conditionOf(command)?.type === 'lease' ? capabilities.leases : 0
   if (type === 'set') return lease | (command.tags === undefined ? 0 : capabilities.cuts)
   if (type === 'get' || type === 'delete') return lease

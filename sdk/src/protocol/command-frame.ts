@@ -57,7 +57,9 @@ export function writeCommand(writer: FrameWriter, command: Command<string | Uint
     const flags = direct | watch | hedgeFlags(command, sending) | (command.isWhole ? frameFlags.hitTags : 0)
     writeKey(writer, command, { type: frameTypes.get, id, flags, more: u53Bytes })
     if (version) writer.u53(version)
-  } else {
+  } else if (command.type === 'set' && command.isBatch)
+    writeOperation(writer, command, command.value as Uint8Array, sending)
+  else {
     const condition = conditionOf(command)
     const identity = sequence === 0 ? 0 : frameFlags.identity
     const flags = direct | identity | (condition === undefined ? 0 : frameFlags.condition) | ackFlag(command.ack)
@@ -85,10 +87,12 @@ function writeOperation(
 ): void {
   const isRead = command.type === 'get'
   const identity = isRead || !sending.sequence ? 0 : frameFlags.identity
+  const isBatch = command.type === 'set' && command.isBatch === true
+  const ack = isBatch ? ackFlag(command.ack) : 0
   writeKey(writer, command, {
-    type: isRead ? frameTypes.query : frameTypes.operate,
+    type: isRead ? frameTypes.query : isBatch ? frameTypes.batch : frameTypes.operate,
     id: sending.id,
-    flags: (sending.isDirect ? frameFlags.direct : 0) | (isRead ? hedgeFlags(command, sending) : identity),
+    flags: (sending.isDirect ? frameFlags.direct : 0) | (isRead ? hedgeFlags(command, sending) : identity | ack),
     more: idempotencyKeyBytes + request.length,
   })
   if (identity !== 0) writeIdempotencyKey(writer, sending)

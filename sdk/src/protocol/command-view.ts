@@ -14,8 +14,8 @@ import type { Names } from './names.ts'
 const nothing = new Uint8Array(0)
 /** Offset of the content type code within the body of a command frame. */
 const contentTypeAt = 1
-/** The command of each frame type, from 1 on. A typed operation is a get or a set whose value is its request. */
-const typesOfFrames = [...commandTypes, 'get', 'set'] as const
+/** The command of each frame type, from 1 on. A typed operation or a batch has its request as the value. */
+const typesOfFrames = [...commandTypes, 'get', 'set', 'set'] as const
 
 /** The location of a frame's body: `bytes` from offset `at` up to `end`. */
 interface Frame {
@@ -208,7 +208,7 @@ export class CommandView {
     this.from = 0
     this.to = 0
     this.token = -1
-    if (type < frameTypes.get || type > frameTypes.operate || body + commandHeadBytes > end) return
+    if (type < frameTypes.get || type > frameTypes.batch || body + commandHeadBytes > end) return
     const cacheChars = bytes[body] as number
     const keyBytes = (bytes[body + 2] as number) | ((bytes[body + 3] as number) << 8)
     const at = body + commandHeadBytes
@@ -259,6 +259,7 @@ export class CommandView {
       this.leftMs = reader.u32()
     }
     if (type > frameTypes.lease) {
+      if (type === frameTypes.batch && (flags & frameFlags.ackOne) !== 0) this.ack = 'one'
       this.isDuplicate = type === frameTypes.query && (flags & frameFlags.duplicate) !== 0
       reader.valueInto(this, end - reader.at)
       return this

@@ -112,6 +112,8 @@ export interface SetCommand<Key = string> {
   readonly ack?: Exclude<Ack, 'all'> | undefined
   /** If it is present, `value` is its request, and the fields between them are not sent. */
   readonly typed?: TypedRequest | undefined
+  /** Whether `value` is the request of a key batch (key-batch.ts). Of the optional fields, only `ack` is then sent. */
+  readonly isBatch?: true
 }
 
 export interface DeleteCommand<Key = string> {

@@ -18,6 +18,7 @@
  *                     [tags length u16 · tags]
  *       query     ─►  prefix · request                        a typed operation that reads (operation-request.ts)
  *       operate   ─►  prefix · [identity] · request           one that writes; a hit carries the result of both
+ *       batch     ─►  prefix · [identity] · request           commands on one key (key-batch.ts), answered by a hit
  *       hit       ◄─  content type u8 · version u53 · [ttl u53] · [tags length u16 · tags] · [copies u16] ·
  *                     [content type] · value
  *                     (the value is omitted if the client already has this version)
@@ -70,6 +71,7 @@ export const frameTypes = {
   lease: 8,
   query: 9,
   operate: 10,
+  batch: 11,
   hit: 16,
   miss: 17,
   created: 18,

@@ -130,6 +130,12 @@ export {
   utf8Length,
 } from './key.ts'
 export {
+  encodeKeyBatch,
+  keyBatchHeadBytes,
+  needsOnlyEntry,
+  readKeyBatchResult,
+} from './key-batch.ts'
+export {
   batchBytesMax,
   batchCommandsMax,
   cachesMax,
@@ -138,6 +144,8 @@ export {
   defaultLimits,
   hashFieldsMax,
   highestLimits,
+  keyBatchBytesMax,
+  keyBatchCommandsMax,
   type Limits,
   messageBytesMax,
   tagBytesMax,

@@ -42,6 +42,11 @@ export const batchCommandsMax = 1_000
 /** Maximum size of a batch request in bytes. */
 export const batchBytesMax = 4_194_304
 
+/** Maximum number of commands in a key batch. */
+export const keyBatchCommandsMax = 1_024
+/** Maximum size of the commands in a key batch, and of its result, in bytes. */
+export const keyBatchBytesMax = 262_144
+
 /** Maximum number of fields of a Redis hash, or members of a set. It bounds the time of a command that lists them. */
 export const hashFieldsMax = 65_536
 

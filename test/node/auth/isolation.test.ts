@@ -18,6 +18,7 @@ import { Ringhold } from '#sdk/index.js'
 import {
   type ByteCommand,
   defaultLimits,
+  encodeKeyBatch,
   encodeOperation,
   FrameReader,
   FrameWriter,
@@ -171,6 +172,10 @@ const frames: Readonly<Record<string, (cache: string) => ByteCommand>> = {
   operate: (cache) => {
     const removal = typed({ type: 'memberSet.remove', names: ['a'] })
     return { type: 'set', ...place(cache), value: removal.request, contentType: '', typed: removal }
+  },
+  batch: (cache) => {
+    const value = encodeKeyBatch([{ type: 'get', cache: '', key: '' }])
+    return { type: 'set', ...place(cache), value, contentType: '', isBatch: true }
   },
   take: (cache) => ({ type: 'take', ...place(cache) }),
   delete: (cache) => ({ type: 'delete', ...place(cache, 'key-1') }),
@@ -438,7 +443,9 @@ test('the tables have a row for every route, command frame and Redis command', a
   const served = (await routesOf(fleets[0]?.nodes[0] as CacheNode)).map(({ method, url }) => `${method} ${url}`)
   const distinct = served.filter((route) => route in routes || !(route.replace(/^HEAD/, 'GET') in routes))
   t.strictSame(Object.keys(routes).sort(), [...new Set(distinct)].sort())
-  const types = Object.entries(frameTypes).flatMap(([name, type]) => (isCommand(type) || isOperation(type) ? name : []))
+  const types = Object.entries(frameTypes).flatMap(([name, type]) =>
+    isCommand(type) || isOperation(type) || name === 'batch' ? name : [],
+  )
   t.strictSame(Object.keys(frames).sort(), types.sort())
   // A command with subcommands runs by itself only if it accepts no arguments.
   const runnable = commands.flatMap((command) => [

@@ -4,9 +4,12 @@ import type { Command } from '#sdk/protocol/index.js'
 
 /** Creates a per-key queue with numbered calls of the given types, and records what happens to each call. */
 function queueOf(...types: string[]) {
-  const calls = types.map((type, number): QueuedCall => ({ number, command: { type } as Command }))
+  const calls = types.map((type, number): QueuedCall => ({ number, mayJoinBatch: false, command: { type } as Command }))
   const seen = { alone: [] as number[], sent: [] as number[], ended: [] as number[], over: 0 }
-  const queue = new KeyQueue<QueuedCall>(() => seen.over++)
+  const queue = new KeyQueue<QueuedCall>(
+    () => seen.over++,
+    () => undefined,
+  )
   const call = (number: number) => calls[number] as QueuedCall
   return {
     seen,

@@ -2,7 +2,7 @@
 import { Cache } from '#sdk/cache.js'
 import { Engine } from '#sdk/engine.js'
 import { type RingholdOptions, settingsOf } from '#sdk/options.js'
-import { allCapabilities, type Outcome, RingholdError, ringOf } from '#sdk/protocol/index.js'
+import { allCapabilities, capabilities, type Outcome, RingholdError, ringOf } from '#sdk/protocol/index.js'
 import { resultTags } from '#sdk/protocol/operation-result.js'
 import { seedOfFleet } from '#sdk/ring/index.js'
 import type { Attempt } from '#sdk/transport/attempt.js'
@@ -11,10 +11,10 @@ import { seed } from '../../seed.ts'
 import { seededRandom } from '../../sim/random.ts'
 import { VirtualTime } from '../../sim/sdk/virtual-time.ts'
 
-/** A node that answers each command after a round trip. Its limiters have 100 tokens, and gain none. */
+/** A node without key batches that answers each command after a round trip. Its limiters have 100 tokens, and gain none. */
 export class ScriptedNode implements Connection {
   readonly url = 'http://127.0.0.1:1'
-  readonly capabilities = allCapabilities
+  readonly capabilities = allCapabilities & ~capabilities.keyBatches
   readonly isPinged = false
   roundTripMs = 20
   /** The node executes nothing before this time. */

@@ -202,7 +202,7 @@ test('POST requests through a load balancer use only the capabilities that all o
     await answerOf(connection, 'a')
     known.push(connection.capabilities)
   }
-  t.strictSame(known, [allCapabilities, capabilities.identity, capabilities.identity])
+  t.strictSame(known, [allCapabilities & ~capabilities.keyBatches, capabilities.identity, capabilities.identity])
 })
 
 test('a topology request is repeated if a proxy has closed its idle connection', async (t) => {

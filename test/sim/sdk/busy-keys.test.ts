@@ -3,7 +3,6 @@ import { type Test, test } from 'tap'
 import { expressRateLimitStore } from '#sdk/adapters/rate-limit.js'
 import type { Cache } from '#sdk/cache.js'
 import type { Application } from './application.ts'
-import { handlersThatTimeOut } from './known-limits.ts'
 import { failed, offer } from './open-load.ts'
 import { type FleetPlan, simulate } from './sdk-world.ts'
 import type { VirtualTime } from './virtual-time.ts'
@@ -42,9 +41,7 @@ function checkNotBlamed(t: Test, { engine, replacedConnections }: Application): 
 }
 
 for (const [name, handle] of Object.entries(handlers)) {
-  const isKnownLimit = handlersThatTimeOut.includes(name)
-  const title = isKnownLimit ? 'a known limit: requests fail on one key, and only there' : 'no request fails on one key'
-  test(`${title} (${name})`, async (t) => {
+  test(`no request fails on one key (${name})`, async (t) => {
     const { oracle } = await simulate(fleet, async (world) => {
       const { time } = world
       const application = await time.until(world.connect())
@@ -53,10 +50,7 @@ for (const [name, handle] of Object.entries(handlers)) {
       const busy = await time.until(offer(world, requests, everyMs, (at) => handle({ cache, key: 'shared', at, time })))
       t.strictSame(failed(await time.until(others)), [], 'the same calls succeed on other keys')
       checkNotBlamed(t, application)
-      if (!isKnownLimit) return void t.equal(failed(busy).length, 0)
-      const { length } = failed(busy)
-      t.ok(length > requests / 50, `${length} requests have failed; if that is fixed, update known-limits.ts`)
-      t.equal(failed(busy).filter(({ error }) => !error?.facts.keyBusy).length, 0, "every error names the key's queue")
+      t.equal(failed(busy).length, 0)
     })
     t.strictSame(oracle.breaches, [])
   })

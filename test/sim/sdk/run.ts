@@ -14,8 +14,7 @@ import { type SdkWorld, simulate } from './sdk-world.ts'
 import { counterKinds, SharedCounter } from './shared-counter.ts'
 
 const keysPerClient = 2
-/** At the longest delays, a burst of writes that cannot be pipelined needs less than half of their timeout. */
-const burstMax = 6
+const burstMax = 12
 const healthyMs = 1_500
 /** How long a client may need to notice that its faults have ended. */
 const settleMs = 2_000

@@ -1,7 +1,6 @@
 /** Runs every pair of writes on a busy key. SIM_CALLS=N makes N calls for each pair, instead of 40. */
 import t, { test } from 'tap'
 import { clientUrlOf } from '../replication/sim-node.ts'
-import { isKnownToQueue } from './known-limits.ts'
 import { simulate } from './sdk-world.ts'
 import { linkMs, type Pair, PairCheck, pairs, roundTripsMax, type Verdict } from './write-pairs.ts'
 
@@ -9,8 +8,6 @@ const timeout = 3_600_000
 t.setTimeout(timeout)
 
 const calls = Number(process.env.SIM_CALLS ?? 40)
-/** A pair that queues gets few calls, because more would only time out. */
-const queuedCalls = 24
 
 for (const routing of ['direct', 'forwarded'] as const) {
   test(`two kinds of write share a key at 1,000 calls per second (${routing})`, { timeout }, async (t) => {
@@ -19,7 +16,7 @@ for (const routing of ['direct', 'forwarded'] as const) {
       const application = await world.time.until(world.connect({ routing, nodes: clientUrlOf('node-1') }))
       const check = new PairCheck(world, application)
       for (const pair of pairs) {
-        const verdict = await world.time.until(check.judge(pair, isKnownToQueue(pair) ? queuedCalls : calls))
+        const verdict = await world.time.until(check.judge(pair, calls))
         verdicts.push({ pair, ...verdict })
       }
       const { retries, redirects } = application.engine.stats()
@@ -33,14 +30,9 @@ for (const routing of ['direct', 'forwarded'] as const) {
     )
     const textOf = ({ pair, roundTrips }: (typeof verdicts)[number]) => `${pair.join(' + ')}: ${roundTrips.toFixed(1)}`
     t.strictSame(
-      verdicts.filter(({ pair, roundTrips }) => !isKnownToQueue(pair) && roundTrips > roundTripsMax).map(textOf),
+      verdicts.filter(({ roundTrips }) => roundTrips > roundTripsMax).map(textOf),
       [],
       `a call takes at most ${roundTripsMax} round trips`,
-    )
-    t.strictSame(
-      verdicts.filter(({ pair, roundTrips }) => isKnownToQueue(pair) && roundTrips <= roundTripsMax).map(textOf),
-      [],
-      'the known limit is still violated; add a pair that is fast now to known-limits.ts',
     )
   })
 }

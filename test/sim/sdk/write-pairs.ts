@@ -144,7 +144,7 @@ export class PairCheck {
   }
 }
 
-function withoutTimes(name: string, value: unknown): unknown {
+export function withoutTimes(name: string, value: unknown): unknown {
   return name === 'version' || name.endsWith('Ms') ? typeof value : value
 }
 

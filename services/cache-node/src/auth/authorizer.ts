@@ -12,6 +12,7 @@ import { WatchedFiles } from '../config/watched-files.ts'
 import { AccessTokenError } from '../net/problems.ts'
 import { quoted } from '../net/validation-errors.ts'
 import type { Notice } from '../observability/health.ts'
+import { commandCountOf, shortenKeyBatch } from '../operations/key-batch/request.ts'
 import { Audit } from './audit.ts'
 import { type ChannelAction, forbiddenChannel, mayUseChannel } from './channels.ts'
 import { isForeign, isServed } from './hosts.ts'
@@ -169,12 +170,15 @@ export class Authorizer {
 
   /**
    * Throws RINGHOLD_FORBIDDEN if the principal may not run the command, or RINGHOLD_QUOTA_EXCEEDED if it is over its
-   * rate limit.
+   * rate limit. A key batch is shortened to the commands that the limit allows.
    */
   check(principal: Principal, access: AccessRequest): void {
     if (principal === unrestricted) return
     this.checkPermission(principal, access)
     this.rateLimits.take(principal)
+    const others = commandCountOf(access.operation) - 1
+    if (others > 0)
+      shortenKeyBatch(access.operation as Uint8Array, 1 + this.rateLimits.takeAvailable(principal, others, true))
   }
 
   /** Throws RINGHOLD_FORBIDDEN if the principal may not run the command. */

@@ -33,6 +33,8 @@ export const unrestricted: Principal = { name: 'unrestricted', scope: 'admin', c
 export interface AccessRequest {
   readonly type: ByteCommand['type'] | 'keys' | 'count' | 'clear' | 'invalidate'
   readonly cache: string
+  /** The program of an operation, which may be a batch of several commands. */
+  readonly operation?: Uint8Array | undefined
 }
 
 const needed: Readonly<Record<AccessRequest['type'], Permission>> = {

@@ -4,10 +4,16 @@
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Publication } from '../pubsub/message.ts'
-import type { OperationContext, OperationEntry, OperationResult } from '../replication/commands/operation.ts'
+import type {
+  KeyBatchContext,
+  OperationContext,
+  OperationEntry,
+  OperationResult,
+} from '../replication/commands/operation.ts'
 import type { Command } from './command.ts'
 import { checkGroupTtl, Group, unlessEmptyGroup } from './groups/group.ts'
 import { applyFromProgram, memberOperationOf } from './groups/group-commands.ts'
+import { runKeyBatch } from './key-batch/run.ts'
 import { KeyState } from './key-state.ts'
 import { scriptWorkMax } from './lua/limits.ts'
 import type { Reported } from './notices.ts'
@@ -17,7 +23,7 @@ import { runTyped } from './typed/run.ts'
 import { takeOperation, usageOperation } from './types/entry-operations.ts'
 import { CommandError, commandErrorOf } from './wire/errors.ts'
 import { type FlatReply, flatten } from './wire/flat-reply.ts'
-import { encodeResult, operationBytes, Program, resultBytes, Unexecuted } from './wire/program.ts'
+import { encodeResult, keyBatchAt, operationBytes, Program, resultBytes, Unexecuted } from './wire/program.ts'
 import type { Reply } from './wire/reply.ts'
 import type { Request } from './wire/request.ts'
 
@@ -48,6 +54,7 @@ export function operate(
   context: OperationContext,
   scripts?: ScriptRunner,
 ): OperationResult & { readonly notices?: Reported | undefined } {
+  if (keyBatchAt(bytes) > 0) return runKeyBatch(bytes, stored, context as KeyBatchContext)
   const program = new Program(bytes)
   const state = new KeyState(program.isGroup ? Group.open(stored, context.now) : stored, program, context)
   if (program.isTyped) return runTyped(program, state, context.now)

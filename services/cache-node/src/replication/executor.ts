@@ -11,6 +11,7 @@ import { applyCacheSettings, type Caches } from '../config/caches.ts'
 import { keyTextOf, returnedBytesOf, sentBytesOf } from '../observability/command-timer.ts'
 import type { CommandSamples } from '../observability/hot-keys.ts'
 import type { Sender, SlowLog } from '../observability/slow-log.ts'
+import { commandCountOf } from '../operations/key-batch/request.ts'
 import type { ByteStore } from '../store/byte-store.ts'
 import { type CommandResult, DeferredResult } from './commands/command-result.ts'
 import type { Moment, ReplicationEngine } from './engine.ts'
@@ -122,7 +123,7 @@ export class Executor implements CommandPrefetcher {
     if (samples === undefined || weight === 0) return this.#execute(view, origin, sink, receivedAt, sender)
     const startedAt = receivedAt ?? this.#options.now()
     const result = this.#execute(view, origin, sink, receivedAt, sender)
-    this.#recordLatency(result, startedAt, samples.record(view, weight))
+    this.#recordLatency(result, startedAt, samples.record(view, weight * commandCountOf(view.operation)))
     return result
   }
 

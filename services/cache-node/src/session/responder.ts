@@ -14,6 +14,7 @@ import {
   type FrameReader,
   type FrameWriter,
   frameFlags,
+  frameTypes,
   type Hello,
   isOperation,
   type Names,
@@ -25,6 +26,7 @@ import {
 import type { ClientRecord } from '../observability/client-list.ts'
 import type { StableKey } from '../observability/command-timer.ts'
 import { isOversizedWrite, targetOf } from '../observability/oversized-writes.ts'
+import { attachKeyBatch, commandCountOf } from '../operations/key-batch/request.ts'
 import { attachOperation } from '../operations/typed/commands.ts'
 import { failureOf } from '../operations/typed/results.ts'
 import { type CommandResult, DeferredResult, type ResultReceiver } from '../replication/commands/command-result.ts'
@@ -165,7 +167,8 @@ export class Responder implements ResultReceiver {
     }
     this.#inDoubtSince = undefined
     const isHedge = command.type === 'get' && (this.#reader.flags & frameFlags.hedge) !== 0
-    this.#execute(command, receivedAt, isHedge, isOperation(this.#reader.type))
+    const { type } = this.#reader
+    this.#execute(command, receivedAt, isHedge, isOperation(type) || type === frameTypes.batch)
   }
 
   /** Logs the next command as part of the trace that `traceparent` identifies. */
@@ -233,7 +236,7 @@ export class Responder implements ResultReceiver {
     this.#hit.command = command
     if (command.isWatching && this.#mayWait) this.#hit.watch ??= this.#openWatch()
     try {
-      if (isTyped) attachOperation(command, this.#handler.caches)
+      if (isTyped) this.#attachProgram(command)
       const executed = this.#handler.execute(command, origin, this.#hit, receivedAt, this.#record)
       if (executed === undefined) {
         if (this.#hit.isDeferred) this.blocked = command.kept()
@@ -244,6 +247,13 @@ export class Responder implements ResultReceiver {
       this.#countIfOversized(command.type, error, command)
       this.#refuse(id, error, command.type, isHedge ? noBucket : bucketOf(command))
     }
+  }
+
+  /** Turns the request of a typed operation or of a key batch into the program for its coordinator. */
+  #attachProgram(command: NodeCommand): void {
+    const attach = this.#reader.type === frameTypes.batch ? attachKeyBatch : attachOperation
+    attach(command, this.#handler.caches)
+    if (this.#record !== undefined) this.#record.commands += commandCountOf(command.operation) - 1
   }
 
   #wait(command: NodeCommand, deferred: DeferredResult, origin: Origin): void {

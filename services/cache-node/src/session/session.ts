@@ -248,7 +248,7 @@ export class Session extends ClientReader {
         throw reader.bad(
           `protocol version ${this.#client.release} is not supported; this node requires at least ${protocolRelease}`,
         )
-    } else if (isCommand(type) || isOperation(type)) this.#takeCommand(view)
+    } else if (isCommand(type) || isOperation(type) || type === frameTypes.batch) this.#takeCommand(view)
     else if (type === frameTypes.ping) {
       if ((reader.flags & frameFlags.watch) === 0) writeSignal(this.#writer, 'pong')
       else this.#responder.confirm(reader.id)

@@ -12,6 +12,9 @@
  * The program of a typed operation (see typed/) has the protocol 0, and one command whose arguments are the items of the
  * client's request. Its result has a format of its own.
  *
+ * The program of a key batch (see key-batch/) has the protocol 0, a flag, and an empty command before the client's
+ * request. A node of version 0.5.0 takes it for a truncated typed operation, and refuses it without changing the key.
+ *
  * The payload of a text or of bytes starts with its length (u32). An error with a refusal code is preceded by that
  * code, with the tag `refusal`. The reply of a script is preceded by its messages:
  *
@@ -64,6 +67,7 @@ export interface KeyArguments {
 export const scriptFlags = { hasScripts: 1, hasSources: 2, wasPostponed: 4 } as const
 /** The flag of a batch whose commands belong to one `MULTI`. */
 export const transactionFlag = 8
+const keyBatchFlag = 16
 /** The flag of a batch whose commands are on the members of a group. */
 export const groupFlag = 32
 /** Nodes of version 0.5.0 also set the flags 64 and 128, which have no meaning. */
@@ -150,6 +154,21 @@ export function encodeTypedProgram(settings: CommonSettings, request: ValueRange
   writer.latin1(typedName)
   copy(writer, valueBuffer, valueAt, valueAt + valueLength)
   return writer === shared ? writer.take() : writer.bytes
+}
+
+export function encodeKeyBatchProgram(settings: CommonSettings, request: ValueRange): Uint8Array {
+  const { valueBuffer, valueAt, valueLength } = request
+  const bytes = settingsBytes + settings.cache.length + 4 + valueLength
+  const writer = beginProgram(settings, typedProtocol, keyBatchFlag, bytes)
+  writer.u32(0)
+  copy(writer, valueBuffer, valueAt, valueAt + valueLength)
+  return writer === shared ? writer.take() : writer.bytes
+}
+
+/** Returns the offset of the client's request in the program of a key batch, or 0 for anything else. */
+export function keyBatchAt(program: Uint8Array | undefined): number {
+  if (program === undefined || program[protocolAt] !== typedProtocol) return 0
+  return program[settingsBytes - 2] === keyBatchFlag ? settingsBytes + (program[settingsBytes - 1] as number) + 4 : 0
 }
 
 type CommonSettings = Omit<ProgramSettings, 'protocol'>

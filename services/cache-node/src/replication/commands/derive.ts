@@ -26,6 +26,8 @@ export interface DerivedWrite {
   /** The new value as a change to the large value with this version. If it is present, `entry.value` is empty. */
   readonly patched?: { readonly patch: Patch; readonly baseVersion: Version } | undefined
   readonly effect: WriteEffect
+  /** The version of the write, if the command has issued it, as a key batch does. */
+  readonly version?: Version | undefined
   /** Whether the deduplication table saves the reply, to answer retries. */
   readonly isReplySaved: boolean
   /** The size of the reply, if it can be large and is not the new entry's value. */

@@ -8,11 +8,15 @@
  * A later value includes the earlier commands. If it could reach a replica without their records, that replica could
  * not recognize their retries after a failover, and would apply them twice.
  *
+ * Increments and operations always use group commit. Other writes do while their key is busy, because it costs them a
+ * copy of their value.
+ *
  * The deferred writes of a large value share one draft (draft.ts), which is sent with the last of them. A command that
  * changes nothing has no record, and only its reply waits (held-replies.ts).
  */
 
-import type { Entry } from '../../store/store.ts'
+import { needsOnlyEntry } from '@ringhold/sdk/protocol'
+import { type Entry, nowhere } from '../../store/store.ts'
 import { reduced } from '../counts.ts'
 import type { NodeCommand } from '../node-command.ts'
 import { isSameKey } from '../record.ts'
@@ -31,7 +35,16 @@ export const groupCommitBytesMax = 1_024
 /** The entry that a key will have after its in-flight writes. If it has a draft, that owns the value. */
 export interface PendingEntry extends Entry {
   readonly draft?: Draft
+  /** Whether the last write deletes the key. Only `version` then has a meaning. */
+  readonly isDeleted?: true
 }
+
+/** Returns a pending entry, or undefined if the writes in flight leave none. */
+export function unlessDeleted(pending: PendingEntry): PendingEntry | undefined {
+  return pending.isDeleted ? undefined : pending
+}
+
+const deleted = { isDeleted: true, value: nowhere, contentType: '', expiresAt: undefined, tags: undefined } as const
 
 /** The in-flight read-modify-writes of one key. */
 interface Run {
@@ -46,8 +59,14 @@ interface Run {
   readonly deferred: Write[]
 }
 
-export function usesGroupCommit({ type, operation }: NodeCommand): boolean {
+export function alwaysUsesGroupCommit({ type, operation }: NodeCommand): boolean {
   return type === 'increment' || operation !== undefined
+}
+
+/** Returns whether a write can run on the entry that its key's writes in flight will leave. */
+export function mayBuildOnPending(command: NodeCommand): boolean {
+  if (alwaysUsesGroupCommit(command) && command.condition === undefined) return true
+  return command.reserved === 0 && command.valueLength <= groupCommitBytesMax && needsOnlyEntry(command)
 }
 
 export class GroupCommit {
@@ -57,6 +76,10 @@ export class GroupCommit {
 
   constructor(replicas: ReplicaLogs) {
     this.#replicas = replicas
+  }
+
+  get isIdle(): boolean {
+    return this.#runs.size === 0
   }
 
   /** Returns whether writes to a command's key are waiting to be sent. The command must not overtake them. */
@@ -73,7 +96,8 @@ export class GroupCommit {
     if (run === undefined || run.sent + run.deferred.length !== inFlight) return undefined
     const { location, change, draft, isTracked } = run.last
     // The last write ends before the others if it has skipped a replica for which they wait.
-    if (!isTracked || change.type !== 'entry' || !isSameKey(location, command)) return undefined
+    if (!isTracked || !isSameKey(location, command)) return undefined
+    if (change.type !== 'entry') return { ...deleted, version: change.version }
     if (draft === undefined) return change.value.length <= groupCommitBytesMax ? change : undefined
     return command.operation === undefined || draft.isFull ? undefined : { ...change, draft }
   }

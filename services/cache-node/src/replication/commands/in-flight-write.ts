@@ -136,6 +136,17 @@ export function conditionHolds(condition: Condition, version: Version | undefine
   }
 }
 
+/**
+ * Returns the outcome of a write whose condition fails for a key at this version, or undefined if the write may run. A
+ * missing key takes precedence over a failed condition, as in RFC 9110 §13.2.1.
+ */
+export function failedCondition(command: NodeCommand, version: Version | undefined): Outcome | undefined {
+  const { type, condition } = command
+  if (condition === undefined || (version === undefined && needsEntry(type))) return undefined
+  const isMissing = version === undefined && type === 'delete'
+  return !isMissing && conditionHolds(condition, version) ? undefined : conflictOf(command, version)
+}
+
 /** Returns the outcome of a write that changes nothing, because its key has this version or, without one, is absent. */
 export function conflictOf({ type }: NodeCommand, version: Version | undefined): Outcome {
   if (version === undefined && type === 'delete') return { type: 'absent' }

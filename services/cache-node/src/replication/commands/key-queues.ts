@@ -1,9 +1,10 @@
 /**
  * Orders the commands on each key. It counts the writes in flight, and holds the commands that must wait for them.
  *
- * Unconditional writes to a key may be reordered, and the highest version wins (last-write-wins). A conditional write
- * waits until no write to its key is in flight, and later writes queue behind it. A read waits only for unapplied
- * writes from its own client (read-your-writes), except just after a stall of this node.
+ * Unconditional writes to a key may be reordered, and the highest version wins (last-write-wins). A write that depends
+ * on the entry waits until no write to its key is in flight, unless it can build on those (group-commit.ts). Later
+ * writes queue behind it. A read waits only for unapplied writes from its own client (read-your-writes), except just
+ * after a stall of this node.
  *
  * Keys are assigned to slots by a 16-bit hash. Keys that collide wait for each other, which is harmless.
  */
@@ -37,6 +38,8 @@ export interface KeyQueuesOptions {
 export class KeyQueues {
   /** The number of writes in flight. */
   writes = 0
+  /** Whether several commands that have waited for one key are being resumed, which shows that the key is busy. */
+  isResumingMany = false
   readonly budget: ModifyBudget
   readonly #options: KeyQueuesOptions
   /** The writes in flight of each slot, and the commands that wait for them or for the budget. */
@@ -171,7 +174,13 @@ export class KeyQueues {
     const queue = this.writesIn(slot) === 0 && this.#queues.size > 0 ? this.#queues.get(slot) : undefined
     if (queue === undefined) return
     this.#queues = mapWithout(this.#queues, slot)
-    for (const pending of queue) this.#options.resume(pending)
+    const { isResumingMany } = this
+    this.isResumingMany = queue.length > 1
+    try {
+      for (const pending of queue) this.#options.resume(pending)
+    } finally {
+      this.isResumingMany = isResumingMany
+    }
   }
 }
 

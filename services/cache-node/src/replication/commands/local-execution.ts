@@ -207,14 +207,19 @@ export class CommandCheck {
    */
   check(command: NodeCommand): void {
     const { cache, bytes, from, to } = command
-    const { keyBytesMax, valueBytesMax } = this.#limits
+    const { keyBytesMax } = this.#limits
     if (cache !== this.#checkedCache) {
       checkCacheName(cache)
       this.#checkedCache = cache
     }
     // Validate the key inside the receive buffer. A separate view of the key is allocated only to build the error.
     if (from === to || to - from > keyBytesMax || !isUtf8(bytes, from, to)) checkKeyBytes(command.key, this.#limits)
-    if (command.type === 'get') return
+    if (command.type !== 'get') this.checkWrite(command)
+  }
+
+  /** Works like `check`, for a write whose cache and key have been checked. */
+  checkWrite(command: NodeCommand): void {
+    const { valueBytesMax } = this.#limits
     const { valueLength, contentType, ttlMs, tags } = command
     if (ttlMs !== undefined) {
       checkTtlMs(ttlMs)

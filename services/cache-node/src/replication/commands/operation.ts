@@ -10,6 +10,7 @@
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 import type { LargeCollections } from '../../observability/large-collections.ts'
+import { keyBatchAt } from '../../operations/wire/program.ts'
 import { absenceOf, freshOf } from '../../store/content-types.ts'
 import { EntryHead } from '../../store/entry-head.ts'
 import type { KeyHash } from '../../store/key-hash.ts'
@@ -21,7 +22,7 @@ import type { NodeCommand } from '../node-command.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { Patch } from '../patch.ts'
 import type { DerivedWrite, WriteEffect } from './derive.ts'
-import { groupCommitBytesMax, type PendingEntry } from './group-commit.ts'
+import { groupCommitBytesMax, type PendingEntry, unlessDeleted } from './group-commit.ts'
 import type { HeldReplies } from './held-replies.ts'
 import { LargeValue, type LargeValues } from './large-values.ts'
 import type { Counters } from './local-execution.ts'
@@ -53,6 +54,11 @@ export interface OperationContext {
   readonly keyHash: KeyHash
 }
 
+/** The context of a key batch, each of whose writes has a version of its own. */
+export interface KeyBatchContext extends OperationContext {
+  readonly nextVersion: () => Version
+}
+
 export interface OperationResult {
   /** Whether the operation has written or deleted the key. If so, `entry` is the new entry, or undefined for none. */
   readonly isWritten: boolean
@@ -67,6 +73,8 @@ export interface OperationResult {
   readonly fullness?: number | undefined
   /** Whether the entry is a group of keys, whose writes cost more than those of a collection. */
   readonly isGroup?: boolean
+  /** For a key batch that has written: the version of its last write, and its numbers of stored and deleted values. */
+  readonly batch?: { readonly version: Version; readonly sets: number; readonly deletes: number } | undefined
 }
 
 /**
@@ -117,7 +125,7 @@ export class Operations {
     const entry = this.#stored(command, this.#peekedHead)
     let result: OperationResult
     try {
-      result = this.#run(command, entry)
+      result = this.#run(command, entry, this.#context)
     } finally {
       this.release()
     }
@@ -132,13 +140,20 @@ export class Operations {
    * `pending` is the entry that the key's in-flight writes will leave. If the commands only read that entry, the caller
    * must hold their reply until it is replicated. Returns 'must-wait' if the reply cannot be held, or if the commands
    * replace a draft as a whole. The caller must call `release` when it has made a draft of the write's patch, or
-   * dropped the write.
+   * dropped the write. `reserved` is the version that the write must have, or 0.
    */
-  derive(command: NodeCommand, pending: PendingEntry | undefined): DerivedWrite | Outcome | 'must-wait' {
-    const fresh = pending && freshOf(pending, this.#context.now)
-    if (pending !== undefined) this.#absence = fresh === undefined ? absenceOf(pending) : 'deleted'
-    const before = pending === undefined ? this.#stored(command, this.#head) : fresh && entryOf(fresh)
-    const result = this.#run(command, before)
+  derive(
+    command: NodeCommand,
+    pending: PendingEntry | undefined,
+    reserved: Version,
+  ): DerivedWrite | Outcome | 'must-wait' {
+    const isBatch = keyBatchAt(command.operation) > 0
+    const kept = pending && unlessDeleted(pending)
+    const fresh = kept && freshOf(kept, this.#context.now)
+    this.#absence = kept !== undefined && fresh === undefined ? absenceOf(kept) : 'deleted'
+    const visible = isBatch ? kept : fresh
+    const before = pending === undefined ? this.#stored(command, this.#head, isBatch) : visible && entryOf(visible)
+    const result = this.#run(command, before, isBatch ? this.#batchContext(reserved) : this.#context)
     const { isWritten, entry, reply } = result
     if (!isWritten && pending !== undefined && !this.#options.heldReplies.admits(command, reply.length))
       return 'must-wait'
@@ -164,6 +179,7 @@ export class Operations {
       },
       patched: patch && { patch, baseVersion: before?.version as Version },
       effect: entry?.effect ?? 'update',
+      version: result.batch?.version,
       isReplySaved: reply.length <= savedReplyBytesMax,
       returnedBytes: reply.length,
       outcome: (version, copies) => outcomeOf(reply, version, reportsCopies ? copies : undefined),
@@ -184,9 +200,21 @@ export class Operations {
     return copy
   }
 
-  #run(command: NodeCommand, entry: OperationEntry | undefined): OperationResult {
+  /** The retry of a batch counts up from its reserved version, and so stays below the versions of an earlier attempt. */
+  #batchContext(reserved: Version): KeyBatchContext {
+    const { now, wallMs, random, keyHash, clock } = this.#context
+    let issued = 0
+    const nextVersion = (): Version => {
+      if (reserved === 0) return clock.next(wallMs)
+      clock.accept(reserved + issued)
+      return reserved + issued++
+    }
+    return { now, wallMs, random, keyHash, nextVersion }
+  }
+
+  #run(command: NodeCommand, entry: OperationEntry | undefined, context: OperationContext): OperationResult {
     try {
-      return this.#options.operate(command.operation as Uint8Array, entry, this.#context)
+      return this.#options.operate(command.operation as Uint8Array, entry, context)
     } finally {
       this.#options.largeValues.endPreview()
     }
@@ -194,26 +222,32 @@ export class Operations {
 
   /**
    * Returns the key's stored entry. For a write, an entry that a running clear or tag invalidation is about to delete
-   * counts as absent, because rewriting it with a new version would let it survive (see open-rounds.ts).
+   * counts as absent, because rewriting it with a new version would let it survive (see open-rounds.ts). `isWhole`
+   * includes stale values and cached misses, with their marks.
    */
-  #stored(command: NodeCommand, head: EntryHead): StoredEntry | undefined {
+  #stored(command: NodeCommand, head: EntryHead, isWhole = false): StoredEntry | undefined {
     const { store, now } = this.#context
     const { ownership, openRounds } = this.#options
     const found = store.readInto(command.token, command, now, head)
     this.#absence = found === 'hit' ? 'deleted' : found
     if (found !== 'hit') return undefined
     if (head.length > groupCommitBytesMax) this.#large = new LargeValue(this.#options.largeValues, head.length, command)
-    const entry = new StoredEntry(head, command, this.#context, this.#large)
+    const entry = new StoredEntry(head, command, this.#context, this.#large, isWhole)
     const inheritedUpTo = ownership.inheritedUpTo(command.token)
     if (command.isWrite && openRounds.coversInherited(command.cache, entry, inheritedUpTo)) return undefined
     if (entry.isFresh) return entry
     this.#absence = absenceOf(head)
-    return undefined
+    return isWhole ? entry : undefined
   }
 
-  #count({ cache, type, isDuplicate }: NodeCommand, { hits, misses }: OperationResult): void {
-    if (hits + misses === 0) return
+  #count({ cache, type, isDuplicate }: NodeCommand, { hits, misses, batch, entry }: OperationResult): void {
     const { counters } = this.#options
+    if (batch !== undefined) {
+      // The last write is counted when it is applied.
+      counters.sets += batch.sets - (entry === undefined ? 0 : 1)
+      counters.deletes += Math.max(0, batch.deletes - (entry === undefined ? 1 : 0))
+    }
+    if (hits + misses === 0) return
     const ofCache = counters.cacheReads.of(cache)
     counters.hits += hits
     counters.misses += misses
@@ -239,13 +273,20 @@ class StoredEntry implements OperationEntry {
   readonly #context: ReplicationContext
   #value: Uint8Array | undefined
 
-  constructor(head: EntryHead, command: NodeCommand, context: ReplicationContext, large: LargeValue | undefined) {
+  constructor(
+    head: EntryHead,
+    command: NodeCommand,
+    context: ReplicationContext,
+    large: LargeValue | undefined,
+    isWhole: boolean,
+  ) {
     const fresh = freshOf(head, context.now)
+    const visible = isWhole ? head : (fresh ?? head)
     this.isFresh = fresh !== undefined
     this.valueBytes = head.length
-    this.contentType = (fresh ?? head).contentType
+    this.contentType = visible.contentType
     this.version = head.version
-    this.expiresAt = (fresh ?? head).expiresAt
+    this.expiresAt = visible.expiresAt
     this.tags = head.foundTags
     this.patch = large && Patch.keeping(large)
     this.#command = command

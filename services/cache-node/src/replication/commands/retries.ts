@@ -11,6 +11,7 @@
  * key's later writes continue meanwhile.
  */
 import { type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { isConditional } from '../../operations/key-batch/request.ts'
 import { EntryHead } from '../../store/entry-head.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { Coverage } from '../dedup/coverage.ts'
@@ -106,7 +107,7 @@ export class Retries {
     const confirmation = this.#confirmationOf(command)
     const change = confirmation?.query ?? store.change(command, now)
     if (change === undefined || change.version < version) return firstOutcome
-    if (command.condition !== undefined && change.version !== version) return firstOutcome
+    if (isConditional(command) && change.version !== version) return firstOutcome
     if (confirmation?.retries === 0 && this.#options.queues.budget.blocksConfirmation(confirmation.valueBytes))
       return 'must-wait'
     const { ownership } = this.#options

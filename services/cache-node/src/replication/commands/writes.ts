@@ -6,8 +6,8 @@
  * As long as a replica is available, no client can read a value that a single crash could erase. Without replicas, a
  * write is applied and acknowledged immediately.
  *
- * key-queues.ts holds the commands that must wait for the writes in flight to their key. Increments and operations on
- * one key build on each other without waiting (group-commit.ts), also if they change nothing (held-replies.ts).
+ * key-queues.ts holds the commands that must wait for the writes in flight to their key. Most writes of a busy
+ * key build on each other without waiting (group-commit.ts), also if they change nothing (held-replies.ts).
  */
 import {
   assert,
@@ -37,10 +37,16 @@ import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
 import { type DerivedWrite, derive, isDeduplicated, isDerived, isTypedWrite, savedReplyOf } from './derive.ts'
 import { Draft } from './draft.ts'
-import { GroupCommit, type PendingEntry, usesGroupCommit } from './group-commit.ts'
+import {
+  alwaysUsesGroupCommit,
+  GroupCommit,
+  mayBuildOnPending,
+  type PendingEntry,
+  unlessDeleted,
+} from './group-commit.ts'
 import type { HeldReplies } from './held-replies.ts'
 import { checkIsUpdate, type InDoubtOptions, repetitionOf } from './in-doubt.ts'
-import { type Applied, conditionHolds, needsEntry, Write } from './in-flight-write.ts'
+import { type Applied, failedCondition, Write } from './in-flight-write.ts'
 import { type KeyQueues, slotOf, slots } from './key-queues.ts'
 import { LateWrites, late, unlessOverwriting } from './late-writes.ts'
 import type { Counters } from './local-execution.ts'
@@ -50,7 +56,6 @@ import type { ReplicaLogs } from './replica-logs.ts'
 
 const retryAfterMs = 1_000
 const accepted: Outcome = { type: 'accepted' }
-const absent: Outcome = { type: 'absent' }
 
 /** A write to send, or what `Writes.begin` returns for a command that writes nothing. */
 type Prepared = Write | CommandResult | 'must-wait' | undefined
@@ -115,8 +120,6 @@ export class Writes {
    */
   begin(command: NodeCommand, done: CommandCallback): CommandResult | 'must-wait' | undefined {
     assert(this.#options.ownership.holds(command.token), 'only the coordinator of a key begins a write')
-    const failed = command.condition === undefined ? undefined : this.checkCondition(command)
-    if (failed !== undefined) return this.#unchanged(command, failed, undefined, done)
     const write = command.operation === undefined ? this.#prepare(command, done) : this.#prepareOperation(command, done)
     if (!(write instanceof Write)) return write
     if (!this.#sendToReplicas(write, command)) return this.#completeAlone(write, command)
@@ -139,17 +142,20 @@ export class Writes {
   /** Computes a command's change and assigns its version. Returns the result instead if there is nothing to write. */
   #prepare(command: NodeCommand, done: CommandCallback): Prepared {
     const pendingEntry = this.#pendingEntry(command)
+    const failed = command.condition === undefined ? undefined : this.checkCondition(command, pendingEntry)
+    if (failed !== undefined) return this.#unchanged(command, failed, pendingEntry, done)
     const repetition = command.reserved > 0 ? repetitionOf(this.#options, command, pendingEntry?.version) : 'new'
+    const reserved = repetition === 'reserved' ? command.reserved : 0
     const newer = this.#late.isLate(command) ? this.#late.newerVersion(command, slotOf(command)) : undefined
     if (newer !== undefined && command.guard?.version !== unlessOverwriting.version) return this.#resultOf(late(newer))
-    const derived = isDerived(command) ? this.#derive(command, pendingEntry) : undefined
+    const derived = isDerived(command) ? this.#derive(command, pendingEntry, reserved) : undefined
     if (derived === 'must-wait') return derived
     if (derived !== undefined && !('effect' in derived)) return this.#unchanged(command, derived, pendingEntry, done)
     if (newer !== undefined && (derived === undefined ? command.type === 'set' : derived.effect === 'overwrite'))
       return this.#resultOf(late(newer))
     if (repetition === 'only-update') checkIsUpdate(this.#context, derived)
     this.#admit(command)
-    return this.#newWrite(command, derived, repetition === 'reserved' ? command.reserved : 0, pendingEntry)
+    return this.#newWrite(command, derived, reserved, pendingEntry)
   }
 
   /** Returns whether the write has to wait for any replica. */
@@ -174,12 +180,11 @@ export class Writes {
   }
 
   /**
-   * Returns the entry that a key will have after its in-flight increments and Redis writes, as input for the next such
-   * command. Returns undefined if the command must use the stored entry.
+   * Returns the entry that a key will have after the writes of its group commit, as input for its next write.
+   * Returns undefined if the command must use the stored entry.
    */
   #pendingEntry(command: NodeCommand): PendingEntry | undefined {
-    if (this.#queues.writes === 0 || !usesGroupCommit(command)) return undefined
-    if (command.condition !== undefined || this.#late.isLate(command)) return undefined
+    if (this.#groupCommit.isIdle || !mayBuildOnPending(command) || this.#late.isLate(command)) return undefined
     const slot = slotOf(command)
     if (this.#queues.hasQueue(slot)) return undefined
     const { store, now } = this.#context
@@ -240,10 +245,11 @@ export class Writes {
   #derive(
     command: NodeCommand,
     pending: PendingEntry | undefined,
+    reserved: Version,
   ): DerivedWrite | Outcome | RingholdError | 'must-wait' {
-    if (command.operation !== undefined) return this.#options.operations.derive(command, pending)
+    if (command.operation !== undefined) return this.#options.operations.derive(command, pending, reserved)
     const { store, now } = this.#context
-    const entry = pending ?? this.#entryToModify(command)
+    const entry = pending === undefined ? this.#entryToModify(command) : unlessDeleted(pending)
     let derived: DerivedWrite | Outcome
     try {
       derived = derive(command, entry, now)
@@ -270,23 +276,28 @@ export class Writes {
     return this.#options.openRounds.coversInherited(command.cache, entry, inheritedUpTo) ? undefined : entry
   }
 
-  /**
-   * Returns the outcome of a conditional command whose precondition fails, or undefined if the command may run. A
-   * missing key takes precedence over a failed precondition, as in RFC 9110 §13.2.1.
-   */
-  checkCondition(command: NodeCommand): Outcome | undefined {
+  /** Returns the outcome of a conditional command whose precondition fails, or undefined if the command may run. */
+  checkCondition(command: NodeCommand, pending?: PendingEntry): Outcome | undefined {
     const { type, condition, tags } = command
-    // A client that refreshes a stale value passes that value's version, so version conditions also see stale entries.
-    const present = this.#context.currentVersion(command, condition?.type === 'version' ? 'kept' : 'fresh')
-    if (type === 'delete' && present === undefined) return absent
-    if (needsEntry(type) && present === undefined) return undefined
+    const { leases } = this.#options
     const { now } = this.#context
-    const hasLease =
-      condition?.type === 'lease' && this.#options.leases.isValid(command, condition.versions[0], now, tags)
+    // A client that refreshes a stale value passes that value's version, so version conditions also see stale entries.
+    const which = condition?.type === 'version' ? 'kept' : 'fresh'
+    if (pending !== undefined) {
+      const kept = unlessDeleted(pending)
+      return failedCondition(command, (which === 'kept' ? kept : kept && freshOf(kept, now))?.version)
+    }
+    const present = this.#context.currentVersion(command, which)
+    const failed = failedCondition(command, present)
+    if (present === undefined && type !== 'set' && type !== 'increment' && type !== 'lease') return failed
+    if (condition?.type === 'lease' && leases.isValid(command, condition.versions[0], now, tags)) return undefined
     // An update or a lock that has not asked for a turn must not spoil that of another client.
-    const isOutOfTurn = this.#options.leases.isOutOfTurn(command)
-    if (condition === undefined || hasLease || (conditionHolds(condition, present) && !isOutOfTurn)) return undefined
-    return { type: 'condition-failed', version: present }
+    return leases.isOutOfTurn(command) ? { type: 'condition-failed', version: present } : failed
+  }
+
+  /** Returns whether a write begins a group commit, because other commands have waited for its key with it. */
+  #beginsGroup(command: NodeCommand): boolean {
+    return this.#queues.isResumingMany && mayBuildOnPending(command) && this.#queues.writesIn(slotOf(command)) === 0
   }
 
   #newWrite(command: NodeCommand, derived: DerivedWrite | undefined, reserved: Version, pending?: PendingEntry): Write {
@@ -296,13 +307,14 @@ export class Writes {
       write.draft = Draft.with(write, derived.patched.patch, derived.patched.baseVersion, pending?.draft)
       change = { ...change, value: write.draft.value.value }
     }
+    write.usesGroupCommit = alwaysUsesGroupCommit(command) || pending !== undefined || this.#beginsGroup(command)
+    if (write.usesGroupCommit && change === write.entry) change = ownCopyOf(write.entry)
     write.start(command, change)
     if (write.draft !== undefined) write.location.detach()
     write.epoch = this.#options.ownership.epoch
     write.copiesMax = this.#options.ownership.copiesMaxOf(command.token)
     write.slot = slotOf(command)
     write.derived = derived
-    write.usesGroupCommit = usesGroupCommit(command)
     if (isDeduplicated(command)) {
       write.sequence = command.sequence
       write.savedReply = savedReplyOf(derived, change.version)
@@ -322,7 +334,7 @@ export class Writes {
   /** Builds the entry or tombstone that a command writes, and assigns its version. A plain `set` fills in `entry`. */
   #change(command: NodeCommand, derived: DerivedWrite | undefined, reserved: Version, entry: EntryView): Change {
     const { store, now, settings } = this.#context
-    const version = reserved || this.#context.clock.next(this.#context.wallMs)
+    const version = derived?.version ?? (reserved || this.#context.clock.next(this.#context.wallMs))
     if (derived?.effect === 'touch') {
       const before = this.#pendingEntry(command)?.version ?? store.version(command, now)
       this.#late.touched(slotOf(command), version, before ?? version)
@@ -495,6 +507,11 @@ export class Writes {
   #resultOf(outcome: Outcome): CommandResult {
     return { outcome, by: this.#context.self }
   }
+}
+
+/** Copies the entry of a plain `set` out of its command's buffer, so that it can be sent later. */
+function ownCopyOf({ value, contentType, version, expiresAt, tags }: EntryView): Change {
+  return { type: 'entry', version, value: new Uint8Array(value), contentType, expiresAt, tags }
 }
 
 /** Returns the reply for an applied write, with the current number of copies. */

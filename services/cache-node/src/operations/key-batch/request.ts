@@ -1,0 +1,55 @@
+/** The side of a key batch (the SDK's protocol/key-batch.ts) at the node that its client is connected to. */
+import {
+  checkCacheName,
+  defaultContentType,
+  defaultLimits,
+  keyBatchBytesMax,
+  keyBatchCommandsMax,
+  keyBatchHeadBytes,
+  RingholdError,
+} from '@ringhold/sdk/protocol'
+import type { Caches } from '../../config/caches.ts'
+import type { NodeCommand } from '../../replication/node-command.ts'
+import { encodeKeyBatchProgram, keyBatchAt, operationBytes } from '../wire/program.ts'
+
+/**
+ * Turns a command whose value is a client's batch into one that carries the program for the coordinator, which validates
+ * the commands in it. Throws a RingholdError if the batch exceeds a limit.
+ */
+export function attachKeyBatch(command: NodeCommand, caches: Caches | undefined): void {
+  const { cache, valueBuffer, valueAt, valueLength } = command
+  checkCacheName(cache)
+  const count = valueLength < keyBatchHeadBytes ? 0 : u16At(valueBuffer, valueAt)
+  if (count < 1 || count > keyBatchCommandsMax || valueLength > keyBatchHeadBytes + keyBatchBytesMax) {
+    const detail = `the batch has ${count} commands in ${valueLength} bytes, but must have 1 to ${keyBatchCommandsMax} in at most ${keyBatchBytesMax}`
+    throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
+  }
+  const { ttlMs: defaultTtlMs, valueBytesMax = defaultLimits.valueBytesMax } = caches?.get(cache) ?? {}
+  const replyBytesMax = command.valueBytesMax ?? operationBytes
+  command.operation = encodeKeyBatchProgram({ cache, replyBytesMax, valueBytesMax, defaultTtlMs }, command)
+  command.operationType = 'batch'
+  command.reportsCopies = true
+  command.contentType = defaultContentType
+  command.valueLength = 0
+}
+
+/** Returns the number of commands that a key batch may run, or 1 for any other command. */
+export function commandCountOf(program: Uint8Array | undefined): number {
+  const at = keyBatchAt(program)
+  return at === 0 ? 1 : u16At(program as Uint8Array, at)
+}
+
+/** Makes a key batch stop after this many commands. Its client then sends the others again. */
+export function shortenKeyBatch(program: Uint8Array, count: number): void {
+  program.set([count & 0xff, count >>> 8], keyBatchAt(program))
+}
+
+/** Returns whether a command has a condition, or is a key batch with a command that has one. */
+export function isConditional({ condition, operation }: NodeCommand): boolean {
+  const at = keyBatchAt(operation)
+  return at === 0 ? condition !== undefined : operation?.[at + 2] === 1
+}
+
+function u16At(bytes: Uint8Array, at: number): number {
+  return (bytes[at] as number) | ((bytes[at + 1] as number) << 8)
+}
