@@ -16,8 +16,12 @@ import type { Grant, LockKey, LockSettings } from './lock-key.ts'
 import type { LockCaller, LockQueue } from './lock-queue.ts'
 import type { Locks } from './locks.ts'
 
-/** The interval of polls doubles, and has jitter. It stays well below the time for which a coordinator keeps a place. */
-const firstPollMs = 10
+/**
+ * The interval of polls is a small share of the time waited so far, because a free lock stays idle until its first
+ * waiter polls. It has jitter, and stays well below the time for which a coordinator keeps a place.
+ */
+const pollShare = 1 / 16
+const pollMsMin = 10
 const pollMsMax = 100
 
 export class LockWait {
@@ -101,8 +105,10 @@ export class LockWait {
   async #waitAtCoordinator(): Promise<Grant | undefined> {
     const { clock } = this.#locks
     const signal = this.#signal
-    for (let pollMs = firstPollMs; ; pollMs = Math.min(pollMsMax, 2 * pollMs)) {
+    const firstMs = clock.now()
+    for (;;) {
       const startedMs = clock.now()
+      let pollMs = Math.min(pollMsMax, pollMsMin + pollShare * (startedMs - firstMs))
       const needsTurn = this.#queue.finding === 'taken' && this.#leftMs > 0
       try {
         if (!needsTurn || (await this.#requestTurn())) {
@@ -114,6 +120,7 @@ export class LockWait {
         }
       } catch (error) {
         this.#noteFailure(error)
+        pollMs = pollMsMax
       }
       const pauseMs = Math.min(this.#leftMs, startedMs + (pollMs * (1 + clock.random())) / 2 - clock.now())
       if (pauseMs > 0) await this.#locks.sleep(pauseMs, { signal, keepsAlive: true })
