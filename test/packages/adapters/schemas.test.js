@@ -1,5 +1,5 @@
+import { deserialize, serialize } from 'node:v8'
 import { typedJson } from '@ringhold/sdk'
-import { msgpack } from '@ringhold/sdk/msgpack'
 import { type } from 'arktype'
 import * as v from 'valibot'
 import { expect, test } from 'vitest'
@@ -96,7 +96,9 @@ test('a hash field with a schema reads what other clients wrote', async () => {
   await expect(cache.hash('user', z.string()).set({ field: 42 })).rejects.toMatchObject({ code: 'RINGHOLD_BAD_VALUE' })
 })
 
-test.each(Object.entries({ typedJson, msgpack }))(
+const binary = { contentType: 'application/x-v8', encode: serialize, decode: deserialize }
+
+test.each(Object.entries({ typedJson, 'a binary codec': binary }))(
   'a hash field uses %s only where JSON is not enough',
   async (_, codec) => {
     const cache = emptyCache({ codec })
