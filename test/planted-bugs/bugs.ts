@@ -49,6 +49,7 @@ const testOf = (file: string, title: string): CatchingTest => ({
   file,
   sign: new RegExp(`# Subtest: ${title}(?![^]*# Subtest)`),
 })
+const doubtTest = (title: string) => testOf('node/replication/commands/in-doubt.test', title)
 const retryTest = (title: string) => testOf('node/replication/commands/retry-costs.test', title)
 const heldTest = (title: string) => testOf('node/replication/commands/held-replies.test', title)
 
@@ -433,6 +434,34 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '#node/replication/commands/held-replies.js',
     find: 'base.error ?? reply.result',
     replace: 'reply.result',
+  },
+  {
+    name: 'a coordinator does not report a missed write',
+    caughtBy: doubtTest('a retry does not count twice on a replica'),
+    file: '#node/replication/commands/replica-logs.js',
+    find: 'markAfterGap(log, recordAt);',
+    replace: ';',
+  },
+  {
+    name: 'a claim does not pass a gap on',
+    caughtBy: doubtTest('a new coordinator takes over the gap'),
+    file: '#node/replication/dedup/coverage.js',
+    find: 'covered.push(token, ageMs);',
+    replace: ';',
+  },
+  {
+    name: 'a silent coordinator counts as crashed',
+    caughtBy: doubtTest('only updates run again'),
+    file: '#node/replication/commands/routing.js',
+    find: "type === 'refused' ||",
+    replace: 'true ||',
+  },
+  {
+    name: 'a refused write is forgotten although a later one includes it',
+    caughtBy: doubtTest('an increment that a full store has refused'),
+    file: '#node/replication/dedup/refused-writes.js',
+    find: 'isRefused && usesGroupCommit',
+    replace: 'false',
   },
   {
     name: 'a held reply is not recorded for its retries',
