@@ -1,6 +1,7 @@
 /** The methods that applications call on a named cache. */
 
 import { type BatchOptions, executeMany } from './call/batch.ts'
+import { type AdapterStep, invalidateLater } from './call/late-invalidations.ts'
 import type { ResultDecoder } from './call/result-decoder.ts'
 import { asOneCall } from './call/whole-calls.ts'
 import {
@@ -71,7 +72,6 @@ import { ownCopy } from './own-copy.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { ackOf, type Command, checkCacheName, type GetCommand, type RingholdError } from './protocol/index.ts'
 import {
-  bytesDecoder,
   type Count,
   countDecoder,
   decodersFor,
@@ -80,14 +80,13 @@ import {
   type ExportedEntry,
   exportDecoder,
   type Lookup,
-  presenceDecoder,
   RingholdPartialError,
   type SetResult,
   setDecoder,
   touchDecoder,
-  type ValueDecoders,
 } from './results.ts'
 import { isTraced, traced } from './tracing/channels.ts'
+import { type CountingDecoders, countingDecoders } from './tracing/reads.ts'
 import { type UpdateOptions, update } from './updating/update.ts'
 import { settingsAfterWait } from './validation/delayed-calls.ts'
 import { Validator } from './validation/validator.ts'
@@ -107,7 +106,7 @@ export class Cache<Value = unknown> {
   readonly #target: Target
   readonly #settings: CacheSettings
   readonly #context: CacheContext
-  readonly #decoders: ValueDecoders
+  readonly #decoders: CountingDecoders
   readonly #validator: Validator | undefined
 
   /** @internal Use `Ringhold.connect()` and `client.cache(name)`. */
@@ -121,7 +120,7 @@ export class Cache<Value = unknown> {
     const hasSchema = options.schema !== undefined
     const decoders = decodersFor({ codec, hasSchema }, (error) => engine.events.report(error))
     const validator = hasSchema ? new Validator(engine, options.schema, this.#settings) : undefined
-    this.#decoders = decoders
+    this.#decoders = countingDecoders(engine.reads, decoders)
     this.#validator = validator
     const near = engine.near.open(name, options.nearCache)
     this.#context = { engine, target: this.#target, settings: this.#settings, near, decoders, validator }
@@ -141,7 +140,7 @@ export class Cache<Value = unknown> {
 
   /** Works like `getEntry`, but returns the stored bytes without decoding them. It bypasses the near cache. */
   getBytes(key: string, options: EntryOptions = noOptions): Promise<Entry<Uint8Array> | undefined> {
-    return this.#entry(key, options, bytesDecoder)
+    return this.#entry(key, options, this.#decoders.bytes)
   }
 
   /** Works like `getEntry`, but also reports the reason for a miss if the node still remembers it. */
@@ -154,7 +153,7 @@ export class Cache<Value = unknown> {
   /** Returns whether the key has a value. It transfers the value, so it costs as much as a `get`. */
   has(key: string, options: CallOptions = noOptions): Promise<boolean> {
     if (this.#validator !== undefined) return this.get(key, options).then((value) => value !== undefined)
-    return this.#get(key, options, presenceDecoder)
+    return this.#get(key, options, this.#decoders.presence)
   }
 
   /**
@@ -481,6 +480,11 @@ export class Cache<Value = unknown> {
     return admitsCall ? wholeCalls.run(() => wholeCalls.within(work)) : work()
   }
 
+  /** @internal Queues an adapter's failed step of an invalidation for a retry in the background. */
+  [invalidateLater](tags: readonly string[], step: AdapterStep): void {
+    this.#engine.lateDeletes.addTags(this.name, tags, step)
+  }
+
   get #listingContext(): ListingContext {
     return { engine: this.#engine, cache: this.name, settings: this.#settings }
   }
@@ -539,7 +543,7 @@ export class Cache<Value = unknown> {
       const command = commandOf(this.#target, key)
       const { near } = this.#context
       // The near cache holds decoded values, so a read of the raw bytes bypasses it.
-      if (near !== undefined && (decoder as unknown) !== bytesDecoder)
+      if (near !== undefined && (decoder as unknown) !== this.#decoders.bytes)
         return near.read(this.#engine, command, settings, decoder)
       return this.#engine.run(command, settings, decoder)
     } catch (error) {
@@ -596,7 +600,7 @@ export async function getManyNear<R>(
   decoder: ResultDecoder<GetCommand, R>,
   fetchBatch: FetchBatch<R>,
 ): Promise<R[]> {
-  const found = commands.map(({ key }) => near.find(key))
+  const found = near.findAll(commands.map(({ key }) => key))
   const missing = commands.filter((_, at) => found[at] === undefined)
   const mergeResults = (answers: readonly unknown[]) => {
     const next = answers.values()

@@ -18,9 +18,11 @@ import { decodeShared } from './codecs/codec.ts'
 import { type ClientStatus, Events } from './events.ts'
 import { type EndpointOptions, Fleet, type NodeStats, type Routing } from './fleet/fleet.ts'
 import type { FleetIdentity } from './fleet/identity.ts'
+import { Outage } from './fleet/outage.ts'
 import type { Routes } from './fleet/router.ts'
 import { RoutingChoice } from './fleet/routing-choice.ts'
 import { TopologyRefresher } from './fleet/topology-refresher.ts'
+import { invalidateLate } from './listing.ts'
 import { Loads } from './loading/singleflight.ts'
 import { Locks, lockClockOf } from './locking/locks.ts'
 import { type NearCacheStats, NearCaches } from './near-cache/near-caches.ts'
@@ -40,9 +42,11 @@ import { PubSub, type PubSubStats } from './pubsub/pubsub.ts'
 import { hash32 } from './ring/index.ts'
 import { Deadlines } from './time/deadlines.ts'
 import { type Runtime, systemRuntime } from './time/timers.ts'
-import { isTraced, ringChannel, traced } from './tracing/channels.ts'
+import { isTraced, ringChannel, traced, traceFailure } from './tracing/channels.ts'
+import { Reads } from './tracing/reads.ts'
+import { AddressCheck } from './transport/address-check.ts'
 import { type Connection, type ConnectionOptions, openConnection } from './transport/connection.ts'
-import { Credentials, fleetHeadersOf } from './transport/credentials.ts'
+import { type Authenticator, Credentials, fleetHeadersOf } from './transport/credentials.ts'
 import { loadUndici } from './transport/http-pools.ts'
 import { BusyWait } from './tuning/busy-wait.ts'
 import { keepTicksFast } from './tuning/ticks.ts'
@@ -67,6 +71,14 @@ export interface ClientStats extends Readonly<Counters> {
   readonly failedOpen: number
   /** The number of deletes that failed open and are queued for a retry. */
   readonly lateDeletes: number
+  /** The number of tags whose invalidation failed open and is queued for a retry. */
+  readonly lateInvalidations: number
+  /**
+   * The number of keys that were read and had a value, also a stale one or one in a near cache, and of those that had
+   * none. A read that failed open counts as neither.
+   */
+  readonly hits: number
+  readonly misses: number
   /** The counters of the near caches. Near cache hits are not counted in `requests`. */
   readonly nearCache: NearCacheStats
   readonly pubsub: PubSubStats
@@ -87,6 +99,8 @@ export class Engine implements CallDependencies {
   readonly events: Events
   readonly fleet: Fleet
   readonly routing: RoutingChoice
+  readonly outage: Outage
+  readonly reads = new Reads()
   readonly admission: Admission
   readonly deadlines: Deadlines
   readonly hedging: Hedging
@@ -140,6 +154,10 @@ export class Engine implements CallDependencies {
       hasCallBetween: (first, second) => this.recovery.hasCallBetween(first, second),
       send: (command) => this.#deleteLate(command),
       onChange: (change) => this.events.emit('lateDelete', change),
+      isPaused: () => this.outage.isKnown,
+      invalidate: (cache, tags) => this.near.clearing(cache, invalidateLate(this, cache, tags), tags),
+      onInvalidation: (change) => this.events.emit('lateInvalidation', change),
+      onLoss: (error) => this.events.report(error),
     })
     this.deadlines = new Deadlines(runtime, settings.hedgeAfterMs)
     this.#credentials = new Credentials(settings.token, runtime)
@@ -161,12 +179,16 @@ export class Engine implements CallDependencies {
       fleet: this.fleet,
       deadlines: this.deadlines,
       seeds,
+      isSeedsOnly: settings.routing === 'forwarded',
       timeoutMs: connectTimeoutMs,
       checkIntervalMs,
       onRing: (routes, before) => this.#onRing(routes, before),
       onFetched: (isFirst) => this.routing.fetched(isFirst),
+      onForeignSeed: (url) => this.#onForeignSeed(url),
+      onUnanswered: () => this.#onUnanswered(),
       onError: (error) => this.events.report(error),
     })
+    this.outage = new Outage({ runtime, fleet: this.fleet, refresher: this.#refresher })
     this.routing = new RoutingChoice({
       runtime,
       routing: settings.routing,
@@ -183,6 +205,7 @@ export class Engine implements CallDependencies {
       runtime,
       fleet,
       refresher: this.#refresher,
+      outage: this.outage,
       routing,
       budget,
       counters,
@@ -207,7 +230,8 @@ export class Engine implements CallDependencies {
       settings,
       fleet,
       refresher: this.#refresher,
-      credentials: this.#credentials,
+      outage: this.outage,
+      credentialsFor: (url) => this.#credentialsFor(url, () => fleet.endpoint(url).connection),
       deadlines: this.deadlines,
       events: this.events,
       clientId: this.#clientId,
@@ -293,11 +317,17 @@ export class Engine implements CallDependencies {
       new Call(this, command, decoder.read).begin(settings, resolve, (error) => {
         const isKeyBusy = error instanceof RingholdError && error.facts.keyBusy
         const answer = (isKeyBusy ? decoder.whenKeyBusy : undefined) ?? decoder.whenUnreachable
-        try {
-          resolve(this.failOpen(error, answer, { ack: ackOf(command), failOpen: settings.failOpen }))
-        } catch (reason) {
-          reject(reason)
+        const settle = () => {
+          try {
+            resolve(this.failOpen(error, answer, { ack: ackOf(command), failOpen: settings.failOpen }))
+            traceFailure(command, error as RingholdError, true)
+          } catch (reason) {
+            reject(reason)
+          }
         }
+        const nextIteration = this.outage.yieldIfDue()
+        if (nextIteration === undefined) settle()
+        else void nextIteration.then(settle)
       })
     })
   }
@@ -367,7 +397,9 @@ export class Engine implements CallDependencies {
       retryTokens: budget.tokens,
       ...this.#refresher.counts,
       failedOpen: this.#failedOpen,
-      lateDeletes: this.lateDeletes.size,
+      ...this.lateDeletes.counts,
+      hits: this.reads.hits,
+      misses: this.reads.misses,
       nearCache: this.near.stats(),
       pubsub: this.pubsub.stats(),
       nodes: this.fleet.stats(),
@@ -412,6 +444,7 @@ export class Engine implements CallDependencies {
     const endMs = this.runtime.now() + timeoutMs
     // A paused scan has no deadline that would keep the process alive until `close` has resolved.
     const keepAlive = this.runtime.setTimeout(() => {}, timeoutMs + 1_000)
+    if (this.lateDeletes.size > 0 && !this.outage.isKnown) void this.wholeCalls.run(() => this.lateDeletes.sendAll())
     // Whole calls come first, because they can start commands and messages.
     for (const inFlight of [this.wholeCalls, this.admission, this.pubsub.publisher.admission]) {
       while (inFlight.calls > 0 && this.runtime.now() < endMs && !this.isDestroyed)
@@ -429,14 +462,47 @@ export class Engine implements CallDependencies {
     const { transport, streams, connectionsMax, connectTimeoutMs, tls, clientName } = this.settings
     const onRing = (ring: string) => this.#refresher.noteRing(ring, url)
     const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.#clientId }
-    const access = { credentials: this.#credentials, tls, clientName }
+    const access = { credentials: this.#credentialsFor(url, () => connection), tls, clientName }
     const shared = { near: this.near, inFlight: this.admission, onRing }
-    return this.#openConnection({ url, transport, ...limits, ...access, ...shared, ...options })
+    const connection: Connection = this.#openConnection({ url, transport, ...limits, ...access, ...shared, ...options })
+    return connection
+  }
+
+  #credentialsFor(url: string, connection: () => Connection): Authenticator {
+    const { runtime, deadlines, settings } = this
+    const credentials = this.#credentials
+    if (settings.token === undefined || this.fleet.isConfigured(url)) return credentials
+    return new AddressCheck({ runtime, deadlines, timeoutMs: settings.connectTimeoutMs, credentials, connection })
+  }
+
+  #onForeignSeed(url: string): void {
+    const error = new RingholdError('RINGHOLD_OTHER_FLEET', {
+      detail: `the configured address ${url} leads to another fleet, but this client stays with its own, which still answers`,
+      advice:
+        'New processes may use the other fleet. Correct the address, stop the old fleet, or restart this process.',
+      node: url,
+    })
+    this.events.report(error)
+    this.events.warn(error.code, error.message)
+  }
+
+  /** Warns if a client that has an https seed is about to use an http address that the user has not chosen. */
+  #warnOfPlaintext(): void {
+    const { seeds, routing } = this.settings
+    if (routing === 'forwarded' || !seeds.some((seed) => seed.startsWith('https:'))) return
+    const url = [...this.fleet.urls.values()].find((each) => each.startsWith('http:') && !this.fleet.isConfigured(each))
+    if (url === undefined) return
+    this.events.warn(
+      'RINGHOLD_PLAINTEXT',
+      `The client is configured with https, but a node advertises ${url}, so values and any access token will go there ` +
+        "in plaintext. Give the nodes TLS and an https RINGHOLD_URL, or set `routing: 'forwarded'`.",
+    )
   }
 
   /** Names the fleet in all further requests. If the client has left another fleet, discards what came from that one. */
   #onIdentity({ id, topology }: FleetIdentity, before: FleetIdentity | undefined): void {
     this.#credentials.fleetHeaders = fleetHeadersOf(id)
+    this.#warnOfPlaintext()
     if (before === undefined) return
     const membersOf = ({ members }: Topology) => members.map(({ name }) => name).join(', ')
     const detail = `the client has left the fleet of ${membersOf(before.topology)} for the fleet of ${membersOf(topology)}, which has another ID`
@@ -454,6 +520,21 @@ export class Engine implements CallDependencies {
 
   #onAway(isAway: boolean): void {
     if (this.#status === (isAway ? 'ready' : 'away')) this.#setStatus(isAway ? 'away' : 'ready')
+    // The status can change in the middle of a call's recovery, which must finish before that call is ended.
+    if (isAway) this.runtime.setImmediate(() => this.#endCallsInOutage())
+    else this.lateDeletes.resume()
+  }
+
+  #onUnanswered(): void {
+    this.#endCallsInOutage()
+    void this.pubsub.isFleetAnswering().then((is) => is && this.fleet.availability.answered(this.runtime.now()))
+  }
+
+  #endCallsInOutage(): void {
+    const { error } = this.outage
+    if (error === undefined) return
+    this.recovery.endCallsInOutage(error)
+    this.pubsub.endCallsInOutage(error)
   }
 
   #onRing({ ring: { checksum, members } }: Routes, before: Routes | undefined): void {

@@ -1,5 +1,6 @@
 import { EventEmitter } from 'node:events'
 import type { LateDelete } from './call/late-deletes.ts'
+import type { LateInvalidation } from './call/late-invalidations.ts'
 import type { RingholdError } from './protocol/index.ts'
 import { type Runtime, soon } from './time/timers.ts'
 
@@ -25,6 +26,8 @@ export interface RingholdEvents {
   error: [error: RingholdError]
   /** A delete whose failure was hidden by `failOpen` has been queued for a background retry, completed or abandoned. */
   lateDelete: [change: LateDelete]
+  /** Works like `lateDelete`, for each tag of an `invalidateTag` that has failed open. */
+  lateInvalidation: [change: LateInvalidation]
   /** The client is closed. */
   close: []
 }

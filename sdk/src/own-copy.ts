@@ -8,6 +8,7 @@ import type { CallSettings } from './call-options.ts'
 import type { Engine } from './engine.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { type GetCommand, type Hit, headerNames, keyPath, RingholdError } from './protocol/index.ts'
+import { untilAborted } from './time/aborts.ts'
 import { tracedHttp } from './tracing/channels.ts'
 import { replyErrorOf } from './transport/credentials.ts'
 
@@ -35,6 +36,11 @@ export async function ownCopy<T extends object>(
     engine.plainCalls.run(settings, async (signal) => {
       const endpoint = engine.fleet.node(node)
       if (endpoint === undefined) throw badOption(`the fleet has no node named ${JSON.stringify(node)}`)
+      const hasCaughtUp = engine.lateDeletes.sendBefore({ cache, key }, Number.POSITIVE_INFINITY)
+      if (!(await untilAborted(hasCaughtUp, signal).catch(() => true))) {
+        const detail = 'no node has accepted an earlier delete or invalidation that failed open'
+        throw new RingholdError('RINGHOLD_NO_NODES', { detail })
+      }
       const answer = await endpoint.connection.exchange({ method: 'GET', path, headers }, signal)
       if (answer.type === 'aborted') throw new RingholdError('RINGHOLD_TIMEOUT', { node, executed: 'no' })
       if (answer.type !== 'answered') throw answer.error

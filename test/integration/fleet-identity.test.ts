@@ -167,6 +167,53 @@ test('a load balancer with one node of another fleet does not move the client th
   t.strictSame([changes, await keysOn(impostor)], [[], [...keys].sort()])
 })
 
+test('a call on a whole cache works as the first one after a restart of the fleet', async (t) => {
+  const address = await startRelay(t)
+  const before = await nodeAt(t, address, 'n1')
+  const cases = (['auto', 'forwarded'] as const).flatMap((routing) =>
+    [true, false].map(async (failOpen) => {
+      const { client } = await clientOf(t, [address], { routing, checkIntervalMs: patienceMs })
+      await client.invalidateTag('prices')
+      return { client, failOpen }
+    }),
+  )
+  const clients = await Promise.all(cases)
+  await before.cut()
+  await nodeAt(t, address, 'n1')
+  for (const { client, failOpen } of clients) {
+    await client.invalidateTag('prices', { failOpen })
+    t.match(client.stats(), { failedOpen: 0 })
+  }
+})
+
+for (const connections of ['are closed', 'stay open']) {
+  test(`if its address moves and connections ${connections}, a forwarded client follows, and a direct one reports it`, async (t) => {
+    const [blue, green] = [await addNode(t, [], 'blue'), await addNode(t, [], 'green')]
+    let target = socketOf(blue)
+    const service = await startRelay(t, () => target)
+    const direct = await clientOf(t, [service], { checkIntervalMs: 50 })
+    const forwarded = await clientOf(t, [service], { checkIntervalMs: 50, routing: 'forwarded' })
+    await forwarded.client.set('fleet', 'blue')
+    const errors: RingholdError[] = []
+    direct.client.on('error', (error) => errors.push(error))
+    target = socketOf(green)
+    if (connections === 'are closed') service.point(target)
+    await until(() => errors.length > 0 && forwarded.changes.length > 0, 'both clients notice')
+    t.match(errors, [{ code: 'RINGHOLD_OTHER_FLEET', facts: { node: service.url } }])
+    t.strictSame([await direct.client.get('fleet'), await forwarded.client.get('fleet')], ['blue', undefined])
+  })
+}
+
+test("one foreign node behind a load balancer gets no call while the client's own nodes are down", async (t) => {
+  const [own, foreign] = [await addNode(t, [], 'n1'), await addNode(t, [], 'n1')]
+  const service = await startRelay(t, socketOf(own))
+  const { client, changes } = await clientOf(t, [service], { routing: 'forwarded', failOpen: true })
+  const backends = [socketOf(foreign), 'closed']
+  service.point(inTurn(() => backends))
+  await until(async () => (await client.set('a', 1)).stored || client.status === 'away', 'the client gives up')
+  t.strictSame([changes, await keysOn(foreign)], [[], []])
+})
+
 test('a command of the CLI fails instead of moving to another fleet', async (t) => {
   const address = await startRelay(t)
   const before = await nodeAt(t, address, 'n1')

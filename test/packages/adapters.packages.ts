@@ -21,7 +21,10 @@ test("the README names the SDK's tarball, and its example runs where that is ins
 })
 
 test("the adapters pass the libraries' own test suites", async (t) => {
-  const variables = { RELEASED_SDK: join(await releasedBuild(releases.previous), 'sdk/dist') }
+  const variables = {
+    RELEASED_SDK: join(await releasedBuild(releases.previous), 'sdk/dist'),
+    EVERY_METHOD: join(import.meta.dirname, '../end-to-end/every-method.js'),
+  }
   for (const suite of ['vitest run', 'node bentocache.js']) {
     const output = await folder.run(suite, variables)
     t.match(output, /passed/i, suite)

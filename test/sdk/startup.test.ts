@@ -35,7 +35,7 @@ test('streams need neither undici nor TLS, and a call that needs undici rejects 
     const [cache, posting] = [new Ringhold(options), new Ringhold({ ...options, transport: 'post' })]
     await cache.set('a', 1)
     const results = [await cache.get('a'), process.moduleLoadList.filter((name) => / (https|tls)$/.test(name))]
-    for (const call of [() => cache.count(), () => posting.set('a', 2), () => posting.get('a')])
+    for (const call of [() => posting.set('a', 2), () => posting.get('a')])
       results.push(await call().catch(({ code, executed }) => code + ' ' + executed))
     await Promise.all([cache.close(), posting.close()])
     console.log(JSON.stringify(results))`
@@ -51,5 +51,5 @@ test('streams need neither undici nor TLS, and a call that needs undici rejects 
   const program = join(resolveDir, 'program.mjs')
   writeFileSync(program, bundle.outputFiles[0]?.text ?? '')
   const { stdout } = await promisify(execFile)(process.execPath, [program], { env: {} })
-  t.strictSame(JSON.parse(stdout), [1, [], ...Array(3).fill('RINGHOLD_UNSUPPORTED no')])
+  t.strictSame(JSON.parse(stdout), [1, [], ...Array(2).fill('RINGHOLD_UNSUPPORTED no')])
 })

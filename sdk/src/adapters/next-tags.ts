@@ -11,11 +11,11 @@
  */
 import { createHash } from 'node:crypto'
 import type { Cache } from '../cache.ts'
+import { type AdapterStep, invalidateLater } from '../call/late-invalidations.ts'
 import { RingholdError } from '../protocol/errors.ts'
 import { isWellFormed } from '../protocol/key.ts'
 import { tagBytesMax } from '../protocol/limits.ts'
 import { longKeyBytesMax } from '../protocol/long-key.ts'
-import { systemRuntime } from '../time/timers.ts'
 import { oneCall } from './writes.ts'
 
 /**
@@ -59,14 +59,8 @@ interface Marker extends Invalidation {
   readonly earlier?: Invalidation | undefined
 }
 
-/**
- * The maximum number of tag invalidations that are queued while the fleet is unreachable. Beyond this limit, the oldest
- * one is dropped.
- */
-export const pendingTagsMax = 10_000
 /** Ten years, which all nodes accept as a TTL. It stands for "never expires", and overrides a cache's default TTL. */
 export const foreverMs = 315_576_000_000
-const retryMs = 250
 const clockKey = 'clock:'
 
 export class TagInvalidations {
@@ -78,7 +72,19 @@ export class TagInvalidations {
   readonly #pending = new Map<string, Marker>()
   /** For each tag, the in-flight write that records its invalidation in the cache. Retries are not tracked. */
   readonly #marking = new Map<string, Promise<unknown>>()
-  #isRetrying = false
+  /** Lets the client retry the pending invalidations, and bound their number. */
+  readonly #step: AdapterStep = {
+    send: async (tags) => {
+      await this.#deleteTagged(await this.#storeMarkers(this.#unsentOf(tags)))
+      if (this.#unsentOf(tags).length > 0) throw new RingholdError('RINGHOLD_NO_NODES')
+    },
+    lost: (tags) => {
+      const dropped = this.#unsentOf(tags)
+      for (const tag of dropped) this.#pending.delete(tag)
+      if (dropped.length > 0)
+        warn(`Ringhold dropped ${dropped.length} tag invalidations that were waiting for the fleet`)
+    },
+  }
 
   constructor(cache: Cache) {
     this.#cache = cache
@@ -117,7 +123,9 @@ export class TagInvalidations {
     for (const tag of tags) this.#marking.set(tag, attempt)
     await attempt
     for (const tag of tags) if (this.#marking.get(tag) === attempt) this.#marking.delete(tag)
-    if (!this.#isRetrying && this.#pending.size > 0) void this.#retry()
+    // A cache of an earlier SDK version, or an application's mock, has no queue.
+    if (this.#cache[invalidateLater] === undefined) this.#step.lost(tags)
+    else this.#cache[invalidateLater](this.#unsentOf(tags), this.#step)
   }
 
   /**
@@ -180,25 +188,12 @@ export class TagInvalidations {
     }
     await Promise.all([clock.catch(() => {}), ...markers.map(([tag, marker]) => store(tag, marker))])
     if (refusal !== undefined) warn(refusal)
-    this.#dropExcess()
     return expired
   }
 
-  #dropExcess(): void {
-    const excess = this.#pending.size - pendingTagsMax
-    if (excess <= 0) return
-    for (const tag of [...this.#pending.keys()].slice(0, excess)) this.#pending.delete(tag)
-    warn(`Ringhold dropped ${excess} tag invalidations, because ${pendingTagsMax} are waiting for the fleet already`)
-  }
-
-  async #retry(): Promise<void> {
-    this.#isRetrying = true
-    while (this.#pending.size > 0) {
-      await new Promise<void>((resolve) => systemRuntime.setTimeout(resolve, retryMs).unref())
-      const tags = [...this.#pending.keys()].filter((tag) => !this.#marking.has(tag))
-      if (tags.length > 0) await this.#deleteTagged(await this.#storeMarkers(tags))
-    }
-    this.#isRetrying = false
+  /** Returns the tags that are pending, and whose first attempt has ended. */
+  #unsentOf(tags: readonly string[]): string[] {
+    return tags.filter((tag) => this.#pending.has(tag) && !this.#marking.has(tag))
   }
 
   /**

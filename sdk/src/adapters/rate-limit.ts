@@ -12,6 +12,7 @@
 import type { Cache } from '../cache.ts'
 import { keyBusyMark, keyBusyRetryMs } from '../call/result-decoder.ts'
 import { type RingholdError, ttlMsMax } from '../protocol/index.ts'
+import { throwAsServerError } from './server-errors.ts'
 import { oneCall, withTtl } from './writes.ts'
 
 export { type NestThrottlerStorage, nestThrottlerStorage } from './nest-throttler.ts'
@@ -100,11 +101,11 @@ export function expressRateLimitStore(cache: Cache, { prefix = 'rate-limit:' } =
       refundsDenials = options.skipFailedRequests === true
     },
     async get(key) {
-      const counted = await readCount(cache, prefix + key)
+      const counted = await readCount(cache, prefix + key).catch(throwAsServerError)
       return counted && info(counted)
     },
     async increment(key) {
-      const counted = await count(cache, prefix + key, { windowMs })
+      const counted = await count(cache, prefix + key, { windowMs }).catch(throwAsServerError)
       forgetOldDenials()
       if (counted !== undefined) return info(counted)
       refundsEndMs = Date.now() + keyBusyRetryMs
@@ -115,15 +116,15 @@ export function expressRateLimitStore(cache: Cache, { prefix = 'rate-limit:' } =
     async decrement(key) {
       forgetOldDenials()
       const ignored = uncounted.get(key)
-      if (ignored === undefined) await refund(cache, prefix + key)
+      if (ignored === undefined) await refund(cache, prefix + key).catch(throwAsServerError)
       else if (ignored > 1) uncounted.set(key, ignored - 1)
       else uncounted.delete(key)
     },
     async resetKey(key) {
-      await cache.delete(prefix + key)
+      await cache.delete(prefix + key).catch(throwAsServerError)
     },
     async resetAll() {
-      await cache.clear({ prefix })
+      await cache.clear({ prefix }).catch(throwAsServerError)
     },
   }
 }
@@ -208,7 +209,7 @@ export function fastifyRateLimitStore(
 }
 
 function answer(result: Promise<WindowCount>, done: CountCallback): void {
-  result.then(
+  result.catch(throwAsServerError).then(
     (counted) => process.nextTick(done, null, counted),
     (error) => process.nextTick(done, error, null),
   )
@@ -292,18 +293,18 @@ export function flexibleRateLimiter<Limiter extends object>(
       const windowMs = durationMs > 0 ? durationMs : Number.POSITIVE_INFINITY
       if (!isSet) {
         const denied = { current: this.points + 1, ttl: keyBusyRetryMs, isKeyBusy: true }
-        return (await count(cache, key, { by: points, windowMs })) ?? denied
+        return (await count(cache, key, { by: points, windowMs }).catch(throwAsServerError)) ?? denied
       }
-      await withTtl(cache, windowMs, (ttlMs) => cache.set(key, points, { ttlMs }))
+      await withTtl(cache, windowMs, (ttlMs) => cache.set(key, points, { ttlMs })).catch(throwAsServerError)
       return { current: points, ttl: windowMs }
     }
 
     async _get(key: string): Promise<WindowCount | null> {
-      return (await readCount(cache, key)) ?? null
+      return (await readCount(cache, key).catch(throwAsServerError)) ?? null
     }
 
     _delete(key: string): Promise<boolean> {
-      return cache.delete(key)
+      return cache.delete(key).catch(throwAsServerError)
     }
   } as LimiterClass<object> as LimiterClass<Limiter>
 }

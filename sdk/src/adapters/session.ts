@@ -10,6 +10,7 @@
 import { EventEmitter } from 'node:events'
 import { LRUCache } from 'lru-cache'
 import type { Cache } from '../cache.ts'
+import { throwAsServerError } from './server-errors.ts'
 import { withTtl } from './writes.ts'
 
 /** The part of a session object that the store reads. */
@@ -184,7 +185,7 @@ export function sessionStore<Base extends EventEmitter = EventEmitter>(
  * mistaken for a store failure.
  */
 function answer<T>(result: Promise<T>, done: Done<T> = () => undefined): void {
-  result.then(
+  result.catch(throwAsServerError).then(
     (value) => process.nextTick(done, null, value),
     (error) => process.nextTick(done, error),
   )

@@ -12,7 +12,7 @@ import type { CallSettings, ManyOptions } from '../call-options.ts'
 import type { Engine } from '../engine.ts'
 import { type Command, type OutcomeOf, RingholdError, withUnknownOutcome } from '../protocol/index.ts'
 import { soon } from '../time/timers.ts'
-import { isTraced, traced } from '../tracing/channels.ts'
+import { isTraced, traced, traceFailure } from '../tracing/channels.ts'
 import { cancel } from '../transport/attempt.ts'
 import type { WaitingBatch, WaitingCommand } from './backlog.ts'
 import { Call, type CallDependencies } from './call.ts'
@@ -49,7 +49,7 @@ export interface BatchOptions<C extends Command, R> extends ManyOptions {
  * client is closed.
  */
 export async function executeMany<C extends Command, R>(
-  dependencies: CallDependencies,
+  dependencies: CallDependencies & Pick<Engine, 'outage'>,
   commands: readonly C[],
   options: BatchOptions<C, R>,
 ): Promise<BatchResult<R>> {
@@ -57,6 +57,12 @@ export async function executeMany<C extends Command, R>(
   const batch = new Batch(dependencies, sent, options)
   await batch.run()
   const { values, failures } = batch
+  const [failure] = failures.values()
+  if (failure !== undefined) {
+    const failsOpen = options.settings.failOpen && [...failures.values()].every(({ retryable }) => retryable)
+    traceFailure(sent[0] as C, failure, failsOpen)
+    await dependencies.outage.yieldIfDue()
+  }
   if (sent.length === commands.length) return { values, failures }
   const valueOfKey = new Map(sent.map(({ key }, index) => [key, values[index]]))
   return { values: commands.map(({ key }) => valueOfKey.get(key)), failures }

@@ -3,11 +3,14 @@
  * failed delete leaves a stale entry in the cache. The client resends the delete as soon as a node is available. Later
  * commands for the same key wait for the delete, so this client never reads the stale value. The delete keeps its place
  * among the client's writes: it follows the earlier ones, and never undoes a later one.
+ *
+ * A tag invalidation that has failed open is retried in the same way, as a delete that precedes every key of its cache.
  */
 
 import { type DeleteCommand, RingholdError } from '../protocol/index.ts'
-import type { Runtime } from '../time/timers.ts'
+import { type Runtime, Waiters } from '../time/timers.ts'
 import { keyIdOf } from './key-order.ts'
+import { type AdapterStep, LateInvalidations, type LateInvalidationsOptions } from './late-invalidations.ts'
 
 /**
  * Maximum number of failed deletes that the client keeps for retrying in the background. When the limit is reached, the
@@ -35,8 +38,10 @@ export interface FailedDelete {
   readonly number: number
 }
 
-export interface LateDeletesOptions {
+export interface LateDeletesOptions extends LateInvalidationsOptions {
   readonly runtime: Runtime
+  /** Returns whether the client knows of an outage, so that a retry would be pointless. */
+  readonly isPaused: () => boolean
   /** Returns whether a delete must wait, because an earlier write of its key is unfinished or a later one was sent. */
   readonly isBlocked: (failed: FailedDelete) => boolean
   /** Returns whether a call on the key that was started between two deletes is unfinished. */
@@ -56,17 +61,40 @@ export class LateDeletes {
    */
   readonly #failed = new Map<string, FailedDelete[]>()
   readonly #sending = new Map<string, Promise<boolean>>()
+  readonly #invalidations: LateInvalidations
+  readonly #backoff: Waiters
   #isRetrying = false
-  /** Number of failed deletes that are waiting to be retried. */
-  size = 0
+  #hasGivenUp = false
 
   constructor(options: LateDeletesOptions) {
     this.#options = options
+    this.#invalidations = new LateInvalidations(options)
+    this.#backoff = new Waiters(options.runtime)
   }
 
-  /** Returns whether a failed delete of the key must be retried before the call with this number. Default: a new call. */
+  /** The number of keys and tags that are waiting for a retry. */
+  get size(): number {
+    return this.#failed.size + this.#invalidations.size
+  }
+
+  get counts(): { readonly lateDeletes: number; readonly lateInvalidations: number } {
+    return { lateDeletes: this.#failed.size, lateInvalidations: this.#invalidations.size }
+  }
+
+  /** Returns whether something must be retried before the call on a key with this number. Default: a new call. */
   precedes(key: KeyOfCache, number = Number.POSITIVE_INFINITY): boolean {
-    return this.size > 0 && (this.#firstOf(keyIdOf(key))?.number ?? number) < number
+    return this.size > 0 && (this.#invalidations.blocks(key.cache) || this.#hasDeleteBefore(key, number))
+  }
+
+  #hasDeleteBefore(key: KeyOfCache, number: number): boolean {
+    return (this.#firstOf(keyIdOf(key))?.number ?? number) < number
+  }
+
+  /** Queues the invalidation of some tags, or an adapter's step of it. */
+  addTags(cache: string, tags: readonly string[], step?: AdapterStep): void {
+    this.#invalidations.add(cache, tags, step)
+    if (this.#hasGivenUp) this.giveUp()
+    else if (!this.#isRetrying) void this.#retry()
   }
 
   add(failed: FailedDelete): void {
@@ -83,25 +111,46 @@ export class LateDeletes {
       return
     }
     const [oldest] = this.#failed.values()
-    if (this.size >= lateDeletesMax) for (const each of oldest ?? []) this.#end(each, 'lost')
-    this.size = this.#failed.set(id, [failed]).size
+    if (this.#failed.size >= lateDeletesMax) for (const each of oldest ?? []) this.#end(each, 'lost')
+    this.#failed.set(id, [failed])
     this.#report(failed.command, 'waiting')
     if (!this.#isRetrying) void this.#retry()
   }
 
   /** Drops the failed delete of a key that the call with this number has since replaced or deleted. */
   overwritten(key: KeyOfCache, number: number): void {
-    while (this.precedes(key, number)) this.#end(this.#firstOf(keyIdOf(key)) as FailedDelete, 'done')
+    while (this.#hasDeleteBefore(key, number)) this.#end(this.#firstOf(keyIdOf(key)) as FailedDelete, 'done')
   }
 
-  /** Retries the failed delete that precedes a call. Resolves with whether the call may now be sent. */
+  /** Retries the invalidations and the delete that precede a call. Resolves with whether the call may now be sent. */
   async sendBefore(key: KeyOfCache, number: number): Promise<boolean> {
-    while (this.precedes(key, number)) if (!(await this.#sendOnce(keyIdOf(key)))) return false
+    while (this.precedes(key, number)) {
+      const hasTags = this.#invalidations.blocks(key.cache)
+      if (!(await (hasTags ? this.#invalidations.send(key.cache) : this.#sendOnce(keyIdOf(key))))) return false
+    }
     return true
   }
 
-  /** Drops all pending deletes and reports them as lost. */
+  /** Retries everything that precedes a scan of a cache. Resolves with whether the scan may now be sent. */
+  async sendBeforeScan(cache: string): Promise<boolean> {
+    const ids = [...this.#failed.keys()].filter((id) => this.#firstOf(id)?.command.cache === cache)
+    return (await this.#invalidations.send(cache)) && (await this.#sendDeletes(ids))
+  }
+
+  /** Retries everything once. */
+  async sendAll(): Promise<void> {
+    await Promise.all([this.#invalidations.sendAll(), this.#sendDeletes([...this.#failed.keys()])])
+  }
+
+  /** Starts the next retry at once, because the fleet is back. */
+  resume(): void {
+    this.#backoff.notify()
+  }
+
+  /** Drops all pending deletes and invalidations, and reports them as lost. */
   giveUp(): void {
+    this.#hasGivenUp = true
+    this.#invalidations.giveUp()
     for (const failed of [...this.#failed.values()].flat()) this.#end(failed, 'lost')
   }
 
@@ -124,16 +173,24 @@ export class LateDeletes {
     return true
   }
 
-  /** Retries periodically. One delete is sent first as a probe, and the others follow only if it gets through. */
+  /** Sends one delete as a probe, and the others only if it gets through. Resolves with whether all did. */
+  async #sendDeletes(ids: readonly string[]): Promise<boolean> {
+    const first = ids.find((id) => {
+      const failed = this.#firstOf(id)
+      return failed !== undefined && !this.#options.isBlocked(failed)
+    })
+    if (first !== undefined && (await this.#sendOnce(first))) {
+      for (let at = 0; at < ids.length; at += retryConcurrency)
+        await Promise.all(ids.slice(at, at + retryConcurrency).map((id) => this.#sendOnce(id)))
+    }
+    return !ids.some((id) => this.#failed.has(id))
+  }
+
   async #retry(): Promise<void> {
     this.#isRetrying = true
     while (this.size > 0) {
-      await new Promise<void>((resolve) => this.#options.runtime.setTimeout(resolve, retryMs).unref())
-      const ids = [...this.#failed.keys()]
-      const first = ids.find((id) => !this.#options.isBlocked(this.#firstOf(id) as FailedDelete))
-      if (first === undefined || !(await this.#sendOnce(first))) continue
-      for (let at = 0; at < ids.length; at += retryConcurrency)
-        await Promise.all(ids.slice(at, at + retryConcurrency).map((id) => this.#sendOnce(id)))
+      await this.#backoff.wait(retryMs)
+      if (!this.#options.isPaused()) await this.sendAll()
     }
     this.#isRetrying = false
   }
@@ -151,7 +208,6 @@ export class LateDeletes {
       return
     }
     this.#failed.delete(id)
-    this.size = this.#failed.size
     this.#report(failed.command, state)
   }
 

@@ -3,6 +3,7 @@
  * when their signal is aborted, or when the client is destroyed.
  */
 import type { CallSettings } from '../call-options.ts'
+import type { Outage } from '../fleet/outage.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
@@ -11,6 +12,7 @@ import type { Runtime } from '../time/timers.ts'
 interface PlainCaller {
   readonly runtime: Runtime
   readonly deadlines: Deadlines
+  readonly outage: Outage
   readonly isDestroyed: boolean
   whenConnected(): Promise<void>
 }
@@ -35,7 +37,7 @@ export class PlainCalls {
       client.deadlines.add(alarm, timeoutMs, client.runtime.now())
       if (signal) onAbort(signal, alarm.expire)
       await Promise.race([
-        client.whenConnected(),
+        this.#whenReachable(),
         new Promise((resolve) => ended.signal.addEventListener('abort', resolve)),
       ])
       if (ended.signal.aborted) {
@@ -50,6 +52,14 @@ export class PlainCalls {
       client.deadlines.remove(alarm)
       if (signal) offAbort(signal, alarm.expire)
     }
+  }
+
+  async #whenReachable(): Promise<void> {
+    const { outage, isDestroyed } = this.#client
+    const error = outage.isKnown && !isDestroyed ? await outage.confirmed() : undefined
+    if (error === undefined) return this.#client.whenConnected()
+    await outage.yieldIfDue()
+    throw error
   }
 
   #throwIfEnded(signal: AbortSignal | undefined): void {

@@ -14,6 +14,7 @@
  */
 
 import type { Endpoint, Fleet } from '../fleet/fleet.ts'
+import type { Outage } from '../fleet/outage.ts'
 import {
   backoffOf,
   candidatesMax,
@@ -55,6 +56,7 @@ export interface RecoveryOptions {
   readonly fleet: Fleet
   readonly refresher: TopologyRefresher
   readonly routing: RoutingChoice
+  readonly outage: Outage
   readonly budget: RetryBudget
   readonly counters: Counters
   readonly lateDeletes: LateDeletes
@@ -159,7 +161,9 @@ export class Recovery {
    * failed or the call must wait for an earlier write to the key.
    */
   async route(call: Call): Promise<void> {
-    const { fleet, lateDeletes } = this.#options
+    const { fleet, lateDeletes, outage } = this.#options
+    const { error } = outage
+    if (error !== undefined) return call.end(error)
     // While the key's coordinator is unknown or failing, one call may go to the coordinator and the next to a replica, so
     // calls on the key must queue to stay in order.
     const isInDoubt = fleet.coordinatorOf(call.command.key)?.breaker.failures !== 0
@@ -184,6 +188,22 @@ export class Recovery {
   queueBehindCallsInFlight(): void {
     for (const call of this.#options.order.all())
       if (call.endpoint !== undefined && !this.mustQueue(call)) this.#enter(call)
+  }
+
+  /**
+   * Ends the calls in flight that would fail open, once the client knows of an outage. A write that was sent keeps its
+   * deadline: a node may execute it until then, and so after a delete that the caller makes next.
+   */
+  endCallsInOutage(error: RingholdError): void {
+    const calls = [...this.#options.order.all()].sort((one, other) => one.number - other.number)
+    for (const call of calls) {
+      const { endpoint, mayHaveRun } = call.batch ?? call
+      const isHarmless = !isWrite(call.command) || (endpoint === undefined && !mayHaveRun)
+      if (call.isCancelled || call.list < 0 || !isHarmless) continue
+      if (!call.settings.failOpen && call.command.type !== 'lease') continue
+      cancel(call)
+      call.end(error)
+    }
   }
 
   /** Makes a call wait in its key's queue, and then sends it. */
@@ -282,7 +302,7 @@ export class Recovery {
 
   /** Sends a call to the node that the router chooses, waiting until one is available. */
   async #sendWhenPossible(call: Call): Promise<void> {
-    const { fleet, lateDeletes } = this.#options
+    const { fleet, lateDeletes, outage } = this.#options
     let hasHadLastChance = false
     while (!call.isCancelled) {
       const { routes } = fleet
@@ -291,6 +311,11 @@ export class Recovery {
         return
       }
       this.#track(call)
+      if (outage.isKnown) {
+        const error = await outage.confirmed()
+        if (call.isCancelled) return
+        if (error !== undefined) return call.end(call.mayHaveRun ? withUnknownOutcome(error) : error)
+      }
       const { command, number, skipsQueue } = call
       const isUnblocked =
         skipsQueue || !lateDeletes.precedes(command, number) || (await lateDeletes.sendBefore(command, number))
@@ -346,6 +371,7 @@ export class Recovery {
     if (endpoint !== undefined && !isExcused && !endpoint.connection.noteTimeout(settings.timeoutMs)) {
       this.#noteSilence(endpoint, call.sentMs)
       endpoint.connection.distrust(call.sentMs)
+      this.#options.refresher.noteSilence()
       if (!isSent) this.#options.routing.doubt()
     }
     counters.timeouts++
@@ -362,13 +388,14 @@ export class Recovery {
     const waited = queue?.isWaiting(call) ? '; the call was still waiting for earlier calls on its key' : ''
     const before = cause ? `; previous error: ${cause.facts.detail ?? cause.code}` : waited
     const detail = `no response from ${node} within ${settings.timeoutMs} ms${before}`
-    return new RingholdError('RINGHOLD_TIMEOUT', {
+    const timeout = new RingholdError('RINGHOLD_TIMEOUT', {
       detail,
       advice: tlsAdviceOf(cause) ?? (endpoint?.connection.isLagging ? readLagAdvice : undefined),
       node,
       executed: isSent ? 'unknown' : 'no',
       cause,
     })
+    return this.#options.outage.explain(timeout)
   }
 
   /** Updates the node's circuit breaker and the fleet's availability after a failed attempt. */

@@ -2,11 +2,14 @@
  * Finds a fleet with another ID when the client's own has gone, which happens when all its nodes restart at once. Only
  * a seed can supply such a fleet, and it must have the same name. The new fleet might still be the wrong one, so the
  * client goes on looking for the fleet that it has left, and returns if that reappears.
+ *
+ * A client with forwarded routing knows its fleet only through its seeds. It therefore also follows them while the old
+ * fleet is still running, and needs more evidence, because it cannot ask the members.
  */
 import { isOnRing, type Topology } from '../protocol/index.ts'
 import type { Runtime } from '../time/timers.ts'
 import type { Fleet } from './fleet.ts'
-import { type FleetIdentity, isSameFleet, resemblance } from './identity.ts'
+import { type FleetIdentity, identityOf, isSameFleet, resemblance, sharesMember } from './identity.ts'
 
 /** How long a client looks for a fleet that it has left. */
 export const formerFleetMs = 3_600_000
@@ -17,6 +20,9 @@ const addressesTriedMax = 5
 
 /** How many connections a search opens to a seed, because a load balancer may have only one node of another fleet. */
 const seedProbes = 8
+/** How often a client with forwarded routing repeats those probes before it moves, and the pause in between. */
+const forwardedRounds = 4
+const roundPauseMs = 50
 
 /** A fleet that the client could use: its topology, and the address that it came from. */
 export interface Candidate {
@@ -25,7 +31,7 @@ export interface Candidate {
 }
 
 /** Requests a topology without adopting it. Resolves to undefined if that fails. */
-export type Probe = (url: string) => Promise<Topology | undefined>
+export type Probe = (url: string, fleetId?: string) => Promise<Topology | undefined>
 
 interface FormerFleet {
   readonly identity: FleetIdentity
@@ -37,6 +43,8 @@ export interface FleetSearchOptions {
   readonly runtime: Runtime
   readonly fleet: Fleet
   readonly seeds: readonly string[]
+  /** Whether the client must contact nothing but its seeds. */
+  readonly isSeedsOnly: boolean
 }
 
 export class FleetSearch {
@@ -44,9 +52,11 @@ export class FleetSearch {
   readonly #fleet: Fleet
   readonly #seeds: readonly string[]
   readonly #probe: Probe
+  readonly #isSeedsOnly: boolean
   #former: FormerFleet[] = []
 
-  constructor({ runtime, fleet, seeds }: FleetSearchOptions, probe: Probe) {
+  constructor({ runtime, fleet, seeds, isSeedsOnly }: FleetSearchOptions, probe: Probe) {
+    this.#isSeedsOnly = isSeedsOnly
     this.#runtime = runtime
     this.#fleet = fleet
     this.#seeds = seeds
@@ -61,13 +71,18 @@ export class FleetSearch {
     const { identity, urls } = this.#fleet
     const seeds = foreignUrls.filter((url) => this.#seeds.includes(url))
     if (identity === undefined || seeds.length === 0) return undefined
-    const untried = [...urls.values()].filter((url) => !tried.includes(url))
-    const candidates = await this.#candidatesAt([
-      ...untried,
-      ...seeds.flatMap((url) => Array<string>(seedProbes).fill(url)),
-    ])
-    const own = candidates.find(({ topology }) => isSameFleet(identity, topology))
-    return own ?? this.#likeliest(identity, candidates)
+    const untried = this.#isSeedsOnly ? [] : [...urls.values()].filter((url) => !tried.includes(url))
+    const isForwarded = this.#fleet.gateway !== undefined
+    const probed = (isForwarded ? this.#seeds : seeds).flatMap((url) => Array<string>(seedProbes).fill(url))
+    for (let round = 1; ; round++) {
+      const candidates = await this.#candidatesAt(identity, round === 1 ? [...untried, ...probed] : probed)
+      const own = candidates.find(({ topology }) => isSameFleet(identity, topology))
+      const found = own ?? this.#likeliest(identity, candidates)
+      if (!isForwarded || found === undefined || found === own) return found
+      if (mayBeStray(identity, found, candidates)) return undefined
+      if (round === forwardedRounds) return found
+      await new Promise<void>((resolve) => this.#runtime.setTimeout(resolve, roundPauseMs))
+    }
   }
 
   /** Returns a fleet that the client has left and should return to, if one can be reached now. */
@@ -76,12 +91,15 @@ export class FleetSearch {
     for (const { identity, urls } of this.#former) {
       // The calls to the current members would reveal it if one of their addresses changed hands.
       const inUse = new Set(this.#fleet.urls.values())
-      const unused = [...new Set([...this.#seeds, ...urls])].filter((url) => !inUse.has(url))
-      const candidates = await this.#candidatesAt(shuffled(this.#runtime, unused).slice(0, addressesTriedMax))
+      const unused = this.#isSeedsOnly
+        ? this.#seeds
+        : [...new Set([...this.#seeds, ...urls])].filter((url) => !inUse.has(url))
+      const candidates = await this.#candidatesAt(identity, shuffled(this.#runtime, unused).slice(0, addressesTriedMax))
       const current = this.#fleet.identity as FleetIdentity
       const others = candidates.filter(({ topology }) => !isSameFleet(current, topology))
       const same = others.find(({ topology }) => isSameFleet(identity, topology))
       if (same !== undefined) return same
+      if (this.#fleet.gateway !== undefined) continue
       // The former fleet may have been restarted as a whole, more slowly than another fleet took one of its addresses.
       const restarted = this.#likeliest(identity, others)
       if (restarted && resemblance(identity, restarted.topology) > resemblance(identity, current.topology))
@@ -116,13 +134,28 @@ export class FleetSearch {
       .sort((one, other) => resemblance(identity, other.topology) - resemblance(identity, one.topology))[0]
   }
 
-  /** Returns the topologies of the nodes at these addresses that answer and have joined a fleet. */
-  async #candidatesAt(urls: readonly string[]): Promise<Candidate[]> {
-    const answers = await Promise.all(urls.map(async (url) => ({ url, topology: await this.#probe(url) })))
+  /**
+   * Returns the topologies of the nodes at these addresses that answer and have joined a fleet. Only a seed may answer
+   * for another fleet than the given one.
+   */
+  async #candidatesAt({ id }: FleetIdentity, urls: readonly string[]): Promise<Candidate[]> {
+    const probe = (url: string) => this.#probe(url, this.#seeds.includes(url) ? undefined : id)
+    const answers = await Promise.all(urls.map(async (url) => ({ url, topology: await probe(url) })))
     return answers.filter((answer): answer is Candidate =>
       Boolean(answer.topology?.members.some(({ status }) => isOnRing(status))),
     )
   }
+}
+
+/**
+ * Returns whether a candidate may be one foreign node behind a load balancer whose other nodes are down. A member that
+ * has restarted with its name and address is not foreign.
+ */
+function mayBeStray(identity: FleetIdentity, { url, topology }: Candidate, all: readonly Candidate[]): boolean {
+  const fleet = identityOf(topology, undefined)
+  const answers = all.filter((each) => each.url === url && isSameFleet(fleet, each.topology))
+  const isAlone = answers.every((each) => each.topology.node === topology.node)
+  return isAlone && answers.length < seedProbes && !sharesMember(identity.topology, topology)
 }
 
 export function shuffled<T>(runtime: Runtime, items: readonly T[]): T[] {

@@ -66,6 +66,8 @@ export class Fleet {
   /** Connections that take no more calls, kept until their in-flight commands have ended. */
   readonly #departing = new Set<Connection>()
   #urls = new Map<string, string>()
+  /** The members' addresses that `addressMap` has supplied. */
+  readonly #mappedUrls = new Set<string>()
   /** The latest topology and its ring. Undefined until the first topology has been fetched. */
   routes: Routes | undefined = undefined
   identity: FleetIdentity | undefined = undefined
@@ -90,7 +92,7 @@ export class Fleet {
 
   /**
    * Returns the endpoint that gets a key's commands: its coordinator, or the gateway. Returns undefined if there is no
-   * topology yet or that node has no usable address.
+   * topology yet, that node has no usable address, or the fleet is unreachable.
    */
   coordinatorOf(key: string): Endpoint | undefined {
     return this.coordinatorAt(this.tokenOf(key))
@@ -103,7 +105,7 @@ export class Fleet {
 
   /** Returns the endpoint that gets a ring token's commands, like `coordinatorOf`. */
   coordinatorAt(token: number): Endpoint | undefined {
-    if (token < 0) return undefined
+    if (token < 0 || this.availability.isUnreachable) return undefined
     return this.gateway ?? this.#members[(this.routes as Routes).ring.coordinatorIndex(token)]
   }
 
@@ -150,6 +152,11 @@ export class Fleet {
   /** Returns the endpoint for an address, creating it if necessary. */
   endpoint(url: string): Endpoint {
     return this.#endpoints.get(url) ?? this.#add(this.#endpoints, url)
+  }
+
+  /** Returns whether the user has chosen an address, in `nodes` or with `addressMap`. */
+  isConfigured(url: string): boolean {
+    return this.#options.seeds.includes(url) || this.#mappedUrls.has(url)
   }
 
   /** Opens a connection that the caller uses once, and then destroys. */
@@ -302,10 +309,13 @@ export class Fleet {
   #readAddresses({ members }: Topology): RingholdError[] {
     const problems: RingholdError[] = []
     this.#urls = new Map()
+    this.#mappedUrls.clear()
     for (const member of members) {
       if (!isOnRing(member.status)) continue
       try {
-        this.#urls.set(member.name, this.#addressOf(member))
+        const mapped = this.#mappedUrlOf(member)
+        this.#urls.set(member.name, mapped ?? baseUrlOf(member.url, `url of ${member.name}`))
+        if (mapped !== undefined) this.#mappedUrls.add(mapped)
       } catch (cause) {
         problems.push(
           new RingholdError('RINGHOLD_BAD_OPTION', { detail: `${member.name} has no usable address`, cause }),
@@ -315,11 +325,15 @@ export class Fleet {
     return problems
   }
 
-  #addressOf({ name, url }: TopologyMember): string {
+  /** Returns the address to which `addressMap` maps a member. A function that returns its argument maps nothing. */
+  #mappedUrlOf({ name, url }: TopologyMember): string | undefined {
     const { addressMap } = this.#options
-    if (typeof addressMap === 'function') return baseUrlOf(addressMap({ name, url }) ?? url, 'addressMap')
+    if (typeof addressMap === 'function') {
+      const mapped = addressMap({ name, url }) ?? url
+      return mapped === url ? undefined : baseUrlOf(mapped, 'addressMap')
+    }
     const from = [name, url].find((known) => Object.hasOwn(addressMap, known) && addressMap[known])
-    return baseUrlOf(from === undefined ? url : addressMap[from], from === undefined ? `url of ${name}` : 'addressMap')
+    return from === undefined ? undefined : baseUrlOf(addressMap[from], 'addressMap')
   }
 
   #closeDeparted(): void {

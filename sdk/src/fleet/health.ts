@@ -65,6 +65,8 @@ export const doubtMs = 2_000
  *
  * While the fleet is in doubt, calls keep retrying, because a reloading proxy is back in a moment. Once it is away,
  * calls fail immediately, so that a page with thirty lookups does not wait a minute for a cache that is down.
+ * Failed calls alone do not make it away, because they may all have gone to one node. A topology fetch, which tries
+ * several nodes, must have failed too, or a node must have reported that it is not ready.
  */
 export class Availability {
   /**
@@ -77,6 +79,8 @@ export class Availability {
   /** Whether a node has failed and none has served a command since. */
   isInDoubt = false
   isAway = false
+  /** Whether the latest topology fetch has reached no node, and no node has served a command since. */
+  hasFetchFailed = false
   readonly #onChange: (isAway: boolean) => void
 
   /** `onChange` is called when the fleet becomes unavailable, and when it recovers. */
@@ -84,10 +88,16 @@ export class Availability {
     this.#onChange = onChange
   }
 
+  /** Whether the fleet is away and silent. Nodes that are only not ready still get calls, which they refuse at once. */
+  get isUnreachable(): boolean {
+    return this.isAway && this.hasFetchFailed
+  }
+
   /** Records that a node executed a command, or rejected it for a reason other than not being ready. */
   served(): void {
     this.#sinceMs = undefined
     this.isInDoubt = false
+    this.hasFetchFailed = false
     if (this.isAway) this.#become(false)
   }
 
@@ -96,7 +106,14 @@ export class Availability {
    * therefore marks the fleet as available only if no node has recently refused a command.
    */
   answered(now: number): void {
+    this.hasFetchFailed = false
     if (now - this.#refusedMs >= doubtMs) this.served()
+  }
+
+  /** Records a topology fetch that has reached no node. */
+  unanswered(now: number): void {
+    this.hasFetchFailed = true
+    this.failed(now)
   }
 
   /** Records that a node refused a command because it is not ready. */
@@ -109,7 +126,8 @@ export class Availability {
   failed(now: number): void {
     this.#sinceMs ??= now
     this.isInDoubt = true
-    if (!this.isAway && now - this.#sinceMs >= doubtMs) this.#become(true)
+    const isConfirmed = this.hasFetchFailed || this.#refusedMs >= this.#sinceMs
+    if (!this.isAway && isConfirmed && now - this.#sinceMs >= doubtMs) this.#become(true)
   }
 
   #become(isAway: boolean): void {

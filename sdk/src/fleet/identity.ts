@@ -22,6 +22,11 @@ export function identityOf(topology: Topology, before: FleetIdentity | undefined
 export function isSameFleet({ id, topology: known }: FleetIdentity, topology: Topology): boolean {
   if (topology.fleet !== known.fleet) return false
   if (id !== undefined && topology.fleetIds?.length) return topology.fleetIds.includes(id)
+  return sharesMember(known, topology)
+}
+
+/** Returns whether two topologies have a member with the same name and address. */
+export function sharesMember(known: Topology, topology: Topology): boolean {
   return topology.members.some(({ name, url }) => known.members.some((one) => one.name === name && one.url === url))
 }
 

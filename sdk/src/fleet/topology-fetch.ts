@@ -75,18 +75,19 @@ export async function fetchTopology(
   }
   while (!fetched && !signal.aborted && failures.size < urls.length) await progress.wait()
   abort.abort()
-  return fetched ?? failedFetch(urls, failures, timeoutMs)
+  return fetched ?? failedFetch(urls, failures, options)
 }
 
 function failedFetch(
   urls: readonly string[],
   failures: ReadonlyMap<string, RingholdError | string>,
-  timeoutMs: number,
+  { fleet, timeoutMs }: FetchOptions,
 ): FailedFetch {
+  const labels = new Map([...fleet.urls].map(([name, url]) => [url, `${name} ${url}`]))
   const errors = [...failures].filter((entry): entry is [string, RingholdError] => typeof entry[1] !== 'string')
   const reports = urls.map((url) => {
     const failure = failures.get(url) ?? `no response within ${timeoutMs} ms`
-    return `${url} (${typeof failure === 'string' ? failure : (failure.facts.detail ?? failure.code)})`
+    return `${labels.get(url) ?? url} (${typeof failure === 'string' ? failure : (failure.facts.detail ?? failure.code)})`
   })
   const advice = errors.map(([url, error]) => addressAdviceOf(error, url)).find((text) => text !== undefined)
   const unauthorized = errors.findLast(([, { code }]) => code === 'RINGHOLD_UNAUTHORIZED')?.[1]

@@ -8,11 +8,13 @@
  *
  * A fetch tries the node that triggered it, the source of the last topology, a few other members, and finally the
  * seeds. It accepts only the client's own fleet. If it finds nothing but other fleets, fleet-search.ts takes over.
+ * Beside each periodic poll, the client checks on a new connection that one of its seeds still leads to its fleet.
  */
 
-import { RingholdError, type Topology } from '../protocol/index.ts'
+import { isOtherFleet, RingholdError, type Topology } from '../protocol/index.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import { type Runtime, type Timer, Waiters } from '../time/timers.ts'
+import type { TopologyAnswer } from '../transport/connection.ts'
 import type { Fleet } from './fleet.ts'
 import { type Candidate, FleetSearch, shuffled } from './fleet-search.ts'
 import { isSameFleet } from './identity.ts'
@@ -23,6 +25,10 @@ export const refreshIntervalMs = 100
 const refreshJitterMs = 50
 /** Interval between topology fetches while the fleet is unreachable. */
 const probeMs = 1000
+/** The shortest pause between two such fetches. A process that has nothing else to do exits during it. */
+const probePauseMs = 200
+/** A probe that is this much later than planned is overdue. */
+const overdueMs = 1000
 const soonMs = 500
 const soonJitterMs = 500
 const checkJitter = 0.2
@@ -34,12 +40,18 @@ export interface TopologyRefresherOptions {
   readonly fleet: Fleet
   readonly deadlines: Deadlines
   readonly seeds: readonly string[]
+  /** Whether the client must contact nothing but its seeds. */
+  readonly isSeedsOnly: boolean
   readonly timeoutMs: number
   readonly checkIntervalMs: number
   /** Called when the ring has changed. `before` is undefined for the first topology. */
   onRing(routes: Routes, before: Routes | undefined): void
   /** Called after each successful fetch, before the calls that wait for it go on. */
   onFetched(isFirst: boolean): void
+  /** Called after each fetch that has reached no node. */
+  onUnanswered(): void
+  /** Called when a seed leads to another fleet, and the client stays with its own. */
+  onForeignSeed(url: string): void
   /** Called for the first of a series of failed fetches, and for each member that has no usable address. */
   onError(error: RingholdError): void
 }
@@ -52,8 +64,10 @@ export class TopologyRefresher {
   readonly #runtime: Runtime
   readonly #options: TopologyRefresherOptions
   readonly #search: FleetSearch
-  /** A fleet that the client had left and has seen again. The next fetch returns to it. */
-  #formerFleet: Candidate | undefined
+  /** A fleet that the client had left and has seen again, or to which its seeds have moved. The next fetch takes it. */
+  #nextFleet: Candidate | undefined
+  #nextSeedCheckMs: number
+  #seedChecks = 0
   #nextSearchMs = 0
   /** Whether the last fetch found only other fleets, and could take none of them. */
   #isAmongOtherFleets = false
@@ -64,6 +78,8 @@ export class TopologyRefresher {
   #source: TopologySource | undefined
   #lastEndMs = Number.NEGATIVE_INFINITY
   #lastError: RingholdError | undefined
+  /** The time at which the next fetch, or the one in flight, becomes overdue. */
+  #overdueAtMs = 0
   #isStopped = false
   #checkTimer: Timer | undefined
   #soonTimer: Timer | undefined
@@ -76,7 +92,8 @@ export class TopologyRefresher {
     this.#runtime = options.runtime
     this.refreshed = new Waiters(options.runtime)
     this.changed = new Waiters(options.runtime)
-    this.#search = new FleetSearch(options, (url) => this.#probe(url))
+    this.#search = new FleetSearch(options, (url, fleetId) => this.#probe(url, fleetId))
+    this.#nextSeedCheckMs = options.runtime.now() + options.checkIntervalMs / 2
   }
 
   /** The error of the last fetch, or undefined if it succeeded. */
@@ -85,11 +102,11 @@ export class TopologyRefresher {
   }
 
   /**
-   * Whether the last fetch failed less than a second ago. Calls that need a topology then fail immediately instead of
-   * waiting for the next fetch.
+   * Whether the last fetch has failed, and the next is not overdue. Calls that need a topology then fail immediately
+   * instead of waiting for it.
    */
   get isDown(): boolean {
-    return this.#lastError !== undefined && this.#runtime.now() < this.#lastEndMs + probeMs
+    return this.#lastError !== undefined && this.#runtime.now() < this.#overdueAtMs
   }
 
   /** The address that the latest topology came from. */
@@ -115,11 +132,16 @@ export class TopologyRefresher {
   }
 
   async #probe(url: string, fleetId?: string): Promise<Topology | undefined> {
-    if (this.#isStopped) return undefined
+    const answer = await this.#request(url, fleetId)
+    return answer.type === 'topology' ? answer.reply?.topology : undefined
+  }
+
+  /** Requests the topology on a new connection, which may lead elsewhere than the existing ones. */
+  async #request(url: string, fleetId: string | undefined): Promise<TopologyAnswer> {
+    if (this.#isStopped) return { type: 'aborted' }
     const connection = this.#options.fleet.borrowConnection(url)
     try {
-      const answer = await this.#timed(({ signal }) => connection.topology(undefined, signal, fleetId))
-      return answer.type === 'topology' ? answer.reply?.topology : undefined
+      return await this.#timed(({ signal }) => connection.topology(undefined, signal, fleetId))
     } finally {
       void connection.destroy()
     }
@@ -138,6 +160,11 @@ export class TopologyRefresher {
       this.refreshed.notify()
     })
     return this.#flight
+  }
+
+  /** Starts a fetch after a call has got no response, to find out whether the other nodes respond. */
+  noteSilence(): void {
+    if (this.#lastError === undefined && !this.isFresh(probeMs)) void this.refresh()
   }
 
   /** Schedules a fetch if a node reports a ring checksum that differs from the client's. */
@@ -173,11 +200,13 @@ export class TopologyRefresher {
     const fleetId = fleet.identity?.id
     const beganMs = this.#runtime.now()
     this.#refreshes++
+    const previousEndMs = this.#lastEndMs
     const result = await this.#find()
+    this.#overdueAtMs = this.#runtime.now() + probeMs + overdueMs
     this.#lastEndMs = this.#runtime.now()
     this.lastFetchMs = this.#lastEndMs - beganMs
     this.#isAmongOtherFleets = 'error' in result && result.foreignUrls.length > 0
-    if ('error' in result) this.#failed(result.error)
+    if ('error' in result) this.#failed(result, previousEndMs)
     else {
       this.#succeeded(result)
       onFetched(before === undefined)
@@ -187,13 +216,14 @@ export class TopologyRefresher {
     if (routes && routes.ring !== before?.ring) onRing(routes, before)
     if (routes?.ring !== before?.ring || fleet.identity?.id !== fleetId) this.changed.notify()
     void this.#searchFormerFleet()
+    if (before !== undefined && !fleet.availability.hasFetchFailed) void this.#checkSeed()
   }
 
   /** Adopts the topology of a former fleet that has reappeared, of the client's own fleet, or of its successor. */
   async #find(): Promise<FetchedTopology | FailedFetch> {
     const { runtime, fleet, timeoutMs } = this.#options
-    const returned = this.#adopt(this.#formerFleet)
-    this.#formerFleet = undefined
+    const returned = this.#adopt(this.#nextFleet)
+    this.#nextFleet = undefined
     if (returned !== undefined) return returned
     const urls = this.#addresses()
     const result = await this.#timed((abort) =>
@@ -225,6 +255,7 @@ export class TopologyRefresher {
     const abort = new AbortController()
     const alarm = new Alarm(() => abort.abort())
     deadlines.add(alarm, timeoutMs, this.#runtime.now())
+    if (this.isDown) this.#overdueAtMs = Math.max(this.#overdueAtMs, this.#runtime.now() + timeoutMs + overdueMs)
     try {
       return await request(abort)
     } finally {
@@ -239,26 +270,43 @@ export class TopologyRefresher {
     for (const problem of problems) this.#options.onError(problem)
   }
 
-  #failed(error: RingholdError): void {
+  #failed({ error, isRefused }: FailedFetch, previousEndMs: number): void {
     if (this.#isStopped) return
+    const { fleet, onError, onUnanswered } = this.#options
+    const nowMs = this.#runtime.now()
+    // Open streams can work although new requests do not, as behind a proxy at its connection limit.
+    const streams = fleet.entrances().flatMap(({ connection }) => connection.stream ?? [])
+    const hasPong = this.#lastError !== undefined && streams.some(({ quietMs }) => quietMs < nowMs - previousEndMs)
+    for (const stream of streams) stream.ping()
     this.#failures++
-    this.#options.fleet.availability.failed(this.#runtime.now())
-    if (!this.#lastError) this.#options.onError(error)
+    if (!this.#lastError) onError(error)
     this.#lastError = error
+    if (isRefused || hasPong) fleet.availability.answered(nowMs)
+    else {
+      fleet.availability.unanswered(nowMs)
+      onUnanswered()
+    }
   }
 
   #addresses(): string[] {
-    const { fleet, seeds } = this.#options
+    const { fleet, seeds, isSeedsOnly } = this.#options
     const nodes = shuffled(this.#runtime, [...fleet.urls.values()]).slice(0, membersTriedMax)
     const first = [this.#preferred, this.#source?.url].filter((url) => url !== undefined)
     this.#preferred = undefined
     const mixedSeeds = shuffled(this.#runtime, seeds)
     const others = fleet.gateway === undefined ? [...nodes, ...mixedSeeds] : [...mixedSeeds, ...nodes]
-    return [...new Set([...first, ...others])]
+    return [...new Set([...first, ...others])].filter((url) => !isSeedsOnly || seeds.includes(url))
+  }
+
+  /** The pause after a failed fetch. It is short after a silent one, so that a request is waiting when a node resumes. */
+  get #probePauseMs(): number {
+    return Math.max(probePauseMs, probeMs / (1 + checkJitter) - this.lastFetchMs)
   }
 
   async #keepInterval(): Promise<void> {
-    const intervalMs = this.#options.fleet.availability.isAway ? probeMs : refreshIntervalMs
+    const intervalMs = this.#options.fleet.availability.isAway
+      ? this.#probePauseMs * (1 - checkJitter)
+      : refreshIntervalMs
     const waitMs = this.#lastEndMs + intervalMs + this.#runtime.random() * refreshJitterMs - this.#runtime.now()
     if (waitMs <= 0) return
     await new Promise<void>((resolve) => {
@@ -275,7 +323,7 @@ export class TopologyRefresher {
     if (this.#isStopped) return
     const spread = 1 + checkJitter * (2 * this.#runtime.random() - 1)
     const { checkIntervalMs } = this.#options
-    const intervalMs = this.#lastError === undefined ? checkIntervalMs : Math.min(probeMs, checkIntervalMs)
+    const intervalMs = this.#lastError === undefined ? checkIntervalMs : Math.min(this.#probePauseMs, checkIntervalMs)
     this.#checkTimer = this.#runtime.setTimeout(() => this.refresh(), intervalMs * spread).unref()
   }
 
@@ -283,9 +331,29 @@ export class TopologyRefresher {
   async #searchFormerFleet(): Promise<void> {
     if (this.#runtime.now() < this.#nextSearchMs) return
     this.#nextSearchMs = Number.POSITIVE_INFINITY
-    this.#formerFleet = await this.#search.former()
+    const former = await this.#search.former()
     this.#nextSearchMs = this.#runtime.now() + this.#options.checkIntervalMs / 2
-    if (this.#formerFleet === undefined) return
+    if (former !== undefined) await this.#moveTo(former)
+  }
+
+  /** Checks where the next seed leads, at most once per periodic check. */
+  async #checkSeed(): Promise<void> {
+    const { fleet, seeds, checkIntervalMs, onForeignSeed } = this.#options
+    const { identity } = fleet
+    if (identity?.id === undefined || this.#runtime.now() < this.#nextSeedCheckMs) return
+    this.#nextSeedCheckMs = Number.POSITIVE_INFINITY
+    const url = seeds[this.#seedChecks++ % seeds.length] as string
+    const answer = await this.#request(url, identity.id)
+    const isForeign = answer.type === 'reply' && isOtherFleet(answer.error)
+    const found = isForeign && fleet.gateway !== undefined ? await this.#search.successor([], [url]) : undefined
+    this.#nextSeedCheckMs = this.#runtime.now() + checkIntervalMs / 2
+    if (!isForeign || this.#isStopped || fleet.identity?.id !== identity.id) return
+    if (found === undefined || isSameFleet(identity, found.topology)) onForeignSeed(url)
+    else await this.#moveTo(found)
+  }
+
+  async #moveTo(candidate: Candidate): Promise<void> {
+    this.#nextFleet = candidate
     await this.#flight
     await this.refresh()
   }

@@ -31,6 +31,7 @@ import {
 } from '../protocol/index.ts'
 import { untilAborted } from '../time/aborts.ts'
 import type { Runtime, Timer } from '../time/timers.ts'
+import type { ReadOutcome } from '../tracing/channels.ts'
 import { settingsAfterWait } from '../validation/delayed-calls.ts'
 import type { Validator, Verdict } from '../validation/validator.ts'
 import { loadBatch } from './batch-loader.ts'
@@ -251,8 +252,9 @@ class Caller {
     const { engine, near } = context
     const decoder = cachedValueDecoder(context)
     settings.call.signal?.throwIfAborted()
-    const remote = keys.filter((requested) => {
-      const nearEntry = near?.find(requested.command.key)
+    const nearEntries = near?.findAll(keys.map(({ command }) => command.key))
+    const remote = keys.filter((requested, at) => {
+      const nearEntry = nearEntries?.[at]
       if (nearEntry !== undefined) requested.found = decoder.read(nearEntry, requested.command)
       return nearEntry === undefined
     })
@@ -447,7 +449,12 @@ function cachedValueDecoder(context: CacheContext): ResultDecoder<GetCommand, Fo
       return { version, freshMs, value: undefined }
     }
   }
-  return { read, whenUnreachable: 'unreachable' }
+  return context.engine.reads.counting<GetCommand, Found>({ read, whenUnreachable: 'unreachable' }, outcomeOf)
+}
+
+function outcomeOf(found: Found): ReadOutcome {
+  if (isWithin(found, 0)) return 'hit'
+  return isWithin(found, Number.POSITIVE_INFINITY) ? 'stale' : 'miss'
 }
 
 const noTags: readonly string[] = []

@@ -20,7 +20,7 @@ import {
   type Watching,
 } from '../protocol/index.ts'
 import type { Runtime } from '../time/timers.ts'
-import { nearCacheChannel } from '../tracing/channels.ts'
+import { isTraced, nearCacheChannel, traceNearHits } from '../tracing/channels.ts'
 import type { InvalidationStream } from '../transport/invalidation-stream.ts'
 import type { NearCaches } from './near-caches.ts'
 
@@ -75,6 +75,23 @@ export class NearCache {
 
   /** Returns the cached entry for a key, if it can be served without revalidation. */
   find(key: string): NearEntry | undefined {
+    const kept = this.#find(key)
+    if (kept !== undefined && isTraced()) traceNearHits(this.#name, [key])
+    return kept
+  }
+
+  /** Works like `find` for all keys of a call. */
+  findAll(keys: readonly string[]): (NearEntry | undefined)[] {
+    const found = keys.map((key) => this.#find(key))
+    if (isTraced())
+      traceNearHits(
+        this.#name,
+        keys.filter((_, at) => found[at] !== undefined),
+      )
+    return found
+  }
+
+  #find(key: string): NearEntry | undefined {
     const kept = this.#entries.get(key)
     if (kept === undefined || !this.#isValid(kept, this.#dependencies.runtime.now())) return undefined
     this.hits++

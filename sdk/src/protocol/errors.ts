@@ -193,6 +193,11 @@ export const errorTable = {
     'The client has moved to another fleet',
     'This is expected after all nodes have restarted. Otherwise, check where the addresses in `nodes` lead.',
   ),
+  RINGHOLD_INVALIDATION_LOST: entry(
+    undefined,
+    'An invalidation that failed open was given up',
+    'Its entries can stay until they expire. Invalidate the tag again, or clear the cache.',
+  ),
   RINGHOLD_TIMEOUT: entry(undefined, 'The call timed out', 'Retry, or raise `timeoutMs`.', true, 'unknown'),
   RINGHOLD_CONNECTION_LOST: entry(
     undefined,

@@ -12,6 +12,9 @@ export interface AdapterAccess {
 /** A registered symbol, because an application can load the client as an ES module and an adapter as CommonJS. */
 const key = Symbol.for('ringhold.adapterAccess')
 
+/** Marks the options of a message that no caller waits for. It stays queued during an outage, until its timeout. */
+export const inBackground: unique symbol = Symbol.for('ringhold.inBackground')
+
 export function grantAdapterAccess(client: object, value: AdapterAccess): void {
   Object.defineProperty(client, key, { value })
 }

@@ -6,7 +6,7 @@ import type { Settings } from '../options.ts'
 import { channelProtocol, headerNames, RingholdError } from '../protocol/index.ts'
 import type { Runtime } from '../time/timers.ts'
 import { connectionFailure } from '../transport/attempt.ts'
-import { type Credentials, unauthorized } from '../transport/credentials.ts'
+import { type Authenticator, unauthorized } from '../transport/credentials.ts'
 import { type Opened, type Upgraded, upgradeWith } from '../transport/upgrade.ts'
 
 export interface DialOptions {
@@ -14,7 +14,7 @@ export interface DialOptions {
   readonly fleet: Fleet
   readonly refresher: TopologyRefresher
   readonly settings: Settings
-  readonly credentials: Credentials
+  readonly credentialsFor: (url: string) => Authenticator
   readonly signal: AbortSignal
   /** The address of the previous connection, which is tried last. */
   readonly previous: string | undefined
@@ -53,8 +53,12 @@ export async function dial(options: DialOptions): Promise<RingholdError | undefi
  * Opens a connection to a node of the client's fleet. A node of version 0.4.0 ignores the fleet's ID and does not say
  * its name on this connection, so its topology is checked first.
  */
-async function open(url: string, { fleet, refresher, settings, credentials, signal }: DialOptions): Promise<Upgraded> {
+async function open(
+  url: string,
+  { fleet, refresher, settings, credentialsFor, signal }: DialOptions,
+): Promise<Upgraded> {
   const { connectTimeoutMs, tls } = settings
+  const credentials = credentialsFor(url)
   const request = { protocol: channelProtocol, connectTimeoutMs, signal, tls, reusesChunks: true }
   const upgraded = await upgradeWith(credentials, url, request)
   if (upgraded.type !== 'upgraded') return upgraded

@@ -97,8 +97,10 @@ export class Publisher {
     }
   }
 
-  failWaiting(error: RingholdError): void {
+  /** Fails the messages that are not in flight, or only those of them that fail open. */
+  failWaiting(error: RingholdError, which: 'all' | 'fail-open' = 'all'): void {
     for (const publish of this.#unsentBefore(undefined)) {
+      if (which === 'fail-open' && !publish.failsOpen) continue
       this.remove(publish)
       publish.fail(error)
     }
@@ -222,6 +224,10 @@ class Publish implements Publishing, Request, Timed {
     this.#settings = settings
     this.#resolve = resolve
     this.#reject = reject
+  }
+
+  get failsOpen(): boolean {
+    return this.#settings.failOpen
   }
 
   begin(): void {

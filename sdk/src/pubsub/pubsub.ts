@@ -5,6 +5,7 @@
 import { type CallSettings, givenSettings, noOptions, timeoutMsMax } from '../call-options.ts'
 import type { Events } from '../events.ts'
 import type { Fleet } from '../fleet/fleet.ts'
+import type { Outage } from '../fleet/outage.ts'
 import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
 import type { Settings } from '../options.ts'
 import { badOption } from '../protocol/bad-option.ts'
@@ -12,10 +13,10 @@ import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import { type Runtime, type Timer, Waiters } from '../time/timers.ts'
-import { tracedPublish } from '../tracing/channels.ts'
-import type { Credentials } from '../transport/credentials.ts'
+import { type PublishTrace, tracedPublish, traceFailedOpen } from '../tracing/channels.ts'
+import type { Authenticator } from '../transport/credentials.ts'
 import { backoffMs } from '../transport/stream-transport.ts'
-import type { AdapterAccess } from './adapter-access.ts'
+import { type AdapterAccess, inBackground } from './adapter-access.ts'
 import {
   checkChannel,
   checkPublishOptions,
@@ -52,7 +53,8 @@ export interface PubSubParts {
   readonly settings: Settings
   readonly fleet: Fleet
   readonly refresher: TopologyRefresher
-  readonly credentials: Credentials
+  readonly outage: Outage
+  readonly credentialsFor: (url: string) => Authenticator
   readonly deadlines: Deadlines
   readonly events: Events
   readonly clientId: number
@@ -60,6 +62,10 @@ export interface PubSubParts {
   begin(): void
   /** Returns if `failOpen` suppresses the error, and otherwise throws it. */
   failOpen(error: unknown, settings: CallSettings): void
+}
+
+interface PublishSettings extends CallSettings {
+  readonly trace?: PublishTrace
 }
 
 /** A connection that has lasted this long is replaced without a backoff. */
@@ -74,6 +80,8 @@ export class PubSub implements AdapterAccess {
   readonly #backoff: Waiters
   /** All open connections, including those that the client is moving away from. */
   readonly #links = new Set<Link>()
+  /** Ends the wait of each `subscribe` in flight that fails open. */
+  readonly #starting = new Set<() => void>()
   #link: Link | undefined
   #previousUrl: string | undefined
   #openedMs = 0
@@ -90,7 +98,7 @@ export class PubSub implements AdapterAccess {
   #keepAlive: Timer | undefined
 
   constructor(parts: PubSubParts) {
-    const { runtime, settings, deadlines, failOpen } = parts
+    const { runtime, settings, deadlines } = parts
     this.#backoff = new Waiters(runtime)
     this.#parts = parts
     this.#defaults = { timeoutMs: settings.timeoutMs, failOpen: settings.failOpen, signal: undefined }
@@ -99,6 +107,7 @@ export class PubSub implements AdapterAccess {
       if (this.#link === undefined) this.#connect()
       return this.#link
     }
+    const failOpen = this.#failPublishOpen.bind(this)
     const timeout = this.#timeout.bind(this)
     this.publisher = new Publisher({ runtime, deadlines, failOpen, link, timeout }, settings)
   }
@@ -110,7 +119,11 @@ export class PubSub implements AdapterAccess {
       const settings = options === noOptions ? this.#defaults : givenSettings(options, this.#defaults)
       const encoded = encodeMessage(value, options.codec ?? this.#parts.settings.codec, options.contentType)
       this.#parts.begin()
-      return tracedPublish(channel, () => this.publisher.publish(channel, encoded, settings))
+      return tracedPublish(channel, (trace) => {
+        const own = trace === undefined ? settings : { ...settings, trace }
+        const error = inBackground in options ? undefined : this.#outageFor(settings)
+        return error === undefined ? this.publisher.publish(channel, encoded, own) : this.#refuse(error, own)
+      })
     } catch (error) {
       return Promise.reject(error)
     }
@@ -185,6 +198,12 @@ export class PubSub implements AdapterAccess {
     for (const link of [...this.#links]) link.close(cause)
   }
 
+  /** Ends the waiting calls that fail open, once the client knows of an outage. */
+  endCallsInOutage(error: RingholdError): void {
+    this.publisher.failWaiting(error, 'fail-open')
+    for (const end of this.#starting) end()
+  }
+
   stats(): PubSubStats {
     const [{ published }, { received }] = [this.publisher, this.#topics]
     return { url: this.#link?.url, subscriptions: this.#subscriptions, published, received, gaps: this.#gaps }
@@ -202,22 +221,44 @@ export class PubSub implements AdapterAccess {
     for (const link of this.#links) link.fail(closed)
   }
 
+  /** Returns the error that ends a call at once. Without `failOpen`, a call waits for a fleet that is yet to start. */
+  #outageFor({ failOpen }: CallSettings): RingholdError | undefined {
+    const { fleet, outage } = this.#parts
+    return failOpen || fleet.routes !== undefined ? outage.error : undefined
+  }
+
+  async #refuse(error: RingholdError, settings: PublishSettings): Promise<number> {
+    settings.signal?.throwIfAborted()
+    await this.#parts.outage.yieldIfDue()
+    this.#failPublishOpen(error, settings)
+    return 0
+  }
+
+  #failPublishOpen(error: unknown, settings: PublishSettings): void {
+    this.#parts.failOpen(error, settings)
+    if (settings.trace !== undefined) traceFailedOpen(settings.trace, error as RingholdError)
+  }
+
   /** Waits until a node has confirmed a subscription. Throws, and ends the subscription, if it does not. */
   async #untilStarted(subscriber: Subscriber, settings: CallSettings): Promise<void> {
     const { deadlines } = this.#parts
     await new Promise<void>((resolve) => {
-      const alarm = new Alarm(resolve)
-      deadlines.add(alarm, settings.timeoutMs, this.#parts.runtime.now())
-      void subscriber.started.then(() => {
+      if (this.#outageFor(settings) !== undefined) return resolve(this.#parts.outage.yieldIfDue())
+      const end = () => {
         deadlines.remove(alarm)
+        this.#starting.delete(end)
         resolve()
-      })
+      }
+      const alarm = new Alarm(end)
+      deadlines.add(alarm, settings.timeoutMs, this.#parts.runtime.now())
+      if (settings.failOpen) this.#starting.add(end)
+      void subscriber.started.then(end)
     })
     if (!subscriber.isPending) return
     try {
       settings.signal?.throwIfAborted()
       if (subscriber.isEnded) throw subscriber.error ?? new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
-      this.#parts.failOpen(this.#timeout(settings.timeoutMs, 'no'), settings)
+      this.#parts.failOpen(this.#outageFor(settings) ?? this.#timeout(settings.timeoutMs, 'no'), settings)
       subscriber.failOpen()
     } catch (error) {
       subscriber.close()
@@ -230,7 +271,8 @@ export class PubSub implements AdapterAccess {
     const reason = this.#lastError ?? refusal
     if (executed === 'no' && reason !== undefined) return reason
     const detail = `no node responded within ${timeoutMs} ms`
-    return new RingholdError('RINGHOLD_TIMEOUT', { detail, executed, ...(this.#link && { node: this.#link.url }) })
+    const facts = { detail, executed, ...(this.#link && { node: this.#link.url }) }
+    return this.#parts.outage.explain(new RingholdError('RINGHOLD_TIMEOUT', facts))
   }
 
   #connect(): void {
@@ -266,6 +308,8 @@ export class PubSub implements AdapterAccess {
     this.#openedMs = this.#parts.runtime.now()
     this.#wasMember = this.#parts.fleet.gateway === undefined && this.#isMember(url)
     this.#lastError = undefined
+    // A subscriber may read or publish as soon as it learns of its gap.
+    if (this.#parts.outage.isKnown) this.#parts.fleet.availability.served()
     this.#topics.open(link)
     link.receive(opened.head)
     this.publisher.resume()

@@ -6,12 +6,12 @@
  *       ringhold:retry         a command is retried                                          RetryTrace
  *       ringhold:ring          the ring changed                                              as in the `ring` event
  *       ringhold:near-cache    a near cache served a value                                   KeyTrace
- *       ringhold:publish       a tracing channel, for each call of `publish`                 { channel }
+ *       ringhold:publish       a tracing channel, for each call of `publish`                 PublishTrace
  *       ringhold:message       a tracing channel, for each call of a subscription's handler  { channel }
  *       ringhold:gap           a subscription reports a gap                                  { channel } or { pattern }
  */
 import { channel, tracingChannel } from 'node:diagnostics_channel'
-import { type Command, type OperationType, typedOf } from '../protocol/index.ts'
+import { type Command, type ErrorCode, type OperationType, type RingholdError, typedOf } from '../protocol/index.ts'
 import { parseTraceparent } from '../protocol/traceparent.ts'
 
 /** The cache and key that a diagnostics message refers to. */
@@ -20,11 +20,37 @@ export interface KeyTrace {
   readonly key: string
 }
 
+/** What a read has found. 'stale' is a value of `getOrSet` that is past its `ttlMs`. */
+export type ReadOutcome = 'near-hit' | 'hit' | 'stale' | 'miss'
+
+/** How a call has ended, if it has read values or has failed open. */
+export type TraceOutcome = ReadOutcome | 'failed-open'
+
+/** The outcomes from best to worst. */
+const outcomes: readonly (TraceOutcome | undefined)[] = [undefined, 'near-hit', 'hit', 'stale', 'miss', 'failed-open']
+
+/** The fields that a traced call has once it has ended. */
+interface TraceEnd {
+  /** For a call with several keys, it is the worst of their outcomes. A successful write has none. */
+  outcome?: TraceOutcome
+  /** The code of a failure that is not in `error`, because the call failed open or only some of its keys failed. */
+  code?: ErrorCode
+  /** The error with which the call has rejected. */
+  readonly error?: unknown
+}
+
+/** The message that describes a call on the `ringhold:publish` channel. */
+export interface PublishTrace extends TraceEnd {
+  readonly channel: string
+  /** The number of receivers. */
+  readonly result?: number
+}
+
 /**
  * The message that describes a call on the `ringhold:command` channel. The tracing channel adds `error` if the call
  * fails.
  */
-export interface CommandTrace {
+export interface CommandTrace extends TraceEnd {
   readonly command: Command['type'] | OperationType | 'keys' | 'count' | 'clear' | 'invalidateTag'
   readonly cache: string
   /** The call's key, or all keys of a multi-key call. It is empty for a call on a whole cache. */
@@ -38,6 +64,9 @@ export interface CommandTrace {
    * it. An invalid value is ignored, and a future version is sent as version 00.
    */
   traceparent?: string
+  /** How many of a read's keys had a value, including a stale one, and how many had none. */
+  hits?: number
+  misses?: number
 }
 
 /** The message that describes a retried command, with the error code that caused the retry. */
@@ -60,6 +89,37 @@ export function traceparentOf(command: object): string | undefined {
   return isInjected ? traceparents.get(command) : undefined
 }
 
+/** The trace of each traced command in flight. It is created for the first one. */
+let traces: WeakMap<object, CommandTrace> | undefined
+
+/** Adds what a command has read to its trace, if it has one. */
+export function traceRead(command: object, outcome: ReadOutcome): void {
+  const trace = traces?.get(command)
+  if (trace === undefined) return
+  trace.hits = (trace.hits ?? 0) + Number(outcome !== 'miss')
+  trace.misses = (trace.misses ?? 0) + Number(outcome === 'miss')
+  if (outcomes.indexOf(outcome) > outcomes.indexOf(trace.outcome)) trace.outcome = outcome
+}
+
+/** Adds a failure with which a command's call does not reject to its trace, if it has one. */
+export function traceFailure(command: object, error: RingholdError, hasFailedOpen: boolean): void {
+  const trace = traces?.get(command)
+  if (trace === undefined) return
+  if (hasFailedOpen) traceFailedOpen(trace, error)
+  else trace.code = error.code
+}
+
+export function traceFailedOpen(trace: CommandTrace | PublishTrace, { code }: RingholdError): void {
+  trace.outcome = 'failed-open'
+  trace.code = code
+}
+
+/** Publishes the keys of a call that a near cache has served, as a read of their own. */
+export function traceNearHits(cache: string, keys: readonly string[]): void {
+  const trace: CommandTrace = { command: 'get', cache, keys, outcome: 'near-hit', hits: keys.length, misses: 0 }
+  if (keys.length > 0) void commands.tracePromise(async () => {}, trace)
+}
+
 const commands = tracingChannel('ringhold:command')
 const publishes = tracingChannel('ringhold:publish')
 const deliveries = tracingChannel('ringhold:message')
@@ -75,8 +135,10 @@ export function isTraced(): boolean {
 }
 
 /** Runs a call of `publish`, and publishes it if the `ringhold:publish` channel has subscribers. */
-export function tracedPublish(channel: string, run: () => Promise<number>): Promise<number> {
-  return hasSubscribers(publishes) ? (publishes.tracePromise(run, { channel }) as unknown as Promise<number>) : run()
+export function tracedPublish(channel: string, run: (trace?: PublishTrace) => Promise<number>): Promise<number> {
+  if (!hasSubscribers(publishes)) return run()
+  const trace = { channel }
+  return publishes.tracePromise(() => run(trace), trace) as unknown as Promise<number>
 }
 
 /** Returns a message handler, wrapped in a trace if the `ringhold:message` channel has subscribers. */
@@ -102,16 +164,16 @@ function hasSubscribers({ start, end, asyncStart, asyncEnd, error }: typeof comm
 export function traced<R>(list: readonly Command[], run: () => Promise<R>): Promise<R> {
   const [first] = list
   if (first === undefined) return run()
-  return published(
-    { command: commandNameOf(first), cache: first.cache, keys: list.map(({ key }) => key) },
-    (traceparent) => {
-      if (traceparent !== undefined) {
-        isInjected = true
-        for (const command of list) traceparents.set(command, traceparent)
-      }
-      return run()
-    },
-  )
+  const trace = { command: commandNameOf(first), cache: first.cache, keys: list.map(({ key }) => key) }
+  traces ??= new WeakMap()
+  for (const command of list) traces.set(command, trace)
+  return published(trace, (traceparent) => {
+    if (traceparent !== undefined) {
+      isInjected = true
+      for (const command of list) traceparents.set(command, traceparent)
+    }
+    return run()
+  })
 }
 
 /**

@@ -23,7 +23,7 @@ import {
 } from '../protocol/index.ts'
 import { type Runtime, soon } from '../time/timers.ts'
 import { commandNameOf, traceparentOf } from '../tracing/channels.ts'
-import type { Credentials } from './credentials.ts'
+import type { Authenticator } from './credentials.ts'
 import type { InvalidationListener } from './invalidation-stream.ts'
 import type { TlsOptions } from './upgrade.ts'
 
@@ -95,7 +95,7 @@ export interface TransportOptions {
   readonly connectTimeoutMs: number
   readonly limits: Limits
   /** Supplies the access token. Default: no token is sent. */
-  readonly credentials?: Credentials | undefined
+  readonly credentials?: Authenticator | undefined
   /** TLS settings for https URLs. */
   readonly tls?: TlsOptions | undefined
   /** The client id that is sent in the hello frame. */

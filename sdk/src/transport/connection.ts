@@ -29,10 +29,11 @@ import { offAbort, onAbort } from '../time/aborts.ts'
 import { type Runtime, soon, systemRuntime, Waiters } from '../time/timers.ts'
 import type { Attempt, AttemptFailure, TransportOptions } from './attempt.ts'
 import { connectionFailure } from './attempt.ts'
-import { Credentials, fleetHeadersOf, type NodeReply, replyErrorOf } from './credentials.ts'
+import { type Authenticator, Credentials, fleetHeadersOf, type NodeReply, replyErrorOf } from './credentials.ts'
 import { type Exchanged, type ExchangeRequest, HttpExchange } from './http.ts'
 import { BuiltinPool, type HttpPool, type PoolOptions, UndiciPool } from './http-pools.ts'
 import { type PostHost, PostTransport } from './post-transport.ts'
+import type { Stream } from './stream.ts'
 import { type StreamHost, StreamTransport } from './stream-transport.ts'
 import { upgrade } from './upgrade.ts'
 
@@ -78,6 +79,8 @@ export interface Connection {
   noteTimeout(timeoutMs: number): boolean
   /** Whether this process is too busy to read the node's replies in time. */
   readonly isLagging?: boolean
+  /** The oldest open stream, if there is one. */
+  readonly stream?: Pick<Stream, 'quietMs' | 'ping'> | undefined
   /** Requests the topology. With `fleetId`, a node of any other fleet refuses. */
   topology(etag: string | undefined, signal: AbortSignal, fleetId?: string): Promise<TopologyAnswer>
   /** Sends a plain HTTP request and buffers the response. */
@@ -127,14 +130,14 @@ const backendMs = 60_000
 
 /** The clock and the sockets of a connection. The simulator supplies its own. */
 export interface ConnectionHost extends StreamHost, PostHost {
-  /** Creates the pool for the topology and the handshake. */
-  readonly controlPool: (options: PoolOptions) => HttpPool
+  /** Creates a pool for requests that are safe to repeat: the topology, the handshake and calls on whole caches. */
+  readonly controlPool: (options: PoolOptions, connections?: number) => HttpPool
 }
 
 const systemHost: ConnectionHost = {
   runtime: systemRuntime,
   upgrade,
-  controlPool: (options) => new BuiltinPool(options),
+  controlPool: (options, connections) => new BuiltinPool(options, { connections, isRepeatable: true }),
   callPool: (options, connections) => new UndiciPool(options, connections),
 }
 
@@ -162,7 +165,7 @@ class NodeConnection implements Connection {
   readonly #backends = new Map<string, { readonly knows: number; readonly seenMs: number }>()
   readonly #declinedMs: number
   readonly #connectTimeoutMs: number
-  readonly #credentials: Credentials
+  readonly #credentials: Authenticator
   readonly #admit: ConnectionOptions['admit']
   #usesStreams: boolean
   /** The largest value that the node accepts. The default limit is assumed until the handshake. */
@@ -196,11 +199,15 @@ class NodeConnection implements Connection {
           this.#onHello(hello, hello.knows)
         },
         onResponse: () => this.#responded(),
+        onStreamsChanged: () => {
+          this.#credentials.noteResult?.(false)
+          options.onStreamsChanged?.()
+        },
         onDeclined: (waiting, _error, isPassing) => this.#declined(waiting, isPassing),
       },
       host,
     )
-    this.#plainPool = host.callPool(options, plainConnectionsMax)
+    this.#plainPool = host.controlPool(options, plainConnectionsMax)
     this.#controlPool = host.controlPool(options)
   }
 
@@ -283,6 +290,10 @@ class NodeConnection implements Connection {
     return this.#streams.noteTimeout(timeoutMs)
   }
 
+  get stream(): Stream | undefined {
+    return this.#streams.first
+  }
+
   get isLagging(): boolean {
     return this.#streams.isLagging
   }
@@ -295,7 +306,7 @@ class NodeConnection implements Connection {
   }
 
   exchange(request: ExchangeRequest, signal: AbortSignal): Promise<Exchanged | Aborted> {
-    return this.#exchange(this.#plainPool, request, signal)
+    return this.#exchange(request.isAnonymous ? this.#controlPool : this.#plainPool, request, signal)
   }
 
   #exchange(pool: HttpPool, request: ExchangeRequest, signal: AbortSignal): Promise<Exchanged | Aborted> {

@@ -30,6 +30,15 @@ export function fleetHeadersOf(fleetId: string | undefined): TokenHeaders {
   return fleetId === undefined ? none : { [headerNames.fleetId]: fleetId }
 }
 
+/** The source of the headers for one address: the client's `Credentials`, or an `AddressCheck` in front of them. */
+export interface Authenticator extends Pick<Credentials, 'fresh' | 'renewed'> {
+  readonly fleetHeaders: TokenHeaders
+  /** `fleet` replaces `fleetHeaders`. A retryable error means that the address has not led to that fleet. */
+  use(send: (headers: TokenHeaders) => void, fail: (error: RingholdError) => void, fleet?: TokenHeaders): void
+  /** Reports whether a request has succeeded. A stream that ends counts as one that has not. */
+  noteResult?(isAnswered: boolean): void
+}
+
 export class Credentials {
   /** The header that names the client's fleet. It is sent with every request, beside the access token. */
   fleetHeaders: TokenHeaders = none

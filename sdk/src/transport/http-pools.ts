@@ -1,25 +1,27 @@
 /**
- * Pools of keep-alive HTTP connections to one node. Calls use undici, which is fast, but takes longer to load than the
- * rest of the SDK. The topology and the handshake, which every process needs, therefore use the client of Node.js.
+ * Pools of keep-alive HTTP connections to one node. POST requests with commands use undici, which is fast, but takes
+ * longer to load than the rest of the SDK. All other requests therefore use the client of Node.js.
  */
 import type { Agent, ClientRequest } from 'node:http'
 import type { Pool } from 'undici'
 import { type HttpReply, RingholdError } from '../protocol/index.ts'
-import { soon, systemRuntime, Waiters } from '../time/timers.ts'
+import { soon, systemRuntime, type Timer, Waiters } from '../time/timers.ts'
 import { builtinClientOf } from '../tuning/reused-buffer-socket.ts'
-import type { TlsOptions } from './upgrade.ts'
+import { ConnectTimeout, type TlsOptions } from './upgrade.ts'
 
 export interface Abortable {
   abort(reason: Error): void
 }
 
-/** Receives the progress of a request. It is a subset of undici's `DispatchHandler`. */
+/** Receives the progress of a request. It can serve as undici's `DispatchHandler`. */
 export interface ResponseHandler {
   /** Called when the request has a connection. */
   onRequestStart(controller: Abortable): void
   onResponseStart(controller: Abortable, status: number, headers: HttpReply['headers']): void
   onResponseData(controller: Abortable, chunk: Uint8Array): void
   onResponseEnd(): void
+  /** Called instead of `onResponseError` if a request that is safe to repeat has found its reused connection closed. */
+  onStaleConnection(): void
   onResponseError(controller: Abortable | undefined, cause: Error): void
 }
 
@@ -72,32 +74,40 @@ export function loadUndici(): Promise<typeof Pool | RingholdError> {
 /** Maximum wait for `destroy()`. undici may never resolve it if a connection breaks at the same moment. */
 const destroyMsMax = 500
 
+/** undici waits for the global `setImmediate` before it reuses a connection, so it hangs under a test's fake timers. */
+const realSetImmediate = globalThis.setImmediate
+
 export class UndiciPool implements HttpPool {
   readonly #options: PoolOptions
   readonly #connections: number
   readonly #prefix: string
+  readonly #underFakeTimers: BuiltinPool
   #pool: Promise<Pool | RingholdError> | undefined
   #isClosed = false
 
   constructor(options: PoolOptions, connections: number) {
     this.#options = options
     this.#connections = connections
+    this.#underFakeTimers = new BuiltinPool(options, { connections, isRepeatable: false })
     this.#prefix = new URL(options.url).pathname.replace(/\/$/, '')
   }
 
-  dispatch(request: PoolRequest, handler: ResponseHandler): undefined {
+  dispatch(request: PoolRequest, handler: ResponseHandler): Abortable | undefined {
+    if (globalThis.setImmediate !== realSetImmediate) return this.#underFakeTimers.dispatch(request, handler)
     this.#pool ??= this.#open()
     void this.#pool.then((pool) => {
       if (pool instanceof RingholdError) handler.onResponseError(undefined, pool)
       else pool.dispatch({ ...request, path: this.#prefix + request.path }, handler)
     })
+    return undefined
   }
 
   async close(): Promise<void> {
-    await (await this.#stop())?.close()
+    await Promise.all([this.#underFakeTimers.close(), (await this.#stop())?.close()])
   }
 
   async destroy(): Promise<void> {
+    void this.#underFakeTimers.destroy()
     const pool = await this.#stop()
     if (pool === undefined) return
     await new Promise<void>((resolve) => {
@@ -133,20 +143,31 @@ export class UndiciPool implements HttpPool {
 /** How long a connection is idle before TCP keep-alive probes begin. */
 const keepAliveMsecs = 60_000
 
-/** A pool for requests that are safe to repeat. It has no timeouts, so the caller must abort a request in time. */
+interface PoolUse {
+  /** The most concurrent connections. A pool with this limit also gives up connecting after `connectTimeoutMs`. */
+  readonly connections: number | undefined
+  /** Whether a request is sent again if its reused connection turns out to be closed. */
+  readonly isRepeatable: boolean
+}
+
+/** A pool on the client of Node.js. It has no timeout for responses, so the caller must abort a request in time. */
 export class BuiltinPool implements HttpPool {
   readonly #options: PoolOptions
+  readonly #use: PoolUse
   readonly #requests = new Set<ClientRequest>()
   readonly #ended = new Waiters(systemRuntime)
   #agent: Agent | undefined
   #isClosed = false
 
-  constructor(options: PoolOptions) {
+  constructor(options: PoolOptions, use: PoolUse) {
+    this.#use = use
     this.#options = options
   }
 
   dispatch({ method, path, headers, body }: PoolRequest, handler: ResponseHandler): Abortable {
-    const { url, tls } = this.#options
+    const { url, tls, connectTimeoutMs } = this.#options
+    // As a part of the URL, the path would lose a key or a tag that is "..".
+    const target = { method, headers, path: new URL(url).pathname.replace(/\/$/, '') + path }
     const client = builtinClientOf(url)
     const isTls = url.startsWith('https:')
     let current: ClientRequest | undefined
@@ -154,14 +175,23 @@ export class BuiltinPool implements HttpPool {
     const fail = (cause: Error) => handler.onResponseError(controller, cause)
     const send = (): void => {
       if (this.#isClosed) throw closed
-      this.#agent ??= new client.Agent({ keepAlive: true, keepAliveMsecs })
-      const request = client.request(url + path, { method, headers, agent: this.#agent, ...(isTls && tls) })
+      this.#agent ??= new client.Agent({ keepAlive: true, keepAliveMsecs, maxSockets: this.#use.connections })
+      const request = client.request(url, { ...target, agent: this.#agent, ...(isTls && tls) })
       current = request
       this.#requests.add(request)
-      let mayBeStale = true
+      let mayBeStale = this.#use.isRepeatable
+      let connectTimer: Timer | undefined
       request.on('socket', (socket) => {
-        if (request.reusedSocket) handler.onRequestStart(controller)
-        else socket.once(isTls ? 'secureConnect' : 'connect', () => handler.onRequestStart(controller))
+        if (!socket.connecting) return handler.onRequestStart(controller)
+        // After a stall of this process, the connection gets one more event-loop iteration to report its success.
+        const giveUp = () => connectTimer && request.destroy(new ConnectTimeout(connectTimeoutMs))
+        if (this.#use.connections !== undefined)
+          connectTimer = systemRuntime.setTimeout(() => systemRuntime.setImmediate(giveUp), connectTimeoutMs)
+        socket.once(isTls ? 'secureConnect' : 'connect', () => {
+          systemRuntime.clearTimeout(connectTimer)
+          connectTimer = undefined
+          handler.onRequestStart(controller)
+        })
       })
       request.on('response', (response) => {
         mayBeStale = false
@@ -172,23 +202,22 @@ export class BuiltinPool implements HttpPool {
       })
       request.on('error', (error: NodeJS.ErrnoException) => {
         // A node or a proxy may close an idle connection just as the request is sent.
-        if (mayBeStale && request.reusedSocket && (error.code === 'ECONNRESET' || error.code === 'EPIPE')) trySend()
+        if (mayBeStale && request.reusedSocket && (error.code === 'ECONNRESET' || error.code === 'EPIPE'))
+          handler.onStaleConnection()
         else fail(withTlsCode(error))
       })
       request.on('close', () => {
+        systemRuntime.clearTimeout(connectTimer)
         this.#requests.delete(request)
         this.#ended.notify()
       })
       request.end(body ?? undefined)
     }
-    const trySend = (): void => {
-      try {
-        send()
-      } catch (error) {
-        soon(() => fail(error as Error))
-      }
+    try {
+      send()
+    } catch (error) {
+      soon(() => fail(error as Error))
     }
-    trySend()
     return controller
   }
 

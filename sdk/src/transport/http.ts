@@ -1,7 +1,7 @@
 /** One HTTP request to a node, with its access token and its response, whichever pool of connections carries it. */
 import { errorOf, type HttpReply, isProxyFailure, RingholdError } from '../protocol/index.ts'
 import { type AttemptFailure, connectionFailure } from './attempt.ts'
-import { type Credentials, type NodeReply, renewalsMax, type TokenHeaders } from './credentials.ts'
+import { type Authenticator, type NodeReply, renewalsMax, type TokenHeaders } from './credentials.ts'
 import type { Abortable, HttpPool, ResponseHandler } from './http-pools.ts'
 
 export interface ExchangeRequest {
@@ -11,6 +11,8 @@ export interface ExchangeRequest {
   readonly body?: Uint8Array
   /** Replaces the header that names the client's fleet. */
   readonly fleetHeaders?: TokenHeaders
+  /** Whether to send the request without the access token. */
+  readonly isAnonymous?: boolean
   /**
    * Called when the response's headers arrive. If it returns a function, that function receives each chunk of the body,
    * which is then not buffered.
@@ -22,7 +24,7 @@ export interface ExchangeRequest {
 export interface HttpTarget {
   readonly url: string
   readonly pool: HttpPool
-  readonly credentials: Credentials
+  readonly credentials: Authenticator
   /** Maximum size of a buffered response body, in bytes. */
   readonly bytesMax: number
 }
@@ -56,10 +58,7 @@ export class HttpExchange implements ResponseHandler {
     this.#target = target
     this.#onEnd = onEnd
     this.#request = request
-    target.credentials.use(
-      (token) => this.#send(token),
-      (error) => this.#end({ type: 'reply', error, ring: undefined }),
-    )
+    this.#begin()
   }
 
   /** Whether the headers of a response have arrived. */
@@ -107,7 +106,7 @@ export class HttpExchange implements ResponseHandler {
     const reply = { status: this.#status, headers: this.#headers, body }
     const isAnonymous = this.#token.authorization === undefined
     const answered = this.#resultOf(this.#status === 401 ? { ...reply, isAnonymous } : reply)
-    if (this.#status !== 401 || this.#hasEnded || this.#renewals++ === renewalsMax) {
+    if (this.#status !== 401 || this.#hasEnded || this.#request.isAnonymous || this.#renewals++ === renewalsMax) {
       this.#end(answered)
       return
     }
@@ -125,6 +124,19 @@ export class HttpExchange implements ResponseHandler {
   onResponseError(_controller: Abortable | undefined, cause: Error): void {
     if (cause instanceof RingholdError) this.#end({ type: 'reply', error: cause, ring: undefined })
     else this.#end(connectionFailure(this.#target.url, { isSent: this.#isSent, cause }))
+  }
+
+  onStaleConnection(): void {
+    this.#target.credentials.noteResult?.(false)
+    if (!this.#hasEnded) this.#begin()
+  }
+
+  #begin(): void {
+    const { isAnonymous, fleetHeaders } = this.#request
+    const fail = (error: RingholdError) =>
+      this.#end({ type: error.retryable ? 'refused' : 'reply', error, ring: undefined })
+    if (isAnonymous) this.#send({})
+    else this.#target.credentials.use((token) => this.#send(token), fail, fleetHeaders)
   }
 
   /** Returns a response as the result, unless a proxy has sent it because it got no response from the node. */
@@ -146,6 +158,7 @@ export class HttpExchange implements ResponseHandler {
   #end(exchanged: Exchanged): void {
     if (this.#hasEnded) return
     this.#hasEnded = true
+    this.#target.credentials.noteResult?.(exchanged.type === 'answered' && exchanged.reply.status < 400)
     this.#onEnd(exchanged)
   }
 }

@@ -11,7 +11,7 @@ import {
   type Receive,
   ReusedBufferSocket,
 } from '../tuning/reused-buffer-socket.ts'
-import type { Credentials, TokenHeaders } from './credentials.ts'
+import type { Authenticator, TokenHeaders } from './credentials.ts'
 
 /** An upgraded connection. `head` contains any bytes that arrived right after the upgrade response. */
 export interface Opened {
@@ -67,7 +67,7 @@ export type TlsOptions = Pick<
 >
 
 /** The error for a connection that was not established and upgraded within the connect timeout. */
-class ConnectTimeout extends Error {
+export class ConnectTimeout extends Error {
   readonly code = 'ETIMEDOUT'
 
   constructor(timeoutMs: number) {
@@ -86,7 +86,7 @@ export function isPassing({ error, status }: Extract<Upgraded, { type: 'declined
  * to another fleet, because no other kind of request would succeed there.
  */
 export async function upgradeWith(
-  credentials: Credentials | undefined,
+  credentials: Authenticator | undefined,
   url: string,
   options: UpgradeOptions,
   open: Upgrade = upgrade,
@@ -98,7 +98,7 @@ export async function upgradeWith(
 }
 
 async function authenticatedUpgrade(
-  credentials: Credentials | undefined,
+  credentials: Authenticator | undefined,
   open: (headers: TokenHeaders) => Promise<Upgraded>,
 ): Promise<Upgraded> {
   try {

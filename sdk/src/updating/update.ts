@@ -101,8 +101,11 @@ export async function update<T>(
       return round.isWriting ? 'unknown' : 'no'
     },
   }
-  const work = (signal: AbortSignal) =>
-    engine.updates.run(id, queue, () => runInQueue(context, round, { ...call, signal, failOpen: false }))
+  const work = (signal: AbortSignal) => {
+    const run = () => runInQueue(context, round, { ...call, signal, failOpen: false })
+    // In a known outage the first command fails at once, so it need not wait for an update that is stuck.
+    return engine.outage.error === undefined ? engine.updates.run(id, queue, run) : run()
+  }
   const startedMs = engine.runtime.now()
   try {
     const result = withTimeout(engine, work, limit)

@@ -11,7 +11,8 @@ import fc from 'fast-check'
 import { t as root, type Test, test } from 'tap'
 import { createTestFleet } from '#node/testing/test-fleet.js'
 import { cacheComponentsHandler, cacheHandler } from '#sdk/adapters/next.js'
-import { foreverMs, pendingTagsMax } from '#sdk/adapters/next-tags.js'
+import { foreverMs } from '#sdk/adapters/next-tags.js'
+import { lateInvalidationsMax } from '#sdk/call/late-invalidations.js'
 import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
 
@@ -390,12 +391,12 @@ test('an entry is a miss while the markers of its tags are unreachable', async (
   t.strictSame([await pages.get('/lamps'), await components.get('price')], [null, undefined])
 })
 
-test('beyond pendingTagsMax, the oldest waiting invalidation is dropped with a warning', async (t) => {
+test('beyond lateInvalidationsMax, the oldest waiting invalidation is dropped with a warning', async (t) => {
   const { cache, setReachable } = await behindProxy(t, 'many-pending')
   const components = cacheComponentsHandler(cache)
   setReachable(false)
   const warned = once(process, 'warning')
-  await components.updateTags(Array.from({ length: pendingTagsMax + 1 }, (_, at) => `${at}`))
+  await components.updateTags(Array.from({ length: lateInvalidationsMax + 1 }, (_, at) => `${at}`))
   t.match(await warned, [{ message: /dropped 1 tag invalidations/ }])
   t.equal(await components.getExpiration(['0']), 0)
   t.ok((await components.getExpiration(['1'])) > 0)

@@ -319,7 +319,7 @@ testEachTransport(
     t.ok(await settlesAtOnce(next), 'at once')
     await t.rejects(next, { code: 'RINGHOLD_NO_NODES' })
     await Promise.all(fleet.members.map((node, index) => node.listen(ports[index])))
-    await until(() => Object.values(cache.stats().nodes).some(({ breaker }) => breaker !== 'open'), 'a probe')
+    await until(() => changes.length === 2, 'a probe in the background')
     t.equal((await cache.set('a', 1)).stored, true)
     t.equal(cache.status, 'ready')
     t.strictSame(changes, ['ready → away', 'away → ready'])

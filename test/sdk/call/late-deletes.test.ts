@@ -10,6 +10,10 @@ test('each waiting call follows the failed deletes that came before it, and no l
   let sent = 0
   const deletes = new LateDeletes({
     runtime: systemRuntime,
+    isPaused: () => false,
+    invalidate: async () => {},
+    onInvalidation: () => {},
+    onLoss: () => {},
     isBlocked: () => false,
     hasCallBetween: (first, second) => waiting.some((number) => number > first.number && number < second.number),
     send: async () => void sent++,

@@ -35,7 +35,12 @@ function searchOf(seeds: readonly string[], names: readonly string[]) {
   })
   const answers = new Map<string, Topology>()
   fleet.adopt(topologyOf('a', names))
-  return { answers, search: new FleetSearch({ runtime: systemRuntime, fleet, seeds }, async (url) => answers.get(url)) }
+  return {
+    answers,
+    search: new FleetSearch({ runtime: systemRuntime, fleet, isSeedsOnly: false, seeds }, async (url) =>
+      answers.get(url),
+    ),
+  }
 }
 
 test('a fleet is recognized by any of its IDs, and without an ID by a member', async (t) => {

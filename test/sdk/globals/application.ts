@@ -253,7 +253,7 @@ await use(
     ...{ keys: [], entries: [], count: [], invalidateTag: ['t'], clear: [] },
     ...{ close: [], destroy: [], [Symbol.asyncDispose]: [] },
   },
-  ['Symbol(ringhold.asOneCall)'],
+  ['Symbol(ringhold.asOneCall)', 'Symbol(ringhold.invalidateLater)'],
 )
 
 await use('TestFleet', fleet, {

@@ -1,10 +1,11 @@
 /** A simulated process with a real client. Only its clock, its randomness, its sockets and HTTP are replaced. */
 import { EventEmitter } from 'node:events'
 import type { Duplex } from 'node:stream'
+import { tagHash } from '#node/store/tag-log.js'
 import { Cache } from '#sdk/cache.js'
 import { Engine } from '#sdk/engine.js'
 import { type RingholdOptions, settingsOf } from '#sdk/options.js'
-import { problemOf, type Topology } from '#sdk/protocol/index.js'
+import { encodeTag, problemOf, RingholdError, type Topology } from '#sdk/protocol/index.js'
 import { type ConnectionHost, openConnection } from '#sdk/transport/connection.js'
 import type { HttpPool, PoolRequest, ResponseHandler } from '#sdk/transport/http-pools.js'
 import type { Upgraded, UpgradeOptions } from '#sdk/transport/upgrade.js'
@@ -55,25 +56,35 @@ export class Application {
     return new TcpConnection({ world: this.#world, client: this.name, host, random: this.#random })
   }
 
-  /** Answers a topology request within one round trip, as on a connection that was kept alive. */
+  /** Answers a topology request or a tag invalidation in one round trip, as on a connection that was kept alive. */
   #request(url: string, { path, headers }: PoolRequest, handler: ResponseHandler): void {
-    if (path !== '/v1/topology') throw new Error(`the simulated nodes have no route ${path}`)
+    const [, cache, tags = ''] = /^\/v1\/caches\/([^/]+)\/tags\/([^/]+)\/invalidate$/.exec(path) ?? []
+    if (path !== '/v1/topology' && cache === undefined) throw new Error(`the simulated nodes have no route ${path}`)
     const tcp = this.#connect(url)
     const controller = { abort: () => {} }
     tcp.onClientReset = (code) => handler.onResponseError(controller, socketError(code))
     tcp.toNode((node) => {
       const port = this.#world.portOf(node)
       if (!port.isListening) return tcp.reset('ECONNREFUSED')
+      const respond = (status: number, body?: object) => {
+        tcp.toClient(() => {
+          const type = status >= 400 ? 'application/problem+json' : 'application/json'
+          handler.onResponseStart(controller, status, { 'content-type': type })
+          if (body !== undefined) handler.onResponseData(controller, Buffer.from(JSON.stringify(body)))
+          handler.onResponseEnd()
+        })
+        tcp.release()
+      }
+      const refuse = (error: RingholdError) => respond(error.status, problemOf(error, node.name))
       const refusal = port.refusal(headers)
-      if (refusal === undefined && !(this.ignoresTopology && this.#topology)) this.#topology = port.topology
-      const body = refusal ? problemOf(refusal, node.name) : { ...this.#topology, node: node.name }
-      tcp.toClient(() => {
-        const type = refusal ? 'application/problem+json' : 'application/json'
-        handler.onResponseStart(controller, refusal?.status ?? 200, { 'content-type': type })
-        handler.onResponseData(controller, Buffer.from(JSON.stringify(body)))
-        handler.onResponseEnd()
-      })
-      tcp.release()
+      if (refusal !== undefined) refuse(refusal)
+      else if (cache !== undefined) {
+        const what = { cache, tags: tags.split(',').map((tag) => tagHash(encodeTag(decodeURIComponent(tag)))) }
+        node.cut(what, (isDone) => (isDone ? respond(204) : refuse(new RingholdError('RINGHOLD_RING_UNSETTLED'))))
+      } else {
+        if (!(this.ignoresTopology && this.#topology)) this.#topology = port.topology
+        respond(200, { ...this.#topology, node: node.name })
+      }
     })
   }
 

@@ -6,7 +6,7 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { headerNames, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import { WatchedFiles } from '../config/watched-files.ts'
 import { AccessTokenError } from '../net/problems.ts'
@@ -124,7 +124,10 @@ export class Authorizer {
     } catch (error) {
       if (!(error instanceof RingholdError)) throw error
       if (openPaths.has((request.url as string).split('?', 1)[0] as string)) return undefined
-      this.audit.refused(error.code, { address: request.socket.remoteAddress })
+      // Before a client sends its access token to an advertised address, it checks that its fleet answers there.
+      const { url, headers } = request
+      const isProbe = url === '/v1/topology' && headerNames.fleetId in headers && headers.authorization === undefined
+      if (!isProbe) this.audit.refused(error.code, { address: request.socket.remoteAddress })
       return error
     }
   }

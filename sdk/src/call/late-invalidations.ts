@@ -1,0 +1,155 @@
+/**
+ * The tag invalidations that have failed open, which late-deletes.ts retries together with the failed deletes. The
+ * client cannot know which keys have a tag, so all commands on the tag's cache wait for the invalidation.
+ */
+import { RingholdError } from '../protocol/index.ts'
+import { keyIdOf } from './key-order.ts'
+
+/** The most tags that wait for a retry, besides the deletes. Beyond that, the oldest one is dropped. */
+export const lateInvalidationsMax = 10_000
+/** The most tags in one retry, so that a long queue makes progress within each timeout. */
+const tagsPerRetry = 256
+
+/** The key of the cache's method with which an adapter queues its own step of an invalidation. */
+export const invalidateLater: unique symbol = Symbol.for('ringhold.invalidateLater')
+
+/** A state change of a tag invalidation that has failed open. The states are those of `LateDelete`. */
+export interface LateInvalidation {
+  readonly cache: string
+  readonly tag: string
+  readonly state: 'waiting' | 'done' | 'lost'
+}
+
+/** An adapter's own step of an invalidation. Commands do not wait for it, because it consists of commands. */
+export interface AdapterStep {
+  /** Makes one attempt, and rejects with a retryable error if another is needed. */
+  send(tags: readonly string[]): Promise<void>
+  /** Called with the tags that the client has given up. */
+  lost(tags: readonly string[]): void
+}
+
+export interface LateInvalidationsOptions {
+  /** Makes one attempt to delete the entries that have these tags. */
+  readonly invalidate: (cache: string, tags: readonly string[]) => Promise<void>
+  readonly onInvalidation: (change: LateInvalidation) => void
+  readonly onLoss: (error: RingholdError) => void
+}
+
+/** A step of an invalidation. The name of a cache stands for deleting its tagged entries. */
+type Step = string | AdapterStep
+
+interface WaitingTag {
+  readonly cache: string
+  readonly tag: string
+  /** The steps that remain, each with the number of its latest failure. */
+  readonly steps: Map<Step, number>
+}
+
+export class LateInvalidations {
+  readonly #options: LateInvalidationsOptions
+  /** The waiting tags by their ID, oldest first. */
+  readonly #waiting = new Map<string, WaitingTag>()
+  /** The tags that wait for each step. No set is empty. */
+  readonly #byStep = new Map<Step, Set<WaitingTag>>()
+  readonly #sending = new Map<Step, Promise<boolean>>()
+  #failures = 0
+
+  constructor(options: LateInvalidationsOptions) {
+    this.#options = options
+  }
+
+  get size(): number {
+    return this.#waiting.size
+  }
+
+  /** Returns whether the commands on a cache must wait. */
+  blocks(cache: string): boolean {
+    return this.#byStep.has(cache)
+  }
+
+  add(cache: string, tags: readonly string[], step: Step = cache): void {
+    const number = ++this.#failures
+    for (const tag of tags) {
+      const id = keyIdOf({ cache, key: tag })
+      const waiting = this.#waiting.get(id) ?? { cache, tag, steps: new Map() }
+      const isNew = !this.#waiting.delete(id)
+      this.#waiting.set(id, waiting)
+      waiting.steps.set(step, number)
+      this.#byStep.set(step, (this.#byStep.get(step) ?? new Set()).add(waiting))
+      if (isNew) this.#options.onInvalidation({ cache, tag, state: 'waiting' })
+    }
+    const excess = firstOf(this.#waiting.values(), this.size - lateInvalidationsMax)
+    this.#lose(excess, `${lateInvalidationsMax} newer ones are waiting for the fleet`)
+  }
+
+  /** Retries a step for all its tags, or joins the retry in flight. Resolves with whether none is left. */
+  async send(step: Step): Promise<boolean> {
+    while (this.#byStep.has(step)) {
+      const sending = this.#sending.get(step) ?? this.#sendSome(step).finally(() => this.#sending.delete(step))
+      this.#sending.set(step, sending)
+      if (!(await sending)) return false
+    }
+    return true
+  }
+
+  /** Retries every step. One that fails does not hold up the others. */
+  async sendAll(): Promise<void> {
+    for (const step of [...this.#byStep.keys()]) await this.send(step)
+  }
+
+  giveUp(): void {
+    this.#lose([...this.#waiting.values()], 'the client was closed')
+  }
+
+  async #sendSome(step: Step): Promise<boolean> {
+    const sent = firstOf(this.#byStep.get(step) ?? [], tagsPerRetry)
+    const tags = sent.map(({ tag }) => tag)
+    const number = this.#failures
+    // A tag that has failed again since this attempt began needs another one.
+    const covered = () => sent.filter(({ steps }) => (steps.get(step) ?? Number.POSITIVE_INFINITY) <= number)
+    try {
+      await (typeof step === 'string' ? this.#options.invalidate(step, tags) : step.send(tags))
+      for (const waiting of covered()) this.#end(waiting, step, 'done')
+    } catch (error) {
+      if (error instanceof RingholdError && error.retryable) return false
+      this.#lose(covered(), `the retry was refused (${(error as RingholdError).code})`, step)
+    }
+    return true
+  }
+
+  /** Gives up all steps of some tags, or only one. */
+  #lose(lost: readonly WaitingTag[], reason: string, only?: Step): void {
+    const [first] = lost
+    if (first === undefined) return
+    const byAdapter = new Map<AdapterStep, string[]>()
+    for (const waiting of lost) {
+      for (const step of only === undefined ? [...waiting.steps.keys()] : [only]) {
+        this.#end(waiting, step, 'lost')
+        if (typeof step === 'string') continue
+        if (!byAdapter.has(step)) byAdapter.set(step, [])
+        byAdapter.get(step)?.push(waiting.tag)
+      }
+    }
+    for (const [step, tags] of byAdapter) step.lost(tags)
+    const others = lost.length > 1 ? ` and of ${lost.length - 1} more` : ''
+    const detail = `the invalidation of the tag ${JSON.stringify(first.tag.slice(0, 80))} in the cache ${first.cache}${others} was given up, because ${reason}`
+    this.#options.onLoss(new RingholdError('RINGHOLD_INVALIDATION_LOST', { detail }))
+  }
+
+  #end(waiting: WaitingTag, step: Step, state: 'done' | 'lost'): void {
+    const { cache, tag, steps } = waiting
+    const others = this.#byStep.get(step)
+    others?.delete(waiting)
+    if (others?.size === 0) this.#byStep.delete(step)
+    steps.delete(step)
+    if (steps.size > 0) return
+    this.#waiting.delete(keyIdOf({ cache, key: tag }))
+    this.#options.onInvalidation({ cache, tag, state })
+  }
+}
+
+function firstOf<T>(items: Iterable<T>, count: number): T[] {
+  const first: T[] = []
+  if (count > 0) for (const item of items) if (first.push(item) === count) break
+  return first
+}
