@@ -404,6 +404,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/commands/hinted-handoff#hintedReplyBytesMax',
     ],
   },
+  'node/replication/commands/in-doubt': {
+    'only updates run again while their first coordinator may be alive': [
+      'replication/commands/routing#crashChecksMax',
+    ],
+  },
   'node/replication/commands/drafts': {
     'a write that finds a full draft, or replaces its value, waits for the next round trip': [
       'replication/commands/draft#draftRecordBytesMax',

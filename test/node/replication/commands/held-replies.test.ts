@@ -158,6 +158,15 @@ test('a Redis or HTTP write that has changed nothing runs again after a pause, a
   t.strictSame(borrowed(), [])
 })
 
+test('the writes of a stream without idempotency keys keep their order through a pause', async (t) => {
+  const { a, commandOf, finish } = busyFleet()
+  const batch = [add('ada'), remove('ada')].map((call) => Object.assign(commandOf(call), { client: -1, sequence: 0 }))
+  const boxes = a.pipeline([commandOf(add('ada')), ...batch])
+  a.perform(a.engine.woke(a.moment))
+  finish(boxes)
+  t.equal(typedResultOf(has('ada'), a.execute(commandOf(has('ada')))), false)
+})
+
 test('a result that was not reported because of a pause is not kept for a retry', async (t) => {
   const { net, a, commandOf, finish, run } = busyFleet()
   const command = commandOf(add('ada'), { client: 8 })

@@ -81,6 +81,18 @@ for (const [ending, title] of Object.entries(endings)) {
   })
 }
 
+test('concurrent conditional HTTP writes of one key each get one reply after a crash', async (t) => {
+  const { net, b, key, plain, crash, finish } = start()
+  net.fate = () => 'lost'
+  const boxes = b.pipeline([1, 2, 3].map(() => plain({ ...setTo('x'), condition: { type: 'absent' } })))
+  net.run(5)
+  crash()
+  b.set(key, '5')
+  finish(boxes)
+  net.run(200)
+  t.match(boxes.map(resultOf), Array(3).fill({ type: 'condition-failed' }))
+})
+
 for (const how of ['lost', 'refused']) {
   test(`a retry does not count twice on a replica that has a later value, if its record was ${how}`, async (t) => {
     const { net, a, b, key, commandOf, attempts, crash, finish, send } = start()

@@ -20,7 +20,7 @@ import type { CommandCallback, CommandResult } from './command-result.ts'
 import type { Write } from './in-flight-write.ts'
 import type { KeyQueues } from './key-queues.ts'
 import { mapWithout } from './map-without.ts'
-import { bytesOf, newPendingCommand, type WaitingCommands } from './waiting.ts'
+import { bytesOf, isOrdered, newPendingCommand, type WaitingCommands } from './waiting.ts'
 
 /** The memory for held replies. A command whose reply does not fit waits, and runs again after the key's writes. */
 export const heldRepliesBytesMax = 4_194_304
@@ -57,9 +57,11 @@ export class HeldReplies {
 
   /**
    * Returns whether a command's reply can be held, given the size of its value. That of a write in doubt cannot,
-   * because routing.ts must see its result.
+   * because routing.ts must see its result. Nor can one of a stream without idempotency keys, because it would run
+   * again after that stream's later writes.
    */
   admits(command: NodeCommand, valueBytes: number): boolean {
+    if (command.sequence === 0 && isOrdered(command, 'plain')) return false
     return command.reserved === 0 && this.bytes + this.#bytesOf(command, valueBytes) <= heldRepliesBytesMax
   }
 
@@ -120,6 +122,7 @@ export class HeldReplies {
     }
     const { token, dueAt } = command
     const pending = newPendingCommand({ command, token, origin: 'plain', done, dueAt }, context, rpc.roundTrips)
+    pending.hasLeftOrder = true
     waiting.delay(pending)
   }
 }

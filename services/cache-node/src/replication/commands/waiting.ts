@@ -241,6 +241,7 @@ export function newPendingCommand(
     retryUntil: Math.min(dueAt, now + command.retryMs),
     isAdmitted: false,
     queue: undefined,
+    hasLeftOrder: false,
     rank: 0,
     rankedUnder: '',
     firstTriedAt: now,
@@ -292,6 +293,8 @@ export interface PendingCommand {
   readonly retryUntil: number
   /** The queue that orders this command among its client's other commands on the same key. */
   queue: ClientQueue | undefined
+  /** Whether the command has had its place in that order. If it runs again, it must not be queued as well. */
+  hasLeftOrder: boolean
   /** Whether the command counts against the limit on waiting commands. */
   isAdmitted: boolean
   /**
@@ -353,7 +356,7 @@ export class ClientOrder {
   /** Adds a command that cannot complete immediately to the queue for its client and key. */
   enter(pending: PendingCommand): void {
     const { command, origin, token } = pending
-    if (!isOrdered(command, origin)) return
+    if (pending.hasLeftOrder || !isOrdered(command, origin)) return
     pending.queue = this.#queueOf(command)
     if (pending.queue === undefined) {
       const { client, cache, key, isWrite } = command
@@ -372,6 +375,7 @@ export class ClientOrder {
   leave(pending: PendingCommand): PendingCommand[] {
     const { queue, token } = pending
     pending.queue = undefined
+    pending.hasLeftOrder = true
     if (queue === undefined) return []
     queue.inFlight = reduced(queue.inFlight, 1, "a client's running commands")
     if (queue.inFlight > 0) return []
