@@ -100,7 +100,7 @@ function httpWithoutUndici(build) {
     kind === 'import-statement' && entry === programs.node.entry ? { path, namespace: 'builtin' } : undefined,
   )
   build.onLoad({ filter: /./, namespace: 'builtin' }, () => ({
-    contents: `export const { createServer, METHODS, ServerResponse, STATUS_CODES } = process.getBuiltinModule('node:http')`,
+    contents: `export const { createServer, get, METHODS, ServerResponse, STATUS_CODES } = process.getBuiltinModule('node:http')`,
   }))
 }
 

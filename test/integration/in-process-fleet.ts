@@ -1,5 +1,6 @@
 import root, { type Test } from 'tap'
 import { type CacheNode, type NodeConfig, startNode } from '#node/index.js'
+import { newNode } from '#node/start-node.js'
 import { until } from '#support/until.js'
 import { endNode } from '../node/end-node.ts'
 
@@ -39,6 +40,21 @@ export async function addNode(
   const seeds = others.map(({ peerUrl }) => peerUrl)
   const node = await startNode({ name, port: 0, peerPort: 0, seeds, logLevel: 'silent', ...config })
   t.teardown(() => endNode(node))
+  return node
+}
+
+/** Starts a node that cannot join, and resolves when it knows why. */
+export async function addWaitingNode(
+  t: Test,
+  others: readonly CacheNode[],
+  name: string,
+  config: Partial<NodeConfig>,
+): Promise<CacheNode> {
+  const seeds = others.map(({ peerUrl }) => peerUrl)
+  const node = newNode({ name, port: 0, peerPort: 0, seeds, logLevel: 'silent', ...config })
+  t.teardown(() => endNode(node))
+  node.start().catch((error) => t.error(error))
+  await until(() => node.obstacle !== undefined, `${name} knows why it cannot join`)
   return node
 }
 

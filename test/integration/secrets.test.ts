@@ -2,7 +2,7 @@ import { test } from 'tap'
 import { send } from '../node/http/wire.ts'
 import { requester as gossipAsker } from '../node/peers/gossip-peer.ts'
 import { keyringOf } from '../node/peers/peer-listener.ts'
-import { addNode, agree } from './in-process-fleet.ts'
+import { addNode, addWaitingNode, agree } from './in-process-fleet.ts'
 
 const [secret, other] = ['the-secret-of-the-fleet', 'the-secret-of-another']
 
@@ -11,13 +11,23 @@ test('a node that fails authentication changes neither the member list nor the r
   const second = await addNode(t, [first], 'n2', { secrets: [secret] })
   await agree([first, second])
   const before = [first.ring.checksum, ...first.view.keys()]
-  const outsider = await addNode(t, [first, second], 'n3', { secrets: [other], weight: 100, joinTimeoutMs: 300 })
+  const outsider = await addWaitingNode(t, [first, second], 'n3', { secrets: [other], weight: 100 })
   t.strictSame([...outsider.view.keys()], ['n3'], 'the unauthenticated node stays alone')
   for (const secrets of [[], [other]]) {
     const { ask } = gossipAsker(t, { keyring: keyringOf(secrets) })
     t.equal(await ask(first.peerUrl), 'failed', 'its gossip is rejected')
   }
   t.strictSame([first.ring.checksum, ...first.view.keys()], before)
+})
+
+test('only a ready seed with another secret, or with none, keeps a node from starting alone', async (t) => {
+  for (const secrets of [[secret], []]) {
+    const ready = await addNode(t, [], 'n1', { secrets })
+    const rejected = await addWaitingNode(t, [ready], 'n2', { secrets: [other] })
+    t.match(await (await fetch(`${rejected.clientUrl}/readyz`)).json(), { status: 503, detail: /RINGHOLD_SECRET/ })
+    const alone = await addNode(t, [rejected], 'n3', { secrets, joinTimeoutMs: 100 })
+    t.equal(alone.self?.status, 'alive')
+  }
 })
 
 test('the peer port answers health checks without a secret, and has no data routes', async (t) => {

@@ -16,7 +16,7 @@ import { upgrade } from '#sdk/transport/upgrade.js'
 import { freePorts } from '#support/free-ports.js'
 import { patienceMs, until } from '#support/until.js'
 import { protocolOf } from '../node/peers/peer-listener.ts'
-import { addNode, agree, settle } from './in-process-fleet.ts'
+import { addNode, addWaitingNode, agree, settle } from './in-process-fleet.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'ringhold-tls-'))
 tap.teardown(() => rmSync(folder, { recursive: true, force: true }))
@@ -39,7 +39,10 @@ test('nodes connect over TLS, and reject a node with a certificate from another 
   t.match(first.peerUrl, /^https:/)
   const second = await addNode(t, [first], 'n2', tlsOf('n2'))
   await agree([first, second])
-  const outsider = await addNode(t, [first], 'n3', { ...tlsOf('n3', { authority: 'theirs' }), joinTimeoutMs: 300 })
+  const outsider = await addWaitingNode(t, [first], 'n3', tlsOf('n3', { authority: 'theirs' }))
+  t.match(outsider.obstacle, /the TLS handshake failed/)
+  const plain = await addWaitingNode(t, [], 'n4', { seeds: [first.peerUrl.replace('https', 'http')] })
+  t.match(plain.obstacle, /requires TLS/)
   t.strictSame([...outsider.view.keys()], ['n3'])
   t.strictSame([...first.view.keys()].sort(), ['n1', 'n2'])
 })

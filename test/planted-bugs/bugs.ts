@@ -53,6 +53,11 @@ const doubtTest = (title: string) => testOf('node/replication/commands/in-doubt.
 const retryTest = (title: string) => testOf('node/replication/commands/retry-costs.test', title)
 const heldTest = (title: string) => testOf('node/replication/commands/held-replies.test', title)
 
+/** Returns the test of membership on real networks, in which a stored plan must break this rule. */
+function conditionsPlan(rule: string): CatchingTest {
+  return { file: 'sim/conditions/conditions.test', sign: new RegExp(`not ok \\d+ - stored plan .*${rule}`) }
+}
+
 /** Returns the test of the stored plans with real clients, which must fail in this plan and with this violation. */
 function sdkPlan(name: string, violation: string): CatchingTest {
   return {
@@ -244,6 +249,34 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '#node/membership/own-record.js',
     find: 'this.update({ incarnation });',
     replace: 'void incarnation;',
+  },
+  {
+    name: 'nodes keep backing off from a seed that has left',
+    caughtBy: conditionsPlan('meets its fleet within a second'),
+    file: '#node/membership/membership.js',
+    find: 'this.#seeds.memberGone()',
+    replace: 'undefined',
+  },
+  {
+    name: 'the last node exits without looking for a successor',
+    caughtBy: testOf('integration/joining.test', 'the last node hands its entries'),
+    file: '#node/membership/membership.js',
+    find: 'this.#successorSearch.begin()',
+    replace: 'undefined',
+  },
+  {
+    name: 'a newcomer enters the ring without having exchanged a large message',
+    caughtBy: conditionsPlan('the newcomer stays off the ring'),
+    file: '#node/membership/link-check.js',
+    find: 'request(true);',
+    replace: "done('works');",
+  },
+  {
+    name: 'an older clone without peers takes the name of a member',
+    caughtBy: conditionsPlan('the established process keeps running'),
+    file: '#node/membership/name-conflict.js',
+    find: '|| byPeers ||',
+    replace: '||',
   },
   {
     name: 'a node never tries to reconnect to dead members',

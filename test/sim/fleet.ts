@@ -47,7 +47,11 @@ export interface RecordedEffect {
   readonly effect: MembershipEffect
 }
 
+/** What a connection to a broken address meets. 'self' is the connecting process, and a URL is that of another one. */
+export type Route = 'unresolved' | 'refused' | 'silent' | 'self' | `http://${string}`
+
 const tickIntervalMs = 100
+const packetBytes = 1_450
 
 export class SimFleet {
   readonly schedule = new Schedule()
@@ -59,6 +63,12 @@ export class SimFleet {
   loss: number
   /** The blocked network links, each as a `from>to` pair of URLs. */
   readonly cuts = new Set<string>()
+  /** The links, written like `cuts`, on which `from` cannot connect to `to`, although it can answer its requests. */
+  readonly firewalls = new Set<string>()
+  /** The links, written like `cuts`, that drop every message which needs a full-size packet. */
+  readonly narrowLinks = new Set<string>()
+  /** The URLs that do not lead to the process which advertises them. */
+  readonly routes = new Map<string, Route>()
   /**
    * The simulated DNS records. Each name maps to its hosts, to an empty list if it does not exist, or to undefined if
    * the lookup fails. An unlisted name resolves to itself.
@@ -95,6 +105,9 @@ export class SimFleet {
     options: {
       seeds?: readonly string[]
       url?: string
+      /** The advertised peer URL, if it is not the one at which the process listens. */
+      advertises?: string
+      secret?: string
       fleet?: string
       copies?: number
       defersEntry?: boolean
@@ -112,6 +125,8 @@ export class SimFleet {
     {
       seeds = [],
       url = urlOf(name),
+      advertises = url,
+      secret = '',
       fleet = 'sim',
       copies = 2,
       defersEntry = false,
@@ -121,7 +136,7 @@ export class SimFleet {
     const membership = new Membership({
       self: {
         name,
-        urls: { client: url.replace('http://', 'http://client.'), peer: url },
+        urls: { client: url.replace('http://', 'http://client.'), peer: advertises },
         zone: '',
         weight: 1,
         instance,
@@ -134,6 +149,7 @@ export class SimFleet {
       ...(this.#options.settings && { settings: this.#options.settings }),
     })
     const process = new SimProcess(this, { name, url, instance, membership })
+    process.secret = secret
     this.processes.push(process)
     this.byUrl.set(url, process)
     return process
@@ -219,7 +235,9 @@ export class SimFleet {
     return min + this.random() * (max - min)
   }
 
-  passes(from: SimProcess, to: SimProcess): boolean {
+  passes(from: SimProcess, to: SimProcess, message: object = {}): boolean {
+    const isNarrow = this.narrowLinks.size > 0 && this.narrowLinks.has(`${from.url}>${to.url}`)
+    if (isNarrow && JSON.stringify(message).length > packetBytes) return false
     return !this.cuts.has(`${from.url}>${to.url}`) && !(this.loss > 0 && this.random() < this.loss)
   }
 
@@ -241,6 +259,9 @@ export class SimProcess {
   readonly membership: Membership
   readonly clock: NodeClock
   condition: Condition = 'up'
+  secret = ''
+  /** Whether the process sends and reads only the fields that version 0.5.0 knows. */
+  hasOldMessages = false
   onRequest: ((message: PeerMessage) => void) | undefined
   /** The effects that the process emitted, with their times. Network effects and log lines are left out. */
   readonly recordedEffects: RecordedEffect[] = []
@@ -393,13 +414,22 @@ export class SimProcess {
     fleet.schedule.after(4 * deadlineMs, () => settle({ type: 'failed' }))
     const copy = this.#send(message)
     fleet.schedule.after(fleet.latency(), () => {
-      const target = fleet.listenerAt(to)
-      if (target && (target.condition === 'silent' || !fleet.passes(this, target))) return
+      const route = fleet.routes.get(to) ?? to
+      if (route === 'silent') return
+      if (route === 'unresolved') return settle({ type: 'failed', isUnresolved: true })
+      const target = route === 'self' ? this : fleet.listenerAt(route)
+      if (target && (target.condition === 'silent' || !fleet.passes(this, target, copy))) return
+      if (target && fleet.firewalls.has(`${this.url}>${target.url}`)) return
       if (!target || target.condition === 'down')
         return fleet.schedule.after(fleet.latency(), () => settle({ type: 'refused' }))
-      target.#serve(copy, (answer) => {
-        if (!fleet.passes(target, this)) return
-        fleet.schedule.after(fleet.latency(), () => settle({ type: 'reply', message: answer }))
+      if (target.secret !== this.secret) {
+        const isUnready = target.membership.self.status !== 'alive'
+        const refusal = { type: 'refusal', code: 'RINGHOLD_UNAUTHORIZED', detail: 'another secret', isUnready } as const
+        return fleet.schedule.after(fleet.latency(), () => settle({ type: 'failed', refusal }))
+      }
+      target.#serve(target.#known(copy), (answer) => {
+        if (!fleet.passes(target, this, answer)) return
+        fleet.schedule.after(fleet.latency(), () => settle({ type: 'reply', message: this.#known(answer) }))
       })
     })
   }
@@ -416,9 +446,15 @@ export class SimProcess {
     })
   }
 
+  #known(message: PeerMessage): PeerMessage {
+    if (!this.hasOldMessages) return message
+    const newFields = ['keptOutBy', 'seniority', 'padding', 'reason', 'isUnready']
+    return Object.fromEntries(Object.entries(message).filter(([field]) => !newFields.includes(field))) as never
+  }
+
   /** Counts the bytes of an outgoing message, and returns the message as the receiver would parse it. */
   #send(message: PeerMessage): PeerMessage {
-    const json = JSON.stringify(message)
+    const json = JSON.stringify(this.#known(message))
     const bytes = Buffer.byteLength(json)
     this.bytesSent += bytes
     this.messagesSent++

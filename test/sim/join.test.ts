@@ -93,12 +93,12 @@ test('nodes that join simultaneously form a fleet even if one seed does not resp
   t.pass()
 })
 
-test('a node without seeds, or with only itself as a seed, immediately forms a fleet by itself', async (t) => {
+test('a node without seeds forms a fleet at once, and one with only itself as a seed first waits to be found', async (t) => {
   const fleet = new SimFleet({ seed: 1 })
   const alone = fleet.start('node-1')
   t.equal(alone.membership.readiness(0), 'yes')
   const self = fleet.start('node-2', { seeds: [urlOf('node-2')] })
-  t.equal(self.membership.readiness(0), 'yes')
+  t.equal(self.membership.readiness(0), 'joining')
   const alias = fleet.create('node-3', { seeds: ['http://localhost:7101'] })
   fleet.byUrl.set('http://localhost:7101', alias)
   alias.perform(alias.membership.start(fleet.now))
@@ -111,6 +111,7 @@ test('a node without seeds, or with only itself as a seed, immediately forms a f
     'a seed that is an alias of its own address is not treated as a peer',
   )
   t.equal(alias.membership.view.size, 1)
+  t.equal(self.readiness, 'yes')
 })
 
 test('a node whose seeds do not respond starts alone, warns periodically and keeps retrying them', async (t) => {

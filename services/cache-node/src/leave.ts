@@ -73,11 +73,15 @@ export async function leave(node: LeavingNode, options: LeaveOptions): Promise<v
 /** Waits until the handover has ended, and logs how. Meanwhile the node keeps answering and forwarding commands. */
 async function handOver(node: LeavingNode, options: LeaveOptions, startedAt: number): Promise<HandoverEnd> {
   const handover = new Handover(node.config.name, node.config, startedAt)
+  const poll = () => handover.poll(node.view, options.engine, performance.now())
   for (;;) {
-    const now = performance.now()
-    const end = handover.poll(node.view, options.engine, now)
+    let end = poll()
+    if (end === 'no-successor' && entriesOf(options.engine.status) > 0) {
+      await node.gossiper?.seekSuccessor()
+      end = poll()
+    }
     if (end !== undefined) {
-      logEnd(end, Math.round(now - startedAt), options)
+      logEnd(end, Math.round(performance.now() - startedAt), options)
       return end
     }
     await new Promise((resolve) => setTimeout(resolve, handoverPollMs))

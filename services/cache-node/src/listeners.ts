@@ -103,6 +103,7 @@ interface PortParts {
 /** The parts of a node that the health probes report on. */
 interface HealthParts extends ReadinessSource, Pick<PortParts, 'config' | 'authorizer'> {
   readonly warnings: readonly string[]
+  readonly obstacle: string | undefined
   readonly settingWarnings: readonly string[]
 }
 
@@ -406,6 +407,7 @@ export function peerListener(node: PeerPortParts, logger: FastifyBaseLogger): Li
 function healthOf(node: HealthParts): HealthOptions {
   return {
     unreadiness: () => unreadinessOf(node) ?? (node.isReplicated ? undefined : 'joining'),
+    obstacle: () => node.obstacle,
     warnings: () => node.warnings,
     notices: (request) =>
       [...node.authorizer.notices, ...settingNoticesFor(request, node)].map((notice) => ({

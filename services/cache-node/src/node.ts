@@ -39,6 +39,7 @@ import {
 } from './listeners.ts'
 import { groupingOf } from './membership/grouping.ts'
 import { type DetectorCounts, Membership, type PeerMessage } from './membership/membership.ts'
+import type { BrokenLink } from './membership/messages/message.ts'
 import { RingOfView } from './membership/ring-of-view.ts'
 import type { MembershipSettings } from './membership/settings.ts'
 import type { WriteOffs } from './membership/write-offs.ts'
@@ -254,6 +255,7 @@ export class CacheNode {
       view: () => this.view,
       onRingSuspect: (peerUrl) => this.#gossiper?.suspectRing(peerUrl),
       onSilent: (member) => this.#gossiper?.probeSilent(member),
+      onFailed: (member) => this.#membership?.suspectLink(member),
       onLeavingSoon: (member) => this.rings.prepareWithout(this.view, member),
       onFilled: () => this.#gossiper?.enterRing(),
       onInvalidated: (cache, isOfTag) => this.#observer.invalidated(cache, isOfTag),
@@ -342,9 +344,11 @@ export class CacheNode {
   }
 
   /** Gossip and failure detection statistics. */
-  get gossip(): GossipCounters & Readonly<DetectorCounts> & { readonly stretch: number } {
+  get gossip(): GossipCounters &
+    Readonly<DetectorCounts> & { readonly stretch: number; readonly brokenLinks: BrokenLink[] } {
     const counts = this.#membership?.detectorCounts ?? { suspicions: 0, deaths: 0, refutations: 0 }
-    return { ...this.#gossip, ...counts, stretch: this.#membership?.healthMultiplier ?? 1 }
+    const { healthMultiplier: stretch = 1, brokenLinks = [] } = this.#membership ?? {}
+    return { ...this.#gossip, ...counts, stretch, brokenLinks }
   }
 
   /** Replication status and statistics. */
@@ -383,14 +387,19 @@ export class CacheNode {
     return this.#hasClaimed
   }
 
-  /** Whether the node answers commands without delay. While it is being filled, it forwards them. */
+  /** Whether the node answers commands without delay. While it is being filled or unreached, it forwards them. */
   get isServing(): boolean {
-    return this.#engine.hasFollowed || this.hasClaimed
+    return this.#engine.hasFollowed || this.hasClaimed || this.#membership?.isReadyUnreached === true
   }
 
-  /** Whether the node's ring tokens have been fully replicated since it started, so that another node may restart. */
+  /** Whether the node has stopped waiting for its first copies, so that another node may restart. */
   get isReplicated(): boolean {
-    return this.hasClaimed && this.#engine.hasFirstCopies
+    return (this.hasClaimed && this.#engine.hasFirstCopies) || this.#membership?.isReadyUnreached === true
+  }
+
+  /** Explains why the node stays out of a running fleet, if it does. */
+  get obstacle(): string | undefined {
+    return this.#membership?.obstacle
   }
 
   /** The HTTP server on the client port. */
@@ -466,8 +475,7 @@ export class CacheNode {
     this.#membership = new Membership({
       self: { name, urls, zone, weight, instance: this.#instance },
       fleet: { name: fleet, copies, grouping: groupingOf(groupingCachesOf(this.config.caches)) },
-      // While TLS is optional, a seed has both schemes.
-      seeds: config.seeds.filter((seed) => seed.replace(/^https:/, 'http:') !== urls.peer.replace(/^https:/, 'http:')),
+      seeds: config.seeds,
       joinTimeoutMs,
       defersEntry: true,
       startedAtWallMs: Date.now(),

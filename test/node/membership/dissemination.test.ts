@@ -202,7 +202,7 @@ test('a node ignores, refutes or contests a record with its name, depending on t
       8,
     ],
     ['another process with a higher record', {}, rival, 'name-conflict'],
-    ['another process with a lower record', {}, { ...rival, instance: 'b' }, 'ignore'],
+    ['another process with a lower record', {}, { ...rival, instance: 'b' }, 'name-conflict'],
     ['another process that is joining', {}, { ...rival, status: 'joining', incarnation: 9 }, 'ignore'],
     [
       'another running process, while this node is joining',
@@ -211,7 +211,12 @@ test('a node ignores, refutes or contests a record with its name, depending on t
       'name-conflict',
     ],
     ['both are joining, and the other record is higher', joining, { ...rival, ...joining }, 'name-conflict'],
-    ['both are joining, and the other record is lower', joining, { ...rival, instance: 'b', ...joining }, 'ignore'],
+    [
+      'both are joining, and the other record is lower',
+      joining,
+      { ...rival, instance: 'b', ...joining },
+      'name-conflict',
+    ],
     ['its own joining record, gossiped back', joining, { incarnation: 1 }, 'ignore'],
     ['any record while this node is leaving', { status: 'leaving' }, { status: 'dead' }, 'ignore'],
     ['any record after this node has left', { status: 'left' }, { status: 'suspect', incarnation: 9 }, 'ignore'],

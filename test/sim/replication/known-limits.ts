@@ -53,7 +53,7 @@ export const knownLimits: Readonly<Record<string, KnownLimit>> = {
     {
       breach: /count-\d is \d+, but \d+ increments were acknowledged/,
       plan: {
-        seed: 8000394,
+        seed: 8000395,
         nodes: 3,
         seedsKnown: 3,
         copies: 1,
@@ -77,7 +77,7 @@ export const knownLimits: Readonly<Record<string, KnownLimit>> = {
   'a former owner keeps its version floor, which is above an entry from the other side of a partition': {
     breach: /did not converge after the faults: node-\d has 1 strayTokens/,
     plan: {
-      seed: 20070357,
+      seed: 20070359,
       nodes: 4,
       seedsKnown: 1,
       copies: 3,
@@ -110,7 +110,7 @@ export const knownLimits: Readonly<Record<string, KnownLimit>> = {
   'a write runs on a slow coordinator, and its retry runs on the replica that has taken over': {
     breach: /and again by the same command/,
     plan: {
-      seed: 2,
+      seed: 7,
       nodes: 3,
       seedsKnown: 3,
       copies: 2,

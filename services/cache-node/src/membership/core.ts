@@ -11,7 +11,7 @@ import { FalseDeathNotices } from './false-deaths.ts'
 import { Heartbeats } from './heartbeats.ts'
 import { LocalHealth } from './local-health.ts'
 import { MemberList } from './member-list.ts'
-import type { PeerMessage } from './messages/message.ts'
+import type { BrokenLink, PeerMessage } from './messages/message.ts'
 import { PartitionTracker } from './partition.ts'
 import { PeerOrder } from './peer-order.ts'
 import type { MembershipSettings } from './settings.ts'
@@ -53,6 +53,12 @@ export class MembershipCore {
   /** Counts of suspicions, deaths and refutations that this node has observed since it started. */
   readonly detectorCounts: DetectorCounts = { suspicions: 0, deaths: 0, refutations: 0 }
   hasFoundFleet = false
+  /** The record that messages carry instead of `self` until peers have reached this node. Its incarnation is lower. */
+  announced: Member | undefined
+  /** The link because of which this node has withdrawn (see admission.ts). While it is set, `announced` is gone. */
+  keptOutBy: BrokenLink | undefined
+  /** When this node started, on the clock of `now`. */
+  startedAt = 0
   /** The IDs that the fleet answers to, sorted. See fleet-ids.ts. */
   fleetIds: readonly string[] = []
   /** This node's own heartbeat counter. */
@@ -80,6 +86,10 @@ export class MembershipCore {
 
   get self(): Member {
     return this.memberList.self
+  }
+
+  get uptimeMs(): number {
+    return Math.floor(this.now - this.startedAt)
   }
 
   /** Whether this node is still looking for a fleet through its seeds. */

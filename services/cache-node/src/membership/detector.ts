@@ -26,6 +26,8 @@ const heartbeatsPerTick = 32
 const gossipReactorsMean = 10
 
 export interface DetectorEvents {
+  /** Returns whether this node's own probes may lead to a suspicion. */
+  readonly maySuspect: () => boolean
   /** Updates the member list after the failure detector has marked a member as suspect, dead or left. */
   readonly applyVerdict: (verdict: Member) => void
   /** Contacts a member immediately, so that it learns that it is suspected or declared dead. */
@@ -171,7 +173,7 @@ export class Detector {
     const { memberList, self, settings, suspicions } = this.#core
     const member = memberList.livePeer(name)
     if (!member || this.#probeRounds.has(name) || this.#probeRounds.size >= settings.probeRoundsMax) return
-    if (suspicions.get(name)?.accusers.includes(self.name)) return
+    if (suspicions.get(name)?.accusers.includes(self.name) || !this.#events.maySuspect()) return
     const round = new ProbeRound(member, settings.missesMin)
     this.#probeRounds.set(name, round)
     this.#runStep(round, round.begin(cause))

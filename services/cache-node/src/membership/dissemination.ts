@@ -7,6 +7,7 @@ import type { Member } from '@ringhold/sdk/membership'
 import type { MembershipCore } from './core.ts'
 import { type ExchangeOutcome, type ProbeFailure, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
+import type { MemberUpdate } from './messages/message.ts'
 import { sample } from './peer-order.ts'
 
 /** If a node has at most this many peers, it sends status changes to all of them instead of a random few. */
@@ -80,12 +81,14 @@ export class Disseminator {
 
   /**
    * Exchanges gossip with a member now. If the member is not marked alive, the message starts with the member's own
-   * record, so that the member can refute it.
+   * record, so that the member can refute it. A `disputed` record of the member is sent by itself.
    */
-  contact(name: string): void {
+  contact(name: string, disputed?: MemberUpdate): void {
     const member = this.#core.memberList.get(name)
     if (!member) return
-    const message = this.#builder.gossip(name, member.status === 'alive' ? [] : [name])
+    const message = disputed
+      ? this.#builder.bare([disputed])
+      : this.#builder.gossip(name, member.status === 'alive' ? [] : [name])
     const sent = this.#core.send(member.urls.peer, message, (outcome) => this.#onOutcome(name, outcome))
     if (sent) this.#busy.add(name)
   }

@@ -3,7 +3,7 @@
  * returned.
  */
 import type { RingholdError } from '@ringhold/sdk/protocol'
-import type { PeerMessage } from './messages/message.ts'
+import type { PeerMessage, Refusal } from './messages/message.ts'
 
 export type MembershipEffect =
   /**
@@ -29,6 +29,8 @@ export type MembershipEffect =
   | { readonly type: 'found-fleet' }
   /** This node has joined the fleet, and its status is now alive. */
   | { readonly type: 'joined' }
+  /** This node stays off the ring because peers cannot reach it, and now reports ready all the same. */
+  | { readonly type: 'ready-unreached' }
   /**
    * A member answered neither the direct nor the indirect probes that were sent at the time `since`. This does not
    * change the member's status.
@@ -66,4 +68,12 @@ export type MembershipEffect =
 export type ExchangeResult =
   | { readonly type: 'reply'; readonly message: PeerMessage }
   | { readonly type: 'refused' }
-  | { readonly type: 'failed' }
+  | ExchangeFailure
+
+export interface ExchangeFailure {
+  readonly type: 'failed'
+  /** True if the peer's host name did not resolve. */
+  readonly isUnresolved?: boolean
+  /** Why the handshake failed, if one of the two nodes rejected the other. */
+  readonly refusal?: Refusal
+}

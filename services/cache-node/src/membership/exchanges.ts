@@ -3,7 +3,7 @@
  * are checked on each tick. At the deadline, the sender's callback receives 'late'. A reply after the deadline still
  * counts as a sign of life, so the entry is kept until the transport reports a result.
  */
-import type { ExchangeResult, MembershipEffect } from './effect.ts'
+import type { ExchangeFailure, ExchangeResult, MembershipEffect } from './effect.ts'
 import type { Gossip, PeerMessage, Probed, Refusal } from './messages/message.ts'
 
 export type ProbeFailure = 'refused' | 'silent'
@@ -15,7 +15,9 @@ export type ProbeFailure = 'refused' | 'silent'
 export type ExchangeOutcome =
   | { readonly type: 'reply'; readonly message: Gossip | Probed }
   | { readonly type: 'foreign'; readonly refusal: Refusal | undefined }
-  | { readonly type: 'refused' | 'failed' | 'late' }
+  | { readonly type: 'refused' }
+  | { readonly type: 'late' }
+  | ExchangeFailure
 
 export interface OutgoingRequest {
   readonly to: string
@@ -91,7 +93,7 @@ export class Exchanges {
 
 /** Converts the transport's result for a request into the outcome that the sender receives. */
 export function outcomeOf(result: ExchangeResult): ExchangeOutcome {
-  if (result.type !== 'reply') return { type: result.type }
+  if (result.type !== 'reply') return result
   const { message } = result
   if (message.type === 'gossip' || message.type === 'probed') return { type: 'reply', message }
   return { type: 'foreign', refusal: message.type === 'refusal' ? message : undefined }

@@ -6,6 +6,8 @@
  *           ▼
  *    ┌─ Membership ───────────────────────────────────────────────────────────────────────────┐
  *    │ seeds · name-conflict          joining the fleet; one process per node name            │
+ *    │ admission · broken-links       staying off the ring if unreachable; naming bad links   │
+ *    │ successor-search               finding restarted members before the last node exits    │
  *    │ message-handler · own-record   applying gossip about other members and about this node │
  *    │ dissemination · push-pull      gossip rounds and broadcasts; full state exchange       │
  *    │ detector · probe               direct and indirect probes, suspicion, declaring dead   │
@@ -28,6 +30,8 @@
  */
 import { AwakeClock, type Member, type View } from '@ringhold/sdk/membership'
 import { type ErrorCode, isOnRing, RingholdError } from '@ringhold/sdk/protocol'
+import { Admission } from './admission.ts'
+import { BrokenLinks } from './broken-links.ts'
 import { type DetectorCounts, MembershipCore } from './core.ts'
 import { Detector } from './detector.ts'
 import { Disseminator } from './dissemination.ts'
@@ -36,9 +40,10 @@ import { outcomeOf } from './exchanges.ts'
 import { Fence } from './fence.ts'
 import { newFleetId } from './fleet-ids.ts'
 import { groupingMismatch } from './grouping.ts'
+import { describeLink } from './link-check.ts'
 import { MessageBuilder } from './message-builder.ts'
 import { MessageHandler } from './message-handler.ts'
-import type { Gossip, PeerMessage } from './messages/message.ts'
+import type { BrokenLink, Gossip, PeerMessage, Probe, Probed } from './messages/message.ts'
 import { parsePeerMessage } from './messages/parse-message.ts'
 import { NameConflict } from './name-conflict.ts'
 import { OwnRecord } from './own-record.ts'
@@ -46,8 +51,9 @@ import { IndirectProber } from './probe.ts'
 import { PushPull } from './push-pull.ts'
 import { QuickProbes } from './quick-probes.ts'
 import { Reconnector } from './reconnector.ts'
-import { AloneWarning, Seeds } from './seeds.ts'
+import { AloneWarning, type SeedRejection, Seeds } from './seeds.ts'
 import { type MembershipSettings, settingsOf } from './settings.ts'
+import { SuccessorSearch } from './successor-search.ts'
 import { UnreachedWarning } from './unreached-warning.ts'
 
 export type { DetectorCounts } from './core.ts'
@@ -60,6 +66,8 @@ export { parsePeerMessage } from './messages/parse-message.ts'
  * count toward timeouts.
  */
 const awakeTickIntervals = 2
+/** How often a node repeats the warning that a running fleet rejects it. */
+const rejectedWarningIntervalMs = 60_000
 
 export interface MembershipOptions {
   readonly self: Pick<Member, 'name' | 'urls' | 'zone' | 'weight' | 'instance'>
@@ -97,14 +105,15 @@ export class Membership {
   readonly #aloneWarning: AloneWarning
   readonly #unreachedWarning: UnreachedWarning
   readonly #nameConflict: NameConflict
+  readonly #admission: Admission
+  readonly #links: BrokenLinks
+  readonly #successorSearch: SuccessorSearch
   #clock: AwakeClock
   #fence: Fence
   #startedAt = 0
-  /**
-   * True once a push/pull (full state exchange) with a seed has completed. After that, the node joins as soon as any
-   * conflict over its name is resolved.
-   */
-  #hasSyncedWithSeed = false
+  /** The progress of the fill, which starts at the first admission and ends with `enterRing()`. */
+  #fill: 'pending' | 'running' | 'ended' = 'pending'
+  #rejectedWarningAt = Number.NEGATIVE_INFINITY
   #stopped = false
   #viewChanged = false
   #viewChangedAt = 0
@@ -146,17 +155,24 @@ export class Membership {
     this.#clock = new AwakeClock(0, awakeTickIntervals * core.settings.tickIntervalMs)
     this.#fence = new Fence(0, core.settings.fenceAfterMs)
     this.#pushPull = new PushPull(core, builder)
+    this.#links = new BrokenLinks(core, builder)
     this.#detector = new Detector(core, builder, {
+      maySuspect: () => this.#admission.maySuspect,
       applyVerdict: (verdict) => this.#messages.applyVerdict(verdict),
       notify: (member) => this.#disseminator.contact(member),
       confirmed: (member) => core.broadcasts.add(member),
     })
     this.#disseminator = new Disseminator(core, builder, {
-      missed: (member, how) => this.#detector.missed(member, how),
+      missed: (member, how) => {
+        this.#links.suspect(member)
+        this.#detector.missed(member, how)
+      },
       replied: (peer, digest) => this.#pushPull.compare(peer, digest),
     })
     this.#messages = new MessageHandler(core, this.#detector, {
       ownName: (received, goneMs) => this.#ownRecord.receive(received, goneMs),
+      disputed: (update) => this.#disseminator.contact(update.member.name, update),
+      gone: () => this.#seeds.memberGone(),
       viewChanged: () => this.#noteView(),
       fleetIdsChanged: () => core.effects.push({ type: 'fleet-ids' }),
       returned: (name) => {
@@ -175,19 +191,23 @@ export class Membership {
     this.#indirectProber = new IndirectProber(core, builder)
     this.#quickProbes = new QuickProbes(core, builder)
     this.#reconnector = new Reconnector(core, builder, (peerUrl) => this.#pushPull.hint(peerUrl))
-    this.#seeds = new Seeds(core, this.#pushPull, {
-      met: () => this.#onSyncedWithSeed(),
-      refused: (url, { code, detail }) => this.#refusedBySeed(url, code, detail),
+    this.#seeds = new Seeds(core, this.#pushPull)
+    this.#admission = new Admission(
+      { core, builder, ownRecord: this.#ownRecord },
+      { admitted: () => this.#onAdmitted(), unknownAt: (peerUrl) => this.#pushPull.hint(peerUrl) },
+    )
+    this.#successorSearch = new SuccessorSearch({
+      core,
+      seeds: this.#seeds,
+      pushPull: this.#pushPull,
+      links: this.#links,
     })
     this.#aloneWarning = new AloneWarning(core)
     this.#unreachedWarning = new UnreachedWarning(core)
     this.#nameConflict = new NameConflict(core, builder, {
       lost: (rival) =>
         this.#stop('RINGHOLD_NAME_TAKEN', `a node named ${name} is already running at ${rival.urls.peer}`),
-      won: (rival) => {
-        this.#ownRecord.update({ incarnation: Math.max(core.self.incarnation, rival.incarnation + 1) })
-        if (this.#hasSyncedWithSeed) this.#endSearch()
-      },
+      won: (rival) => rival && this.#ownRecord.override(rival),
     })
   }
 
@@ -221,6 +241,29 @@ export class Membership {
     return this.#core.isSearching ? [] : this.#core.fleetIds
   }
 
+  /** The live peers that this node cannot reach, and the links that keep it or another node off the ring. */
+  get brokenLinks(): BrokenLink[] {
+    return [...this.#admission.brokenLinks, ...this.#links.list]
+  }
+
+  /** Explains why this node stays out of a running fleet, if it does. */
+  get obstacle(): string | undefined {
+    const { keptOutBy, isSearching } = this.#core
+    if (keptOutBy) return `this node stays off the ring, because ${describeLink(keptOutBy)}`
+    const rejection = isSearching ? this.#seeds.rejection : undefined
+    return rejection && describeRejection(rejection)
+  }
+
+  /** Whether the node reports ready without waiting for its copies, because peers could not reach it for 30 s. */
+  get isReadyUnreached(): boolean {
+    return this.#admission.isReadyUnreached
+  }
+
+  /** Whether the search that `seekSuccessor()` started may still find a node. */
+  get isSeekingSuccessor(): boolean {
+    return !this.#stopped && this.#successorSearch.isRunning
+  }
+
   /** Returns whether this node may serve commands right now. It is cheap enough to call for every request. */
   readiness(now: number): 'yes' | 'joining' | 'fenced' {
     if (this.#servingState !== 'fleet') return this.#servingState
@@ -233,9 +276,9 @@ export class Membership {
     this.#fence = new Fence(now, this.#core.settings.fenceAfterMs)
     return this.#handle(now, () => {
       this.#startedAt = this.#core.awake
+      this.#core.startedAt = now
       this.#seeds.begin(this.#seedUrls)
-      if (this.#seeds.isEmpty) this.#endSearch()
-      else this.#seeds.tick()
+      this.#seeds.tick()
     })
   }
 
@@ -270,11 +313,13 @@ export class Membership {
       core.exchanges.tick(core.awake)
       if (core.self.status === 'left') return
       this.#seeds.tick()
-      if (core.isSearching) return this.#awaitSeeds()
+      if (core.isSearching) return
       this.#disseminator.tick()
       this.#detector.tick()
       this.#pushPull.tick()
-      this.#reconnector.tick()
+      this.#reconnector.tick(this.#seeds)
+      this.#links.tick()
+      this.#ownRecord.tick()
       core.falseDeaths.tick()
       core.partition.tick()
       this.#aloneWarning.tick(this.#seeds.urls)
@@ -294,13 +339,21 @@ export class Membership {
       return [refusal(requestId, 'RINGHOLD_BAD_REQUEST', 'A membership request must be of type gossip or probe')]
     }
     const mismatch = this.#fleetMismatch(message) ?? groupingMismatch(this.#core.fleet.grouping, message)
-    if (mismatch) return [refusal(requestId, 'RINGHOLD_WRONG_FLEET', mismatch)]
+    if (mismatch) return [refusal(requestId, 'RINGHOLD_WRONG_FLEET', mismatch, this.self.status !== 'alive')]
     return this.#handle(now, () => {
-      const outdated = this.#messages.merge(message)
+      const outdated = this.#merge(message)
       const { self, effects } = this.#core
       if (message.from.instance !== self.instance) this.#unreachedWarning.reached()
       if (this.#core.isSearching && message.from.name !== self.name) this.#seeds.addExtraSeed(message.from.urls.peer)
       if (message.type === 'probe') return this.#indirectProber.handle(requestId, message)
+      // Only pages are sent to seed addresses. Other gossip with this node's record came to its advertised address.
+      if (!message.page && message.rumours.some(({ member }) => member.instance === self.instance))
+        this.#admission.reached()
+      const seniority = message.seniority && this.#nameConflict.seniorityAgainst(message.seniority.member)
+      if (message.seniority && seniority) {
+        effects.push({ type: 'reply', requestId, message: { ...this.#builder.bare(), seniority } })
+        return this.#nameConflict.decide(message.seniority)
+      }
       const answer = message.page
         ? this.#builder.replyPage(message.from.name, message.page.after)
         : this.#builder.gossip(message.from.name, outdated)
@@ -314,17 +367,31 @@ export class Membership {
       const sent = this.#core.exchanges.take(exchangeId)
       if (!sent) return
       const outcome = outcomeOf(result)
+      if ('refusal' in outcome && outcome.refusal) this.#seeds.rejected(sent.to, outcome.refusal)
       if (outcome.type !== 'reply') return this.#core.exchanges.complete(sent, outcome)
       if (this.#fleetMismatch(outcome.message)) {
         return this.#core.exchanges.complete(sent, { type: 'foreign', refusal: undefined })
       }
-      this.#messages.merge(outcome.message)
+      this.#merge(outcome.message)
       const { from, type } = outcome.message
-      const isFromPeer = type === 'gossip' && from.instance !== this.self.instance
+      const isFromPeer = type === 'gossip' && from.name !== this.self.name
       if (isFromPeer && this.#fence.replied(sent.sentAt)) this.#resolveSuspend()
       this.#detector.replied(from.name, from.incarnation)
       this.#core.exchanges.complete(sent, outcome)
     })
+  }
+
+  /** Applies a message, and returns the names of the members for which its sender has outdated records. */
+  #merge(message: Gossip | Probe | Probed): Set<string> {
+    const { name, instance } = this.self
+    this.#nameConflict.contacted(message.from)
+    this.#admission.contacted(message.from)
+    this.#links.received(message)
+    // A process that has just answered a probe is running, even if it advertises this node's own address.
+    const probed = message.type === 'probed' ? message.target?.member : undefined
+    if (probed?.name === name && probed.instance !== instance && probed.urls.peer === this.self.urls.peer)
+      this.#nameConflict.begin(probed)
+    return this.#messages.merge(message)
   }
 
   /**
@@ -357,6 +424,16 @@ export class Membership {
       for (const name of memberList.live)
         if (memberList.livePeer(name)?.urls.peer === peerUrl) this.#detector.hint(name)
     })
+  }
+
+  /** Reports that a request of another protocol to a member has failed, so that the link is tested. */
+  suspectLink(name: string): void {
+    this.#links.suspect(name)
+  }
+
+  /** Contacts the seeds and the members that have left. A leaving node calls this if it knows no successor. */
+  seekSuccessor(now: number): MembershipEffect[] {
+    return this.#handle(now, () => this.#successorSearch.begin())
   }
 
   /** Probes a member that has left requests unanswered. An 'unresponsive' effect follows if no probe gets a reply. */
@@ -396,6 +473,7 @@ export class Membership {
   #announceStatus(now: number, status: 'leaving' | 'left'): MembershipEffect[] {
     return this.#handle(now, () => {
       this.#ownRecord.update({ status })
+      this.#ownRecord.announce()
       this.#disseminator.broadcastNow()
     })
   }
@@ -415,6 +493,8 @@ export class Membership {
       this.#wake(pausedMs)
     }
     input()
+    if (!this.#stopped && core.isSearching) this.#awaitSeeds()
+    if (!this.#stopped) this.#admission.update()
     if (!this.#stopped) this.#disseminator.broadcastIfDue()
     this.#viewChanged = false
     this.#servingState = this.#currentServingState()
@@ -458,43 +538,51 @@ export class Membership {
     this.#core.effects.push({ type: 'view' })
   }
 
-  #onSyncedWithSeed(): void {
-    this.#hasSyncedWithSeed = true
-    if (!this.#nameConflict.running) this.#endSearch()
+  /** Ends the search for a fleet once a seed has accepted this node, or no running fleet has answered in time. */
+  #awaitSeeds(): void {
+    const core = this.#core
+    const seeds = this.#seeds
+    const { rejection } = seeds
+    const aloneMs = seeds.isEmpty && !seeds.listsSelf ? 0 : core.settings.aloneAfterMs
+    const waitMs = seeds.leadOnlyToSelf ? Math.min(aloneMs, this.#joinTimeoutMs) : this.#joinTimeoutMs
+    const isOverdue = core.awake - this.#startedAt >= Math.max(waitMs, seeds.awaitsFirstAnswer ? core.deadlineMs : 0)
+    if (rejection) {
+      if (seeds.isAllTried || isOverdue) this.#onRejected(rejection)
+    } else if ((seeds.hasMet || isOverdue) && !this.#nameConflict.running) {
+      core.hasFoundFleet = true
+      this.#noteView()
+      this.#pushPull.begin()
+    }
   }
 
-  #endSearch(): void {
-    const core = this.#core
-    if (!core.isSearching) return
-    core.hasFoundFleet = true
-    if (this.#defersEntry && [...this.view.values()].some(({ status }) => isOnRing(status) || status === 'leaving')) {
-      this.#noteView()
-      this.#disseminator.broadcastNow()
-      core.effects.push({ type: 'found-fleet' })
-    } else this.#enterRing()
-    this.#pushPull.begin()
+  #onRejected(rejection: SeedRejection): void {
+    const { code, url, detail } = rejection
+    if (code === 'RINGHOLD_WRONG_FLEET') return void this.#stop(code, `${url}: ${detail}`)
+    if (this.#core.awake < this.#rejectedWarningAt) return
+    this.#rejectedWarningAt = this.#core.awake + rejectedWarningIntervalMs
+    this.#core.log('warn', describeRejection(rejection), { seed: url, code })
+  }
+
+  #onAdmitted(): void {
+    if (this.#fill === 'running') return
+    const hasSource = [...this.view.values()].some(({ status }) => isOnRing(status) || status === 'leaving')
+    if (this.#fill === 'ended' || !this.#defersEntry || !hasSource) return void this.#enterRing()
+    this.#fill = 'running'
+    this.#disseminator.broadcastNow()
+    this.#core.effects.push({ type: 'found-fleet' })
   }
 
   #enterRing(): void {
-    if (this.self.status !== 'joining') return
-    // An outage during the fill has broken its streams, so it cannot have left any outdated entries.
-    this.#core.partition.forget()
-    if (this.#core.fleetIds.length === 0) this.#core.fleetIds = [newFleetId(this.self.instance, this.#startedAtWallMs)]
+    const core = this.#core
+    this.#fill = 'ended'
+    if (core.self.status !== 'joining' || core.keptOutBy) return
+    const { hasEntered } = this.#ownRecord
+    if (core.fleetIds.length === 0) core.fleetIds = [newFleetId(core.self.instance, this.#startedAtWallMs)]
     this.#ownRecord.update({ status: 'alive' })
-    this.#core.effects.push({ type: 'joined' })
-  }
-
-  #awaitSeeds(): void {
-    if (this.#seeds.isEmpty) this.#endSearch()
-    if (this.#hasSyncedWithSeed || !this.#core.isSearching) return
-    const { awake, settings } = this.#core
-    const waitMs = this.#seeds.leadOnlyToSelf ? settings.aloneAfterMs : this.#joinTimeoutMs
-    if (awake - this.#startedAt >= Math.min(waitMs, this.#joinTimeoutMs)) this.#endSearch()
-  }
-
-  #refusedBySeed(url: string, code: ErrorCode, detail: string): void {
-    if (this.#core.isSearching && code === 'RINGHOLD_WRONG_FLEET') this.#stop(code, `${url}: ${detail}`)
-    else this.#core.log('warn', `seed ${url} rejected this node: ${detail}`, { seed: url, code })
+    if (hasEntered) return
+    // An outage during the fill has broken its streams, so it cannot have left any outdated entries.
+    core.partition.forget()
+    core.effects.push({ type: 'joined' })
   }
 
   #stop(code: ErrorCode, detail: string): void {
@@ -514,6 +602,14 @@ export class Membership {
   }
 }
 
-function refusal(requestId: number, code: ErrorCode, detail: string): MembershipEffect {
-  return { type: 'reply', requestId, message: { type: 'refusal', code, detail } }
+function refusal(requestId: number, code: ErrorCode, detail: string, isUnready = false): MembershipEffect {
+  return { type: 'reply', requestId, message: { type: 'refusal', code, detail, ...(isUnready && { isUnready }) } }
+}
+
+function describeRejection({ url, detail }: SeedRejection): string {
+  return (
+    `this node stays unready and keeps trying, because the running node at the seed ${url} rejects it (${detail}). ` +
+    "Give this node the fleet's RINGHOLD_SECRET and TLS settings. To replace a secret, list both the new and the old one, " +
+    'or stop all old nodes, which loses their entries. If another fleet now has that address, remove it from RINGHOLD_SEEDS'
+  )
 }

@@ -37,15 +37,16 @@ export class MessageBuilder {
   }
 
   envelope(): GossipEnvelope {
-    const { fleet, fleetIds, self, heartbeat } = this.#core
+    const { fleet, fleetIds, self, announced, keptOutBy, heartbeat } = this.#core
     const { name, copies, grouping } = fleet
     return {
       fleet: name,
       copies,
       ...(grouping !== undefined && { grouping }),
       ...(fleetIds.length > 0 && { fleetIds }),
-      from: self,
+      from: announced ?? self,
       heartbeat,
+      ...(keptOutBy && { keptOutBy }),
     }
   }
 
@@ -53,6 +54,11 @@ export class MessageBuilder {
   probe({ name, urls }: Member): Probe {
     const deadlineMs = Math.round(this.#core.deadlineMs)
     return { type: 'probe', ...this.envelope(), target: { name, peer: urls.peer }, deadlineMs }
+  }
+
+  /** Builds a gossip message that carries only the given records. */
+  bare(rumours: MemberUpdate[] = []): Gossip {
+    return this.#message({ rumours, heartbeats: [] })
   }
 
   /**
@@ -124,7 +130,7 @@ export class MessageBuilder {
     if (notice) draft.addUpdate(notice, 0)
   }
 
-  #message(draft: MessageDraft): Gossip {
+  #message(draft: Pick<Gossip, 'rumours' | 'heartbeats'>): Gossip {
     return {
       type: 'gossip',
       ...this.envelope(),
@@ -135,14 +141,15 @@ export class MessageBuilder {
   }
 
   #emptyBytes(): number {
-    const { fleet, fleetIds, self } = this.#core
+    const { fleet, fleetIds, self, announced, keptOutBy } = this.#core
     const groupingBytes = fleet.grouping === undefined ? 0 : jsonBytes({ grouping: fleet.grouping })
-    return emptyBytes + groupingBytes + jsonBytes({ fleetIds }) + jsonBytes(fleet.name) + memberBytes(self)
+    const ownBytes = memberBytes(announced ?? self) + (keptOutBy ? jsonBytes({ keptOutBy }) : 0)
+    return emptyBytes + groupingBytes + jsonBytes({ fleetIds }) + jsonBytes(fleet.name) + ownBytes
   }
 
   #addRecord(draft: MessageDraft, name: string, reserve: number): boolean {
     const { memberList, suspicions, now } = this.#core
-    const member = memberList.get(name)
+    const member = name === this.#core.announced?.name ? this.#core.announced : memberList.get(name)
     if (!member) return true
     if (member.status === 'suspect') {
       const accusers = suspicions.get(name)?.accusers

@@ -3,6 +3,7 @@
  * failure detector.
  */
 import { isGone, type Member } from '@ringhold/sdk/membership'
+import { isOnRing } from '@ringhold/sdk/protocol'
 import type { MembershipCore } from './core.ts'
 import type { Detector } from './detector.ts'
 import { mergeFleetIds } from './fleet-ids.ts'
@@ -14,6 +15,10 @@ export interface MessageEvents {
    * this node as dead or left.
    */
   readonly ownName: (received: Member, goneMs: number) => void
+  /** Called with a record that was not merged, and that the member it names must receive instead. */
+  readonly disputed: (update: MemberUpdate) => void
+  /** Called when a live member has died or left. */
+  readonly gone: () => void
   readonly viewChanged: () => void
   readonly fleetIdsChanged: () => void
   /** Called when a member that this node had marked dead turns out to be alive. */
@@ -35,6 +40,8 @@ export class MessageHandler {
   readonly #core: MembershipCore
   readonly #detector: Detector
   readonly #events: MessageEvents
+  /** For a member's current record, when a disputed one was last forwarded to it. */
+  readonly #forwardedAt = new WeakMap<Member, number>()
 
   constructor(core: MembershipCore, detector: Detector, events: MessageEvents) {
     this.#core = core
@@ -88,6 +95,7 @@ export class MessageHandler {
       this.#events.ownName(member, ageMs ?? 0)
       return
     }
+    if (received && this.#forwardIfDisputed(member, ageMs ?? 0)) return void outdated?.add(member.name)
     const merged = memberList.merge(member, { now, adoptGone: full, ...(ageMs !== undefined && { ageMs }) })
     if (update.isWrittenOff) this.#core.writeOffs.add(member)
     if (merged.type === 'older') outdated?.add(member.name)
@@ -102,6 +110,34 @@ export class MessageHandler {
     if (accusers && member.status === 'suspect') this.#detector.accused(member.name, member.incarnation, accusers)
   }
 
+  /**
+   * Forwards a record to a member that is alive, instead of merging it, if it would wrongly take the member's place on
+   * the ring away. The member answers with a newer record, or is found dead. Returns whether the record is disputed.
+   */
+  #forwardIfDisputed(member: Member, ageMs: number): boolean {
+    const { memberList, exchanges, settings, awake } = this.#core
+    const known = memberList.get(member.name)
+    if (known?.status !== 'alive' || known.incarnation !== member.incarnation) return false
+    const isDisputed =
+      known.instance === member.instance
+        ? member.status === 'dead' && this.#isPartitionVerdict(member.name, ageMs)
+        : isOnRing(member.status) && known.urls.peer !== member.urls.peer
+    // A large fleet has too many disputed records when it heals, and leaves the rest to ordinary refutation.
+    if (!isDisputed || exchanges.size >= settings.exchangesMax / 2) return false
+    if (awake - (this.#forwardedAt.get(known) ?? Number.NEGATIVE_INFINITY) >= settings.hintGapMs) {
+      this.#forwardedAt.set(known, awake)
+      this.#events.disputed({ member, ageMs })
+    }
+    return true
+  }
+
+  /** Returns whether a death comes from the other side of a partition, and the member has sent heartbeats since. */
+  #isPartitionVerdict(name: string, ageMs: number): boolean {
+    const { memberList, falseDeaths, heartbeats, sender, awake } = this.#core
+    const wasSenderDead = memberList.get(sender)?.status === 'dead' || falseDeaths.noticeFor(sender) !== undefined
+    return wasSenderDead && awake - (heartbeats.progressedAt(name) ?? 0) < ageMs
+  }
+
   #onChanged(member: Member, before: Member | undefined): void {
     const { heartbeats, peerOrder, falseDeaths, partition, detectorCounts, awake } = this.#core
     const { name, incarnation, status } = member
@@ -110,6 +146,7 @@ export class MessageHandler {
       detectorCounts.deaths++
       partition.died(name)
     }
+    if (isGone(status) && before && !isGone(before.status)) this.#events.gone()
     if (isGone(status)) heartbeats.forget(name)
     else {
       if (before?.incarnation !== incarnation) heartbeats.begin(name, incarnation, awake)

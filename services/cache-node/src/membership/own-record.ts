@@ -1,8 +1,12 @@
 /**
  * Maintains this node's own member record. It applies local status changes, and refutes gossip that calls the node
  * suspect or dead. Only the node itself may increment its incarnation.
+ *
+ * The refutation of a death takes effect locally at once, so that the node gives up its ring tokens. Peers receive it
+ * only after one of them has reached the node (see admission.ts).
  */
 import { compareMembers, isGone, type Member } from '@ringhold/sdk/membership'
+import { assert } from '@ringhold/sdk/protocol'
 import type { MembershipCore } from './core.ts'
 
 export interface OwnRecordEvents {
@@ -16,18 +20,71 @@ export class OwnRecord {
   readonly #events: OwnRecordEvents
   /** The highest incarnation of this node that peers have marked dead or left. */
   #goneUpTo = 0
+  #hasEntered = false
+  /** When the entries of a node that has withdrawn become outdated. */
+  #outdatedAt = Number.POSITIVE_INFINITY
 
   constructor(core: MembershipCore, events: OwnRecordEvents) {
     this.#core = core
     this.#events = events
   }
 
+  /** Whether this node has ever been on the ring. */
+  get hasEntered(): boolean {
+    return this.#hasEntered
+  }
+
   update(change: Partial<Pick<Member, 'incarnation' | 'status'>>): void {
     const { self, memberList } = this.#core
     const after = { ...self, ...change }
     if (compareMembers(after, self) === 0) return
+    this.#hasEntered ||= after.status === 'alive'
     memberList.setSelf(after)
     this.#events.changed()
+  }
+
+  /**
+   * Takes this node off the ring, and announces that it is gone. A former member of the ring counts as dead, because it
+   * may return with its entries. A newcomer counts as having left, because the fleet has lost nothing.
+   */
+  withdraw(): void {
+    const core = this.#core
+    const { self, announced = self, partition, settings, now } = core
+    assert(self.status === 'joining' || self.status === 'alive', 'a leaving node does not withdraw')
+    core.announced = { ...announced, status: this.#hasEntered ? 'dead' : 'left' }
+    // A longer outage has been judged already: the entries were dropped, or this node was on the side that keeps them.
+    const outageMs = partition.outage?.ms ?? 0
+    this.#outdatedAt = now + settings.outageMsMax - (outageMs < settings.outageMsMax ? outageMs : 0)
+    this.update({ status: 'joining', incarnation: self.incarnation + 1 })
+  }
+
+  /** Lets messages carry this node's current record again. */
+  announce(): void {
+    const core = this.#core
+    if (core.announced === undefined) return
+    assert(core.announced.incarnation < core.self.incarnation, 'the current record overrides the announced one')
+    this.tick()
+    this.#outdatedAt = Number.POSITIVE_INFINITY
+    core.announced = undefined
+    core.keptOutBy = undefined
+    this.#events.changed()
+  }
+
+  /** Drops the entries once this node has been off the ring for so long that it may have missed deletes. */
+  tick(): void {
+    if (this.#core.now < this.#outdatedAt) return
+    this.#outdatedAt = Number.POSITIVE_INFINITY
+    this.#core.partition.forget()
+    this.#core.effects.push({ type: 'drop-entries', why: 'this node has been off the ring for too long' })
+  }
+
+  /** Raises this node's incarnation, also in the announced record, above that of another process with its name. */
+  override({ incarnation }: Member): void {
+    const core = this.#core
+    const { self, announced } = core
+    if ((announced ?? self).incarnation > incarnation) return
+    if (announced) core.announced = { ...announced, incarnation: incarnation + 1 }
+    this.update({ incarnation: Math.max(self.incarnation, incarnation + (announced ? 2 : 1)) })
   }
 
   /**
@@ -35,7 +92,10 @@ export class OwnRecord {
    * left.
    */
   receive(received: Member, goneMs: number): void {
-    const { self, health } = this.#core
+    const { self, announced, health } = this.#core
+    // Peers probe only the address in their record, so that record must not stay one of an earlier process.
+    if (announced && isGone(received.status) && received.urls.peer !== self.urls.peer)
+      return void this.override(received)
     const reaction = reactionTo(self, received)
     const isOurs = received.instance === self.instance && reaction.type !== 'ignore'
     const revealsOutage = isOurs && this.#core.partition.reportedDown(goneMs)
@@ -50,8 +110,10 @@ export class OwnRecord {
         break
       case 'refute': {
         const { incarnation, declaredDead } = reaction
-        if (declaredDead) this.#onDeclaredDead(received)
-        if (received.instance === self.instance) health.degrade()
+        const isOwnDeath = isOurs && isGone(received.status)
+        if (declaredDead || isOwnDeath) this.#onDeclaredDead(received)
+        if (isOwnDeath) this.#core.announced ??= self
+        if (isOurs) health.degrade()
         this.#core.detectorCounts.refutations++
         this.#core.log('info', `refuting gossip that this node is ${received.status}`, {
           heard: received.status,
@@ -68,9 +130,9 @@ export class OwnRecord {
    * deletes. Called whenever the node learns more about that outage.
    */
   dropIfOutdated(): void {
-    const { partition, effects, self } = this.#core
+    const { partition, effects } = this.#core
     const outage = partition.outage
-    if (!outage?.isOutdated || self.status === 'joining') return
+    if (!outage?.isOutdated || !this.#hasEntered) return
     partition.forget()
     effects.push({
       type: 'drop-entries',
@@ -80,9 +142,10 @@ export class OwnRecord {
 
   /** Emits 'declared-dead', once for each incarnation of this node that peers marked dead or left. */
   #onDeclaredDead({ status, incarnation }: Member): void {
-    const { self, effects, partition } = this.#core
-    if (incarnation <= this.#goneUpTo || self.status === 'joining') return
+    const { effects, partition } = this.#core
+    if (incarnation <= this.#goneUpTo) return
     this.#goneUpTo = incarnation
+    if (!this.#hasEntered) return
     partition.declaredDead()
     const why = `other nodes marked this node as ${status} in incarnation ${incarnation}`
     effects.push({ type: 'declared-dead', why, outageMs: partition.outage?.ms ?? 0 })
@@ -123,20 +186,12 @@ export function reactionTo(self: Member, received: Member): OwnRecordReaction {
   }
   const past = isGone(received.status) || received.urls.peer === self.urls.peer
   if (past) return refuteIfBeaten(self, received)
-  // Two processes use the same node name. Only the one that would have to give it up probes the other. A joining
-  // process yields to one that has joined. Otherwise the lower incarnation yields, or in a tie the lower instance id.
-  const weJoin = self.status === 'joining'
-  const theyJoin = received.status === 'joining'
-  return (weJoin === theyJoin ? lower(self, received) : weJoin) ? { type: 'name-conflict' } : ignore
+  // Two processes use the same node name. One that has joined leaves the probing to one that is joining.
+  return received.status === 'joining' && self.status !== 'joining' ? ignore : { type: 'name-conflict' }
 }
 
 function refuteIfBeaten(self: Member, received: Member): OwnRecordReaction {
   if (compareMembers(received, self) < 0) return ignore
   const declaredDead = isGone(received.status) && self.status !== 'joining'
   return { type: 'refute', incarnation: received.incarnation + 1, declaredDead }
-}
-
-function lower(self: Member, received: Member): boolean {
-  if (self.incarnation !== received.incarnation) return self.incarnation < received.incarnation
-  return self.instance < received.instance
 }

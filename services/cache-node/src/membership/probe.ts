@@ -11,10 +11,12 @@
  * The result is 'suspect', or immediately 'dead' if the member's address refuses connections from both this node and
  * another one.
  */
+import type { Member } from '@ringhold/sdk/membership'
 import type { MembershipCore } from './core.ts'
 import { type ExchangeOutcome, type ProbeFailure, probeFailureOf } from './exchanges.ts'
+import { linkFailureOf, padding } from './link-check.ts'
 import type { MessageBuilder } from './message-builder.ts'
-import type { Probe, Probed, ProbeOutcome } from './messages/message.ts'
+import type { Probe, Probed } from './messages/message.ts'
 
 /** The action that the failure detector takes next in a probe round. */
 export type ProbeStep = 'wait' | 'probe' | 'probe-indirectly' | 'suspect' | 'dead'
@@ -108,7 +110,10 @@ export class IndirectProber {
    * Handles a request for an indirect probe. Sends exactly one response, either immediately or when the probe has
    * succeeded or failed.
    */
-  handle(requestId: number, { target, deadlineMs }: Probe): void {
+  handle(requestId: number, probe: Probe): void {
+    const { target, deadlineMs, seniority } = probe
+    // A padded request only tests whether large messages arrive.
+    if (probe.padding !== undefined) return void this.#answer(requestId, { outcome: 'unknown', padding })
     const member = this.#core.memberList.get(target.name)
     if (member?.urls.peer !== target.peer || this.#inFlight >= this.#core.settings.indirectProbesMax) {
       this.#answer(requestId, { outcome: 'unknown' })
@@ -119,11 +124,14 @@ export class IndirectProber {
       if (answered) return
       answered = true
       this.#inFlight--
-      this.#answer(requestId, indirectResultOf(outcome, target.name))
+      this.#answer(requestId, indirectResultOf(outcome, this.#core.self, target))
     }
     this.#inFlight++
     const ownDeadlineMs = Math.min(deadlineMsMax, deadlineMs * shareOfDeadline)
-    const sent = this.#core.send(target.peer, this.#builder.gossip(target.name, [target.name]), done, ownDeadlineMs)
+    const message = seniority
+      ? { ...this.#builder.bare(), seniority }
+      : this.#builder.gossip(target.name, [target.name])
+    const sent = this.#core.send(target.peer, message, done, ownDeadlineMs)
     if (!sent) {
       this.#inFlight--
       this.#answer(requestId, { outcome: 'unknown' })
@@ -136,13 +144,11 @@ export class IndirectProber {
   }
 }
 
-interface IndirectProbeResult {
-  readonly outcome: ProbeOutcome
-  readonly target?: NonNullable<Probed['target']>
-}
+type IndirectProbeResult = Pick<Probed, 'outcome' | 'reason' | 'target' | 'seniority' | 'padding'>
 
-function indirectResultOf(outcome: ExchangeOutcome, name: string): IndirectProbeResult {
-  if (outcome.type !== 'reply' || outcome.message.from.name !== name) return { outcome: probeFailureOf(outcome) }
-  const { from, heartbeat } = outcome.message
-  return { outcome: 'reply', target: { member: from, heartbeat } }
+function indirectResultOf(outcome: ExchangeOutcome, self: Member, target: Probe['target']): IndirectProbeResult {
+  if (outcome.type !== 'reply' || outcome.message.from.name !== target.name)
+    return { outcome: probeFailureOf(outcome), reason: linkFailureOf(outcome, self, target.peer) }
+  const { from, heartbeat, seniority } = outcome.message
+  return { outcome: 'reply', target: { member: from, heartbeat }, ...(seniority && { seniority }) }
 }

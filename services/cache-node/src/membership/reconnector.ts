@@ -2,10 +2,13 @@
  * Periodically contacts dead members while they remain in the member list, so that the two sides of a healed network
  * partition merge. The first member to reply learns that it was declared dead and refutes that in its reply. The two
  * nodes then do a push/pull.
+ *
+ * If no seed is in the fleet any more, a restarted node cannot find it, so members that have left are contacted too.
  */
-import type { Member } from '@ringhold/sdk/membership'
+import { isGone, type Member } from '@ringhold/sdk/membership'
 import type { MembershipCore } from './core.ts'
 import type { MessageBuilder } from './message-builder.ts'
+import type { Seeds } from './seeds.ts'
 
 export class Reconnector {
   readonly #core: MembershipCore
@@ -21,14 +24,17 @@ export class Reconnector {
     this.#onReconnected = onReconnected
   }
 
-  tick(): void {
+  tick(seeds: Pick<Seeds, 'areLost'>): void {
     const { awake, memberList, settings } = this.#core
     if (awake < this.#dueAt) return
     this.#dueAt = awake + 1_000
     for (const name of this.#contactedAt.keys())
-      if (memberList.get(name)?.status !== 'dead') this.#contactedAt.delete(name)
+      if (!memberList.get(name) || memberList.live.has(name)) this.#contactedAt.delete(name)
     const due: { member: Member; contactedAt: number }[] = []
-    for (const member of memberList.dead()) {
+    const members = seeds.areLost
+      ? [...memberList.view.values()].filter(({ status }) => isGone(status))
+      : memberList.dead()
+    for (const member of members) {
       const contactedAt = this.#contactedAt.get(member.name) ?? Number.NEGATIVE_INFINITY
       if (awake - contactedAt >= settings.reconnectMs) due.push({ member, contactedAt })
     }

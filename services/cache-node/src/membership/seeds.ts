@@ -6,6 +6,9 @@
  *       seed ──DNS──► addresses ──push/pull──► a live member          join through it
  *        ▲                                     another joining node   join together, once all addresses were tried
  *        └────────────── retry ◄────────────── this node, or no reply start a fleet alone after a timeout
+ *                                              a ready node rejects   wait, unless a live member replies elsewhere
+ *
+ * A restarted seed cannot know that its fleet exists, so the others retry their seeds often after a member has gone.
  */
 import type { Member } from '@ringhold/sdk/membership'
 import type { MembershipCore } from './core.ts'
@@ -18,6 +21,12 @@ import { pushPullIntervalMs } from './settings.ts'
 const parallelMax = 8
 /** The maximum number of peers that are used as extra seeds because they contacted this node while it was joining. */
 const extraSeedsMax = 8
+/** For how long after a member has gone the seeds are retried without backoff. */
+export const eagerMs = 900_000
+/** The average number of nodes of a large fleet that do so. */
+const eagerNodesMean = 16
+/** How long a seed's rejection counts if the seed then stays silent. A busy seed misses single requests. */
+const rejectionLifetimeMs = 5_000
 
 /** One resolved address of a seed, with its retry state. */
 interface SeedAddress {
@@ -29,21 +38,20 @@ interface SeedAddress {
   triedAt: number | undefined
   /** The member that replied to the last attempt, or undefined if that attempt failed. */
   answeredBy: Member | undefined
+  /** The rejection by a ready node at this address, until the address gives another answer. */
+  rejection?: SeedRejection | undefined
+  /** The code of the rejection that was logged last, so that repeats are not. */
+  loggedCode?: string | undefined
 }
 
-export interface SeedEvents {
-  /**
-   * Called after this node has exchanged member lists with a seed. If only joining or leaving nodes have replied, the
-   * call waits until every seed address has been tried, because another address may lead to an existing fleet.
-   */
-  readonly met: () => void
-  readonly refused: (url: string, refusal: Refusal) => void
+export interface SeedRejection extends Refusal {
+  readonly url: string
+  readonly at: number
 }
 
 export class Seeds {
   readonly #core: MembershipCore
   readonly #pushPull: PushPull
-  readonly #events: SeedEvents
   #names: readonly SeedName[] = []
   readonly #extraSeeds = new Set<string>()
   readonly #addresses = new Map<string, SeedAddress>()
@@ -53,17 +61,21 @@ export class Seeds {
    */
   #hasMet = false
   #hasMetMember = false
+  #eagerUntil = Number.NEGATIVE_INFINITY
+  #listsSelf = false
 
-  constructor(core: MembershipCore, pushPull: PushPull, events: SeedEvents) {
+  constructor(core: MembershipCore, pushPull: PushPull) {
     this.#core = core
     this.#pushPull = pushPull
-    this.#events = events
   }
 
   /** Sets the configured seed URLs, leaving out this node's own. */
   begin(urls: readonly string[]): void {
     const { self } = this.#core
-    const others = new Set(urls.filter((url) => url !== self.urls.peer))
+    // While TLS is optional, a node has both schemes.
+    const isOwn = (url: string): boolean => url.replace(/^https?/, '') === self.urls.peer.replace(/^https?/, '')
+    const others = new Set(urls.filter((url) => !isOwn(url)))
+    this.#listsSelf = urls.some(isOwn)
     this.#names = [...others].map((url) => new SeedName(url, this.#firstTry))
     this.#updateAddresses()
   }
@@ -78,6 +90,74 @@ export class Seeds {
   /** True if there are no seeds to contact. */
   get isEmpty(): boolean {
     return this.#names.length === 0 && this.#extraSeeds.size === 0
+  }
+
+  /** True if this node is one of its own seeds, so that other nodes may be looking for it. */
+  get listsSelf(): boolean {
+    return this.#listsSelf
+  }
+
+  /**
+   * True once this node has exchanged member lists with a seed. If only joining or leaving nodes have replied, every
+   * address must have been tried, because another one may lead to an existing fleet.
+   */
+  get hasMet(): boolean {
+    return this.#hasMetMember || (this.#hasMet && this.isAllTried)
+  }
+
+  /** The rejection that shows a running fleet which this node cannot join, unless a live member has accepted the node. */
+  get rejection(): SeedRejection | undefined {
+    if (this.#hasMetMember) return undefined
+    for (const { rejection } of this.#addresses.values())
+      if (rejection && this.#core.awake - rejection.at < rejectionLifetimeMs) return rejection
+    return undefined
+  }
+
+  /** True if a member has gone recently, and none of the configured seeds leads to a live member. */
+  get areLost(): boolean {
+    if (this.#core.awake >= this.#eagerUntil || this.#listsSelf || this.#names.length === 0) return false
+    return !this.#names.some((name) => this.#leadsToMember(name))
+  }
+
+  /** True while the first attempt at an address is in flight, which may yet reveal a running fleet. */
+  get awaitsFirstAnswer(): boolean {
+    return [...this.#addresses.values()].some(({ isBusy, triedAt }) => isBusy && triedAt === undefined)
+  }
+
+  /** True while a lookup or an attempt is in flight. */
+  get isBusy(): boolean {
+    return [...this.#names, ...this.#addresses.values()].some(({ isBusy }) => isBusy)
+  }
+
+  /** Records that the node at a URL has rejected a request, also after the request's timeout. */
+  rejected(url: string, refusal: Refusal): void {
+    const address = this.#addresses.get(url)
+    if (address === undefined) return
+    const { code, detail, isUnready } = refusal
+    const isReady = !isUnready && code !== 'RINGHOLD_NOT_READY'
+    if ((isReady || code === 'RINGHOLD_WRONG_FLEET') && address.loggedCode !== code) {
+      address.loggedCode = code
+      this.#core.log('warn', `seed ${url} rejected this node: ${detail}`, { seed: url, code })
+    }
+    address.rejection = isReady ? { ...refusal, url, at: this.#core.awake } : undefined
+  }
+
+  /** Retries the seeds without backoff for a while, because the member that has gone may be a seed that restarts. */
+  memberGone(): void {
+    const { awake, liveCount, random, settings } = this.#core
+    if (liveCount > eagerNodesMean && random() * liveCount >= eagerNodesMean) return
+    this.#eagerUntil = awake + eagerMs
+    this.#retryBy(awake + settings.seedRetryMs)
+  }
+
+  retryNow(): void {
+    this.#retryBy(this.#core.awake)
+    this.tick()
+  }
+
+  #retryBy(dueAt: number): void {
+    for (const tried of [...this.#names, ...this.#addresses.values()])
+      if (Number.isFinite(tried.dueAt)) tried.dueAt = Math.min(tried.dueAt, dueAt)
   }
 
   /**
@@ -99,7 +179,7 @@ export class Seeds {
       if (name.host !== host || !name.isBusy) continue
       name.isBusy = false
       name.found(addresses, this.#core.random)
-      this.#tryLater(name)
+      this.#tryLater(name, !this.#leadsToMember(name))
     }
     this.#updateAddresses()
     this.tick()
@@ -143,7 +223,9 @@ export class Seeds {
     address.isBusy = false
     address.triedAt = this.#core.awake
     address.answeredBy = result.type === 'done' ? result.peer : undefined
-    this.#tryLater(address)
+    if (result.type === 'done') address.loggedCode = undefined
+    if (result.type === 'done' || result.outcome.type === 'refused') address.rejection = undefined
+    this.#tryLater(address, result.type !== 'done' && address.rejection === undefined)
     // If another node replied, record that and reset the backoff. A reply from this node itself does not count, but the
     // address is retried, because it may be a load balancer in front of several nodes.
     if (result.type === 'done' && result.peer.instance !== this.#core.self.instance) {
@@ -151,19 +233,17 @@ export class Seeds {
       this.#hasMet = true
       this.#hasMetMember ||= result.peer.status === 'alive'
     }
-    if (this.#hasMetMember || (this.#hasMet && this.#isAllTried)) this.#events.met()
-    if (result.type === 'done' || result.outcome.type !== 'foreign') return
-    const { refusal } = result.outcome
-    if (refusal) this.#events.refused(address.url, refusal)
   }
 
-  get #isAllTried(): boolean {
+  get isAllTried(): boolean {
     const isLookedUp = this.#names.every(({ urls }) => urls !== undefined)
     return isLookedUp && [...this.#addresses.values()].every(({ triedAt }) => triedAt !== undefined)
   }
 
-  #tryLater(tried: Pick<SeedAddress, 'dueAt' | 'pauseMs'>): void {
+  /** Schedules the next attempt. `isMissing` means that a restarted seed may appear at this name or address. */
+  #tryLater(tried: Pick<SeedAddress, 'dueAt' | 'pauseMs'>, isMissing: boolean): void {
     const { awake, settings, isSearching, liveCount } = this.#core
+    if (isMissing && awake < this.#eagerUntil) tried.pauseMs = settings.seedRetryMs
     tried.dueAt = awake + tried.pauseMs
     if (isSearching) return
     tried.pauseMs = Math.min(liveCount === 1 ? settings.aloneRetryMs : settings.reconnectMs, 2 * tried.pauseMs)
@@ -183,6 +263,13 @@ export class Seeds {
     if (!(isKnown && awake - triedAt < visitMs) && !this.#isAddressOfMember(url)) return false
     address.dueAt = awake + settings.reconnectMs
     return true
+  }
+
+  #leadsToMember({ urls = [] }: SeedName): boolean {
+    return urls.some((url) => {
+      const name = this.#addresses.get(url)?.answeredBy?.name
+      return (name !== undefined && this.#core.memberList.live.has(name)) || this.#isAddressOfMember(url)
+    })
   }
 
   #isAddressOfMember(url: string): boolean {

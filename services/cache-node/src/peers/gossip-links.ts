@@ -9,6 +9,7 @@ import type { BufferPool } from '../memory/buffer-pool.ts'
 import type { GossipProtocol } from './gossip-protocol.ts'
 import type { Keyring } from './keyring.ts'
 import { PeerLink } from './peer-link.ts'
+import { failureOf } from './rejection.ts'
 
 export interface GossipLinksOptions {
   readonly protocol: GossipProtocol
@@ -17,7 +18,7 @@ export interface GossipLinksOptions {
   /** The timeout for establishing a connection, in milliseconds. */
   readonly connectTimeoutMs: number
   /** Called once with the result of each request, never before `send()` returns and never after `destroy()`. */
-  readonly onCompleted: (id: number, result: ExchangeResult) => void
+  readonly onCompleted: (id: number, result: ExchangeResult, peerUrl: string) => void
   /** Called when an established connection breaks, unless this node closed it. */
   readonly onLost: (peerUrl: string) => void
   readonly onProblem: (peerUrl: string, problem: Error) => void
@@ -67,6 +68,7 @@ export class GossipLinks {
 
   #linkTo(peerUrl: string): GossipLink {
     const { protocol, pool, keyring, connectTimeoutMs, onCompleted, onLost, onProblem } = this.#options
+    let lastProblem: Error | undefined
     const link: GossipLink = new PeerLink({
       url: peerUrl,
       protocol,
@@ -74,12 +76,16 @@ export class GossipLinks {
       keyring,
       connectTimeoutMs,
       onCompleted: (id, outcome) => {
-        if (!this.#isDestroyed) onCompleted(id, outcome)
+        if (outcome.type !== 'failed') lastProblem = undefined
+        if (!this.#isDestroyed) onCompleted(id, lastProblem ? failureOf(lastProblem, peerUrl) : outcome, peerUrl)
       },
       onLost: () => {
         if (!this.#retired.includes(link)) onLost(peerUrl)
       },
-      onProblem: (problem) => onProblem(peerUrl, problem),
+      onProblem: (problem) => {
+        lastProblem = problem
+        onProblem(peerUrl, problem)
+      },
     })
     this.#links.push(link)
     return link

@@ -18,6 +18,7 @@ import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { GossipLinks } from './gossip-links.ts'
 import type { GossipProtocol, Traffic } from './gossip-protocol.ts'
 import type { Keyring } from './keyring.ts'
+import { withReadiness } from './rejection.ts'
 
 /** Gossip counters, which only increase. The byte counts cover the message bodies only. */
 export interface GossipCounters extends Traffic {
@@ -60,6 +61,8 @@ export interface GossiperOptions {
 type Exchange = Extract<MembershipEffect, { type: 'exchange' }>
 
 const tickMs = 100
+/** How often a leaving node checks whether its search for a successor has ended. */
+const searchPollMs = 10
 const linkTickMs = 1_000
 /**
  * The timeout for connecting to a peer. It equals the longest time that `Membership` lets a request take, four probe
@@ -74,6 +77,7 @@ export class Gossiper {
   readonly #links: GossipLinks
   /** The requests that announce this node's leave, by id, each with a callback to run when it completes. */
   readonly #announced = new Map<number, () => void>()
+  #isClosed = false
   #stopTicks = () => {}
   #stopLinkTicks = () => {}
   #join: { joined: () => void; failed: (error: RingholdError) => void } | undefined
@@ -86,7 +90,7 @@ export class Gossiper {
       pool,
       keyring,
       connectTimeoutMs,
-      onCompleted: (id, result) => this.#onCompleted(id, result),
+      onCompleted: (id, result, peerUrl) => this.#onResult(id, result, peerUrl),
       onLost: (peerUrl) => this.#perform(membership.disconnected(peerUrl, this.#now())),
       onProblem: (to, problem) => logger.trace({ to, err: problem }, 'a gossip request failed'),
     })
@@ -130,6 +134,14 @@ export class Gossiper {
     return this.#announce(this.#options.membership.leave(this.#now()))
   }
 
+  /** Contacts the seeds and the members that have left. Resolves when all have answered or failed, or after 1.5 s. */
+  async seekSuccessor(): Promise<void> {
+    const { membership } = this.#options
+    this.#perform(membership.seekSuccessor(this.#now()))
+    while (membership.isSeekingSuccessor && !this.#isClosed)
+      await new Promise((resolve) => setTimeout(resolve, searchPollMs))
+  }
+
   /** Announces that the node has left. Resolves when the announcements to its peers have completed, or after 500 ms. */
   depart(): Promise<void> {
     return this.#announce(this.#options.membership.departed(this.#now()))
@@ -142,6 +154,7 @@ export class Gossiper {
 
   /** Stops the timers and closes all gossip connections. */
   close(): void {
+    this.#isClosed = true
     this.#stopTicks()
     this.#stopLinkTicks()
     this.#links.destroy()
@@ -161,7 +174,7 @@ export class Gossiper {
       else if (effect.type === 'missed') clock.skip(effect.ms)
       else if (effect.type === 'declared-dead') logger.warn({ apartMs: effect.outageMs }, effect.why)
       else if (effect.type === 'drop-entries') events.onDropEntries(effect.why)
-      else if (effect.type === 'joined') this.#resolveJoin()
+      else if (effect.type === 'joined' || effect.type === 'ready-unreached') this.#resolveJoin()
       else if (effect.type === 'stop') this.#stop(effect.error)
       else if (effect.type === 'log') logger[effect.level](effect.fields, effect.text)
     }
@@ -187,6 +200,16 @@ export class Gossiper {
   async #lookUp(host: string): Promise<void> {
     const addresses = await addressesOf(host)
     this.#perform(this.#options.membership.lookedUp(host, addresses, this.#now()))
+  }
+
+  /** Completes a request. If a seed rejected this node during its search, it first finds out whether the seed is ready. */
+  #onResult(id: number, result: ExchangeResult, peerUrl: string): void {
+    const { membership, clock } = this.#options
+    if (result.type !== 'failed' || !result.refusal || membership.readiness(clock.now()) !== 'joining')
+      return void this.#onCompleted(id, result)
+    void withReadiness(result.refusal, peerUrl).then((refusal) => {
+      if (!this.#isClosed) this.#onCompleted(id, { type: 'failed', refusal })
+    })
   }
 
   #onCompleted(id: number, result: ExchangeResult): void {

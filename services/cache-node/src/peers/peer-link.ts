@@ -225,7 +225,8 @@ export class PeerLink<Request, Reply> {
     const upgraded = await this.#upgrade()
     this.#isConnecting = false
     if (upgraded.type === 'upgraded') return this.#open(upgraded)
-    if (!isRefused(upgraded.error)) this.#options.onProblem(upgraded.error)
+    const problem = (upgraded.type === 'declined' && upgraded.problem) || upgraded.error
+    if (!isRefused(problem)) this.#options.onProblem(problem)
     const type = upgraded.type === 'declined' ? declined : isRefused(upgraded.error) ? 'refused' : 'failed'
     this.#failure = { type, at: performance.now() }
     this.#giveUpUnsent(type)

@@ -52,6 +52,8 @@ export interface ReplicatorOptions {
   readonly onRingSuspect: (peerUrl: string) => void
   /** Called with the name of a member that has left requests unanswered, and should be probed. */
   readonly onSilent: (member: string) => void
+  /** Called with the name of a member to which a request has failed. Default: none. */
+  readonly onFailed?: (member: string) => void
   /** Called when this joining node has been filled, and may enter the ring. */
   readonly onFilled: () => void
   /** Called with the name of a member that is about to leave. */
@@ -318,7 +320,10 @@ export class Replicator {
       keyring,
       connectTimeoutMs,
       awaitedBytes: () => this.#options.engine.awaitedBytes,
-      onCompleted: this.#onCompleted,
+      onCompleted: (id, result) => {
+        if (result.type !== 'reply') this.#options.onFailed?.(name)
+        this.#onCompleted(id, result)
+      },
       onProblem: (problem) => logger.debug({ peer: name, err: problem }, 'a connection to a peer failed'),
     })
     this.#links.set(name, link)

@@ -3,7 +3,7 @@ import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebo
 import { RingholdError } from '@ringhold/sdk/protocol'
 import * as Type from 'typebox'
 import { isPlaintextProbe } from '../../net/plaintext.ts'
-import type { Notice, Unreadiness } from '../../observability/health.ts'
+import { type Notice, readinessHeader, type Unreadiness } from '../../observability/health.ts'
 import type { SettingNotice } from './setting-notices.ts'
 
 const Live = Type.Object({ status: Type.Literal('live') })
@@ -17,6 +17,8 @@ const Ready = Type.Object({
 
 export interface HealthOptions {
   readonly unreadiness: () => Unreadiness
+  /** Returns why the node stays out of a running fleet, if it does. */
+  readonly obstacle?: () => string | undefined
   /** Returns messages about problems that need attention but do not stop the node from serving. Default: none. */
   readonly warnings?: () => readonly string[]
   /** Returns advice about settings that are probably mistakes, each with the node's name. Default: none. */
@@ -50,14 +52,18 @@ export const healthRoutes: FastifyPluginCallbackTypebox<HealthOptions> = (app, o
         replies: { 503: { description: 'The node is joining, leaving or recovering from a network partition.' } },
       },
     },
-    async ({ raw }) => {
+    async ({ raw }, reply) => {
       const why = options.unreadiness()
-      if (why !== undefined)
-        throw new RingholdError('RINGHOLD_NOT_READY', { detail: `the node is ${why}`, retryAfterMs: 1_000 })
-      // Warnings and notices name hosts and nodes, so a port that requires TLS does not send them in plaintext.
+      // The explanations name hosts and nodes, so a port that requires TLS does not send them in plaintext.
+      const obstacle = isPlaintextProbe(raw) ? undefined : options.obstacle?.()
+      if (why !== undefined) {
+        if (readinessHeader in raw.headers) reply.header(readinessHeader, why)
+        const detail = `the node is ${why}${obstacle ? `: ${obstacle}` : ''}`
+        throw new RingholdError('RINGHOLD_NOT_READY', { detail, retryAfterMs: 1_000 })
+      }
       if (isPlaintextProbe(raw)) return { status: 'ready' } as const
-      const warnings = [...(options.warnings?.() ?? [])]
       const notices = [...(options.notices?.(raw) ?? [])]
+      const warnings = [...(options.warnings?.() ?? []), ...(obstacle ? [obstacle] : [])]
       return {
         status: 'ready',
         ...(warnings.length > 0 && { warnings }),

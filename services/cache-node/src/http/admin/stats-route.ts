@@ -6,6 +6,7 @@ import { longWaitMs } from '../../memory/account.ts'
 import { oversizedKeysMax } from '../../observability/oversized-writes.ts'
 import { byNotice, operationNotices } from '../../operations/notices.ts'
 import { Count, strict } from '../schema.ts'
+import { BrokenLinkList } from './broken-link.ts'
 
 /** The body of GET /v1/stats. */
 export type NodeStats = Static<typeof NodeStats>
@@ -93,6 +94,7 @@ const GossipStats = Type.Object({
   suspicions: count('Times that a member was suspected of having failed, by this node or by another.'),
   deaths: count('Times that a member which this node considered alive was declared dead.'),
   refutations: count('Times that this node refuted a report that it was suspect or dead.'),
+  brokenLinks: BrokenLinkList,
   stretch: Type.Integer({
     minimum: 1,
     description:

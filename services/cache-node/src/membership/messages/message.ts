@@ -54,6 +54,42 @@ export interface GossipEnvelope {
   readonly fleetIds?: readonly string[]
   readonly from: Member
   readonly heartbeat: number
+  /** The link that keeps the sender off the ring, if there is one. See admission.ts. */
+  readonly keptOutBy?: BrokenLink
+  /** Present in the probes between two processes with one name, and in the replies. A relaying node copies it. */
+  readonly seniority?: Seniority
+  /** Meaningless text that makes a probe and its reply large. See link-check.ts. */
+  readonly padding?: string
+}
+
+/** The reasons for which a node cannot reach another. link-check.ts explains each one. */
+export const linkFailures = [
+  'unresolved',
+  'local',
+  'refused',
+  'rejected',
+  'other-node',
+  'silent',
+  'large-messages',
+] as const
+
+export type LinkFailure = (typeof linkFailures)[number]
+
+/** States that the node `from` cannot reach the node `to` at its advertised URL. */
+export interface BrokenLink {
+  readonly from: string
+  readonly to: string
+  readonly url: string
+  readonly reason: LinkFailure
+  /** The node that stays off the ring because of this link. In a message, that is always the sender. */
+  readonly waiting?: string
+}
+
+/** The state of a process when it learned that another one has its name. See name-conflict.ts. */
+export interface Seniority {
+  readonly member: Member
+  readonly hadPeers: boolean
+  readonly uptimeMs: number
 }
 
 export interface Gossip extends GossipEnvelope {
@@ -86,6 +122,8 @@ export type ProbeOutcome = 'reply' | 'refused' | 'silent' | 'unknown'
 export interface Probed extends GossipEnvelope {
   readonly type: 'probed'
   readonly outcome: ProbeOutcome
+  /** Why the target did not reply. */
+  readonly reason?: LinkFailure
   /** The record and heartbeat from the target's reply, if it replied. */
   readonly target?: { readonly member: Member; readonly heartbeat: number }
 }
@@ -94,6 +132,8 @@ export interface Refusal {
   readonly type: 'refusal'
   readonly code: ErrorCode
   readonly detail: string
+  /** True if the sender is not a ready member of a fleet. Version 0.5.0 never sets it. */
+  readonly isUnready?: boolean
 }
 
 export type PeerMessage = Gossip | Probe | Probed | Refusal

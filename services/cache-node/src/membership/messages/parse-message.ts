@@ -7,16 +7,21 @@ import { isErrorCode, isFleetId } from '@ringhold/sdk/protocol'
 import { maxWeight } from '@ringhold/sdk/ring'
 import {
   accusersMax,
+  type BrokenLink,
   fleetBytesMax,
   fleetIdsMax,
   type GossipEnvelope,
   type Heartbeat,
   jsonBytes,
+  type LinkFailure,
+  linkFailures,
   type MemberUpdate,
   memberBytes,
+  messageBytesMax,
   type PeerMessage,
   type ProbeOutcome,
   recordBytesMax,
+  type Seniority,
 } from './message.ts'
 
 const nameCharsMax = 255
@@ -80,12 +85,18 @@ function message(body: Plain, sender: Member | undefined): PeerMessage {
         type: 'probed',
         ...envelope(body, sender),
         outcome,
+        ...(body.reason !== undefined && { reason: linkFailure(body.reason) }),
         ...(target && { target: { member: member(target.member), heartbeat: count(target.heartbeat) } }),
       }
     }
     case 'refusal':
       if (!isErrorCode(body.code)) throw new Malformed()
-      return { type: 'refusal', code: body.code, detail: text(body.detail, detailCharsMax) }
+      return {
+        type: 'refusal',
+        code: body.code,
+        detail: text(body.detail, detailCharsMax),
+        ...(body.isUnready === true && { isUnready: true }),
+      }
     default:
       throw new Malformed()
   }
@@ -101,7 +112,26 @@ function envelope(body: Plain, sender: Member | undefined): GossipEnvelope {
     ...(body.fleetIds !== undefined && { fleetIds: fleetIds(body.fleetIds) }),
     from: sender !== undefined && isRecordOf(plain(body.from), sender) ? sender : member(body.from),
     heartbeat: count(body.heartbeat),
+    ...(body.keptOutBy !== undefined && { keptOutBy: brokenLink(plain(body.keptOutBy)) }),
+    ...(body.seniority !== undefined && { seniority: seniority(plain(body.seniority)) }),
+    ...(body.padding !== undefined && { padding: text(body.padding, messageBytesMax) }),
   }
+}
+
+function brokenLink(link: Plain): BrokenLink {
+  const [from, to] = [text(link.from, nameCharsMax), text(link.to, nameCharsMax)]
+  return { from, to, url: url(link.url), reason: linkFailure(link.reason) }
+}
+
+/** Reads an unknown reason as 'silent', so that a later version can add reasons. */
+function linkFailure(value: unknown): LinkFailure {
+  const reason = text(value, otherCharsMax)
+  return linkFailures.find((known) => known === reason) ?? 'silent'
+}
+
+function seniority({ member: record, hadPeers, uptimeMs }: Plain): Seniority {
+  if (typeof hadPeers !== 'boolean') throw new Malformed()
+  return { member: member(record), hadPeers, uptimeMs: count(uptimeMs) }
 }
 
 function fleetIds(value: unknown): string[] {

@@ -1,0 +1,186 @@
+/**
+ * Keeps this node off the ring while its links are broken (see link-check.ts).
+ *
+ *      a newcomer                      enters once its links to all witnesses work
+ *      a node that was declared dead   announces its refutation once any peer has reached it
+ *      a node that started alone       is on the ring already, and tests its links when it meets other nodes
+ *
+ * The witnesses are members that are alive. If no other node is on the ring, the node is admitted at once.
+ *
+ * If the tests keep failing, the node withdraws. It is then `joining` in its own view, forwards commands and keeps
+ * testing. To its peers it announces that it is gone, because their claims and invalidations wait for every live member.
+ */
+import type { Member } from '@ringhold/sdk/membership'
+import { isOnRing } from '@ringhold/sdk/protocol'
+import type { MembershipCore } from './core.ts'
+import { checkLink, describeLink, type LinkCheckResult } from './link-check.ts'
+import type { MessageBuilder } from './message-builder.ts'
+import type { BrokenLink } from './messages/message.ts'
+import type { OwnRecord } from './own-record.ts'
+
+/** The most members with which a node tests its links. In a larger fleet, it takes those whose names follow its own. */
+export const witnessesMax = 8
+/** How many tests of a link must fail for the same reason, so that one lost message decides nothing. */
+const failuresMin = 2
+/** How long a witness may fail to answer before the link is blamed. A crashed one is declared dead before that. */
+const unansweredMsMax = 8_000
+/** An unreached node reports ready after this long, because some platforms publish its name only then. */
+const readyAfterMs = 30_000
+
+interface Witness {
+  readonly instance: string
+  readonly since: number
+  dueAt: number
+  result: LinkCheckResult
+  failures: number
+}
+
+export interface AdmissionEvents {
+  /** Called when this node may be filled, enter the ring or return to it. */
+  readonly admitted: () => void
+  /** Called with the URL of a peer that may not know this node's address. */
+  readonly unknownAt: (peerUrl: string) => void
+}
+
+export class Admission {
+  /** Whether the node reports ready although it was not reached. It stays true, so that the name stays published. */
+  isReadyUnreached = false
+  readonly #core: MembershipCore
+  readonly #builder: MessageBuilder
+  readonly #ownRecord: OwnRecord
+  readonly #events: AdmissionEvents
+  #witnesses = new Map<string, Witness>()
+  #isNewcomer = true
+  #isVerified = false
+  #contactAt = Number.NEGATIVE_INFINITY
+
+  constructor(
+    parts: { readonly core: MembershipCore; readonly builder: MessageBuilder; readonly ownRecord: OwnRecord },
+    events: AdmissionEvents,
+  ) {
+    this.#core = parts.core
+    this.#builder = parts.builder
+    this.#ownRecord = parts.ownRecord
+    this.#events = events
+  }
+
+  /** The links that keep this node off the ring. */
+  get brokenLinks(): BrokenLink[] {
+    const { keptOutBy, self } = this.#core
+    if (keptOutBy === undefined) return []
+    const links = this.#confirmedFailures()
+    return (links.length > 0 ? links : [keptOutBy]).map((link) => ({ ...link, waiting: self.name }))
+  }
+
+  /**
+   * Whether this node may suspect members. A node that is not admitted leaves that to the fleet for as long as it is in
+   * contact with it, because the fault is probably in its own links.
+   */
+  get maySuspect(): boolean {
+    const { keptOutBy, awake, settings } = this.#core
+    if (keptOutBy) return awake - this.#contactAt >= settings.reconnectMs + settings.staleAfterMs
+    return !this.#isNewcomer || awake - this.#contactAt >= settings.staleAfterMs
+  }
+
+  /** Records a message from another node. */
+  contacted({ status }: Member): void {
+    if (isOnRing(status)) this.#contactAt = this.#core.awake
+  }
+
+  /** Records that a peer has reached this node at its advertised address. */
+  reached(): void {
+    if (this.#core.keptOutBy === undefined) this.#ownRecord.announce()
+  }
+
+  /** Starts the tests that are due, and acts on their results. Called after every input. */
+  update(): void {
+    const { self, isSearching, announced } = this.#core
+    const isWaiting = this.#isNewcomer || announced !== undefined
+    const isLeaving = self.status === 'leaving' || self.status === 'left'
+    if (isSearching || isLeaving || (this.#isVerified && !isWaiting)) {
+      if (this.#witnesses.size > 0) this.#witnesses.clear()
+      return
+    }
+    const peers = this.#chooseWitnesses()
+    const working = [...this.#witnesses.values()].filter(({ result }) => result === 'works').length
+    this.#isVerified = working > 0 && (working === peers.length || !this.#isNewcomer)
+    if (this.#isVerified || (peers.length === 0 && !this.#hasPeerOnRing())) {
+      this.#witnesses.clear()
+      if (isWaiting) this.#admit()
+      return
+    }
+    const failures = this.#confirmedFailures()
+    // Of two nodes on the ring, neither can tell which one has the fault.
+    const isAtFault = this.#isNewcomer || (failures.length === peers.length && (isWaiting || peers.length > 1))
+    const cause = failures.find(({ to }) => to === self.name) ?? failures[0]
+    if (cause && isAtFault) this.#stayOut(cause)
+    for (const peer of peers) this.#testIfDue(peer)
+  }
+
+  #chooseWitnesses(): Member[] {
+    const { memberList, self, awake } = this.#core
+    const { names } = memberList
+    const before = this.#witnesses
+    const peers: Member[] = []
+    this.#witnesses = new Map()
+    for (let step = 1, at = names.indexOf(self.name); step < names.length && peers.length < witnessesMax; step++) {
+      const peer = memberList.livePeer(names[(at + step) % names.length] as string)
+      if (peer?.status !== 'alive') continue
+      const { name, instance } = peer
+      const known = before.get(name)
+      peers.push(peer)
+      if (known?.instance === instance) this.#witnesses.set(name, known)
+      else this.#witnesses.set(name, { instance, since: awake, dueAt: awake, result: 'unknown', failures: 0 })
+    }
+    return peers
+  }
+
+  #hasPeerOnRing(): boolean {
+    const { memberList, self } = this.#core
+    return [...memberList.view.values()].some(({ name, status }) => name !== self.name && isOnRing(status))
+  }
+
+  #testIfDue(peer: Member): void {
+    const core = this.#core
+    const witness = this.#witnesses.get(peer.name) as Witness
+    if (witness.result === 'works' || core.awake < witness.dueAt) return
+    witness.dueAt = Number.POSITIVE_INFINITY
+    checkLink({ core, builder: this.#builder }, peer, (result) => {
+      if (witness.result === 'works') return
+      witness.failures = JSON.stringify(result) === JSON.stringify(witness.result) ? witness.failures + 1 : 1
+      witness.result = result
+      const { gossipIntervalMs, urgentGapMs } = core.settings
+      witness.dueAt = core.awake + (witness.failures < failuresMin ? urgentGapMs : gossipIntervalMs)
+      if (result === 'unknown') this.#events.unknownAt(peer.urls.peer)
+    })
+  }
+
+  #confirmedFailures(): BrokenLink[] {
+    const { self, awake } = this.#core
+    return [...this.#witnesses.values()].flatMap(({ result, failures, since }) => {
+      if (typeof result === 'string' || failures < failuresMin) return []
+      const hasAnswered = result.to === self.name || result.reason === 'large-messages'
+      return hasAnswered || awake - since >= unansweredMsMax ? result : []
+    })
+  }
+
+  #stayOut(link: BrokenLink): void {
+    const core = this.#core
+    if (core.keptOutBy === undefined) {
+      core.log('warn', `this node stays off the ring and keeps trying, because ${describeLink(link)}`, { link })
+      this.#ownRecord.withdraw()
+    }
+    core.keptOutBy = link
+    if (this.isReadyUnreached || link.to !== core.self.name || core.uptimeMs < readyAfterMs) return
+    this.isReadyUnreached = true
+    core.log('warn', 'reporting ready although this node is not reachable; it only forwards commands until it is')
+    core.effects.push({ type: 'ready-unreached' })
+  }
+
+  #admit(): void {
+    if (this.#core.keptOutBy) this.#core.log('info', 'this node no longer stays off the ring')
+    this.#isNewcomer = false
+    this.#ownRecord.announce()
+    this.#events.admitted()
+  }
+}

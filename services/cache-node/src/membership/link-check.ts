@@ -1,0 +1,73 @@
+/**
+ * Tests the link between this node and a peer. The node requests an indirect probe of itself, so the peer connects to
+ * its advertised address. It then repeats the request with padding, which finds a path that drops full-size packets (a
+ * path MTU black hole). A peer of version 0.5.0 answers both requests, but does not pad its reply.
+ */
+import type { Member } from '@ringhold/sdk/membership'
+import type { MembershipCore } from './core.ts'
+import type { ExchangeOutcome } from './exchanges.ts'
+import type { MessageBuilder } from './message-builder.ts'
+import type { BrokenLink, LinkFailure } from './messages/message.ts'
+
+/** Larger than a jumbo frame of 9,000 bytes, and small enough for a message that has no other content. */
+export const padding = '.'.repeat(10_000)
+
+/** 'unknown' means that the peer did not try, because it does not know this node's address or is too busy. */
+export type LinkCheckResult = 'works' | 'unknown' | BrokenLink
+
+/** Tests the link to a peer. If a reply arrives after its timeout, `done` is called again with the better result. */
+export function checkLink(
+  { core, builder }: { readonly core: MembershipCore; readonly builder: MessageBuilder },
+  peer: Member,
+  done: (result: LinkCheckResult) => void,
+): void {
+  const { self } = core
+  const request = (isLarge: boolean): void => {
+    const isSent = core.send(peer.urls.peer, { ...builder.probe(self), ...(isLarge && { padding }) }, (outcome) => {
+      const reply = outcome.type === 'reply' ? outcome.message : undefined
+      if (reply?.type !== 'probed' || reply.from.name !== peer.name) {
+        const reason = linkFailureOf(outcome, self, peer.urls.peer)
+        done(linkOf(self, peer, isLarge && reason === 'silent' ? 'large-messages' : reason))
+      } else if (isLarge) done('works')
+      else if (reply.outcome === 'unknown') done('unknown')
+      else if (reply.outcome !== 'reply') done(linkOf(peer, self, reply.reason ?? reply.outcome))
+      else if (reply.target?.member.instance !== self.instance) done(linkOf(peer, self, 'other-node'))
+      else request(true)
+    })
+    if (!isSent) done('unknown')
+  }
+  request(false)
+}
+
+function linkOf(from: Member, to: Member, reason: LinkFailure): BrokenLink {
+  return { from: from.name, to: to.name, url: to.urls.peer, reason }
+}
+
+/** Returns why a request that `self` sent to `url` got no reply from the intended member. */
+export function linkFailureOf(outcome: ExchangeOutcome, self: Member, url: string): LinkFailure {
+  if (outcome.type === 'reply')
+    return outcome.message.from.instance === self.instance && url !== self.urls.peer ? 'local' : 'other-node'
+  if (outcome.type === 'refused') return isLocal(url) && !isLocal(self.urls.peer) ? 'local' : 'refused'
+  if (outcome.type === 'late') return 'silent'
+  if (outcome.type === 'foreign' || outcome.refusal) return 'rejected'
+  return outcome.isUnresolved ? 'unresolved' : 'silent'
+}
+
+function isLocal(url: string): boolean {
+  return /^(localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1?\])$/.test(new URL(url).hostname)
+}
+
+const explanations: Record<LinkFailure, string> = {
+  unresolved: 'the host name does not resolve; check DNS and RINGHOLD_PEER_URL',
+  local: 'the address is only valid on its own machine; set RINGHOLD_PEER_URL to one that other machines can reach',
+  refused: 'the connection is refused; check RINGHOLD_PEER_URL and the firewall',
+  rejected: 'the handshake is rejected; compare the secrets, certificates and fleet names',
+  'other-node': 'another node answers there; give each node its own RINGHOLD_PEER_URL',
+  silent: 'there is no response; check the firewall and RINGHOLD_PEER_URL',
+  'large-messages': 'large messages are lost, although small ones arrive; check the MTU of the network between them',
+}
+
+/** Returns a sentence that names both ends of a broken link, its cause and the cure. */
+export function describeLink({ from, to, url, reason }: BrokenLink): string {
+  return `${from} cannot reach ${to} at ${url}: ${explanations[reason]}`
+}

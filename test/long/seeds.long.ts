@@ -1,0 +1,107 @@
+/** Tests rolling restarts of real nodes under load, with few seeds and with addresses that work only after readiness. */
+import { Ringhold } from '@ringhold/sdk'
+import { type Test, test } from 'tap'
+import { freePorts } from '#support/free-ports.js'
+import { type NodeProcess, startProcess } from '#support/node-process.js'
+import { patienceMs, until } from '#support/until.js'
+import { Application } from '../end-to-end/application.ts'
+import { startRelay } from '../integration/relays.ts'
+import { releasedNode, releases } from './released-build.ts'
+
+const entries = Array.from({ length: 2_000 }, (_, at) => [`key-${at}`, at] as const)
+const timeout = 10 * patienceMs
+
+interface Layout {
+  readonly size: number
+  /** Returns the seeds of a node, from the advertised URLs of all nodes. */
+  readonly seedsOf: (urls: readonly string[], index: number) => readonly string[]
+  readonly orders: readonly ('forward' | 'backward')[]
+  /** Whether the nodes' addresses accept connections only once they are ready. */
+  readonly publishesLate?: boolean
+  /** The program with which the nodes start the first time. Default: this version. */
+  readonly program?: string
+}
+
+async function checkRestarts(t: Test, { size, seedsOf, orders, publishesLate, program }: Layout): Promise<void> {
+  const ports = await freePorts(2 * size)
+  const indexes = Array.from({ length: size }, (_, index) => index)
+  const clientUrls = indexes.map((index) => `http://127.0.0.1:${ports[index]}`)
+  const peerUrls = indexes.map((index) => `http://127.0.0.1:${ports[size + index]}`)
+  const relays = publishesLate ? await Promise.all(indexes.map(() => startRelay(t))) : undefined
+  const advertised = relays?.map(({ url }) => url) ?? peerUrls
+  const start = async (index: number, program?: string): Promise<NodeProcess> => {
+    const env = {
+      RINGHOLD_NAME: `node-${index + 1}`,
+      RINGHOLD_PORT: `${ports[index]}`,
+      RINGHOLD_PEER_PORT: `${ports[size + index]}`,
+      RINGHOLD_PEER_URL: `${advertised[index]}`,
+      RINGHOLD_SEEDS: seedsOf(advertised, index).join(),
+    }
+    relays?.[index]?.point('closed')
+    const node = startProcess(t, { env, ...(program && { program }) })
+    const isReady = async () => (await fetch(`${clientUrls[index]}/readyz`, { method: 'HEAD' })).ok
+    await until(isReady, `node ${index + 1} is ready`, { everyMs: 50, withinMs: 30_000 + patienceMs })
+    relays?.[index]?.point(peerUrls[index] as string)
+    return node
+  }
+  const seesAll = async (url: string) => {
+    const { members } = (await (await fetch(`${url}/v1/topology`)).json()) as { members: { status: string }[] }
+    return members.filter(({ status }) => status === 'alive').length === size
+  }
+  const oneFleet = () =>
+    until(async () => (await Promise.all(clientUrls.map(seesAll))).every(Boolean), 'one fleet', { everyMs: 100 })
+
+  const nodes = await Promise.all(indexes.map((index) => start(index, program)))
+  await oneFleet()
+  await using client = await Ringhold.connect({ nodes: clientUrls, timeoutMs: 30_000 })
+  await client.setMany(entries)
+  const application = new Application(client, 'application', entries)
+  const deleted: string[] = []
+  try {
+    for (const index of orders.flatMap((order) => (order === 'forward' ? indexes : indexes.toReversed()))) {
+      const keys = Array.from({ length: 50 }, (_, at) => `deleted-${deleted.length + at}`)
+      const stored = client.setMany(keys.map((key) => [key, 1] as const))
+      await Promise.all([stored, nodes[index]?.end('SIGTERM')])
+      await Promise.all(keys.map((key) => client.delete(key)))
+      deleted.push(...keys)
+      nodes[index] = await start(index)
+    }
+    await oneFleet()
+  } finally {
+    await application.stop()
+  }
+  const values = await client.getMany(entries.map(([key]) => key))
+  t.equal(values.filter((value, at) => value !== at).length, 0, 'no entry is lost')
+  t.strictSame((await client.getMany(deleted)).filter(Boolean), [], 'no deleted entry returns')
+  t.strictSame(application.faults, [], `none of ${application.calls} calls fails or is wrong`)
+}
+
+const firstNode: Layout['seedsOf'] = (urls) => urls.slice(0, 1)
+const orders = ['forward', 'backward'] as const
+
+for (const size of [2, 3, 5]) {
+  test(`${size} nodes with one seed survive rolling restarts`, { timeout }, (t) =>
+    checkRestarts(t, { size, orders, seedsOf: firstNode }),
+  )
+
+  test(`${size} nodes whose first has no seeds survive rolling restarts`, { timeout }, (t) =>
+    checkRestarts(t, { size, orders, seedsOf: (urls, index) => urls.slice(0, Math.min(index, 1)) }),
+  )
+
+  test(`${size} nodes with one seed survive an upgrade that takes the seed last`, { timeout }, async (t) =>
+    checkRestarts(t, {
+      size,
+      orders: ['backward'],
+      seedsOf: firstNode,
+      program: await releasedNode(releases.previous),
+    }),
+  )
+}
+
+for (const size of [2, 3]) {
+  test(
+    `${size} nodes that are reachable only once ready form a fleet and survive a rolling restart`,
+    { timeout },
+    (t) => checkRestarts(t, { size, orders: ['backward'], seedsOf: (urls) => urls, publishesLate: true }),
+  )
+}

@@ -1,0 +1,81 @@
+/** Tests which answers of its seeds keep a node from starting alone, and for how long nodes look for others. */
+import { test } from 'tap'
+import { eagerMs } from '#node/membership/seeds.js'
+import { formerMembersMax, searchMsMax } from '#node/membership/successor-search.js'
+import { SimFleet, urlOf } from '../fleet.ts'
+import { five, runningFleet } from '../scenario.ts'
+import { namesOf } from './run.ts'
+
+const seeds = five.map(urlOf)
+
+test('nodes that a ready seed rejects stay unready while it runs, although they accept each other', async (t) => {
+  for (const end of ['kill', 'loseHost'] as const) {
+    const fleet = runningFleet(['node-1'], { seed: 1 })
+    const rejected = ['node-2', 'node-3'].map((name) => fleet.start(name, { seeds, secret: 'new' }))
+    fleet.run(70_000)
+    for (const { readiness, membership } of rejected) {
+      t.equal(readiness, 'joining')
+      t.match(membership.obstacle, /node-1:7101 rejects it.*RINGHOLD_SECRET.*RINGHOLD_SEEDS/)
+    }
+    t.equal(rejected[0]?.logged('warn').length, 3, 'the seed is named once, and the advice once a minute')
+    fleet.process('node-1')[end]()
+    t.ok(
+      fleet.msUntil(() => fleet.agreed(['node-2', 'node-3']), 6_000),
+      `they form a fleet after ${end}`,
+    )
+  }
+})
+
+test("a ready seed's acceptance overrides another one's rejection", async (t) => {
+  for (const other of [{ secret: 'other' }, { fleet: 'other' }, { copies: 3 }]) {
+    for (let seed = 1; seed <= 5; seed++) {
+      const fleet = runningFleet(['node-1'], { seed })
+      fleet.start('node-2', other)
+      const newcomer = fleet.start('node-3', { seeds })
+      fleet.run(1_000)
+      t.ok(fleet.agreed(['node-1', 'node-3'], [newcomer, fleet.process('node-1')]), JSON.stringify(other))
+    }
+  }
+})
+
+test('a seed that is not ready blocks no node, so a fleet that restarts as a whole forms', async (t) => {
+  for (const other of [{ secret: 'other' }, { fleet: 'other' }]) {
+    const fleet = new SimFleet({ seed: 1 })
+    const stray = fleet.start('node-3', { seeds, ...other })
+    const nodes = ['node-1', 'node-2'].map((name) => fleet.start(name, { seeds }))
+    fleet.run(30_000)
+    t.ok(fleet.agreed(['node-1', 'node-2'], nodes))
+    t.strictSame(stray.happened('joined'), [])
+  }
+})
+
+test('the retries of a seed that stays away back off again', async (t) => {
+  const fleet = runningFleet(['node-1', 'node-2'], { seed: 1 })
+  const [seed, other] = [fleet.process('node-1'), fleet.process('node-2')]
+  seed.perform(seed.membership.departed(fleet.now))
+  seed.kill()
+  fleet.run(eagerMs + 10_000)
+  const before = other.messagesSent
+  fleet.run(20_000)
+  t.ok(other.messagesSent - before <= 10)
+})
+
+test('the last node tries only the members that left last, and not for long', async (t) => {
+  const fleet = runningFleet(['last'], { seed: 1 })
+  const names = namesOf(formerMembersMax + 1)
+  for (const name of names) {
+    const process = fleet.start(name, { seeds: [urlOf('last')] })
+    fleet.run(200)
+    process.perform(process.membership.departed(fleet.now))
+    process.loseHost()
+  }
+  fleet.run(200)
+  const last = fleet.process('last')
+  last.perform(last.membership.leave(fleet.now))
+  const effects = last.membership.seekSuccessor(fleet.now)
+  t.strictSame(
+    effects.flatMap((effect) => (effect.type === 'exchange' ? effect.to : [])),
+    names.slice(1).toReversed().map(urlOf),
+  )
+  t.ok(fleet.msUntil(() => !last.membership.isSeekingSuccessor, searchMsMax))
+})
