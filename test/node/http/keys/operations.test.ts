@@ -147,7 +147,8 @@ test('the limiter answers a denial with 200, and deleting its key refills it', a
   await ask('DELETE', 'keys/ada')
   t.match(await limit({}, { 'min-copies': '3' }), { status: 503, body: { code: 'RINGHOLD_TOO_FEW_COPIES' } })
   t.match(await limit(), { body: { allowed: true, remaining: 1 } })
-  t.match(await limit({ cost: 4 }), { status: 400, body: { code: 'RINGHOLD_BAD_OPTION' } })
+  t.match(await limit({ cost: 4 }), { status: 200, body: { allowed: false, remaining: 1, retryAfterMs: hour } })
+  t.match(await limit({ limit: 0 }), { status: 200, body: { allowed: false, limit: 0 } })
 })
 
 test('an invalid operation gets a coded error that names the mistake, and changes nothing', async (t) => {
