@@ -23,6 +23,7 @@ const usageCodes: readonly ErrorCode[] = [
   'RINGHOLD_BAD_TTL',
   'RINGHOLD_BAD_CONTENT',
   'RINGHOLD_NODE_UNKNOWN',
+  'RINGHOLD_MEMBER_NOT_FOUND',
 ]
 
 /** Returns the process exit code for an error. */

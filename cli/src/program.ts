@@ -13,6 +13,7 @@ import { addDel } from './commands/del.ts'
 import { addDoctor } from './commands/doctor.ts'
 import { addDump } from './commands/dump.ts'
 import { addFill } from './commands/fill.ts'
+import { addForget } from './commands/forget.ts'
 import { addGet } from './commands/get.ts'
 import { addIncr } from './commands/incr.ts'
 import { addInvalidate } from './commands/invalidate.ts'
@@ -54,6 +55,7 @@ const fleetCommands = [
   addWait,
   addMembers,
   addDoctor,
+  addForget,
   addStats,
   addTop,
   addSlowlog,

@@ -5,8 +5,9 @@
 groups:
   - name: ringhold
     rules:
+      # A node with a long handover closes its client port before it exits.
       - alert: RingholdNodeDown
-        expr: up{job="ringhold"} == 0
+        expr: up{job="ringhold"} == 0 unless on (job, namespace) ringhold_members{status="leaving"} > 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -30,7 +31,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Some keys of the fleet {{ $labels.fleet }} are under-replicated'
-          description: Do not stop any node until this clears. If it persists, the nodes may have too little memory.
+          description: Do not stop any node until this clears. If it persists, run `ringhold doctor`.
       - alert: RingholdMemoryTooSmall
         expr: |
           (rate(ringhold_misses_total{reason="evicted"}[10m]) > 0 and ignoring (reason) rate(ringhold_evictions_total[10m]) > 0)
@@ -202,3 +203,121 @@ groups:
         annotations:
           summary: 'Requests have waited 4 s or more for {{ $labels.account }} buffer memory on {{ $labels.instance }}'
           description: Slow clients or replicas hold that memory. Run `ringhold doctor`.
+  # These alerts report that entries are at risk or were lost, although every node that Prometheus scrapes responds.
+  - name: ringhold-risks
+    rules:
+      - record: fleet:ringhold_replication_factor:max
+        expr: |
+          max by (job, namespace, fleet) (
+            ringhold_replication_factor
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+      - record: node:ringhold_single_zone_tokens:with_fleet
+        expr: |
+          ringhold_single_zone_tokens
+            * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+      # A pod without an address is no target, so it has no `up`. While other fleets run, a fleet is missed for six hours.
+      - alert: RingholdNoNodes
+        expr: |
+          (group by (job, namespace, fleet) (last_over_time(ringhold_node_info[6h])) unless group by (job, namespace, fleet) (ringhold_node_info))
+          or on () absent(ringhold_node_info)
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: 'No node of the fleet {{ $labels.fleet }} reports metrics'
+          description: Start the nodes. In Kubernetes, look for pending or evicted pods.
+      - alert: RingholdTooFewNodes
+        expr: |
+          fleet:ringhold_replication_factor:max unless fleet:ringhold_replication_factor:max <= max by (job, namespace, fleet) (
+            sum by (job, namespace, instance) (ringhold_members{status=~"alive|suspect"})
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'There are fewer nodes than copies in the fleet {{ $labels.fleet }}'
+          description: Start more nodes. Until then, a crash can lose entries.
+      # A node without RINGHOLD_ZONE has its machine as its zone. The zones are uneven while a node restarts.
+      - alert: RingholdCopiesShareZone
+        expr: |
+          sum by (job, namespace, fleet, node_zone) (node:ringhold_single_zone_tokens:with_fleet) > 0
+          and on (job, namespace, fleet) count by (job, namespace, fleet) (group by (job, namespace, fleet, node_zone) (node:ringhold_single_zone_tokens:with_fleet)) > 1
+          and on (job, namespace, fleet) fleet:ringhold_replication_factor:max > 1
+          unless on (job, namespace, fleet) fleet:ringhold_planned_change:present
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Some keys of the fleet {{ $labels.fleet }} have all their copies in {{ $labels.node_zone }}'
+          description: Give all zones or machines the same total weight. `ringhold doctor` shows what a failure would cost.
+      # A machine can hold all copies of a key if enough of its nodes replicate within their zone, or have different zones.
+      - alert: RingholdCopiesShareMachine
+        expr: |
+          (
+            count by (job, namespace, fleet, node_machine) (node:ringhold_single_zone_tokens:with_fleet{node_machine!=""} > 0) > 1
+            or count by (job, namespace, fleet, node_machine) (
+              group by (job, namespace, fleet, node_machine, node_zone) (node:ringhold_single_zone_tokens:with_fleet{node_machine!=""})
+            )
+          ) >= on (job, namespace, fleet) group_left () (fleet:ringhold_replication_factor:max > 1)
+          and on (job, namespace, fleet) count by (job, namespace, fleet) (group by (job, namespace, fleet, node_machine) (node:ringhold_single_zone_tokens:with_fleet)) > 1
+          unless on (job, namespace, fleet) fleet:ringhold_planned_change:present
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Some keys of the fleet {{ $labels.fleet }} have all their copies on {{ $labels.node_machine }}'
+          description: Run `ringhold doctor`, which shows what a failure would cost and how to separate the copies.
+      - alert: RingholdReplicasEvicted
+        expr: |
+          sum by (job, namespace, fleet) (
+            ringhold_under_replicated_entries
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          ) > 0.1 * sum by (job, namespace, fleet) (
+            ringhold_entries{role="coordinated"}
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+          unless fleet:ringhold_planned_change:present
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'More than 10% of the entries of the fleet {{ $labels.fleet }} lack a copy'
+          description: Give all nodes the same memory, or set RINGHOLD_WEIGHT in proportion to it.
+      - alert: RingholdHandoverIncomplete
+        expr: |
+          group by (job, namespace, fleet) (
+            (
+              increase(ringhold_incomplete_handovers_total[10m]) > 0
+              or ringhold_incomplete_handovers_total > 0 and on (job, namespace, instance) time() - process_start_time_seconds < 600
+            )
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+        labels: { severity: critical }
+        annotations:
+          summary: 'A node of the fleet {{ $labels.fleet }} exited before it had handed over its entries'
+          description: Pause the rollout. Unset or raise RINGHOLD_LEAVE_TIMEOUT_MS, and raise the grace period.
+      - alert: RingholdLinkBroken
+        expr: |
+          group by (job, namespace, fleet, from, to, reason) (
+            ringhold_broken_link
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.from }} cannot reach {{ $labels.to }} ({{ $labels.reason }})'
+          description: Check RINGHOLD_PEER_URL, the firewalls and the MTU. Run `ringhold doctor`.
+      - alert: RingholdAssertionFailed
+        expr: |
+          (ringhold_failed_assertions_total > 0)
+            * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+        labels: { severity: warning }
+        annotations:
+          summary: 'An internal check has failed on {{ $labels.instance }}'
+          description: Report the log line "an assertion failed", and restart the node.
+      - alert: RingholdFileRejected
+        expr: |
+          (ringhold_file_rejected{file!="tls"} > 0)
+            * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot use its changed {{ $labels.file }} file'
+          description: The previous contents stay in use, including revoked access tokens. The log says what to correct.

@@ -1,5 +1,5 @@
 /** Tests the console's Diagnose views in a real browser, against three nodes with access tokens. */
-import { appendFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import { type Test, test } from 'tap'
@@ -128,6 +128,17 @@ test('the console answers the five questions', async (t) => {
       await redis.one(['EVAL', "redis.call('GET', KEYS[1]) redis.call('GET', KEYS[2])", '2', '{a}1', '{a}2'])
       await remedy.waitFor()
       await checkNarrow(t, page, 'overview')
+    })
+
+    await t.test('the overview says what the fleet survives, and lists its risks', async (t) => {
+      const tokens = readFileSync(tokensFile)
+      appendFileSync(tokensFile, 'typo\n')
+      const risk = page.locator('.risks li', { hasText: 'revoked access tokens keep working' })
+      await risk.waitFor()
+      t.match(await page.locator('.risks p').textContent(), /Losing a node would cost .* Losing the only machine/)
+      await checkNarrow(t, page, 'overview')
+      writeFileSync(tokensFile, tokens)
+      await risk.waitFor({ state: 'detached' })
     })
 
     await t.test('a refused caches file is in the headline, and its reason is shown', async (t) => {

@@ -61,6 +61,8 @@ export function installFakeFeed({ nodes, everyMs }: { readonly nodes: number; re
           nodes: pictures,
           hotKeys: [],
           notices: [],
+          survival: [],
+          risks: [],
           refusedCommands: [],
           oversizedWrites: 0,
           keyspaceSubscriptions: 0,

@@ -79,7 +79,7 @@ test('each alert about applications fires on its fault, and none during a rollin
   const { fleet, respPorts } = await startFleet(t)
   const url = await startPrometheus(t, fleet.urls)
   const names = ['CommandsRefused', 'OversizedWrites', 'CollectionNearlyFull', 'PubSubGaps', 'MemoryWaits']
-  const firing = `ALERTS{alertname=~"Ringhold(${names.join('|')})", alertstate="firing"}`
+  const firing = `ALERTS{alertname=~"Ringhold(${names.join('|')}|HandoverIncomplete|AssertionFailed)", alertstate="firing"}`
   const holds = (query: string) =>
     until(async () => (await labelsOf(url, query, 'job')).size > 0, query, { everyMs: 200 })
   const clients = await Promise.all(fleet.urls.map((node) => Ringhold.connect({ nodes: [node] })))

@@ -5,18 +5,12 @@ import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { gatherEvictionNotices } from '../diagnosis/misses.ts'
 import { errorCodeOf, exitCodes } from '../exit-code.ts'
-import {
-  diagnose,
-  type Evidence,
-  type Finding,
-  isProblem,
-  ownNotices,
-  transientCodes,
-  withRefusalsAsProblems,
-} from '../fleet/diagnosis.ts'
+import { diagnose, type Evidence, ownNotices, strictFindings, transientCodes } from '../fleet/diagnosis.ts'
 import { gatherEvidence } from '../fleet/evidence.ts'
+import { type Finding, isProblem } from '../fleet/finding.ts'
 import { fetchHealth } from '../fleet/node-api.ts'
 import { viewsOf } from '../fleet/survey.ts'
+import { survivalOf, survivalSentences } from '../fleet/survival.ts'
 import { plural } from '../output/format.ts'
 import { errorLine, type Report } from '../output/report.ts'
 import type { Painter } from '../output/terminal.ts'
@@ -37,11 +31,11 @@ export function addDoctor(program: Command, shell: Shell): void {
     .command('doctor')
     .summary('check the fleet for problems and suggest fixes')
     .description(
-      'Queries every node and reports ring disagreements, dead or unreachable members, under-replicated ring tokens, clock skew, unresolvable host names, nearly full memory, misses caused by evictions, CPU starvation, mixed versions, inconsistent cache settings, refused Redis commands and scripts, and empty access token files. Exits with code 4 if it finds a problem.',
+      'Queries every node and reports ring disagreements, dead or unreachable members, under-replicated ring tokens, clock skew, unresolvable host names, nearly full memory, misses caused by evictions, CPU starvation, mixed versions, inconsistent cache settings, refused Redis commands and scripts, broken links, incomplete handovers, rejected files, and empty access token files. Predicts the cost of losing a node, a machine or a zone. Exits with code 4 if it finds a problem.',
     )
     .option(
       '--strict',
-      'count refused commands, scripts and sizes, and keyspace subscriptions, as problems, to check an application',
+      'also fail on refused requests, keyspace subscriptions, broken links, rejected credential files, and risks of losing entries',
     )
     .addHelpText(
       'before',
@@ -66,11 +60,22 @@ export async function examine(context: Context, { strict }: DoctorOptions): Prom
   }
   const { survey } = evidence
   findings.push(...(await gatherEvictionNotices(survey, context.requestOptions)))
-  if (strict) findings = withRefusalsAsProblems(findings, evidence)
+  if (strict) findings = strictFindings(findings, evidence)
+  const survival = survivalOf(survey, evidence.stats)
   const isHealthy = !findings.some(isProblem)
   return {
-    document: { fleet: survey.fleet, isHealthy, nodes: viewsOf(survey).map(({ node }) => node), findings },
-    text: [...findings.map((finding) => textOf(finding, context.paint)), summaryOf(evidence, findings)].join('\n'),
+    document: {
+      fleet: survey.fleet,
+      isHealthy,
+      nodes: viewsOf(survey).map(({ node }) => node),
+      findings,
+      survival: survival.failures,
+    },
+    text: [
+      ...findings.map((finding) => textOf(finding, context.paint)),
+      summaryOf(evidence, findings),
+      ...survivalSentences(survival),
+    ].join('\n'),
     exitCode: isHealthy ? exitCodes.ok : exitCodes.degraded,
   }
 }
@@ -100,6 +105,7 @@ function textOf(finding: Finding, paint: Painter): string {
 
 function summaryOf({ survey }: Evidence, findings: readonly Finding[]): string {
   const nodes = plural(viewsOf(survey).length, 'node')
-  if (findings.length === 0) return `No problems found: ${nodes} agree on the ring, and all keys are fully replicated.`
+  if (findings.length === 0)
+    return `No problems found: ${nodes} ${viewsOf(survey).length === 1 ? 'agrees' : 'agree'} on the ring, and all keys are fully replicated.`
   return `\nFound ${plural(findings.filter(isProblem).length, 'problem')}; ${nodes} responded.`
 }

@@ -73,7 +73,10 @@ function tableText(survey: Survey, paint: Painter): string {
 function viewText({ view, silence }: SurveyedMember): string {
   if (!view) return silence === undefined ? '-' : `- (${silence})`
   const counts = new Map<string, number>()
-  for (const { status } of view.members) counts.set(status, (counts.get(status) ?? 0) + 1)
+  for (const member of view.members) {
+    const status = member.isWrittenOff ? 'written off' : member.status
+    counts.set(status, (counts.get(status) ?? 0) + 1)
+  }
   return [...counts].map(([status, count]) => `${count} ${status}`).join(', ')
 }
 

@@ -3,6 +3,7 @@ import type { Status } from '@ringhold/sdk/membership'
 import { isOnRing, type Topology } from '@ringhold/sdk/protocol'
 import { agreementOf } from '../fleet/agreement.ts'
 import { type CacheTotals, cacheTotalsOf } from '../fleet/cache-totals.ts'
+import type { Finding } from '../fleet/finding.ts'
 import { type HotKey, hotKeysOf } from '../fleet/hot-keys.ts'
 import { keyspaceSubscriptionsOf } from '../fleet/keyspace.ts'
 import { type LargeCollection, largeCollectionsOf } from '../fleet/large-collections.ts'
@@ -12,8 +13,10 @@ import { type OversizedKey, oversizedKeysOf } from '../fleet/oversized-keys.ts'
 import type { PubSubStats } from '../fleet/pubsub-activity.ts'
 import type { Rates } from '../fleet/rates.ts'
 import { type RefusedCommand, refusedCommandsOf } from '../fleet/refused-commands.ts'
+import { isSerious, risksOf } from '../fleet/risks.ts'
 import { mergeMembers, type Survey, shownStatus, viewsOf } from '../fleet/survey.ts'
-import { plural } from '../output/format.ts'
+import { survivalOf, survivalSentences } from '../fleet/survival.ts'
+import { listText, plural } from '../output/format.ts'
 import { recentMs } from './refusal-watch.ts'
 
 /** The statistics of one node. Rates are per second. */
@@ -55,6 +58,9 @@ export interface FleetSnapshot {
   readonly nodes: readonly NodeSnapshot[]
   readonly condition: Condition
   readonly notices: readonly Notice[]
+  /** What the loss of a node, a machine and a zone would cost, in one sentence each. */
+  readonly survival: readonly string[]
+  readonly risks: readonly Finding[]
   readonly refusedCommands: readonly RefusedCommand[]
   /** The number of writes that the nodes have refused as too large since they started. */
   readonly oversizedWrites: number
@@ -129,7 +135,12 @@ export function snapshotOf(
       ...(own && { figures: own }),
     }
   })
-  const condition = conditionOf(nodes, copies, differences)
+  const statsByNode = new Map(stats.map((each) => [each.node, each]))
+  const survival = survivalOf(survey, statsByNode)
+  const risks = risksOf(survival, statsByNode)
+  const link = risks.find(({ code }) => code === 'broken-link')
+  const serious = risks.find((risk) => risk.code !== 'broken-link' && isSerious(risk, statsByNode))
+  const condition = conditionOf(nodes, copies, differences, link?.text)
   const refusedCommands = refusedCommandsOf(stats)
   const settings = fleetSettingsOf(stats)
   const largeCollections = largeCollectionsOf(stats)
@@ -141,7 +152,10 @@ export function snapshotOf(
     ...(ring !== undefined && { ring }),
     nodes,
     condition,
+    survival: survivalSentences(survival),
+    risks,
     notices: [
+      ...(serious ? [{ view: 'overview', text: `Warning: ${serious.text}.` } as const] : []),
       ...refusalNotices(recent.refusals),
       ...gapNotices(recent.gaps),
       ...collectionNotices(largeCollections),
@@ -204,7 +218,12 @@ function evictionNotice(caches: string): Notice {
  * Summarizes the fleet's health by describing its most severe condition. The text avoids numbers that change
  * constantly, because screen readers announce every change.
  */
-export function conditionOf(nodes: readonly NodeSnapshot[], copies: number, differences: readonly string[]): Condition {
+export function conditionOf(
+  nodes: readonly NodeSnapshot[],
+  copies: number,
+  differences: readonly string[],
+  brokenLink?: string,
+): Condition {
   const withStatus = (...statuses: NodeSnapshot['status'][]) => nodes.filter(({ status }) => statuses.includes(status))
   const present = withStatus('alive', 'suspect')
   const having = (name: 'missing' | 'moving' | 'evictions') =>
@@ -212,6 +231,7 @@ export function conditionOf(nodes: readonly NodeSnapshot[], copies: number, diff
   const [silent, dead, full] = [withStatus('unreachable'), withStatus('dead'), having('evictions')]
   const isMissing = having('missing').length > 0
   if (silent.length > 0) return { level: 'bad', text: `${subject(silent, 'is', 'are')} not responding.` }
+  if (brokenLink !== undefined) return { level: 'bad', text: `${brokenLink}.` }
   if (dead.length > 0) {
     const rest = isMissing
       ? 'the other nodes are re-replicating the affected keys'
@@ -240,16 +260,6 @@ export function conditionOf(nodes: readonly NodeSnapshot[], copies: number, diff
   }
 }
 
-/** Maximum number of names in a sentence of the headline. Further nodes or caches are only counted. */
-const namesMax = 3
-
 function subject(nodes: readonly NodeSnapshot[], one: string, many: string): string {
   return `${listText(nodes.map(({ name }) => name))} ${nodes.length === 1 ? one : many}`
-}
-
-function listText(all: readonly string[]): string {
-  const names = all.slice(0, namesMax)
-  if (all.length > namesMax) names.push(`${all.length - namesMax} more`)
-  const last = names.pop()
-  return `${names.length > 0 ? `${names.join(', ')} and ` : ''}${last}`
 }

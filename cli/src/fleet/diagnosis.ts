@@ -4,48 +4,17 @@ import type { Topology } from '@ringhold/sdk/protocol'
 import { bytesText, countText, percentText, plural, secondsText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 import { agreementOf } from './agreement.ts'
+import { brokenLinksOf, linkFindings } from './broken-links.ts'
+import { type Finding, type FindingCode, isProblem, notice, problem } from './finding.ts'
 import { keyspaceAdvice, keyspaceSubscriptionsOf } from './keyspace.ts'
 import { largeCollectionAdvice, largeCollectionsOf } from './large-collections.ts'
-import type { NodeHealth, NodeNotice, NodeStats } from './node-api.ts'
+import type { NodeHealth, NodeStats } from './node-api.ts'
 import { fleetSettingsOf } from './node-settings.ts'
 import { oversizedKeysOf } from './oversized-keys.ts'
 import { refusedCommandsOf } from './refused-commands.ts'
+import { isSerious, risksOf } from './risks.ts'
 import { type Survey, shownStatus, splitsOf, viewsOf } from './survey.ts'
-
-export interface Finding {
-  /** A stable identifier that scripts can rely on. */
-  readonly code: FindingCode
-  /** A problem must be fixed, and makes `doctor` exit with code 4. A notice is only a warning. */
-  readonly level: 'problem' | 'notice'
-  readonly nodes: readonly string[]
-  readonly text: string
-  readonly advice: string
-}
-
-export type FindingCode =
-  | 'unreachable'
-  | 'dead'
-  | 'not-ready'
-  | 'rings-differ'
-  | 'copies-missing'
-  | 'too-few-nodes'
-  | 'clocks-apart'
-  | 'advertised-name'
-  | 'memory-full'
-  | 'releases-differ'
-  | 'caches-differ'
-  | 'caches-refused'
-  | 'too-slow'
-  | 'memory-waits'
-  | 'failed-assertions'
-  | 'commands-refused'
-  | 'script-limit'
-  | 'oversized-writes'
-  | 'keyspace-notifications'
-  | (typeof operationNotices)[NoticeName]['code']
-  | 'large-collections'
-  | 'eviction-misses'
-  | NodeNotice['code']
+import { survivalOf } from './survival.ts'
 
 /** Findings that may disappear once the fleet has converged. `doctor` rechecks them before it reports them. */
 export const transientCodes: ReadonlySet<FindingCode> = new Set([
@@ -93,6 +62,7 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...missingMembers(evidence),
     ...disagreement(evidence),
     ...copies(evidence),
+    ...risksOf(survivalOf(evidence.survey, evidence.stats), evidence.stats),
     ...ownWarnings(evidence),
     ...ownNotices(evidence.health.values()),
     ...clocks(evidence),
@@ -111,14 +81,16 @@ export function diagnose(evidence: Evidence): Finding[] {
   return problemsFirst(findings)
 }
 
-/** Turns the notices about refused commands, scripts and sizes into problems. So is a node whose refusals are unknown. */
-export function withRefusalsAsProblems(findings: readonly Finding[], { survey, stats }: Evidence): Finding[] {
+/** Turns refusals and serious risks into problems, for `--strict`. So is a node whose statistics are unknown. */
+export function strictFindings(findings: readonly Finding[], { survey, stats }: Evidence): Finding[] {
   const unread = survey.members
     .filter(({ name, view }) => view !== undefined && !stats.has(name))
     .map(({ name }) => name)
   const text = `the statistics of ${unread.join(', ')} could not be read, so refused commands may be missing`
   return problemsFirst([
-    ...findings.map((each): Finding => (refusalCodes.has(each.code) ? { ...each, level: 'problem' } : each)),
+    ...findings.map(
+      (each): Finding => (refusalCodes.has(each.code) || isSerious(each, stats) ? { ...each, level: 'problem' } : each),
+    ),
     ...(unread.length > 0 ? [problem('unreachable', unread, text, 'Run the check again.')] : []),
   ])
 }
@@ -134,19 +106,12 @@ export function ownNotices(reports: Iterable<NodeHealth>): Finding[] {
   return [...distinct.values()].map(({ code, node, text, advice }) => notice(code, [node], `${node}: ${text}`, advice))
 }
 
-export function isProblem({ level }: Finding): boolean {
-  return level === 'problem'
+/** Returns the finding about the broken link that keeps a node off the ring, if there is one. */
+function linkBlocking(name: string, stats: Evidence['stats']): Finding | undefined {
+  return linkFindings(brokenLinksOf(stats.values()).filter(({ waiting }) => waiting === name))[0]
 }
 
-function problem(code: FindingCode, nodes: readonly string[], text: string, advice: string): Finding {
-  return { code, level: 'problem', nodes, text, advice }
-}
-
-function notice(code: FindingCode, nodes: readonly string[], text: string, advice: string): Finding {
-  return { code, level: 'notice', nodes, text, advice }
-}
-
-function missingMembers({ survey }: Evidence): Finding[] {
+function missingMembers({ survey, stats }: Evidence): Finding[] {
   return survey.members.flatMap((member) => {
     const { name, url, silence } = member
     const status = shownStatus(member)
@@ -155,14 +120,15 @@ function missingMembers({ survey }: Evidence): Finding[] {
       return problem('unreachable', [name], `${name} is not responding at ${url}: ${silence}`, advice)
     }
     if (status !== 'dead') return []
-    const advice =
-      'Restart it or start a replacement node. A node that never returns is removed from the member list after one day.'
+    const link = linkBlocking(name, stats)
+    if (link) return problem('dead', [name], `${name} is running, but counts as dead because ${link.text}`, link.advice)
+    const advice = `Restart it or start a replacement node. If it will not return, run \`ringhold forget ${name}\`.`
     return problem('dead', [name], `${name} is dead`, advice)
   })
 }
 
-function disagreement({ survey }: Evidence): Finding[] {
-  const views = viewsOf(survey)
+function disagreement({ survey, stats }: Evidence): Finding[] {
+  const views = viewsOf(survey).filter(({ node }) => linkBlocking(node, stats) === undefined)
   const differences = [...agreementOf(views).differences, ...splitsOf(survey)]
   if (differences.length === 0) return []
   const advice =
@@ -181,14 +147,16 @@ function copies({ survey, stats }: Evidence): Finding[] {
   const lacking = [...stats].filter(([, { copies }]) => copies.underReplicatedTokens > 0)
   if (lacking.length === 0) return []
   const tokens = lacking.reduce((sum, [, { copies }]) => sum + copies.underReplicatedTokens, 0)
-  const advice =
-    'Do not stop any node until this count reaches 0. If it does not decrease, check the logs and the memory use of the nodes.'
-  return [problem('copies-missing', namesOf(lacking), `${tokens} of 16384 ring tokens may be under-replicated`, advice)]
+  // A node that waits off the ring owns no ring tokens, so its links cannot be the cause.
+  const [link] = linkFindings(brokenLinksOf(stats.values()).filter(({ waiting }) => waiting === undefined))
+  const text = `${tokens} of 16384 ring tokens may be under-replicated${link ? `, because ${link.text}` : ''}`
+  const cure = link?.advice ?? 'If it does not decrease, check the logs and the memory use of the nodes.'
+  return [problem('copies-missing', namesOf(lacking), text, `Do not stop any node until this count reaches 0. ${cure}`)]
 }
 
 function ownWarnings({ health, stats }: Evidence): Finding[] {
   return [...health].flatMap(([name, { unready, warnings }]) => [
-    ...(unready === undefined ? [] : [notReady(name, unready, stats.get(name))]),
+    ...(unready === undefined ? [] : [notReady(name, unready, stats)]),
     ...warnings.map((warning) => {
       const [text = warning, ...advice] = warning.split(': ')
       return problem('advertised-name', [name], `${name}: ${text}`, sentence(advice.join(': ')))
@@ -196,7 +164,10 @@ function ownWarnings({ health, stats }: Evidence): Finding[] {
   ])
 }
 
-function notReady(name: string, reason: string, stats: NodeStats | undefined): Finding {
+function notReady(name: string, reason: string, all: Evidence['stats']): Finding {
+  const link = linkBlocking(name, all)
+  if (link) return problem('not-ready', [name], `${name} is not ready, because ${link.text}`, link.advice)
+  const stats = all.get(name)
   const received = stats?.status === 'joining' ? stats.copies.entries.replicas : 0
   if (received === 0)
     return problem('not-ready', [name], `${name} is not ready: ${reason}`, "If this persists, check the node's log.")
@@ -254,6 +225,8 @@ function refusedSettings({ stats }: Evidence): Finding[] {
 }
 
 function load({ stats }: Evidence): Finding[] {
+  // Failed probes raise the stretch too, also on the nodes that relay them.
+  const hasBrokenLinks = brokenLinksOf(stats.values()).length > 0
   return [...stats].flatMap(([name, { bytes, memoryBytesMax, gossip, uptimeMs }]) => {
     const share = bytes / memoryBytesMax
     const stretch = gossip?.stretch ?? 1
@@ -264,7 +237,7 @@ function load({ stats }: Evidence): Finding[] {
         notice('memory-full', [name], text, 'A full node evicts entries. Increase RINGHOLD_MEMORY or add a node.'),
       )
     }
-    if (stretch > 1 && uptimeMs >= warmUpMs) {
+    if (stretch > 1 && uptimeMs >= warmUpMs && !hasBrokenLinks) {
       const text = `${name} is short of CPU, so it detects failures more slowly`
       found.push(
         problem(

@@ -1,4 +1,4 @@
-/** A client for a node's read-only HTTP endpoints. It does not take part in gossip, so it never affects membership. */
+/** A client for a node's admin HTTP endpoints. It does not take part in gossip, so it never affects membership. */
 
 import { Readable } from 'node:stream'
 import type { ReadableStream } from 'node:stream/web'
@@ -59,8 +59,20 @@ export interface NodeStats extends NoticeCounts {
   readonly failedAssertions?: number
   /** The node's Ringhold version. Older nodes do not report it. */
   readonly release?: string
-  readonly gossip?: { readonly stretch: number }
+  /** Absent up to version 0.5.0, like `rejectedFiles` and the optional fields of `gossip` and `copies`. */
+  readonly placement?: { readonly machine?: string }
+  /** The kinds of file whose changed contents the node cannot use. */
+  readonly rejectedFiles?: readonly string[]
+  readonly gossip?: { readonly stretch: number; readonly brokenLinks?: readonly BrokenLink[] }
   readonly copies: {
+    /** Entries that the node coordinates, and for which a replica has no memory. */
+    readonly underReplicatedEntries?: number
+    /** The nodes that exited while they had the only copies of entries that this node would coordinate. */
+    readonly incompleteHandovers?: readonly {
+      readonly node: string
+      readonly entries: number
+      readonly agoMs: number
+    }[]
     readonly tokens: { readonly held: number; readonly claiming: number; readonly provisional: number }
     readonly underReplicatedTokens: number
     readonly syncingTokens: number
@@ -68,6 +80,16 @@ export interface NodeStats extends NoticeCounts {
     readonly pulledBytesPerSecond: number
     readonly entries: { readonly replicas: number; readonly strays: number }
   }
+}
+
+/** The node `from` cannot reach the node `to` at its peer URL. */
+export interface BrokenLink {
+  readonly from: string
+  readonly to: string
+  readonly url: string
+  readonly reason: string
+  /** The end that stays off the ring because of this link. */
+  readonly waiting?: string
 }
 
 /** The settings of a cache, from RINGHOLD_CACHES. */
@@ -133,6 +155,11 @@ async function readStats(target: Target, query: string, options: RequestOptions)
   const isStats = typeof stats?.entries === 'number' && typeof stats.caches === 'object'
   if (isStats && typeof stats.copies === 'object') return stats as NodeStats
   throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: `the server at ${target.url} is not a Ringhold node` })
+}
+
+/** Makes a node write off a dead member. */
+export async function forgetMember(target: Target, name: string, options: RequestOptions): Promise<void> {
+  await request(target, `/v1/members/${encodeURIComponent(name)}`, { ...options, method: 'DELETE' }, replyOf)
 }
 
 /** The failure reason for a request that timed out. Such a node may be slow rather than down. */
@@ -237,13 +264,13 @@ async function replyOf(response: Response) {
 }
 
 /**
- * Sends a GET request, and passes a successful response to `read`, all within the timeout. An error response makes it
+ * Sends a request, and passes a successful response to `read`, all within the timeout. An error response makes it
  * reject with the node's error.
  */
 async function request<Result>(
   target: Target,
   path: string,
-  { timeoutMs, token, signal }: RequestOptions,
+  { timeoutMs, token, signal, method = 'GET' }: RequestOptions & { readonly method?: string },
   read: (response: Response) => Result | Promise<Result>,
 ): Promise<Result> {
   const timeout = new AbortController()
@@ -251,6 +278,7 @@ async function request<Result>(
   try {
     const response = await fetchNode(target.url + path, {
       signal: signal === undefined ? timeout.signal : AbortSignal.any([signal, timeout.signal]),
+      method,
       redirect: 'error',
       headers: headersFor(target, token),
     })

@@ -45,7 +45,7 @@ export interface SurveyedMember {
 export interface Survey {
   readonly fleet: string
   readonly identity: FleetIdentity
-  /** All members, sorted by name, including those that have left. */
+  /** All members, sorted by name, including those that have left, but not silent ones that are written off. */
   readonly members: readonly SurveyedMember[]
   /**
    * The seeds that lead to another fleet. One with the same name may also be a part of this fleet that has not found
@@ -70,7 +70,10 @@ export async function surveyFleet(seeds: readonly Seed[], options: RequestOption
   const own = answers.filter(({ view }) => view && belongsTo(view, leading))
   const views = own.map(({ view }) => view as Topology)
   const identity = identityOf([leading, ...views].find(({ fleetIds }) => fleetIds?.length) ?? leading)
-  const members = await Promise.all(mergeMembers(views).map((member) => surveyMember(member, identity, own, options)))
+  const all = await Promise.all(mergeMembers(views).map((member) => surveyMember(member, identity, own, options)))
+  const records = mergeMembers([...views, ...all.flatMap(({ view }) => view ?? [])])
+  const writtenOff = new Set(records.filter(({ isWrittenOff }) => isWrittenOff).map(({ name }) => name))
+  const members = all.filter(({ name, view }) => view !== undefined || !writtenOff.has(name))
   const strangers = answers
     .filter((answer) => answer.target.node === undefined && !own.includes(answer))
     .filter(({ view, error }) => view !== undefined || isOtherFleet(error))
@@ -147,7 +150,7 @@ async function surveyMember(
 
 /**
  * Merges the member lists of several topologies. For each member, the record with the higher SWIM incarnation number
- * wins. On a tie, the later status in this order wins: joining, alive, suspect, leaving, dead, left.
+ * wins. On a tie, the later status in this order wins: joining, alive, suspect, leaving, dead, written off, left.
  */
 export function mergeMembers(views: readonly Topology[]): TopologyMember[] {
   const winners = new Map<string, TopologyMember>()
@@ -214,7 +217,11 @@ async function tryFetchView(target: Target, options: RequestOptions): Promise<An
 }
 
 function compare(a: TopologyMember, b: TopologyMember): number {
-  return a.incarnation - b.incarnation || statuses.indexOf(a.status) - statuses.indexOf(b.status)
+  return (
+    a.incarnation - b.incarnation ||
+    statuses.indexOf(a.status) - statuses.indexOf(b.status) ||
+    Number(a.isWrittenOff === true) - Number(b.isWrittenOff === true)
+  )
 }
 
 /** The error for a survey in which no seed responded. */

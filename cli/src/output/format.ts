@@ -61,3 +61,14 @@ export function latencyText(ms: number): string {
 export function plural(count: number, noun: string, many = `${noun}s`): string {
   return `${countText(count)} ${count === 1 ? noun : many}`
 }
+
+/** Maximum number of names in a sentence. Further ones are only counted. */
+const namesMax = 3
+
+/** Formats a list of names: "a, b, c and 2 more". */
+export function listText(all: readonly string[]): string {
+  const names = all.slice(0, namesMax)
+  if (all.length > namesMax) names.push(`${all.length - namesMax} more`)
+  const last = names.pop()
+  return `${names.length > 0 ? `${names.join(', ')} and ` : ''}${last}`
+}

@@ -71,6 +71,8 @@ test('the headline names at most three caches, and none for a page that may not 
     oversizedKeys: [{ cache: 'private', key: 'private', count: 1 }],
     keyspaceSubscriptions: 0,
     recentGaps: 0,
+    survival: [],
+    risks: [],
   }
   const shown = withoutContents({
     ...rest,

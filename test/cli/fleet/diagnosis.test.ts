@@ -1,6 +1,6 @@
 import type { Status } from '@ringhold/sdk/membership'
 import { test } from 'tap'
-import { diagnose, type Evidence, withRefusalsAsProblems } from '#cli/fleet/diagnosis.js'
+import { diagnose, type Evidence, strictFindings } from '#cli/fleet/diagnosis.js'
 import type { NodeHealth, NodeStats } from '#cli/fleet/node-api.js'
 import type { SurveyedMember } from '#cli/fleet/survey.js'
 import { surveyOf, topologyOf } from './topologies.ts'
@@ -80,9 +80,9 @@ test('the refused commands of all nodes add up to one notice', async (t) => {
 
 test('a strict check fails if the statistics of a node are missing', async (t) => {
   const fleet = fleetWhere()
-  t.strictSame(withRefusalsAsProblems([], fleet), [])
+  t.strictSame(strictFindings([], fleet), [])
   const stats = new Map([...fleet.stats].slice(0, 2))
-  t.match(withRefusalsAsProblems([], { ...fleet, stats }), [{ level: 'problem', nodes: ['c'] }])
+  t.match(strictFindings([], { ...fleet, stats }), [{ level: 'problem', nodes: ['c'] }])
 })
 
 test('each kind of problem produces one finding with advice', async (t) => {

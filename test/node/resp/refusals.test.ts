@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'tap'
-import type { Finding } from '#cli/fleet/diagnosis.js'
+import type { Finding } from '#cli/fleet/finding.js'
 import { lineOf } from '#node/auth/token-list.js'
 import { scriptBytesMax } from '#node/operations/lua/limits.js'
 import { operate } from '#node/operations/operate.js'

@@ -14,6 +14,7 @@ import { type Component, el, setText } from './elements.ts'
 import { keysLink, visibleText } from './key-links.ts'
 import type { Live } from './live.ts'
 import { nodeColumns } from './node-name.ts'
+import { risksPart } from './risks.ts'
 import {
   hitRatioOf,
   hitRatioPointsOf,
@@ -97,6 +98,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
   const hotKeys = hotKeyTable(live)
   const hot = el('div', { class: 'part' }, el('h2', {}, 'Hot keys'), hotKeys.element)
   const messages = pubSubTable()
+  const risks = risksPart()
   const refused = refusedTable()
   const collections = collectionTable(live)
   const subscribed = el('p')
@@ -109,6 +111,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
       {},
       el('h2', { class: 'unseen' }, 'Overview'),
       el('dl', { class: 'figures' }, ...cells.map(({ element }) => element)),
+      risks.element,
       refused.element,
       collections.element,
       keyspace,
@@ -128,6 +131,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
       hotKeys.update(fleet.hotKeys)
       hot.hidden = fleet.hotKeys.length === 0
       messages.update(presentOf(fleet))
+      risks.update(fleet)
       refused.update(fleet)
       collections.update(fleet)
       setText(

@@ -250,7 +250,7 @@ function addNode(add: Add, node: NodeStats, members: ReadonlyMap<string, number>
   add('ringhold_deaths_total', 'counter', 'Times that a member was declared dead.', [gossip.deaths])
 }
 
-function addRisks(add: Add, { placement, rejectedFiles }: NodeStats): void {
+function addRisks(add: Add, { placement, rejectedFiles, gossip }: NodeStats): void {
   const { machine = '', zone, replicationFactor, singleZoneTokens } = placement
   add('ringhold_replication_factor', 'gauge', 'Copies that each key should have (RINGHOLD_COPIES).', [
     replicationFactor,
@@ -267,6 +267,14 @@ function addRisks(add: Add, { placement, rejectedFiles }: NodeStats): void {
     'gauge',
     '1 for each kind of file whose changed contents are unusable, so that the previous ones stay in use.',
     ...rejectedFiles.map((file): Sample => [1, { file }]),
+  )
+  // Prometheus rejects a repeated series.
+  const links = new Map(gossip.brokenLinks.map(({ from, to, reason }) => [`${from} ${to}`, { from, to, reason }]))
+  add(
+    'ringhold_broken_link',
+    'gauge',
+    '1 for each link on which one node cannot reach another.',
+    ...[...links.values()].map((labels): Sample => [1, labels]),
   )
 }
 

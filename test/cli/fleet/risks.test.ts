@@ -1,0 +1,120 @@
+import { ringOf } from '@ringhold/sdk/protocol'
+import { test } from 'tap'
+import { snapshotOf } from '#cli/console/fleet-snapshot.js'
+import { diagnose, type Evidence, strictFindings } from '#cli/fleet/diagnosis.js'
+import { isProblem } from '#cli/fleet/finding.js'
+import type { NodeStats } from '#cli/fleet/node-api.js'
+import { survivalOf, survivalSentences } from '#cli/fleet/survival.js'
+import { surveyOf } from './topologies.ts'
+
+/** One node: its placement, and changes to its statistics. */
+type Row = { readonly machine?: string | undefined; readonly zone?: string; readonly weight?: number } & Record<
+  string,
+  unknown
+>
+
+function fleetOf(rows: readonly Row[], copies = 2): Evidence {
+  const members = rows.map(({ machine = '', zone = machine, weight = 1 }, at) => {
+    return { name: `n${at + 1}`, url: `http://n${at + 1}.test`, status: 'alive', incarnation: 1, zone, weight } as const
+  })
+  const facts = { fleet: 'test', ringSeed: 7, copies, tokens: 16_384, members }
+  const ring = ringOf(facts).checksum
+  const idle = { entries: 100, bytes: 10, memoryBytesMax: 100, uptimeMs: 60_000, caches: {}, copies: {} }
+  const stats = rows.map((row, at) => ({ ...idle, node: `n${at + 1}`, placement: row, ...row }) as unknown as NodeStats)
+  return {
+    survey: surveyOf(
+      members.map((each) => ({ ...each, target: each, silence: undefined, view: { ...facts, ring, node: each.name } })),
+    ),
+    stats: new Map(stats.map((each) => [each.node, each])),
+    health: new Map(),
+  }
+}
+
+const on = (machines: string, more: Row = {}): Row[] => [...machines].map((machine) => ({ machine, ...more }))
+const reserved = (bytes: number): Row => ({ bytes: 85, caches: { carts: { bytes, settings: { memoryShare: 0.5 } } } })
+const handover = (agoMs: number): Row => ({ copies: { incompleteHandovers: [{ node: 'n9', entries: 7, agoMs }] } })
+const link = { from: 'n1', to: 'n2', url: 'http://b:7101', reason: 'silent' }
+
+test('each risk names its cure, fails only a strict check, and is in the console', async (t) => {
+  const rows: [Evidence, code: string, words: RegExp][] = [
+    [fleetOf(on('ab'), 1), 'node-loss', /cost 5\d\.\d % .*RINGHOLD_COPIES/],
+    [fleetOf(on('aa')), 'machine-loss', /100\.0 % .*two machines/],
+    [fleetOf(on('aabc')), 'machine-loss', /machine a \(n1 and n2\) would cost 10\.\d % .*\(2 \+ 1 \+ 1\)/],
+    [fleetOf(on('aabb', { zone: 'eu' })), 'machine-loss', /1[67]\.\d % .*Unset RINGHOLD_ZONE/],
+    [fleetOf([...on('ab', { zone: 'x' }), ...on('ab', { zone: 'y' })]), 'machine-loss', /the same RINGHOLD_ZONE/],
+    [
+      fleetOf([...on('ab', { zone: 'x\n' }), ...on('c')]),
+      'zone-loss',
+      /zone "x\\n" .* 3[12]\.\d % .*zones have uneven/,
+    ],
+    [fleetOf([...on('a'), ...on('bc', { memoryBytesMax: 150 })]), 'weights-mismatch', /2 for 100 B, 3 for 150 B/],
+    [fleetOf([...on('a'), ...on('b', { memoryBytesMax: 200, weight: 2 })]), 'weights-mismatch', /holds every key/],
+    [fleetOf(on('abc', reserved(40))), 'no-reserved-memory', /memoryShare/],
+    [fleetOf(on('ab', handover(1_000))), 'incomplete-handover', /n9 .* 14 entries/],
+    [fleetOf(on('ab', { rejectedFiles: ['tokens'] })), 'file-rejected', /n1 and n2 .*revoked access tokens/],
+    [fleetOf(on('ab', { rejectedFiles: ['secret'] })), 'file-rejected', /RINGHOLD_SECRET_FILE/],
+    [fleetOf(on('ab', { rejectedFiles: ['tls'] })), 'file-rejected', /TLS/],
+    [
+      fleetOf(on('ab', { gossip: { stretch: 3, brokenLinks: [link] } })),
+      'broken-link',
+      /^n1 cannot reach n2 .*firewall/,
+    ],
+  ]
+  for (const [fleet, code, words] of rows) {
+    const findings = diagnose(fleet)
+    t.strictSame(
+      findings.map((each) => [each.code, each.level]),
+      [[code, 'notice']],
+    )
+    t.match(`${findings[0]?.text} ${findings[0]?.advice}`, words)
+    t.match(strictFindings(findings, fleet), [{ level: 'problem' }], code)
+    const shown = snapshotOf(fleet.survey, new Map(), [...fleet.stats.values()], [], { refusals: [], gaps: 0 })
+    t.strictSame(shown.risks, findings)
+    t.match((shown.notices[0] ?? shown.condition).text, findings[0]?.text)
+  }
+})
+
+test('an even, full or local fleet passes a strict check', async (t) => {
+  const local = { machine: 'localhost', zone: '' }
+  const rows: [Evidence, codes: string[]][] = [
+    [fleetOf(on('aabb')), []],
+    [fleetOf([{}, {}, {}]), []],
+    [fleetOf(on('abc', { zone: 'eu', bytes: 65 })), []],
+    [fleetOf(on('abc', { bytes: 70 })), ['no-spare-memory']],
+    [fleetOf(on('ab', reserved(40))), []],
+    [fleetOf(on('abc', reserved(30))), ['no-spare-memory']],
+    [fleetOf(on('abc', reserved(50))), ['no-spare-memory']],
+    [fleetOf([...on('a'), ...on('bc', { memoryBytesMax: 200, weight: 2 })]), []],
+    [fleetOf(on('ab', { copies: { underReplicatedEntries: 20 } })), ['single-copies']],
+    [fleetOf(on('ab', handover(3_600_000))), []],
+    [fleetOf([local, local], 1), []],
+    [fleetOf(on('abc', { ...local, ...reserved(40) })), ['no-reserved-memory']],
+  ]
+  for (const [at, [fleet, codes]] of rows.entries()) {
+    const findings = strictFindings(diagnose(fleet), fleet)
+    t.strictSame([findings.map(({ code }) => code), findings.some(isProblem)], [codes, false], `row ${at}`)
+  }
+})
+
+test('the prediction counts entries that lack their replica, and promises nothing for an unknown machine', async (t) => {
+  const { survey, stats } = fleetOf([
+    { machine: 'a', zone: 'x', copies: { underReplicatedEntries: 50 } },
+    { zone: 'x' },
+  ])
+  t.strictSame(survivalSentences(survivalOf(survey, stats)), [
+    'Losing a node would cost up to 25.0 % of the entries (n1), and the other nodes have enough memory.',
+    'The cost of losing a machine is unknown, because RINGHOLD_MACHINE is not set on n2.',
+    'Losing the only zone would cost all entries.',
+  ])
+})
+
+test('missing copies and an unready node stay problems, with a broken link as their cause', async (t) => {
+  const [missing] = diagnose(
+    fleetOf(on('ab', { gossip: { brokenLinks: [link] }, copies: { underReplicatedTokens: 1 } })),
+  )
+  t.match(missing, { code: 'copies-missing', level: 'problem', text: /because n1 cannot reach n2/ })
+  t.notMatch(missing?.advice, /memory/)
+  const fleet = fleetOf(on('ab', { gossip: { brokenLinks: [{ ...link, reason: 'large-messages', waiting: 'n2' }] } }))
+  const health = new Map([['n2', { unready: 'the node is joining', warnings: [], clockLeadMs: 0 }]])
+  t.match(diagnose({ ...fleet, health })[0], { code: 'not-ready', text: /keeps n2 off the ring/, advice: /MTU/ })
+})
