@@ -11,6 +11,10 @@ const token = process.env.RINGHOLD_TOKEN
 const cache = await Ringhold.connect({ nodes: nodeUrls.split(','), cache: name, token, valueBytesMax: 8_388_608 })
 const redis = new Redis(redisUrl, { retryStrategy: () => null })
 const counts = { copied: 0, skipped: 0, failed: 0 }
+/** The number of keys of each type that Ringhold does not have. */
+const unsupported = {}
+const readers = { string: readString, hash: readHash, set: readSet, zset: readSortedSet }
+let hashTagged = 0
 
 async function readString(key) {
   const value = await redis.getBuffer(key)
@@ -61,24 +65,69 @@ function lengthOf(bytes) {
   return length
 }
 
+/** Returns the key under which Ringhold's Redis port stores a Redis key. The SDK shortens a long one as the port does. */
+function storedKeyOf(key) {
+  if (key.length === 0) return '\uf700'
+  if (!needsEscape(key)) return key.toString()
+  return Array.from(key, (byte) => String.fromCharCode(byte < 0x80 ? byte : 0xf700 + byte)).join('')
+}
+
+/** Returns whether a key is binary, or is text that looks like the stored form of another key. */
+function needsEscape(key) {
+  const text = key.toString()
+  if (!isUtf8(key) || text === '\uf700') return true
+  const hasOnlyEscapes = /[\uf780-\uf7ff]/.test(text) && !/[\u0080-\uf77f\uf800-\uffff]/.test(text)
+  return hasOnlyEscapes && needsEscape(Buffer.from(text, 'latin1'))
+}
+
 async function copy(key, read) {
-  if (!isUtf8(key)) throw new Error('the key is not valid UTF-8')
   const askedAt = Date.now()
   const [content, ttlMs] = await Promise.all([read(key), redis.pttl(key)])
   if (content === null || ttlMs === -2) return 'skipped'
   const entry = { ...content, expiresAt: ttlMs === -1 ? undefined : askedAt + ttlMs }
-  const result = await cache.importEntry(key.toString(), entry, { ifAbsent: true })
+  const result = await cache.importEntry(storedKeyOf(key), entry, { ifAbsent: true })
+  if (/^[^{]*\{[^}]+\}/.test(key.toString())) hashTagged++
   return result?.stored ? 'copied' : 'skipped'
 }
 
-for (const [type, read] of Object.entries({ string: readString, hash: readHash, set: readSet, zset: readSortedSet })) {
-  for await (const keys of redis.scanBufferStream({ type, count: 100 })) {
-    for (const [at, result] of (await Promise.allSettled(keys.map((key) => copy(key, read)))).entries()) {
-      counts[result.value ?? 'failed']++
-      if (result.reason) console.error(`${JSON.stringify(keys[at].toString())}: ${result.reason.message}`)
-    }
+async function copyAndCount(key) {
+  try {
+    const type = await redis.type(key)
+    if (type === 'none') counts.skipped++
+    else if (type in readers) counts[await copy(key, readers[type])]++
+    else unsupported[type] = (unsupported[type] ?? 0) + 1
+  } catch (error) {
+    counts.failed++
+    console.error(`${JSON.stringify(key.toString())}: ${error.message}`)
   }
 }
+
+const database = redis.options.db
+// ioredis would go on with database 0 if the one in the URL does not exist.
+if (database !== 0) await redis.select(database)
+const expected = database === 0 ? 'default' : `db${database}`
+if (database > 31)
+  console.error(`warning: Ringhold has no database ${database}; Redis clients must select the cache "${name}"`)
+else if (name !== expected)
+  console.error(
+    `warning: Redis clients of database ${database} use the cache "${expected}", not "${name}"; to copy into it, pass ${expected} as the third argument`,
+  )
+
+const sourceKeys = await redis.dbsize()
+let scanned = 0
+for await (const keys of redis.scanBufferStream({ count: 100 })) {
+  scanned += keys.length
+  await Promise.all(keys.map(copyAndCount))
+}
 console.log(counts)
+for (const type of Object.keys(unsupported).sort())
+  console.log(`left out, unsupported type ${type}: ${unsupported[type]}`)
+console.log(`total: ${scanned} keys, from database ${database} to the cache "${name}"`)
+if (scanned !== sourceKeys)
+  console.error(`warning: the database had ${sourceKeys} keys at the start, so keys expired or changed during the copy`)
+if (hashTagged > 0)
+  console.error(
+    `warning: Redis clients do not find keys with a hash tag (${hashTagged} here) in databases 16 to 31, or if the cache has groupByHashTag`,
+  )
 process.exitCode = counts.failed > 0 ? 1 : 0
 await Promise.all([redis.quit(), cache.close()])

@@ -7,8 +7,15 @@ import { Redis } from 'ioredis'
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { plainNode } from '#support/plain-node.js'
-import { startFleet } from '../integration/in-process-fleet.ts'
+import { addNode, startFleet } from '../integration/in-process-fleet.ts'
 import { startRedis } from './servers.ts'
+
+async function runScript(...words: string[]) {
+  const script = join(import.meta.dirname, '../../../examples/copy-from-redis.mjs')
+  const child = spawn('env', [...plainNode, script, ...words])
+  const [stdout, stderr, [code]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'exit')])
+  return { stdout, stderr, code }
+}
 
 test('the script in the migration guide copies strings, hashes, sets and sorted sets with their TTLs', async (t) => {
   const server = await startRedis(t)
@@ -19,12 +26,7 @@ test('the script in the migration guide copies strings, hashes, sets and sorted 
   const cache = await Ringhold.connect({ nodes, cache: 'moved', timeoutMs: 30_000 })
   t.teardown(() => cache.destroy())
 
-  const script = join(import.meta.dirname, '../../../examples/copy-from-redis.mjs')
-  const copy = async (from = redisUrl) => {
-    const child = spawn('env', [...plainNode, script, from, nodes.join(), 'moved'])
-    const [stdout, stderr, [code]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'exit')])
-    return { stdout, stderr, code }
-  }
+  const copy = () => runScript(redisUrl, nodes.join(), 'moved')
 
   const many = Array.from({ length: 1_000 }, (_, at) => `key:${at}`)
   const bytes = Buffer.from(Array.from({ length: 256 }, (_, at) => at))
@@ -67,10 +69,74 @@ test('the script in the migration guide copies strings, hashes, sets and sorted 
   await redis.set(Buffer.from([0xff, 0xfe]), 'x')
   await redis.set('large', Buffer.alloc(2_000_000))
   const again = await copy()
-  t.match(again, { stdout: '{ copied: 0, skipped: 1010, failed: 2 }\n', stderr: /not valid UTF-8/, code: 1 })
+  t.match(again, { stdout: '{ copied: 1, skipped: 1010, failed: 1 }\n', stderr: /"db3", not "moved"/, code: 1 })
   t.match(again.stderr, /^"large": .*limit/m)
 
   redis.disconnect()
   await server.stop()
   t.match(await copy(), { stderr: /ECONNREFUSED/, code: 1 }, 'the script fails if Redis is down')
+})
+
+test('a Redis client reads every supported key of two databases unchanged, and the rest is counted by type', async (t) => {
+  const server = await startRedis(t)
+  const node = await addNode(t, [], 'n1', { respPort: 0 })
+  const bytes = Buffer.from([0xac, 0xed, 0, 5])
+  const escapedTwice = '\uf7ef\uf79e\uf790'
+  const starts = [
+    'user:',
+    bytes,
+    '\uf790',
+    '\uf7c3\uf7a9',
+    'é\uf790',
+    escapedTwice,
+    '\ufeff🧊',
+    'é'.repeat(400),
+    Buffer.alloc(300, 0xff),
+    '\r\n ',
+    '\uf700',
+  ]
+  const keys = Array.from({ length: 10_000 }, (_, at) =>
+    at < 2
+      ? Buffer.from('\uf700'.repeat(at))
+      : Buffer.concat([Buffer.from(starts[at % starts.length] as string), Buffer.from(String(at))]),
+  )
+  type Call = (redis: Redis, key: Buffer, value: Buffer) => Promise<unknown>
+  const types: readonly (readonly [write: Call, read?: Call])[] = [
+    [(redis, key, value) => redis.set(key, value), (redis, key) => redis.getBuffer(key)],
+    [(redis, key, value) => redis.hset(key, bytes, value), (redis, key) => redis.hgetBuffer(key, bytes)],
+    [(redis, key, value) => redis.sadd(key, value), (redis, key) => redis.smembersBuffer(key)],
+    [
+      (redis, key, value) => redis.zadd(key, 1.5, value, '-inf', 'a'),
+      (redis, key) => redis.zrangeBuffer(key, 0, '-1', 'WITHSCORES'),
+    ],
+    [(redis, key, value) => redis.rpush(key, value)],
+    [(redis, key, value) => redis.xadd(key, '*', 'field', value)],
+  ]
+  for (const [db, cache] of ['default', 'db1'].entries()) {
+    const [source, target] = [new Redis({ port: server.port, db }), new Redis({ port: node.respPort as number, db })]
+    t.teardown(() => [source, target].map((redis) => redis.disconnect()))
+    await Promise.all(
+      keys.map((key, at) => types[at % 6]?.[0](source, key, Buffer.from([0xff, db, at % 256, at >> 8]))),
+    )
+    await Promise.all(keys.map((key, at) => at % 5 === 0 && source.expire(key, 3_600)))
+    t.strictSame(await runScript(`redis://127.0.0.1:${server.port}/${db}`, node.clientUrl, cache), {
+      stdout: `{ copied: 6668, skipped: 0, failed: 0 }
+left out, unsupported type list: 1666
+left out, unsupported type stream: 1666
+total: 10000 keys, from database ${db} to the cache "${cache}"\n`,
+      stderr: '',
+      code: 0,
+    })
+    const contentsOf = (redis: Redis) =>
+      Promise.all(
+        keys.map(async (key, at) => {
+          const read = types[at % 6]?.[1]
+          return read && JSON.stringify([await read(redis, key, bytes), Math.ceil((await redis.ttl(key)) / 1_000)])
+        }),
+      )
+    const [expected, found] = await Promise.all([contentsOf(source), contentsOf(target)])
+    t.strictSame(keys.filter((_, at) => expected[at] !== found[at]).slice(0, 5), [])
+    t.equal(await target.dbsize(), 6_668)
+  }
+  t.match(await runScript(`redis://127.0.0.1:${server.port}/99`, node.clientUrl), { stderr: /out of range/, code: 1 })
 })
