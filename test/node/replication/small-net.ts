@@ -16,7 +16,7 @@ import { NodeCommand } from '#node/replication/node-command.js'
 import type { Origin, Readiness } from '#node/replication/ownership/decide.js'
 import type { ReplicationSettings } from '#node/replication/settings.js'
 import type { PeerEnvelope, PeerRequest, RpcResult } from '#node/replication/wire/messages.js'
-import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
+import { ByteStore, type ByteStoreOptions, bytesMaxMin } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
 import { ringOf } from '../../sim/replication/rings.ts'
@@ -47,6 +47,8 @@ export interface SmallNetOptions {
   readonly budgets?: Partial<DeletionBudgets>
 }
 
+type StoreMemory = Pick<ByteStoreOptions, 'bytesMax' | 'segmentBytes'>
+
 const seed = 7
 const wallMs = 1_700_000_000_000
 
@@ -64,8 +66,8 @@ export class SmallNet {
     for (const name of names) this.add(name)
   }
 
-  add(name: string): SmallNode {
-    const node = new SmallNode(this, name)
+  add(name: string, memory: StoreMemory = { bytesMax: bytesMaxMin }): SmallNode {
+    const node = new SmallNode(this, name, memory)
     this.nodes.set(name, node)
     return node
   }
@@ -142,11 +144,11 @@ export class SmallNode {
   #requests = 0
   #view: View = new Map()
 
-  constructor(net: SmallNet, name: string) {
+  constructor(net: SmallNet, name: string, storeMemory: StoreMemory) {
     this.#net = net
     this.name = name
     const { copies = 2, settings, memory, budgets, parts = stubParts } = net.options
-    this.store = new ByteStore({ bytesMax: bytesMaxMin, secret: [0x5ec1e7, 0x0f1e1d], now: 0, budgets })
+    this.store = new ByteStore({ ...storeMemory, secret: [0x5ec1e7, 0x0f1e1d], now: 0, budgets })
     this.#rings = new RingOfView({ seed, copies }, ringOf)
     const options = {
       self: name,

@@ -29,6 +29,7 @@ export const stubParts: PartsFactory = (dependencies) => ({
     dropped: nothing,
     tick: nothing,
     bytesSent: 0,
+    underReplicatedEntries: 0,
   },
   strays: { tick: nothing, tokens: 0, entries: 0 },
   evictions: { tick: nothing, notifyOverwrite: nothing, isQuiet: true, hasEvictedAsReplica: false },

@@ -36,6 +36,8 @@ export class Completeness {
   readonly #syncing = new TokenSet()
   /** The tokens that this node is about to take over with a partial copy, because their coordinator has crashed. */
   readonly #orphans = new TokenSet()
+  /** The tokens whose ceiling comes from a match with the coordinator, which therefore knows all deletes below it. */
+  readonly #matched = new TokenSet()
 
   constructor({ context, peers }: { readonly context: ReplicationContext; readonly peers: PeerStates }) {
     this.#context = context
@@ -62,12 +64,30 @@ export class Completeness {
 
   /** Records that this node has all entries of a ring token now, but may miss later writes. */
   markCompleteNow(token: number): void {
+    this.#matched.delete(token)
     this.#floors.setCeiling(token, Math.max(1, this.#floors.lastDeletion(token)))
   }
 
   /** Records that this node's copy of a ring token has missed no write up to at least this version. */
   markCompleteUpTo(token: number, version: Version): void {
+    this.#matched.delete(token)
     this.#floors.raiseCeiling(token, version)
+  }
+
+  /** Records that this replica has the same entries of a ring token as its coordinator. */
+  matchedCoordinator(token: number): void {
+    this.markCompleteNow(token)
+    this.#matched.add(token)
+  }
+
+  /**
+   * Records that this replica has evicted an entry on its own. The ceiling falls to its version, or the version floor
+   * would make the coordinator delete the entry too. It stays if it may stand for deletes that another node has missed.
+   */
+  replicaEvicted(token: number, version: Version): void {
+    if (!this.#matched.has(token) || this.stateOf(token) !== 'was-complete') return
+    if (version < this.#floors.ceiling(token) && !this.#peers.isMerging && !this.#peers.isAnyAbsent)
+      this.#floors.setCeiling(token, version)
   }
 
   /** Records a failover to this node. Its copy then counts as complete, because no better copy is reachable. */

@@ -25,7 +25,10 @@ import type { SharedParts } from './shared-parts.ts'
  */
 export interface DataParts {
   readonly sync: Omit<TokenSync, 'formerOwnersOf' | 'pulled' | 'lost'>
-  readonly repair: Pick<Repair, 'ringChanged' | 'ownerMissed' | 'dropped' | 'tick' | 'bytesSent'>
+  readonly repair: Pick<
+    Repair,
+    'ringChanged' | 'ownerMissed' | 'dropped' | 'tick' | 'bytesSent' | 'underReplicatedEntries'
+  >
   readonly strays: Pick<Strays, 'tick' | 'tokens' | 'entries'>
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite' | 'tick' | 'isQuiet' | 'hasEvictedAsReplica'>
   readonly peerRequests: PeerRequestHandler

@@ -6,7 +6,7 @@ import type { View } from '@ringhold/sdk/membership'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from './context.ts'
 import type { EngineParts } from './engine-parts.ts'
-import type { TokenSet } from './token-set.ts'
+import { TokenSet } from './token-set.ts'
 
 /** A new membership view and the ring computed from it. */
 export interface ViewChange {
@@ -16,6 +16,9 @@ export interface ViewChange {
   readonly incarnation: number
 }
 
+/** How often the store is told which share of its entries this node should coordinate, while that share changes. */
+const ownShareEveryMs = 200
+
 export class Roles {
   readonly #parts: EngineParts
   readonly #context: ReplicationContext
@@ -24,6 +27,7 @@ export class Roles {
   #reported: TokenSet | undefined
   /** Whether to retry all waiting commands after the current event, for example because the membership has changed. */
   #resumesAll = false
+  #ownShareDueAt = 0
 
   constructor(parts: EngineParts) {
     this.#parts = parts
@@ -47,6 +51,7 @@ export class Roles {
     context.ring = ring
     context.incarnation = incarnation
     this.#resumesAll = true
+    if (hasRingChanged) this.#ownShareDueAt = 0
     // Update the peers' states first, because the components below need to know which peers have crashed or returned.
     const hasMemberReturned = peers.viewChanged(viewBefore)
     completeness.viewChanged(before, hasMemberReturned)
@@ -156,8 +161,24 @@ export class Roles {
     for (const token of this.#holding()) this.#parts.ownership.set(token, 'none')
   }
 
+  /** Tells the store which share of its entries this node should coordinate. Strays lower it until they are dropped. */
+  #updateOwnShare(): void {
+    const { store, now, ring, isJoining } = this.#context
+    if (now < this.#ownShareDueAt) return
+    // A joining node owns no ring tokens yet. A second node adds a copy, unless it gets no replicas at all.
+    if (isJoining) return void store.setOwnShare(1 / Math.max(2, ring.ownersPerToken))
+    const { coordinated, owned } = this.#parts.ownership
+    let foreignEntries = 0
+    for (const token of new TokenSet(store.occupiedTokens).without(owned))
+      foreignEntries += store.count(token) - store.tombstones(token)
+    const ownedShare = 1 - foreignEntries / Math.max(1, store.entries)
+    store.setOwnShare((ownedShare * coordinated.size) / Math.max(1, owned.size))
+    this.#ownShareDueAt = foreignEntries > 0 ? now + ownShareEveryMs : Number.POSITIVE_INFINITY
+  }
+
   /** Tells the store which tokens this node coordinates, because the coordinator decides what to evict. */
   tick(): void {
+    this.#updateOwnShare()
     if (!this.#areStale) return
     this.#areStale = false
     if (this.#context.isJoining) return

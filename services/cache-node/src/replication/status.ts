@@ -13,6 +13,8 @@ import type { ReplicaProgress } from './replica-progress.ts'
 export interface ReplicationStatus {
   readonly tokens: { readonly held: number; readonly claiming: number; readonly provisional: number }
   readonly underReplicatedTokens: number
+  /** The number of entries coordinated here that a replica has no memory for. It can be a minute old. */
+  readonly underReplicatedEntries: number
   readonly syncingTokens: number
   readonly strayTokens: number
   /** The number of entries that this node still has to pull from peers. */
@@ -61,6 +63,9 @@ export function replicationStatus(sources: StatusSources): ReplicationStatus {
     },
     get underReplicatedTokens() {
       return progress.countUnderReplicated(hints.tokens)
+    },
+    get underReplicatedEntries() {
+      return repair.underReplicatedEntries
     },
     syncingTokens: completeness.syncingTokens,
     get strayTokens() {

@@ -433,13 +433,31 @@ export class ByteStore {
 
   /**
    * Sets the ring tokens that this node coordinates. It holds all other tokens as a replica. Replica entries are
-   * evicted oldest first, and only when there is nothing else to evict. `cleanUp` moves existing entries to their new
-   * role incrementally.
+   * evicted oldest first, and only beyond their share (see `setOwnShare`). `cleanUp` moves existing entries to their
+   * new role incrementally.
    *
    * Before the first call, the node counts as the coordinator of every token, and `takeEvicted` reports nothing.
    */
   setCoordinatedTokens(coordinated: (token: number) => boolean): void {
     this.#engine.roles.set(coordinated)
+  }
+
+  /**
+   * Sets the fraction of its entries that this node would coordinate among equal nodes (eviction/own-share.ts). With
+   * the initial 0, replicas are evicted only when there is nothing else to evict.
+   */
+  setOwnShare(share: number): void {
+    this.#engine.ownShare.expected = share
+  }
+
+  /** Returns whether the store can take another replica, of this cache or of any, without evicting replicas for it. */
+  admitsReplica(cache?: string): boolean {
+    return this.#engine.ownShare.admitsReplica(cache)
+  }
+
+  /** Records that a key's entry was created because the key was absent. See eviction/markers.ts. */
+  noteMarker(location: KeyLocation): void {
+    this.#writer.noteMarker(location)
   }
 
   /**

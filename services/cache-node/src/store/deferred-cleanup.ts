@@ -26,7 +26,7 @@ const moveCostBytes = 512
 
 /** Does one slice of deferred cleanup. Returns false when no work is left. */
 export function cleanUp(engine: StoreEngine): boolean {
-  const { entryTable, roles } = engine
+  const { entryTable } = engine
   if (entryTable.droppedTokens.count > 0) {
     entryTable.releaseDropped(slice.releaseSteps, slice.frees)
     return true
@@ -35,6 +35,12 @@ export function cleanUp(engine: StoreEngine): boolean {
     sweepInvalidated(engine)
     return true
   }
+  return applyRoles(engine)
+}
+
+/** Moves one slice of entries to the logs of their new roles. Returns false when all have been moved. */
+export function applyRoles(engine: StoreEngine): boolean {
+  const { entryTable, roles } = engine
   const bytes = entryTable.hasSpaceFor(slice.bytes) ? slice.bytes : shortBytes
   // Make space for the moves now. This may run compaction, which would invalidate the entry addresses collected below.
   entryTable.ensureSegments(bytes)

@@ -8,6 +8,7 @@ import type { CacheState } from './cache-names.ts'
 import { ContentTypes, freshOf, inlineType, marked, tagged, tagsHeadBytes } from './content-types.ts'
 import { checksumOf, EntryTable, type EntryTableOptions } from './entry-table.ts'
 import { EvictionHistory } from './eviction/eviction-history.ts'
+import { OwnShare } from './eviction/own-share.ts'
 import { isWithinShare } from './eviction/reservations.ts'
 import { Tuner } from './eviction/tuner.ts'
 import { ExpiredVersions, type KeyFingerprint } from './expired-versions.ts'
@@ -56,6 +57,7 @@ export class StoreEngine {
   highestForgottenEvictionThreshold = 0
   readonly tuner = new Tuner()
   readonly roles = new Roles()
+  readonly ownShare: OwnShare
   readonly floors = new VersionFloors()
   readonly invalidations: StoreInvalidations
   readonly budgets: DeletionBudgets
@@ -69,6 +71,7 @@ export class StoreEngine {
     this.bytesMax = bytesMax
     this.now = now
     this.entryTable = new EntryTable(options)
+    this.ownShare = new OwnShare(this.entryTable, bytesMax)
     this.prefetcher = new Prefetcher(this.entryTable)
     this.evictionHistory = new EvictionHistory(bytesMax * evictionHistoryShare)
     this.budgets = { ...deletionBudgetsOf(bytesMax), ...options.budgets }

@@ -2,7 +2,7 @@
  * Tracks which ring tokens the node coordinates, and finds the entries that are in the wrong log after that changes.
  *
  *       coordinated ──► probation, main     evicted according to access frequency
- *       replicated  ──► replicas            evicted only when nothing else is left
+ *       replicated  ──► replicas            evicted oldest first, beyond their share (eviction/own-share.ts)
  *
  * Changing roles touches no entry. New writes go to the right log, eviction moves the misplaced entries that it
  * encounters, and deferred cleanup scans the index tables of the affected tokens once. If all three miss an entry,

@@ -4,11 +4,12 @@
  *       check the size ─► same size as the old entry: overwrite in place
  *             └──► free memory (dead entries first, then eviction) ─► free a segment (compaction) ─► append
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import { lockType, type Version } from '@ringhold/sdk/protocol'
 import type { CacheState } from './cache-names.ts'
 import { inlineType, inlineTypeCharsMax, tagged, withInlineType, withTags } from './content-types.ts'
 import type { StoreEngine } from './engine.ts'
 import { Eviction } from './eviction/eviction.ts'
+import { markerValueBytesMax } from './eviction/markers.ts'
 import { fullUntilShare, maySkipProbation } from './eviction/settings.ts'
 import {
   type EntryDraft,
@@ -80,6 +81,7 @@ export class StoreWriter {
     version: 0,
     expiresAt: undefined,
     hasSlack: false,
+    isMarker: false,
   }
 
   /** The header of the existing entry for the key that is being written. */
@@ -101,6 +103,7 @@ export class StoreWriter {
     const draft = this.#draft
     draft.log = probation
     draft.hasSlack = hasSlack
+    draft.isMarker = entry.contentType === lockType
     draft.token = token
     if (entry instanceof EntryView && !isInline && tags === undefined)
       this.#draftValue(entry.valueBuffer, entry.valueAt, entry.valueLength)
@@ -155,6 +158,7 @@ export class StoreWriter {
     const key = rangeOf(location)
     draft.log = tombstones
     draft.hasSlack = false
+    draft.isMarker = false
     draft.token = location.token
     this.#draftValue(noBytes)
     draft.contentType = 0
@@ -213,6 +217,12 @@ export class StoreWriter {
     return true
   }
 
+  noteMarker(location: KeyLocation): void {
+    const address = this.#engine.findAt(location, this.#head)
+    if (address !== 0 && this.#head.valueLength <= markerValueBytesMax)
+      this.#engine.entryTable.fields.setMarker(address)
+  }
+
   discard(location: KeyLocation, version: Version): boolean {
     const address = this.#engine.findAt(location, this.#head)
     if (address === 0 || this.#head.version !== version) return false
@@ -245,9 +255,15 @@ export class StoreWriter {
     draft.hash = hash
     draft.key = key
     draft.frequency = 0
+    const renewsMarker = replaces && isEntry && entryTable.fields.isMarker(present)
+    draft.isMarker = (draft.isMarker || renewsMarker) && valueLength <= markerValueBytesMax
     const isOwn = roles.coordinates(token)
     if (!isOwn && isEntry) draft.log = replicas
     else if (replaces && isEntry) this.#inherit(draft)
+    if (renewsMarker && draft.frequency === 0) {
+      draft.frequency = 1
+      entryTable.fields.raiseFrequency(present)
+    }
     if (expiresAt !== undefined && expiresAt <= this.#engine.now) {
       if (present !== 0) this.#engine.drop(present, 'expired')
       // A very short TTL can end while the write is being replicated. An expiry time of 0 marks an invalidated entry.

@@ -233,6 +233,12 @@ function addNode(add: Add, node: NodeStats, members: ReadonlyMap<string, number>
     'Times that a member left with the last copies of entries that this node was taking over.',
     [copies.incompleteHandoverCount],
   )
+  add(
+    'ringhold_under_replicated_entries',
+    'gauge',
+    'Entries that this node coordinates and that a replica has no memory for.',
+    [copies.underReplicatedEntries],
+  )
   add('ringhold_syncing_tokens', 'gauge', 'Ring tokens whose entries this node is pulling from other nodes.', [
     copies.syncingTokens,
   ])

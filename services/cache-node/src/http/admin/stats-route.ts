@@ -66,6 +66,7 @@ const CopiesStats = Type.Object({
     },
   ),
   underReplicatedTokens: count('Ring tokens whose owners are not all known to be in sync.'),
+  underReplicatedEntries: count('Entries that this node coordinates and that a replica has no memory for.'),
   syncingTokens: count('Ring tokens whose entries this node is pulling from other nodes.'),
   strayTokens: count('Ring tokens that this node no longer owns but still has entries for.'),
   entriesLeft: count('Entries that this node still has to pull from other nodes.'),

@@ -29,6 +29,13 @@ export class Comparison {
   readonly changed = new TokenSet()
   /** The ring tokens that are known to match the replica's, as of the beginning of the last periodic comparison. */
   agreed = new TokenSet()
+  /** For each ring token that the replica has pulled and still has fewer entries of, the number that it lacks. */
+  readonly shortfalls = new Map<number, number>()
+  /**
+   * The ring tokens whose shortfall has stopped falling, so the replica is short of memory. Only full
+   * comparisons cover them, because their digests always differ, and each comparison would list all their keys.
+   */
+  readonly shortTokens = new TokenSet()
   #comparisons = 0
 
   constructor(now: number) {
@@ -42,11 +49,26 @@ export class Comparison {
    */
   beginPeriodic(nextAt: number): TokenSet | undefined {
     this.periodicAt = nextAt
-    const unchanged = this.agreed.without(this.changed)
+    const unchanged = this.agreed.without(this.changed).without(TokenSet.of(this.shortfalls.keys()))
     this.changed.clear()
     const isFull = this.#comparisons++ % comparisonsPerFull === 0
     this.agreed = isFull ? new TokenSet() : unchanged
+    if (!isFull) this.agreed.addAll(this.shortTokens)
     return isFull ? unchanged : undefined
+  }
+
+  setShortfall(token: number, entries: number): void {
+    if (entries >= (this.shortfalls.get(token) ?? Number.POSITIVE_INFINITY)) this.shortTokens.add(token)
+    else if (this.shortTokens.delete(token)) this.changed.add(token)
+    if (entries > 0) this.shortfalls.set(token, entries)
+    else this.shortfalls.delete(token)
+  }
+
+  /** Forgets the shortfalls, and lets the next periodic comparison find them again. */
+  forgetShortfalls(): void {
+    for (const token of this.shortfalls.keys()) this.changed.add(token)
+    this.shortfalls.clear()
+    this.shortTokens.clear()
   }
 
   miss(token: number): void {

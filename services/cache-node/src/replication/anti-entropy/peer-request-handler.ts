@@ -93,7 +93,7 @@ export class PeerRequestHandler {
       case 'pull':
         return this.#pull(request, from)
       case 'fetch':
-        return this.#fetch(request.references)
+        return this.#fetch(request.references, from)
       case 'evict':
         return this.#evict(request.keyVersions)
     }
@@ -113,6 +113,7 @@ export class PeerRequestHandler {
         'is still copying its ring tokens',
         applier.bytesPerSecond > 0 ? { retryAfterMs: backoffMsMin } : {},
       )
+    pullFilter.reconsiderDeclined()
     const differing: TokenDigest[] = []
     const known: TokenDigest[] = []
     for (const theirs of digests) {
@@ -125,8 +126,9 @@ export class PeerRequestHandler {
       }
       const mine = this.#floorExchange.digest(token)
       // An earlier pull did not resolve this digest mismatch, so this node does not pull again. It still reports its
-      // own digest, because the peer may lack entries that this node has.
-      if (status === 'known') {
+      // own digest, because the peer may lack entries that this node has. A replica that is short of memory gives a
+      // former owner the same reply, which then does not wait for it.
+      if (status === 'known' || (isFormerOwner && !ownership.holds(token) && pullFilter.declinesReplicas)) {
         known.push(mine)
         continue
       }
@@ -170,7 +172,7 @@ export class PeerRequestHandler {
 
   /** Records that this replica has the same entries for a token as the coordinator. */
   #confirmComplete(token: number): void {
-    if (this.#options.ownership.state(token) === 'none') this.#options.completeness.markCompleteNow(token)
+    if (this.#options.ownership.state(token) === 'none') this.#options.completeness.matchedCoordinator(token)
   }
 
   #pageEnd(tokens: TokenSet, cursor: number | undefined): PageEnd {
@@ -230,7 +232,7 @@ export class PeerRequestHandler {
    * Returns the records of the given keys. If the reply reaches its size limit, the reply's cursor is the number of
    * keys processed.
    */
-  #fetch(references: readonly KeyReference[]): PeerReply {
+  #fetch(references: readonly KeyReference[], from: string): PeerReply {
     const { store, now, settings } = this.#context
     const records: ReplicatedRecord[] = []
     let bytes = 0
@@ -238,6 +240,7 @@ export class PeerRequestHandler {
       if (bytes >= unpacedFactor * settings.pageBytesMax || records.length >= changesMax)
         return { type: 'records', records: encodeRecords(records), cursor: at }
       const location = this.#locationOf(reference)
+      this.#options.repair.fetched(from, location.token)
       const change = store.change(location, now)
       bytes += this.#add(
         records,

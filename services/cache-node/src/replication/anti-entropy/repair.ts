@@ -28,7 +28,7 @@ import { tokensOf } from '../ring-tokens.ts'
 import { TokenSet } from '../token-set.ts'
 import type { PeerRequest, RpcResult, TokenDigest } from '../wire/messages.ts'
 import { Comparison } from './comparison.ts'
-import type { Differences } from './differences.ts'
+import type { DifferenceStatus, Differences } from './differences.ts'
 
 /** The number of ring token digests in one paced anti-entropy request. */
 const digestsPerStep = 256
@@ -94,6 +94,16 @@ export class Repair implements PullListener {
     options.pulls.addListener(this)
   }
 
+  /** The number of entries coordinated here that a replica has no memory for, as of the latest comparisons. */
+  get underReplicatedEntries(): number {
+    const highest = new Map<number, number>()
+    for (const { shortfalls } of this.#comparisons.values())
+      for (const [token, entries] of shortfalls) highest.set(token, Math.max(entries, highest.get(token) ?? 0))
+    let sum = 0
+    for (const [token, entries] of highest) sum += Math.min(entries, this.#context.store.count(token))
+    return sum
+  }
+
   /** Marks the replicas of newly acquired tokens as behind, and schedules digest comparisons with all replicas. */
   claimed(tokens: TokenSet): void {
     for (const token of tokens) {
@@ -109,6 +119,7 @@ export class Repair implements PullListener {
     if (view === this.#view && ring === this.#ring) return
     if (ring !== this.#ring) {
       this.#progress.ringChanged()
+      for (const comparison of this.#comparisons.values()) comparison.forgetShortfalls()
       this.#scheduleAll()
       // Recheck the digest mismatches that repair had given up on. This node may have dropped a token's entries under
       // the previous ring, and may own that token again under the new ring.
@@ -120,6 +131,7 @@ export class Repair implements PullListener {
     for (const peer of this.#restarts.takeRestarted(peers)) {
       this.#progress.lost(peer)
       this.#options.differences.forget(peer)
+      this.#comparisonWith(peer).forgetShortfalls()
       this.#comparisonWith(peer).scheduleBy(this.#context.now + ringChangeDelayMs)
     }
     for (const peer of this.#comparisons.keys()) {
@@ -151,6 +163,11 @@ export class Repair implements PullListener {
     if (comparison === undefined || this.#options.peers.isAway(peer)) return
     this.#progress.pageSent(peer, tokens, page)
     comparison.pulledAt = this.#context.now
+  }
+
+  /** Records that a peer has fetched an entry. If it was short of memory, the next comparison counts again what it lacks. */
+  fetched(peer: string, token: number): void {
+    this.#comparisons.get(peer)?.shortTokens.delete(token)
   }
 
   pulled({ source, purpose, startedAt }: Pull & { readonly startedAt: number }, token: number): void {
@@ -226,7 +243,7 @@ export class Repair implements PullListener {
     candidates.addAll(comparison.toRecheck)
     let unchanged: TokenSet | undefined
     if (comparison.periodicAt <= now) {
-      candidates.addAll(this.#options.floorExchange.inUseAmong(shared))
+      candidates.addAll(this.#options.floorExchange.inUseAmong(shared.without(comparison.shortTokens)))
       unchanged = this.#beginPeriodic(comparison)?.within(this.#progress.inSyncTokens(peer)).without(candidates)
       candidates.addAll(shared.without(unchanged ?? comparison.agreed))
     }
@@ -313,10 +330,11 @@ export class Repair implements PullListener {
       if (!this.#isMine(token) || comparison.missed.has(token)) continue
       const theirs = differing.get(token)
       if (theirs !== undefined) {
-        this.#handleDifference(peer, comparison, theirs)
+        this.#handleDifference(peer, comparison, theirs, this.#shortfall(digest, theirs))
         continue
       }
       const rest = known.get(token)
+      comparison.setShortfall(token, rest === undefined ? 0 : this.#shortfall(digest, rest))
       if (rest === undefined) {
         this.#progress.digestsMatched(token, peer)
         this.#options.differences.equal(peer, [token])
@@ -331,8 +349,10 @@ export class Repair implements PullListener {
    * Handles a token whose digest differs on a replica. The first mismatch only schedules a recheck. After a repeated
    * mismatch, the coordinator may pull entries from the replica.
    */
-  #handleDifference(peer: string, comparison: Comparison, theirs: TokenDigest): void {
+  #handleDifference(peer: string, comparison: Comparison, theirs: TokenDigest, shortfall: number): void {
     const { token } = theirs
+    const wasShort = comparison.shortfalls.has(token)
+    if (wasShort) comparison.setShortfall(token, shortfall)
     const status = this.#options.differences.classify(peer, theirs)
     // Under constant writes, the digest in the request is soon outdated. The digest in the reply may still match this
     // node's current one.
@@ -340,14 +360,31 @@ export class Repair implements PullListener {
       this.#progress.digestsMatched(token, peer)
       return
     }
+    // A replica that is short of memory, and has missed no write, is expected to differ. Its keys are still listed once,
+    // because it may have missed an eviction.
+    if (comparison.shortfalls.has(token) && !this.#progress.isLacking(token, peer)) {
+      this.#pullIfNew(peer, theirs, status)
+      return
+    }
     comparison.toRecheck.add(token)
     if (status === 'new') return
     const wasAwaitingPull = this.#isAwaitingPull(peer, theirs)
     const hasPulled = this.#progress.digestsDiffered(token, peer)
-    if (status === 'again' && isWorthPulling(theirs) && (hasPulled || !wasAwaitingPull)) {
+    if (hasPulled || !wasAwaitingPull) this.#pullIfNew(peer, theirs, status)
+    if (!hasPulled) return
+    comparison.toRecheck.delete(token)
+    if (!wasShort) comparison.setShortfall(token, shortfall)
+  }
+
+  /** Queues a pull from a replica whose digest has differed repeatedly, unless that difference has been listed before. */
+  #pullIfNew(peer: string, theirs: TokenDigest, status: DifferenceStatus): void {
+    if (status === 'again' && isWorthPulling(theirs))
       this.#options.pulls.enqueue({ source: peer, digest: theirs, purpose: 'repair', by: 'keys' })
-    }
-    if (hasPulled) comparison.toRecheck.delete(token)
+  }
+
+  /** Returns how many entries a replica lacks, leaving out those that were added or removed during the comparison. */
+  #shortfall(sent: TokenDigest, theirs: TokenDigest): number {
+    return Math.min(sent.entries, this.#options.floorExchange.counterpart(theirs).entries) - theirs.entries
   }
 
   /**
@@ -367,9 +404,7 @@ export class Repair implements PullListener {
   #isKnown(peer: string, theirs: TokenDigest): boolean {
     if (!isWorthPulling(theirs)) return true
     const status = this.#options.differences.classify(peer, theirs)
-    if (status === 'again') {
-      this.#options.pulls.enqueue({ source: peer, digest: theirs, purpose: 'repair', by: 'keys' })
-    }
+    this.#pullIfNew(peer, theirs, status)
     return status === 'equal' || status === 'known'
   }
 

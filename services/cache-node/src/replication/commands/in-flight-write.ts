@@ -50,6 +50,8 @@ export class Write implements IdempotencyKey, Pooled {
   draft: Draft | undefined = undefined
   /** For the retry of a write to a large value: the confirmation whose query is the write's `change`. */
   confirmation: Confirmation | undefined = undefined
+  /** Whether the write was made only because its key had no value. */
+  isIfAbsent = false
   /** Whether `ModifyBudget` counts the write. */
   isLarge = false
   /** Whether the write may be replicated together with other updates of its key (group-commit.ts). */
@@ -78,7 +80,7 @@ export class Write implements IdempotencyKey, Pooled {
   }
 
   /** Begins the write of a command, in a new or cleared object. */
-  start({ token, cache, bytes, from, to, client }: NodeCommand, change: Change): void {
+  start({ token, cache, bytes, from, to, client, condition }: NodeCommand, change: Change): void {
     const { location } = this
     location.token = token
     location.cache = cache
@@ -86,6 +88,7 @@ export class Write implements IdempotencyKey, Pooled {
     location.from = from
     location.to = to
     this.client = client
+    this.isIfAbsent = condition?.type === 'absent'
     this.change = change
   }
 

@@ -432,6 +432,8 @@ export class Writes {
     this.#refused.record(write)
     if (write.isTracked) this.#queues.writeApplied(write)
     if (write.error !== undefined) return
+    // A read-modify-write, such as `SET NX` or a script, has also looked for the key before it created it.
+    if (write.isIfAbsent || (write.derived !== undefined && write.applied === 'created')) store.noteMarker(location)
     this.#keyChanged(location)
     this.#noteApplied(write)
   }

@@ -15,6 +15,7 @@ import type { Version } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { Change, KeyLocation } from '../../store/store.ts'
 import type { Watches } from '../../watches/watches.ts'
+import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { PeerStates } from '../peer-states.ts'
@@ -48,6 +49,7 @@ export interface EvictionNoticesOptions {
   readonly peers: PeerStates
   readonly watches: Watches
   readonly ownership: Ownership
+  readonly completeness: Completeness
   /** The joining nodes that follow this node's ring tokens. They are notified of evictions like replicas. */
   readonly followers: { of(token: number): readonly string[]; has(member: string): boolean }
   /** Returns the former owners that still hold entries of a ring token that is being copied to this node. */
@@ -62,6 +64,9 @@ export class EvictionNotices {
    */
   #highestAsReplica: Version = 0
   #highest: Version = 0
+  /** The number of ring changes when this node last evicted or declined a replica for lack of memory. */
+  #shortAtRingChanges = -1
+  #awaitsMemory = false
   readonly #options: EvictionNoticesOptions
   readonly #context: ReplicationContext
   readonly #queues = new Map<string, NoticeQueue>()
@@ -121,6 +126,18 @@ export class EvictionNotices {
     return this.#highestAsReplica > 0
   }
 
+  /** Whether this node has lacked the memory for some of its replicas under the current ring. */
+  get isShortOfMemory(): boolean {
+    return this.#shortAtRingChanges === this.#context.ringChanges
+  }
+
+  /** Returns true once when this node has memory again for replicas that it has evicted or declined. */
+  takeRegainedMemory(): boolean {
+    const isRegained = this.#awaitsMemory && this.#context.store.admitsReplica()
+    if (isRegained) this.#awaitsMemory = false
+    return isRegained
+  }
+
   /** Returns whether this node has evicted the key at the given version or a newer one. */
   wasEvictedAtOrAbove(location: KeyLocation, version: Version): boolean {
     return (
@@ -129,15 +146,18 @@ export class EvictionNotices {
   }
 
   /**
-   * Returns whether this node, as a replica, evicted the key at the given version or a newer one. Such an entry is not
-   * pulled again.
+   * Returns whether this node, as a replica, has evicted the key at the given version or a newer one, and still has no
+   * memory for it. Such an entry is not pulled, because it would only displace another replica.
    */
-  wasEvictedAsReplica(location: KeyLocation, version: Version): boolean {
-    if (!this.#wasEvicted(location)) return false
+  staysEvictedAsReplica(location: KeyLocation, version: Version): boolean {
     const { store } = this.#context
+    if (store.admitsReplica(location.cache)) return false
+    this.#collect()
     // If the eviction is forgotten, use the lowest upper bound, so that repair still delivers a recent missed write.
     const upperBound = Math.min(this.#highestAsReplica + 1, store.highestForgottenEvictionThreshold())
-    return version < (store.evictionThreshold(location) ?? upperBound)
+    if (version >= (store.evictionThreshold(location) ?? upperBound)) return false
+    this.#noteShortage()
+    return true
   }
 
   /** Whether the last tick found no evicted entries and no eviction notices to peers are pending. */
@@ -149,6 +169,11 @@ export class EvictionNotices {
     this.#isQuiet = true
     this.#collect()
     for (const [peer, queue] of this.#queues) this.#send(peer, queue)
+  }
+
+  #noteShortage(): void {
+    this.#shortAtRingChanges = this.#context.ringChanges
+    this.#awaitsMemory = true
   }
 
   #wasEvicted(location: KeyLocation): boolean {
@@ -174,8 +199,11 @@ export class EvictionNotices {
       // Include entries evicted as a replica, because the store may not know yet that this node now coordinates them.
       this.#options.watches.changed(location)
       this.#highest = Math.max(this.#highest, version)
-      if (role === 'replica') this.#highestAsReplica = Math.max(this.#highestAsReplica, version)
-      else if (this.#options.ownership.holds(location.token)) {
+      if (role === 'replica') {
+        this.#highestAsReplica = Math.max(this.#highestAsReplica, version)
+        this.#options.completeness.replicaEvicted(location.token, version)
+        this.#noteShortage()
+      } else if (this.#options.ownership.holds(location.token)) {
         for (const owner of this.#holdersOf(location.token)) {
           if (owner !== self && !this.#options.peers.isAway(owner)) this.queueNotice(owner, { ...location, version })
         }

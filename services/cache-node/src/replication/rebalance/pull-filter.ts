@@ -40,12 +40,23 @@ export class PullFilter {
     this.#evictions = options.evictions
   }
 
+  /** Makes repair retry the differences that it had given up on, if they may have been due to a past lack of memory. */
+  reconsiderDeclined(): void {
+    if (this.#evictions.takeRegainedMemory()) this.#options.differences.reopenAll()
+  }
+
+  /** Whether this node may never store some entries of the ring tokens that it replicates. */
+  get declinesReplicas(): boolean {
+    return this.#evictions.isShortOfMemory
+  }
+
   /**
    * Returns whether to fetch a key version that a peer listed.
    *
    * Anti-entropy repair skips a version if this node has evicted that version or a newer one. A coordinator also tells
    * the peer to evict it. Versions newer than the evicted one are fetched, because they may have been written across a
-   * network partition. The initial sync of a newly acquired ring token ignores evictions.
+   * network partition. The initial sync of a newly acquired ring token ignores evictions, and so does a replica that
+   * has the memory again.
    */
   shouldFetch(location: KeyLocation, keyVersion: KeyVersion, { source, purpose }: Pull): boolean {
     if (keyVersion.version <= this.#context.store.clearedVersion(location.cache)) return false
@@ -62,7 +73,7 @@ export class PullFilter {
     if (!isTombstone && this.#isDeleted(source, location, keyVersion)) return false
     if (purpose === 'sync') return true
     if (!this.#ownership.holds(location.token))
-      return !this.#evictions.wasEvictedAsReplica(location, keyVersion.version)
+      return isTombstone || !this.#evictions.staysEvictedAsReplica(location, keyVersion.version)
     const wasEvicted = this.#evictions.wasEvictedAtOrAbove(location, keyVersion.version)
     if (wasEvicted) this.#requestEviction(source, location, keyVersion)
     return !wasEvicted

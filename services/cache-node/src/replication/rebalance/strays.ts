@@ -1,6 +1,7 @@
 /**
  * Drops strays: leftover entries of ring tokens that this node no longer owns or coordinates. An entry is dropped only
- * after every current owner has it, or when it has expired (stray-expiry.ts).
+ * after every current owner has it, or when it has expired (stray-expiry.ts). The exception is a replica that has no
+ * memory for the entry.
  *
  * Two nodes with different rings must not both drop an entry, each relying on the other's copy. Two rules prevent that.
  * First, node A drops an entry only if node B considers itself an owner and then lists the entry. Second, a node stops
@@ -194,6 +195,7 @@ const listShare = 1 / 4
 
 interface Candidate {
   readonly keyVersion: KeyVersion
+  readonly token: number
   /**
    * How many of the ring token's owners are known to hold this leftover entry. Owners are checked in order, starting
    * with the coordinator.
@@ -246,6 +248,8 @@ export class StrayRound {
   /** Whether one of the tokens' owners failed to reply to the request to compare digests. */
   #isReplyMissing = false
   #refusedBy: string | undefined
+  /** For the rank of each replica, the ring tokens of which it will store no further entries. */
+  readonly #declined = new Map<number, TokenSet>()
 
   constructor(options: StrayRoundOptions) {
     this.#options = options
@@ -289,6 +293,7 @@ export class StrayRound {
         this.#differing.add(theirs.token)
         this.#options.floorExchange.follow(theirs)
       }
+      if (rank > 0 && reply?.known.length) this.#declined.set(rank, TokenSet.of(reply.known.map(({ token }) => token)))
       this.#compare(rank + 1)
     })
   }
@@ -326,9 +331,9 @@ export class StrayRound {
     do {
       const tokens = (token: number): boolean => this.#differing.has(token)
       const page = store.list({ tokens, cursor, changesMax: candidatesMax, bytesMax, omitsTombstones }, now)
-      for (const { location, version } of page.keyVersions) {
-        const keyVersion = { cache: location.cache, key: location.key, version }
-        this.#candidates.set(keyReferenceText(keyVersion), { keyVersion, covers: 0 })
+      for (const { location, version, isTombstone } of page.keyVersions) {
+        const keyVersion = { cache: location.cache, key: location.key, version, isTombstone }
+        this.#candidates.set(keyReferenceText(keyVersion), { keyVersion, token: location.token, covers: 0 })
       }
       cursor = page.cursor
     } while (cursor !== undefined && this.#candidates.size < candidatesMax)
@@ -377,10 +382,14 @@ export class StrayRound {
   }
 
   /**
-   * Asks a replica about the entries that it did not list. If the replica has evicted such an entry for lack of memory,
-   * it will never store it again. The cleanup then stops waiting for that replica, and counts it as holding the entry.
+   * Counts a replica as holding the entries that it has no memory for, so that the cleanup stops waiting for it. The
+   * replica has either declined their ring token, or says on request that it has evicted them.
    */
   #fetchUnlisted(rank: number, next: () => void): void {
+    const declined = this.#declined.get(rank)
+    for (const candidate of this.#candidates.values())
+      if (candidate.covers === rank && declined?.has(candidate.token) && !candidate.keyVersion.isTombstone)
+        candidate.covers++
     const unlisted = [...this.#candidates.values()].filter(({ covers }) => covers === rank).slice(0, evictedPerRound)
     if (rank === 0 || unlisted.length === 0) {
       next()

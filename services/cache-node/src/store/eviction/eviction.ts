@@ -4,7 +4,8 @@
  * once for each time that it was read.
  *
  * These two queues hold only entries that the node coordinates. A node does not see the reads of entries that it
- * replicates, so those are in a separate log, which is evicted oldest first when nothing else is left.
+ * replicates, so those are in a separate log, which is evicted oldest first if it exceeds its share (own-share.ts).
+ * Locks and similar entries are never read, and have a rule of their own (markers.ts).
  *
  * A read updates only a two-bit counter in the entry. Surviving entries are appended to a log again, so eviction frees
  * whole segments at the tails of the logs and compacts memory as a side effect.
@@ -14,10 +15,13 @@
  *
  * Source: Yang et al., FIFO queues are all you need for cache eviction, 2023.
  */
+import { lockType } from '@ringhold/sdk/protocol'
 import type { CacheState } from '../cache-names.ts'
+import { applyRoles } from '../deferred-cleanup.ts'
 import type { StoreEngine } from '../engine.ts'
 import { main, probation, replicas } from '../memory/entry.ts'
 import type { Log } from '../memory/log.ts'
+import { MarkerBudget } from './markers.ts'
 import { type EvictionSettings, passesMax, readsToSurvive } from './settings.ts'
 
 /**
@@ -35,18 +39,23 @@ const reservedMax = 16
  * most this many of them to the separate queue for replica entries.
  */
 const replicasMax = 1_024
+/** One eviction spares at most this many markers. They are small, and often written in bursts. */
+const markersMax = 16_384
 
 export class Eviction {
   readonly #engine: StoreEngine
+  readonly #markerBudget: MarkerBudget
   #settings: EvictionSettings | undefined
   /**
    * Whether the probation queue, where new entries start, is still shrinking after a change of eviction settings. Until
    * the queue is within its new limit, its excess entries move to the main queue even if they were never read.
    */
   #isShifting = false
+  #rolesAppliedAt = Number.NaN
 
   constructor(engine: StoreEngine) {
     this.#engine = engine
+    this.#markerBudget = new MarkerBudget(engine.bytesMax)
   }
 
   /**
@@ -54,16 +63,22 @@ export class Eviction {
    * reservation of the cache `exempt` is ignored.
    */
   evictOne(settings: EvictionSettings, now: number, exempt?: CacheState): boolean {
-    const { entryTable, roles } = this.#engine
+    const { entryTable, roles, ownShare } = this.#engine
     const { fields, logs, reservations } = entryTable
     const [inProbation, inMain] = [logs[probation] as Log, logs[main] as Log]
     reservations.update(exempt)
+    if (ownShare.isBelowGuarantee) {
+      // After a change of roles, the log of replicas may still hold entries that this node now coordinates.
+      if (!roles.hasWork && this.#evictReplica()) return true
+      this.#applyRoles(now, exempt)
+    }
     const probationBytes = (inProbation.bytes + inMain.bytes - reservations.ownBytes) * settings.probation
     if (settings !== this.#settings) this.#isShifting = true
     this.#settings = settings
     const meanBytes = (inProbation.bytes + inMain.bytes) / (inProbation.entries + inMain.entries)
     let passedBytes = this.#promoteProtected()
     let replicasPassed = 0
+    let markersPassed = 0
     for (let passes = 0; ; passes++) {
       if (inProbation.entries + inMain.entries === reservations.ownEntries) return this.#evictReplica()
       if (!entryTable.canMoveToLog) entryTable.ensureSegments(0)
@@ -83,8 +98,14 @@ export class Eviction {
         passedBytes += size
         continue
       }
-      const mayPass = passes - replicasPassed < passesMax && passedBytes + size <= passedBytesMax
+      const isMarker = fields.isMarker(address)
+      if (isMarker && markersPassed < markersMax && this.#spareMarker(address)) {
+        markersPassed++
+        continue
+      }
+      const mayPass = passes - replicasPassed - markersPassed < passesMax && passedBytes + size <= passedBytesMax
       if (!mayPass || (frequency < readsToSurvive(size, meanBytes) && !this.#isShifting)) {
+        if (!isMarker) this.#markerBudget.refill(size)
         this.#engine.drop(address, fromProbation ? 'evicted' : 'retired')
         return true
       }
@@ -92,6 +113,28 @@ export class Eviction {
       entryTable.moveToLog(address, main)
       passedBytes += size
     }
+  }
+
+  /** Moves a slice of entries to the logs of their new roles, at most once for each reading of the clock. */
+  #applyRoles(now: number, exempt: CacheState | undefined): void {
+    if (!this.#engine.roles.hasWork || now === this.#rolesAppliedAt) return
+    this.#rolesAppliedAt = now
+    applyRoles(this.#engine)
+    this.#engine.entryTable.reservations.update(exempt)
+  }
+
+  /** Moves a marker to the new end of the main queue if it is new or in use, and within the budget. Returns whether so. */
+  #spareMarker(address: number): boolean {
+    const { entryTable, types } = this.#engine
+    const { fields } = entryTable
+    const frequency = fields.frequency(address)
+    const isNew = fields.log(address) === probation
+    if (!isNew && frequency === 0) return false
+    if (types.of(fields.contentType(address)) !== lockType && !this.#markerBudget.take(fields.size(address)))
+      return false
+    fields.setFrequency(address, isNew ? 0 : frequency - 1)
+    entryTable.moveToLog(address, main)
+    return true
   }
 
   /**

@@ -49,6 +49,8 @@ export class Reservations implements CacheFilter {
    * replica are counted.
    */
   replicaEntries = 0
+  /** The bytes of all entries that memory reservations protect from eviction. */
+  bytes = 0
   readonly #names: CacheNames
   #caches: readonly string[] = []
   #exempt: CacheState | undefined
@@ -73,6 +75,7 @@ export class Reservations implements CacheFilter {
     this.ownEntries = 0
     this.ownBytes = 0
     this.replicaEntries = 0
+    this.bytes = 0
     for (const name of this.#caches) {
       const cache = this.#names.find(name)
       if (cache === undefined || cache.entries === 0) continue
@@ -81,6 +84,7 @@ export class Reservations implements CacheFilter {
         this.ownEntries += own
         this.ownBytes += (cache.bytes * own) / cache.entries
         this.replicaEntries += cache.replicas
+        this.bytes += cache.bytes
       } else this.cacheMask |= cacheBitOf(cache)
     }
   }

@@ -1,7 +1,7 @@
 /**
  * The memory layout of an entry: a header of 32-bit words, followed by the key and the value.
  *
- *       0  value length 24 · flags 8          flags: frequency 2 · log 2 · expires 1 · freed 1 · has slack 1
+ *       0  value length 24 · flags 8          flags: frequency 2 · log 2 · expires 1 · freed 1 · has slack 1 · marker 1
  *       1  generation 8 · token 14 · key length 10      (generation: see dropped-tokens.ts)
  *       2  cache id 16 · content type id 16             (see content-types.ts)
  *       3  version, lower 32 bits
@@ -38,6 +38,7 @@ const logMask = 0b1100
 const expiresFlag = 0b1_0000
 const freedFlag = 0b10_0000
 const slackFlag = 0b100_0000
+const markerFlag = 0b1000_0000
 /** The size of an entry with slack is a multiple of its highest power of two, shifted right by this many bits. */
 const slackShift = 6
 const keyLengthMask = 0x3ff
@@ -77,6 +78,7 @@ export interface EntryDraft extends ValueRange {
   version: number
   expiresAt: number | undefined
   hasSlack: boolean
+  isMarker: boolean
 }
 
 /** Reads and writes the header fields of entries, given their addresses. */
@@ -96,8 +98,8 @@ export class EntryFields {
     const at = this.#segments.wordIn(address)
     const { expiresAt } = draft
     const expires = expiresAt === undefined ? 0 : expiresFlag
-    const slack = draft.hasSlack ? slackFlag : 0
-    words[at] = (draft.valueLength << lengthShift) | draft.frequency | (draft.log << logShift) | expires | slack
+    const flags = (draft.hasSlack ? slackFlag : 0) | (draft.isMarker ? markerFlag : 0)
+    words[at] = (draft.valueLength << lengthShift) | draft.frequency | (draft.log << logShift) | expires | flags
     const generation = this.#droppedTokens.generations[draft.token] as number
     words[at + 1] = (generation << generationShift) | (draft.token << tokenShift) | (draft.key.to - draft.key.from)
     words[at + 2] = (draft.cache << 16) | draft.contentType
@@ -156,6 +158,15 @@ export class EntryFields {
     const at = this.#segments.wordIn(address)
     const first = words[at] as number
     if ((first & frequencyMask) !== frequencyMask) words[at] = first + 1
+  }
+
+  /** Returns whether the entry matters by its existence (see eviction/markers.ts). */
+  isMarker(address: number): boolean {
+    return (this.#word(address, 0) & markerFlag) !== 0
+  }
+
+  setMarker(address: number): void {
+    this.#setWord(address, 0, this.#word(address, 0) | markerFlag)
   }
 
   isFreed(address: number): boolean {
