@@ -124,10 +124,12 @@ export class RollingRestart {
     for (const name of names) if (!signal.aborted) await this.#restart(name)
     if (this.#usesSpare) {
       onProgress(`Removing ${spareName} …`)
+      const startedAt = performance.now()
       const loss = await this.#stop(spareName)
       await askSupervisor(folder, { action: 'remove', node: spareName })
       await this.#replicated()
       if (loss) throw loss
+      this.#checkHandover(spareName, startedAt)
     }
     if (this.#restarted.length < names.length) throw new Halt('the command was interrupted')
   }
@@ -172,6 +174,16 @@ export class RollingRestart {
     const { memoryBytesMax } = this.#stats.get(node) as NodeStats
     this.#restarted.push({ node, memoryBytesMax, ms: Math.round(performance.now() - startedAt) })
     if (loss) throw loss
+    this.#checkHandover(node, startedAt)
+  }
+
+  /** Halts if the other nodes report that a node has taken entries with it since the given time. */
+  #checkHandover(name: string, since: number): void {
+    const lost = [...this.#stats.values()]
+      .flatMap(({ copies }) => copies.incompleteHandovers ?? [])
+      .filter(({ node, agoMs }) => node === name && agoMs <= performance.now() - since)
+      .reduce((sum, { entries }) => sum + entries, 0)
+    if (lost > 0) throw new Halt(`the handover of ${name} was incomplete, and lost about ${lost} entries; see its log`)
   }
 
   /** Halts if a node could no longer start, because one of its files has changed since the restart began. */
