@@ -15,6 +15,7 @@ const usage = `npm run soak [-- OPTIONS]
   --tags=1000      tag invalidations per second
   --load=1         factor for the rates of all other operations
   --timeout=30s    time after which a call fails (10s in a strict run)
+  --unequal        give the nodes 1, 2 and 1.5 times the memory, and the weights 1, 1 and 2
   --poison         let the nodes destroy returned buffers and objects, so that a later use fails
   --strict         also fail on low rates, slow restarts and growing RSS; needs a fast, idle machine`
 
@@ -30,6 +31,7 @@ const values = optionsOf(usage, {
   tags: { type: 'string', default: '1000' },
   load: { type: 'string', default: '1' },
   timeout: { type: 'string' },
+  unequal: { type: 'boolean', default: false },
   poison: { type: 'boolean', default: false },
   strict: { type: 'boolean', default: false },
 })
@@ -39,6 +41,7 @@ const options: SoakOptions = {
   durationMs: quantityOf('duration', timeUnits),
   seed: quantityOf('seed'),
   memoryBytes: Math.round(quantityOf('memory', sizeUnits)),
+  isUnequal: values.unequal,
   largestBytes: Math.round(quantityOf('largest', sizeUnits)),
   deletesPerSecond: quantityOf('deletes'),
   tagsPerSecond: quantityOf('tags'),
@@ -52,9 +55,9 @@ const interruption = new AbortController()
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interruption.abort())
 
 const flags = Object.entries(values).flatMap(([name, value]) =>
-  typeof value === 'boolean' ? [] : `--${name}=${value}`,
+  typeof value === 'boolean' ? (value ? `--${name}` : []) : `--${name}=${value}`,
 )
-print(`npm run soak -- ${flags.join(' ')}${values.poison ? ' --poison' : ''}${isStrict ? ' --strict' : ''}`)
+print(`npm run soak -- ${flags.join(' ')}`)
 const result = await SoakRun.run(options, print, interruption.signal)
 const rows = rowsOf(result, options, isStrict)
 const failed = rows.filter(({ status }) => status === 'FAILED')
@@ -69,7 +72,7 @@ print(failed.length === 0 ? 'soak: passed' : `soak: FAILED: ${failed.map(({ name
 process.stdout.write('', () => process.exit(failed.length === 0 ? 0 : 1))
 
 function quantityOf(
-  name: Exclude<keyof typeof values, 'strict' | 'poison'>,
+  name: Exclude<keyof typeof values, 'strict' | 'poison' | 'unequal'>,
   units: Record<string, number> = { '': 1 },
 ): number {
   const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)([A-Za-z]*)$/.exec(values[name] ?? '') ?? []

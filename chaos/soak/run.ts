@@ -16,13 +16,14 @@ import { until } from '#support/until.js'
 import { Fleet } from '../fleet.ts'
 import { type Listener, type Published, type Publishing, publishNumbers, sdkListener } from '../numbered-messages.ts'
 import { Findings } from './findings.ts'
+import { nodeSizeOf, type SizeOptions } from './node-sizes.ts'
 import { Pacer } from './pacer.ts'
 import { coresOf, growthMiB, Resources } from './resources.ts'
 import { Restarts } from './restarts.ts'
 import { valueBytesMax } from './values.ts'
 import { cacheSettings, Workload, type WorkloadOptions } from './workload.ts'
 
-export interface SoakOptions extends WorkloadOptions {
+export interface SoakOptions extends WorkloadOptions, SizeOptions {
   readonly durationMs: number
 }
 
@@ -60,9 +61,6 @@ const logLinesMax = 12
 const nodeEnv = {
   ...allocatorEnv,
   RINGHOLD_CACHES: JSON.stringify(cacheSettings),
-  // Allow a long time for a graceful shutdown, because a shutdown timeout would count as a crash. A slow machine then
-  // reports only a slow restart.
-  RINGHOLD_LEAVE_TIMEOUT_MS: '60000',
 }
 
 export class SoakRun {
@@ -97,8 +95,13 @@ export class SoakRun {
    */
   static async run(options: SoakOptions, log: (line: string) => void, interruption: AbortSignal): Promise<SoakResult> {
     const respPorts = await freePorts(nodeCount)
-    const envOf = (index: number) => ({ ...nodeEnv, RINGHOLD_RESP_PORT: String(respPorts[index]) })
-    const fleet = await Fleet.start({ size: nodeCount, spare: 0, memory: String(options.memoryBytes), envOf })
+    const envOf = (index: number) => ({
+      ...nodeEnv,
+      RINGHOLD_RESP_PORT: String(respPorts[index]),
+      RINGHOLD_MEMORY: String(nodeSizeOf(options, index).bytes),
+      RINGHOLD_WEIGHT: String(nodeSizeOf(options, index).weight),
+    })
+    const fleet = await Fleet.start({ size: nodeCount, spare: 0, envOf })
     const run = new SoakRun(options, fleet, new Restarts(fleet, respPorts), log)
     try {
       await Promise.race([run.#play(), run.#watch(interruption)])

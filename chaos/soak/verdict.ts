@@ -1,5 +1,7 @@
 /** Turns the result of a soak run into a table of measurements, each with the requirement that it must meet. */
+
 import { selfChecks } from '@ringhold/sdk/protocol'
+import { nodeSizeOf } from './node-sizes.ts'
 import { median, rssBoundMiB } from './resources.ts'
 import type { SoakOptions, SoakResult } from './run.ts'
 
@@ -51,10 +53,13 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
   })
   // The load has scripts.
   const luaRuntimeMiB = 10
-  const boundMiB = rssBoundMiB(options.memoryBytes / 2 ** 20, options.largestBytes / 2 ** 20) + luaRuntimeMiB
+  const boundMiBOf = (index: number): number =>
+    rssBoundMiB(nodeSizeOf(options, index).bytes / 2 ** 20, options.largestBytes / 2 ** 20) + luaRuntimeMiB
   const peaks = [...result.peakMiB.values()]
+  const boundsMiB = peaks.map((_, index) => boundMiBOf(index))
+  const excessesMiB = peaks.map((peak, index) => peak - boundMiBOf(index))
   const growths = steady.map(({ growthMiB }) => growthMiB)
-  const growthMaxMiB = boundMiB * growthShareMax
+  const growthMaxMiB = boundMiBOf(0) * growthShareMax
   const judgesGrowth = isStrict || options.durationMs >= growthFromMs
   const seconds = (times: readonly number[]): string =>
     listOf(
@@ -91,7 +96,7 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     {
       name: 'peak RSS by node, MiB',
       value: listOf(peaks, 0),
-      ...requiredIf(isStrict || hasProc, `at most ${boundMiB.toFixed(0)}`, areAtMost(peaks, boundMiB)),
+      ...requiredIf(isStrict || hasProc, `at most ${listOf(boundsMiB, 0)}`, areAtMost(excessesMiB, 0)),
     },
     {
       name: 'RSS growth in the second half, MiB',

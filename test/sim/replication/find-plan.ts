@@ -6,7 +6,7 @@
 import { type PlantedBug, plantedBugs } from '../../planted-bugs/bugs.ts'
 import { firstCatch } from '../../planted-bugs/run-planted.ts'
 import { type KnownLimit, knownLimits, showsOnly } from './known-limits.ts'
-import { type Plan, planOf, tinyFrom } from './plan.ts'
+import { type Plan, planOf, tinyFrom, unequalFrom } from './plan.ts'
 import { run } from './run.ts'
 import { passingPlans, planNamed } from './stored-plans.ts'
 
@@ -36,7 +36,7 @@ async function findPlan(bug: PlantedBug | undefined): Promise<string | undefined
   const names = [...new Set([...named, ...passingPlans])]
   const stored = await firstCatch(bug, names.map(planNamed))
   if (stored) return `${stored.breach}\nChange \`caughtBy\` in bugs.ts to ${JSON.stringify(names[stored.index])}.`
-  const first = former.limits === undefined ? 1 : tinyFrom + 1
+  const first = former.limits === undefined ? 1 : (former.sizes === undefined ? tinyFrom : unequalFrom) + 1
   const generated = Array.from({ length: seedsMax }, (_, index) => planOf(first + index))
   for (let plans = [...variationsOf(former, variationsMax), ...generated]; ; ) {
     const caught = await firstCatch(bug, plans)

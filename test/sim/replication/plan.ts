@@ -65,6 +65,11 @@ export interface TinyLimits {
   readonly settings: Partial<ReplicationSettings>
 }
 
+export interface NodeSize {
+  readonly memory: number
+  readonly weight: number
+}
+
 export interface Plan {
   readonly seed: number
   /** The number of nodes that run from the start. */
@@ -109,6 +114,11 @@ export interface Plan {
   readonly settings?: Partial<ReplicationSettings>
   /** A node that has half the memory that `limits` gives the others. */
   readonly smallNode?: number
+  /**
+   * The sizes that the processes of the nodes get in turn, so a restart resizes a node. `memory` is a multiple of the
+   * memory in `limits`.
+   */
+  readonly sizes?: readonly NodeSize[]
   /** Whether nodes refuse to be followed, so that a joining node gives up its fill and enters the ring unfilled. */
   readonly stallsFills?: boolean
   readonly chaosMs: number
@@ -129,6 +139,9 @@ export const crowdedFrom = 1_000_000
  * these plans also has two or three times as many faults.
  */
 export const tinyFrom = 20_000_000
+
+/** Random seeds from this one upward also give the nodes unequal memory and weights, and always fill that memory. */
+export const unequalFrom = 100_000_000
 
 /**
  * The first seeds of each range have no workloads on collections. Planted bugs name them, so their plans must not change.
@@ -175,7 +188,11 @@ export function breaksLinks({ type }: Fault): boolean {
 export function planOf(seed: number): Plan {
   const random = streamOf(seed, 'plan')
   const isTiny = seed >= tinyFrom
-  const nodes = oneOf(random, isTiny ? [1, 2, 2, 3, 3, 3, 3, 3, 4, 4, 5] : [1, 2, 2, 3, 3, 3, 4, 4, 5, 5, 5, 6, 7])
+  const isUnequal = seed >= unequalFrom
+  const nodes = oneOf(
+    random,
+    isTiny ? [isUnequal ? 4 : 1, 2, 2, 3, 3, 3, 3, 3, 4, 4, 5] : [1, 2, 2, 3, 3, 3, 4, 4, 5, 5, 5, 6, 7],
+  )
   const chaosMs = between(random, [6_000, 16_000])
   const allowed = kinds.filter((type) => seed % 3 > 0 || !breaksLinks({ type } as Fault))
   const faults = faultsOf(random, { allowed, nodes, chaosMs })
@@ -191,6 +208,7 @@ export function planOf(seed: number): Plan {
   if (isSeedGone) faults.push(...partitionWithoutSeed(seed, nodes))
   const joins = streamOf(seed, 'joins')
   if (joins() < 0.3) faults.push(...disturbedJoin(joins, { allowed, nodes, chaosMs }))
+  if (isUnequal) faults.push({ type: 'squeeze', at: 0, ms: between(streamOf(seed, 'squeeze'), [3_000, chaosMs]) })
   const isSqueezed = faults.some(({ type }) => type === 'squeeze')
   return {
     seed,
@@ -219,6 +237,7 @@ export function planOf(seed: number): Plan {
     ...(seed % 10 === 5 && { hasOneAddress: true }),
     ...hedgingOf(streamOf(seed, 'hedging')),
     ...(isTiny && { limits: tinyLimitsOf(streamOf(seed, 'limits')) }),
+    ...(isUnequal && { sizes: sizesOf(streamOf(seed, 'sizes')) }),
     chaosMs: Math.round(isSeedGone ? partitionedUntilMs : chaosMs),
     faults: faults.sort((a, b) => a.at - b.at),
   }
@@ -234,6 +253,19 @@ export function mixedSeeds(first: number, count: number): number[] {
 function hedgingOf(random: Random): Pick<Plan, 'hedgeAfterMs'> {
   if (random() < 0.2) return {}
   return { hedgeAfterMs: oneOf(random, [1, 10, 50]) }
+}
+
+/** In a third of the plans each, the weights are equal, match the memory, or are unrelated to it. */
+function sizesOf(random: Random): NodeSize[] {
+  const weightOf = oneOf<(memory: number) => number>(random, [() => 1, Math.round, () => oneOf(random, [1, 2, 3])])
+  const memories = [1, oneOf(random, [2, 4]), 1, oneOf(random, [1.125, 2, 3]), oneOf(random, [1, 2])]
+  return memories.map((memory) => ({ memory, weight: weightOf(memory) }))
+}
+
+/** Returns the size of one of a node's processes, which `run` numbers. */
+export function sizeOf({ sizes, smallNode }: Plan, name: string, run: number): NodeSize {
+  const node = Number(name.slice('node-'.length))
+  return sizes?.[(node + run) % sizes.length] ?? { memory: node === smallNode ? 0.5 : 1, weight: 1 }
 }
 
 function tinyLimitsOf(random: Random): TinyLimits {

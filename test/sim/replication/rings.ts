@@ -8,7 +8,7 @@ const ringsMax = 2_000
 const rings = new Map<string, Ring>()
 
 export function ringOf(input: RingInput): Ring {
-  const basis = `${input.copies} ${input.seed} ${input.members.map(({ name }) => name).join(' ')}`
+  const basis = `${input.copies} ${input.seed} ${input.members.map(({ name, weight = 1 }) => `${name}*${weight}`).join(' ')}`
   let ring = rings.get(basis)
   if (ring === undefined) {
     if (rings.size === ringsMax) rings.clear()

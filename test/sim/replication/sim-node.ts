@@ -34,6 +34,7 @@ import type { LocalClock } from './local-clock.ts'
 import { copyOfReply, copyOfRequest, PoisoningMemory, withBorrowedBuffers, withBorrowedCommand } from './messages.ts'
 import type { Condition, Server } from './network.ts'
 import type { Oracle } from './oracle.ts'
+import { sizeOf } from './plan.ts'
 import { ringOf } from './rings.ts'
 import { membershipSettings, replicationSettings } from './sim-settings.ts'
 import { streamOf } from './streams.ts'
@@ -118,13 +119,13 @@ export class SimNode implements Server {
     this.#clock = clock
     this.name = name
     this.url = urlOf(name)
-    const memoryShare = name === `node-${plan.smallNode}` ? 0.5 : 1
+    const { memory: memoryShare, weight } = sizeOf(plan, name, run)
     const random = streamOf(plan.seed, `${name}/${run}`)
     this.instance = `${name}-${run}`
     this.#rings = new RingOfView({ seed: seedOfFleet(fleetName), copies: plan.copies }, ringOf)
     const fleet = { name: fleetName, copies: plan.copies }
     this.membership = new Membership({
-      self: { name, urls: { client: clientUrlOf(name), peer: this.url }, zone: '', weight: 1, instance: this.instance },
+      self: { name, urls: { client: clientUrlOf(name), peer: this.url }, zone: '', weight, instance: this.instance },
       fleet,
       seeds: world.seeds.filter((url) => url !== this.url),
       joinTimeoutMs: 60_000,
