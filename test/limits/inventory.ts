@@ -253,6 +253,12 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'event subscribers are limited, and a disconnect frees a slot': ['http/admin/events-route#followersMax'],
     'a subscriber that does not read is disconnected': ['http/admin/events-route#unreadBytesMax'],
   },
+  'node/http/inputs': {
+    'requests as people write them': ['http/inputs/warnings#warningCharsMax', 'http/inputs/unused-body#parsedCharsMax'],
+  },
+  'node/config/warnings': {
+    'a walk finds the source of each JSON value, down to the greatest depth': ['config/json-source#jsonDepthMax'],
+  },
   'node/http/channels': {
     'pipelined messages keep their order, up to a limit': ['http/channels/requests#pipelinedMax'],
   },

@@ -105,7 +105,7 @@ export const errorTable = {
   RINGHOLD_BAD_CONTENT: entry(
     415,
     'Unsupported content type or encoding',
-    'Send the body without Content-Encoding, and with a Content-Type that the route accepts, such as text/plain for a value.',
+    'Send the body without Content-Encoding, and with a Content-Type that the route accepts: application/json for arguments, or any media type for a value.',
   ),
   RINGHOLD_WRONG_OWNER: entry(
     421,
