@@ -3,13 +3,13 @@ import { readdir, readFile } from 'node:fs/promises'
 import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
 import { test } from 'tap'
+import { root } from '../lockfiles/projects.ts'
 import { FreshFolder, printedBy } from './fresh-folder.ts'
 
-/**
- * Returns a Node.js binary that has the given built-in module, installing Node.js 24 if the current version lacks it.
- */
-async function nodeWith(module: string): Promise<string> {
-  if (isBuiltin(module)) return 'node'
+/** Returns a Node.js binary that runs an example, installing Node.js 24 if the current version lacks a feature. */
+async function nodeFor(file: string, text: string): Promise<string> {
+  const lacksSqlite = text.includes("'node:sqlite'") && !isBuiltin('node:sqlite')
+  if (!lacksSqlite && !file.endsWith('.ts')) return 'node'
   const { nodeOf } = (await import(new URL('../../../scripts/node-of.js', import.meta.url).href)) as {
     nodeOf: (major: string) => string
   }
@@ -18,13 +18,15 @@ async function nodeWith(module: string): Promise<string> {
 
 test('every example prints the output that its comments show', async (t) => {
   const folder = await FreshFolder.with(t, 'examples')
-  const examples = (await readdir(folder.path)).filter((file) => file.endsWith('.js'))
+  const examples = (await readdir(folder.path)).filter((file) => /\.[jt]s$/.test(file))
   t.ok(examples.length > 5, 'the examples were found')
   for (const file of examples) {
     const text = await readFile(join(folder.path, file), 'utf8')
-    const node = await nodeWith(text.includes("'node:sqlite'") ? 'node:sqlite' : 'node:fs')
+    const node = await nodeFor(file, text)
     t.equal(await folder.run(`${node} --disable-warning=ExperimentalWarning ${file}`), printedBy(text), file)
   }
+  const strict = `--noEmit --strict --skipLibCheck --module nodenext --types node --typeRoots ${root}/node_modules/@types`
+  t.equal(await folder.run(`${root}/node_modules/.bin/tsc ${strict} opentelemetry.ts`), '', 'it compiles')
   // Run the k6 example on Node.js with the replacement modules in test/k6.
   const load = await folder.run(`node ${join(import.meta.dirname, '../k6/run.js')} k6/load.js`)
   t.match(load, '✓')

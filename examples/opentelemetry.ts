@@ -4,14 +4,14 @@
  * collector can turn that log line into a span.
  */
 import { spawn } from 'node:child_process'
-import { tracingChannel } from 'node:diagnostics_channel'
+import { subscribe } from 'node:diagnostics_channel'
 import { on } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { context, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
+import { context, type Span, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
-import { Ringhold } from '@ringhold/sdk'
+import { type CommandTrace, Ringhold } from '@ringhold/sdk'
 
 // Standard OpenTelemetry setup. A real application would export to its collector instead.
 const exporter = new InMemorySpanExporter()
@@ -19,20 +19,26 @@ context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
 trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }))
 
 const tracer = trace.getTracer('ringhold')
-const spans = new WeakMap()
-tracingChannel('ringhold:command').subscribe({
-  start(call) {
-    const attributes = { 'db.system.name': 'ringhold', 'db.namespace': call.cache, 'db.operation.name': call.command }
-    const span = tracer.startSpan(`ringhold ${call.command}`, { kind: SpanKind.CLIENT, attributes })
-    const { traceId, spanId, traceFlags } = span.spanContext()
-    call.traceparent = `00-${traceId}-${spanId}-0${traceFlags}`
-    spans.set(call, span)
-  },
-  asyncEnd: (call) => spans.get(call).end(),
-  error(call) {
-    spans.get(call).recordException(call.error)
-    spans.get(call).setStatus({ code: SpanStatusCode.ERROR })
-  },
+const spans = new WeakMap<CommandTrace, Span>()
+
+subscribe('tracing:ringhold:command:start', (message) => {
+  const call = message as CommandTrace
+  const attributes = { 'db.system.name': 'ringhold', 'db.namespace': call.cache, 'db.operation.name': call.command }
+  const span = tracer.startSpan(`ringhold ${call.command}`, { kind: SpanKind.CLIENT, attributes })
+  const { traceId, spanId, traceFlags } = span.spanContext()
+  call.traceparent = `00-${traceId}-${spanId}-0${traceFlags}`
+  spans.set(call, span)
+})
+
+subscribe('tracing:ringhold:command:asyncEnd', (message) => {
+  const call = message as CommandTrace
+  const span = spans.get(call)
+  if (span === undefined) return
+  span.setAttributes({ 'ringhold.outcome': call.outcome, 'error.type': call.code })
+  if (call.error instanceof Error) span.recordException(call.error)
+  // A call that failed open has a `code`, but no `error`.
+  if (call.error !== undefined || call.code !== undefined) span.setStatus({ code: SpanStatusCode.ERROR })
+  span.end()
 })
 
 // Start a dedicated node, so that this example can read its log.
@@ -42,7 +48,7 @@ const node = spawn(process.execPath, [program], { env: { ...process.env, ...sett
 const log = on(createInterface({ input: node.stdout }), 'line')
 
 /** Resolves with the node's next log entry that has the given message. */
-async function logged(message) {
+async function logged(message: string) {
   for (;;) {
     const [line] = (await log.next()).value
     const entry = JSON.parse(line)
@@ -53,7 +59,7 @@ async function logged(message) {
 const { urls } = await logged('ready')
 const cache = await Ringhold.connect({ nodes: urls.client })
 await tracer.startActiveSpan('GET /products', async (request) => {
-  await cache.set('product:1', { name: 'Lamp' })
+  await cache.get('product:1')
   request.end()
 })
 
@@ -67,5 +73,6 @@ await cache.close()
 node.kill()
 
 const finished = exporter.getFinishedSpans()
-console.log(finished.map(({ name }) => name).sort()) // → [ 'GET /products', 'node set', 'ringhold set' ]
+console.log(finished.map(({ name }) => name).sort()) // → [ 'GET /products', 'node get', 'ringhold get' ]
+console.log(finished[0]?.attributes['ringhold.outcome']) // → miss
 console.log(new Set(finished.map((span) => span.spanContext().traceId)).size, 'trace') // → 1 trace
