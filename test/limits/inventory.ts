@@ -18,6 +18,10 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/commands/held-replies#heldRepliesBytesMax',
     ],
   },
+  'node/store/eviction/markers': {
+    'a large value is no marker': ['store/eviction/markers#markerValueBytesMax'],
+    'if every entry is a marker, only locks are still protected': ['store/eviction/markers#markerShareMax'],
+  },
   'node/replication/rebalance/handover': {
     'a leave that never stops making progress ends after ten minutes': ['replication/rebalance/handover#leaveMsMax'],
     'the statistics list only the latest incomplete handovers, and count all': [
@@ -673,7 +677,7 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'observability/hot-keys': ['countersMax', 'samplesPerTickMax'],
   'net/socket-transport': ['copiedBytesMax'],
   'store/content-types': ['inlineTypeCharsMax'],
-  'store/eviction/eviction': ['passedBytesMax', 'replicasMax', 'reservedMax'],
+  'store/eviction/eviction': ['markersMax', 'passedBytesMax', 'replicasMax', 'reservedMax'],
   'store/eviction/settings': ['passesMax'],
   'store/eviction/tuner': ['sampledEntriesMax'],
   'store/hash-index': ['loadMax'],
