@@ -808,6 +808,20 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'fleet.entrances().slice(0, 1).filter(',
   },
   {
+    name: 'an invalidation that failed open is not retried',
+    caughtBy: { file: 'sim/sdk/outages.test', sign: /not ok .*a removed value was served/ },
+    file: '#sdk/listing.js',
+    find: 'engine.lateDeletes.addTags(cache, subject.tags);',
+    replace: ';',
+  },
+  {
+    name: 'a call waits for the probe in a known outage',
+    caughtBy: { file: 'sim/sdk/outages.test', sign: /not ok .* ms in an outage/ },
+    file: '#sdk/fleet/outage.js',
+    find: 'this.isKnown && refresher.isDown',
+    replace: 'false',
+  },
+  {
     name: 'a near cache ignores invalidation messages',
     caughtBy: sdkPlan(healthyFleet, 'a read is wrong: a read of client-1'),
     file: '#sdk/transport/invalidation-stream.js',

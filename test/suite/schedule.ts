@@ -40,6 +40,7 @@ export const schedule: Schedule = {
     'integration/sdk-pubsub-moves',
     'integration/secrets',
     'integration/tls',
+    'integration/token-addresses',
     'integration/ttls',
     'integration/updates',
     'integration/write-order',
