@@ -632,6 +632,19 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'pubsub/outboxes#unreadShareMax',
     ],
   },
+  'sim/conditions/links': {
+    'a node of a large fleet tests a limited number of links': [
+      'membership/admission#witnessesMax',
+      'membership/broken-links#brokenLinksMax',
+    ],
+  },
+  'sim/conditions/seeds': {
+    'the retries of a seed that stays away back off again': ['membership/seeds#eagerMs'],
+    'the last node tries only the members that left last, and not for long': [
+      'membership/successor-search#formerMembersMax',
+      'membership/successor-search#searchMsMax',
+    ],
+  },
   'sim/partition': {
     'after a partition of more than five minutes, the smaller side drops its entries before the fleet converges': [
       'membership/settings#outageMsMax',
@@ -643,7 +656,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
 export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'auth/authorizer': ['knownHostsMax'],
   'http/keys/batch': ['concurrencyMax'],
-  'membership/name-conflict': ['attemptsMax'],
+  'membership/admission': ['unansweredMsMax'],
+  'membership/name-conflict': ['attemptsMax', 'rivalsMax'],
+  'peers/rejection': ['detailCharsMax'],
   'membership/messages/parse-message': ['ageMsMax', 'deadlineMsMax', 'detailCharsMax', 'incarnationMax'],
   'membership/probe': ['deadlineMsMax'],
   'membership/ring-of-view': ['ringsMax'],
