@@ -174,3 +174,22 @@ test('a refused increment does not count twice after repair has brought it back 
   t.match(send([retry]), [unknown])
   t.equal(a.storedValue(key), '1')
 })
+
+test('a refused write does not count as executed because an earlier write is stored after it', async (t) => {
+  const { a, key, commandOf, finish, send } = start()
+  const earlier = a.execute(commandOf(increment))
+  const command = commandOf({ type: 'increment', by: 1n, ack: 'one' })
+  refuseOnce(a)
+  t.match(send([command]), [unknown])
+  finish([earlier])
+  t.match(send([command]), [{ value: 2n }])
+  t.equal(a.storedValue(key), '2')
+})
+
+test('the retry of a refused delete on which a later write has built gets the reply of a delete', async (t) => {
+  const { a, commandOf, send } = start()
+  const command = commandOf({ type: 'delete' })
+  t.capture(a.store, 'apply', () => 'full')
+  t.match(send([commandOf(increment), command, commandOf(increment)]), [{ value: 1n }, unknown, { value: 1n }])
+  t.match(send([command]), [{ type: 'deleted' }])
+})
