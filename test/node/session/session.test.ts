@@ -8,6 +8,7 @@ import { expectedBytesMax, firstExpectedBytes } from '#node/session/responder.js
 import { checksBetweenFlushes, Session, type SessionOptions, waitingMax } from '#node/session/session.js'
 import {
   defaultLimits,
+  encodeKeyBatch,
   FrameWriter,
   packTags,
   RingholdError,
@@ -422,4 +423,13 @@ test('fewer commands are forwarded at once while their values are large', async 
   t.equal(waiting.length, expectedBytesMax / firstExpectedBytes, 'a new session expects large values')
   t.equal(await answerAll(firstExpectedBytes / 2), (2 * expectedBytesMax) / firstExpectedBytes)
   t.equal(await answerAll(100), waitingMax)
+})
+
+test('a forwarded key batch counts as a command that returns a value', async (t) => {
+  const waiting: ((executed: CommandResult) => void)[] = []
+  const { session } = newSession(() => later(waiting))
+  const value = encodeKeyBatch([commands.get('k')])
+  const batch = { type: 'set', cache: 'default', key: 'k', value, contentType: '', isBatch: true } as const
+  session.receive(Buffer.concat([helloBytes(), bytesOf(Array(100).fill(batch), { isDirect: false })]))
+  t.equal(waiting.length, expectedBytesMax / firstExpectedBytes)
 })

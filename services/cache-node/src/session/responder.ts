@@ -261,7 +261,8 @@ export class Responder implements ResultReceiver {
     this.waiting++
     if (type !== 'lease') this.inFlight++
     deferred.id = id
-    deferred.type = type
+    // Like a take, a key batch is a write that returns values.
+    deferred.type = command.operationType === 'batch' ? 'take' : type
     deferred.bucket = origin === 'plain' ? bucketOf(command) : noBucket
     if (expectsValue(deferred)) this.#expectedValues++
     deferred.deliverTo(command.operation === undefined ? this : this.#typedReceiver)
