@@ -89,7 +89,7 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const replicas = new ReplicaLogs({ ...shared, hints, memory })
   const queues: KeyQueues = new KeyQueues({ ...shared, replicas, resume: (pending) => routing.resume(pending) })
   const heldReplies = new HeldReplies({ ...shared, permits, queues, waiting })
-  const operations = new Operations({ ...shared, heldReplies, operate, largeCollections })
+  const operations = new Operations({ ...shared, queues, heldReplies, operate, largeCollections })
   const writes = new Writes({
     ...shared,
     replicas,

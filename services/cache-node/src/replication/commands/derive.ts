@@ -48,6 +48,11 @@ export function isTypedWrite({ operation, reportsCopies }: NodeCommand): boolean
   return operation !== undefined && reportsCopies
 }
 
+/** Returns whether a write is the result of a key batch. */
+export function isOfKeyBatch(derived: DerivedWrite | undefined): boolean {
+  return derived?.version !== undefined
+}
+
 /** Returns whether a command is a write that does not depend on the key's current entry. */
 export function isBlindWrite(command: NodeCommand): boolean {
   return command.isWrite && command.condition === undefined && !isDerived(command)

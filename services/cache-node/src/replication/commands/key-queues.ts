@@ -14,7 +14,7 @@ import type { ReplicationContext } from '../context.ts'
 import { reduced } from '../counts.ts'
 import type { NodeCommand } from '../node-command.ts'
 import type { Ownership } from '../ownership/ownership.ts'
-import { isDerived } from './derive.ts'
+import { isDerived, isOfKeyBatch } from './derive.ts'
 import type { Draft } from './draft.ts'
 import type { Write } from './in-flight-write.ts'
 import type { LargeValues } from './large-values.ts'
@@ -25,6 +25,8 @@ import type { PendingCommand } from './waiting.ts'
 export const slots = 65_536
 /** It differs from the ring's seed, so that the keys of one ring token spread over all slots. */
 const slotSeed = 0x5107
+/** The reply of a key batch counts like a large value if it is longer than this. */
+const shortReplyBytes = 1_024
 
 export interface KeyQueuesOptions {
   readonly context: ReplicationContext
@@ -189,6 +191,7 @@ export class KeyQueues {
  * plain writes, but a touch or an `HSET` of a few bytes holds the whole value until it ends. One of them may always
  * be in flight, so that plain writes cannot starve them. Commands on small values, such as counters, never wait.
  * The confirmation of a large value counts like a write of it, because a replica may need the whole value.
+ * So does a key batch with a long reply, because it can return a small value many times.
  */
 class ModifyBudget {
   /** The key hashes (slots) whose queued commands wait for the account, oldest first. */
@@ -201,6 +204,8 @@ class ModifyBudget {
   inFlight = 0
   /** The size of the values of those confirmations. */
   #confirmedBytes = 0
+  /** The size of the long replies of key batches in flight. */
+  #replyBytes = 0
 
   constructor({ context, replicas, largeValues }: KeyQueuesOptions) {
     this.#context = context
@@ -224,7 +229,7 @@ class ModifyBudget {
 
   #isFullBeside(ownBytes: number): boolean {
     const bytes = this.#replicas.unreplicatedBytes + this.#largeValues.heldBytes + this.#confirmedBytes - ownBytes
-    return bytes >= this.#context.settings.replicationBytesMax
+    return bytes + this.#replyBytes >= this.#context.settings.replicationBytesMax
   }
 
   /** Returns whether a command would modify a large value while the account is full. */
@@ -233,6 +238,11 @@ class ModifyBudget {
     const { store, now, settings } = this.#context
     const head = this.#head
     return store.readInto(command.token, command, now, head) === 'hit' && head.length >= settings.largeModifiedBytes
+  }
+
+  /** Returns whether a key batch that would write, and has a reply of this size, must wait and run again. */
+  blocksBatch(replyBytes: number): boolean {
+    return replyBytes > shortReplyBytes && this.isFull
   }
 
   /** Returns whether the confirmation of a value of this size must wait before it begins. */
@@ -251,9 +261,12 @@ class ModifyBudget {
   count(write: Write, step: 1 | -1): void {
     const { change, derived } = write
     if (derived === undefined) return
+    const { returnedBytes = 0 } = derived
+    const hasLongReply = returnedBytes > shortReplyBytes && isOfKeyBatch(derived)
+    if (hasLongReply) this.#replyBytes = reduced(this.#replyBytes, -step * returnedBytes, 'the replies of key batches')
     if (step === 1) {
-      const bytes = (change.type === 'entry' ? change.value.length : 0) + (derived.returnedBytes ?? 0)
-      write.isLarge = bytes >= this.#context.settings.largeModifiedBytes
+      const bytes = (change.type === 'entry' ? change.value.length : 0) + returnedBytes
+      write.isLarge = hasLongReply || bytes >= this.#context.settings.largeModifiedBytes
     }
     if (write.isLarge) this.inFlight = reduced(this.inFlight, -step, 'large read-modify-writes')
   }

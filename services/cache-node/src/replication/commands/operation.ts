@@ -24,6 +24,7 @@ import { Patch } from '../patch.ts'
 import type { DerivedWrite, WriteEffect } from './derive.ts'
 import { groupCommitBytesMax, type PendingEntry, unlessDeleted } from './group-commit.ts'
 import type { HeldReplies } from './held-replies.ts'
+import type { KeyQueues } from './key-queues.ts'
 import { LargeValue, type LargeValues } from './large-values.ts'
 import type { Counters } from './local-execution.ts'
 
@@ -101,6 +102,7 @@ export interface OperationsOptions {
   readonly operate: Operate
   readonly largeValues: LargeValues
   readonly heldReplies: HeldReplies
+  readonly queues: KeyQueues
   readonly largeCollections?: LargeCollections | undefined
 }
 
@@ -157,6 +159,7 @@ export class Operations {
     const { isWritten, entry, reply } = result
     if (!isWritten && pending !== undefined && !this.#options.heldReplies.admits(command, reply.length))
       return 'must-wait'
+    if (isWritten && isBatch && this.#options.queues.budget.blocksBatch(reply.length)) return 'must-wait'
     const patch = entry?.patch
     if (isWritten && patch === undefined && pending?.draft !== undefined) return 'must-wait'
     this.#count(command, result)

@@ -16,7 +16,7 @@
  * misses. The next records of their ring tokens report the gap (dedup/gaps.ts).
  */
 
-import { FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
+import { FrameWriter, keyBatchBytesMax, type WriterMemory } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { keysAheadMax } from '../../store/prefetcher.ts'
 import { type Change, nowhere, valueLengthOf } from '../../store/store.ts'
@@ -29,6 +29,7 @@ import type { PeerRpc, RpcCall } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { PeerRequest, RpcResult } from '../wire/messages.ts'
 import { encodedBytes, markAfterGap, markAsPatch, receipt, writeRecord } from '../wire/records.ts'
+import { isOfKeyBatch } from './derive.ts'
 import type { Draft } from './draft.ts'
 import type { HintedHandoff } from './hinted-handoff.ts'
 import type { Write } from './in-flight-write.ts'
@@ -198,6 +199,8 @@ export class ReplicaLogs {
     const { location, change, idempotencyKey } = write
     const ttlMs = ttlMsOf(change, this.#context.now)
     const bytes = encodedBytes(location, change, idempotencyKey)
+    // The reply of a key batch must not separate its record from those of its group commit.
+    const isLarge = bytes >= largeRecordBytes + (isOfKeyBatch(write.derived) ? keyBatchBytesMax : 0)
     for (const replica of replicas) {
       if (!this.#options.peers.admitsWrite(replica.peer)) {
         this.#hint(replica, write)
@@ -213,8 +216,8 @@ export class ReplicaLogs {
         continue
       }
       this.bytesSent += location.to - location.from + (change.type === 'entry' ? valueLengthOf(change) : 0)
-      if (bytes < largeRecordBytes) this.#append(replica, write, bytes, ttlMs)
-      else this.#sendLarge(replica, write, bytes, ttlMs)
+      if (isLarge) this.#sendLarge(replica, write, bytes, ttlMs)
+      else this.#append(replica, write, bytes, ttlMs)
     }
   }
 
