@@ -1,5 +1,5 @@
 /** Tests how a coordinator replicates and stores the key batches of many clients. */
-import { type Command, encodeKeyBatch, keyBatchBytesMax } from '@ringhold/sdk/protocol'
+import { type Command, encodeKeyBatch, keyBatchBytesMax, packTags } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { attachKeyBatch } from '#node/operations/key-batch/request.js'
 import { largeRecordBytes } from '#node/replication/commands/replica-logs.js'
@@ -46,4 +46,15 @@ test('batches with large replies leave in one request with the writes that they 
   net.sent.length = 0
   finish([first, ...[[increment], swaps, swaps, swaps].map((commands) => a.execute(batchOf(commands)))])
   t.equal(net.sent.filter(({ request }) => request.type === 'apply').length, 1)
+})
+
+test('a batch replaces the old value although the store forgets an invalidation meanwhile', async (t) => {
+  const { net, a, place, batchOf, finish, run } = start()
+  run(setTo('old'))
+  const box = a.execute(batchOf([get, { ...set, tags: packTags(['tag']) }]))
+  const version = a.engine.versionAt(a.moment.wallMs)
+  a.store.floors.dropInvalidation(place.cache, version, { isMissed: false, keptUntil: net.now + 1_000 })
+  finish([box])
+  t.match(resultOf(box), { type: 'hit' })
+  t.not(a.storedValue(`${place.key}`), 'old')
 })

@@ -35,7 +35,15 @@ import { isSameKey } from '../record.ts'
 import type { KeyVersion } from '../wire/messages.ts'
 import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
-import { type DerivedWrite, derive, isDeduplicated, isDerived, isTypedWrite, savedReplyOf } from './derive.ts'
+import {
+  type DerivedWrite,
+  derive,
+  isDeduplicated,
+  isDerived,
+  isOfKeyBatch,
+  isTypedWrite,
+  savedReplyOf,
+} from './derive.ts'
 import { Draft } from './draft.ts'
 import {
   alwaysUsesGroupCommit,
@@ -418,7 +426,8 @@ export class Writes {
     const { store, now } = this.#context
     try {
       if (change.type === 'tombstone') write.applied = this.#writeTombstone(location, change)
-      else if (this.#isSuperseded(write) || this.#isInvalidated(write)) write.applied = this.#stored('stale')
+      else if (this.#isSuperseded(write)) write.applied = this.#stored('stale')
+      else if (this.#isInvalidated(write)) write.applied = this.#stored(this.#dropInvalidated(write, change))
       else if (write.draft !== undefined) write.applied = this.#stored(write.draft.store(this.#context, change))
       else write.applied = this.#stored(store.writeIfNewer(location.token, location, change, now))
     } catch (error) {
@@ -478,6 +487,13 @@ export class Writes {
     const { store } = this.#context
     if (derived === undefined || change.type !== 'entry' || change.tags === undefined) return false
     return store.floors.mayBeInvalidated(location.cache, change.version)
+  }
+
+  /** Drops the entry of such a write. A key batch may have set or deleted the key, so the old value must go too. */
+  #dropInvalidated({ derived, location }: Write, entry: Entry): WriteResult | 'stale' {
+    if (!isOfKeyBatch(derived) || derived?.effect !== 'overwrite') return 'stale'
+    const { store, now } = this.#context
+    return store.writeIfNewer(location.token, location, { ...entry, expiresAt: 0 }, now)
   }
 
   #stored(written: WriteResult | 'stale'): Applied {
