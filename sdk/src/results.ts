@@ -12,7 +12,6 @@ import {
   type Hit,
   type IncrementCommand,
   keptOf,
-  lockType,
   type Miss,
   type MissReason,
   type OutcomeOf,
@@ -140,8 +139,7 @@ export function decodersFor(
 function createDecoders(decode: ValueDecoders['decode']): ValueDecoders {
   const freshValueOf = (outcome: OutcomeOf<GetCommand>) => {
     const fresh = freshOf(outcome)
-    // Without its content type, a caller could not tell the ID of a lock's holder from data.
-    return fresh.type === 'hit' && fresh.contentType !== lockType ? decode(fresh) : undefined
+    return fresh.type === 'hit' ? decode(fresh) : undefined
   }
   const freshEntryOf = (outcome: OutcomeOf<GetCommand>) => {
     const fresh = freshOf(outcome)

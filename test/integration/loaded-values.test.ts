@@ -79,19 +79,31 @@ test('an entry of the msgpack codec is loaded again without that codec, and othe
   t.strictSame(await client.getOrSet('image', () => 0), Uint8Array.of(1))
 })
 
-test('a lock is not returned as data, and no load or update overwrites it', async (t) => {
+test('no load returns a lock as data, and no load or update overwrites it', async (t) => {
   const { client, errors } = await stage(t)
   const job = async () => [
     await client.getOrSet('row', () => ({ id: 1 })),
     await client.getOrSet('row', () => undefined),
     await client.cache('default', { schema, nearCache: {} }).getOrSetMany(['row'], () => [{ id: 2 }]),
     await client.update('row', () => 1).catch(({ code }) => code),
-    await client.get('row'),
     await client.has('row'),
   ]
-  const value = [{ id: 1 }, undefined, [{ id: 2 }], 'RINGHOLD_BAD_KEY', undefined, true]
+  const value = [{ id: 1 }, undefined, [{ id: 2 }], 'RINGHOLD_BAD_KEY', true]
   t.strictSame(await client.withLock('row', job, { ttlMs }), { acquired: true, value })
   t.equal(errors[0], 'RINGHOLD_LOAD_NOT_STORED')
+})
+
+test('plain reads, and updates that keep a lock, see the ID of its holder', async (t) => {
+  const { client } = await stage(t)
+  const job = async () => {
+    const lock = await client.getEntry('job')
+    const seen = [await client.get('job'), ...(await client.getMany(['job'])), await client.update('job', (id) => id)]
+    await client.update('job', (id) => void seen.push(id))
+    t.equal((await client.getEntry('job'))?.contentType, lock?.contentType, 'it stays a lock')
+    t.type(lock?.value, 'string')
+    t.strictSame([...seen, await client.take('job')], Array(5).fill(lock?.value))
+  }
+  await t.rejects(client.withLock('job', job, { ttlMs }), { code: 'RINGHOLD_LOCK_LOST' })
 })
 
 test('wrap passes on `this`', async (t) => {

@@ -229,7 +229,6 @@ async function tryOnce<T>(
   const needsCopy = round.conflicts > 0 || validator !== undefined || target.codec !== undefined
   const decoder: ReadDecoder = needsCopy ? withStoredValue(decoders.present) : decoders.present
   const { entry: found, version, from } = await engine.step(read, call, decoder)
-  if (found?.contentType === lockType) throw lockedKeyError(key)
   // An entry that is invalid or cannot be decoded still passes on its TTL and tags.
   const replaced = found ?? from
   const entry = validator && found ? await computing(() => validator.entry(key, Promise.resolve(found), call)) : found
@@ -240,13 +239,15 @@ async function tryOnce<T>(
   const known = from && round.computed && isSameValue(from, round.computed.from) ? round.computed : undefined
   const value = known ? known.value : await computing(() => compute(entry?.value as T | undefined))
   if (value === undefined) return undefined
+  const isLock = found?.contentType === lockType
+  if (isLock && value !== found.value) throw lockedKeyError(key)
   round.computed = from && { from, value }
   const givesWay = round.turn === undefined && offersTurns(engine, read.key)
   const keepsExpiry = options.ttlMs === undefined && replaced?.ttlMs !== undefined
   const markers = [...(keepsExpiry ? [keepExpiryVersion] : []), ...(givesWay ? [turnVersion] : [])]
   const condition = version === undefined ? { ifAbsent: true } : { ifVersion: [version, ...markers] }
   // A Redis hash, set or sorted set keeps its type, because Redis clients could not read its elements from JSON.
-  const { contentType = collectionTypeOf(found?.contentType)?.contentType } = options
+  const { contentType = isLock ? lockType : collectionTypeOf(found?.contentType)?.contentType } = options
   const collection = collectionTypeOf(contentType)
   const ttlMs = options.ttlMs ?? (replaced === undefined ? target.ttlMs : replaced.ttlMs)
   const { tags = replaced?.tags } = options
