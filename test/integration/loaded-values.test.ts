@@ -54,6 +54,18 @@ test('a result that cannot be stored is returned to all its callers, with one ev
   )
 })
 
+test('a result that its codec cannot decode is returned with an event, and not stored', async (t) => {
+  const { client, errors } = await stage(t)
+  const codec = { ...msgpack, decode: () => JSON.parse('') }
+  const broken = client.cache('default', { codec })
+  const row = { id: 1 }
+  t.strictSame(await broken.getOrSet('row', () => row), row)
+  t.strictSame(await client.cache('default', { codec, schema }).getOrSetMany(['row'], () => [row]), [row])
+  t.strictSame([await client.has('row'), errors], [false, [badValue.code, badValue.code]])
+  const caches = [client.cache('default', { codec: msgpack }), broken]
+  t.strictSame(await Promise.all(caches.map((cache) => cache.getOrSet('row', () => row))), [row, row], 'a shared load')
+})
+
 test('with missingTtlMs, null means "not found" under a schema', async (t) => {
   const { client, errors } = await stage(t)
   const rows = client.cache('default', { schema, nearCache: {} })

@@ -355,7 +355,11 @@ class Caller {
     if (value !== undefined && lacksCodecFor(value.contentType, context.target.codec))
       return void this.#countFailedJoin(key)
     if (value === undefined || context.validator === undefined) {
-      this.#values.set(key, value && shared(context, copyOfEncoded(value, context.target.codec), value.contentType))
+      try {
+        this.#values.set(key, value && shared(context, copyOfEncoded(value, context.target.codec), value.contentType))
+      } catch (error) {
+        if (this.#countFailedJoin(key) > failedJoinsMax) throw error
+      }
       return
     }
     const [verdict] = (await context.validator.verdictsOf([{ key, ...value }], settings.call)) as [Verdict]

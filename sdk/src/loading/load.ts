@@ -11,7 +11,7 @@
 import { batchInFlightMax, runAll } from '../call/batch.ts'
 import { Task } from '../call/deadlocks.ts'
 import type { CallSettings } from '../call-options.ts'
-import { checkSize, type Encoded, encode, jsonType } from '../codecs/codec.ts'
+import { type Codec, checkSize, copyOfEncoded, type Encoded, encode, jsonType } from '../codecs/codec.ts'
 import { checkAwaited } from '../codecs/json.ts'
 import type { CacheContext } from '../commands.ts'
 import type { Engine } from '../engine.ts'
@@ -166,9 +166,7 @@ async function loadTogether(request: LoadRequest, loads: readonly Load[], renewa
   const results = loads.flatMap((load, at): Returned[] => {
     const given = values[at]
     try {
-      return [
-        { load, given, value: given === undefined ? given : encode(given, { limits: noLimits, codec: target.codec }) },
-      ]
+      return [{ load, given, value: given === undefined ? given : storedFormOf(given, target.codec) }]
     } catch (error) {
       unencoded.push(unencodedOf(request, { load, given }, error))
       return []
@@ -183,6 +181,21 @@ async function loadTogether(request: LoadRequest, loads: readonly Load[], renewa
     }
   }
   await release(request, await store(request, loaded))
+}
+
+/** Encodes a loaded value. Throws RINGHOLD_BAD_VALUE if that fails, or if the codec cannot decode the result. */
+function storedFormOf(given: unknown, codec: Codec | undefined): Encoded {
+  const encoded = encode(given, { limits: noLimits, codec })
+  try {
+    if (encoded.contentType === codec?.contentType) copyOfEncoded(encoded, codec)
+    return encoded
+  } catch (error) {
+    throw new RingholdError('RINGHOLD_BAD_VALUE', {
+      detail: `the codec for ${encoded.contentType} cannot decode its own output`,
+      advice: 'The loaded value was not stored. Fix the codec, whose error is the `cause`.',
+      cause: (error as RingholdError).cause,
+    })
+  }
 }
 
 /** Returns a value that the codec has refused as it is, or fails its load if it does not match the cache's schema. */
