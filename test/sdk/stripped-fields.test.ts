@@ -18,3 +18,9 @@ test('a field named __proto__ stays a field', async (t) => {
   const json = '{"__proto__":{"isAdmin":true}}'
   t.equal(JSON.stringify(await withStrippedFields({}, strippedFieldsOf(JSON.parse(json), {}), async () => 1)), json)
 })
+
+test('the search for stripped fields ends at a cycle', async (t) => {
+  const tree: Record<string, unknown> = {}
+  tree.child = { parent: tree }
+  t.strictSame(strippedFieldsOf({ tree, added: 1 }, { tree }), [{ path: [], name: 'added', value: 1 }])
+})

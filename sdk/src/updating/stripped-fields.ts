@@ -22,11 +22,17 @@ export interface StrippedField {
 export const fieldTrialsMax = 256
 
 /** Returns the fields that the stored value has and the schema's output lacks. */
-export function strippedFieldsOf(stored: unknown, output: unknown, path: readonly string[] = []): StrippedField[] {
-  if (!isObject(stored) || !isObject(output)) return []
-  return Object.entries(stored).flatMap(([name, value]) =>
-    Object.hasOwn(output, name) ? strippedFieldsOf(value, output[name], [...path, name]) : { path, name, value },
-  )
+export function strippedFieldsOf(stored: unknown, output: unknown): StrippedField[] {
+  // A codec may preserve cycles.
+  const seen = new Set<Fields>()
+  const search = (stored: unknown, output: unknown, path: readonly string[]): StrippedField[] => {
+    if (!isObject(stored) || !isObject(output) || seen.has(output)) return []
+    seen.add(output)
+    return Object.entries(stored).flatMap(([name, value]) =>
+      Object.hasOwn(output, name) ? search(value, output[name], [...path, name]) : { path, name, value },
+    )
+  }
+  return search(stored, output, [])
 }
 
 /**
