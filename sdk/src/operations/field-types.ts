@@ -167,6 +167,9 @@ function decodedText(schema: StandardSchema, text: string): Decoded {
   const isInteger = integer.test(text)
   const json = isInteger && !isNumber(text) ? mismatches.number : parsed(text)
   const asJson = 'value' in json ? validated(schema, json.value) : undefined
+  // An ID beyond 2^53 can be the text of a nearby number, which a schema would convert to the wrong BigInt.
+  if (isInteger && asJson !== undefined && 'value' in asJson && asJson.value === BigInt(Number(text)))
+    return { value: BigInt(text) }
   if (asJson !== undefined && ('value' in asJson || text.startsWith('"'))) return asJson
   const asText = guessed(schema, text)
   const other = 'fault' in asText && isInteger ? guessed(schema, BigInt(text)) : asText
