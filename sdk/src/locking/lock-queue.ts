@@ -14,8 +14,10 @@ export interface LockCaller {
 }
 
 export class LockQueue {
-  /** The ID with which a caller of this queue last took the lock. */
+  /** The ID with which a caller of this queue took the lock. It stays that of the first caller while its job runs. */
   holderId = ''
+  /** The read in flight that checks whether the lock was removed. Callers that are about to give up share it. */
+  removalCheck: Promise<boolean> | undefined
   #finding: LockFinding | undefined
   readonly #callers = new Set<LockCaller>()
   readonly #onEmpty: () => void

@@ -11,7 +11,7 @@
 import { callSites } from '../call/deadlocks.ts'
 import { newLeaseId } from '../loading/lease.ts'
 import { RingholdError } from '../protocol/index.ts'
-import { offAbort, onAbort } from '../time/aborts.ts'
+import { offAbort, onAbort, untilAborted } from '../time/aborts.ts'
 import type { Grant, LockKey, LockSettings } from './lock-key.ts'
 import type { LockCaller, LockQueue } from './lock-queue.ts'
 import type { Locks } from './locks.ts'
@@ -69,7 +69,8 @@ export class LockWait {
   /** Returns whether the call may try to take the lock. If its time runs out, the first caller's finding is its result. */
   async #waitInClient(): Promise<boolean> {
     const { holderId } = this.#queue
-    if (this.#locks.running.has(holderId)) {
+    const isBehindJob = this.#locks.running.has(holderId)
+    if (isBehindJob) {
       // A job that has only started this call, and does not await it, has left the stack by then.
       await this.#locks.sleep(0, { keepsAlive: true })
       this.#checkForDeadlock(holderId)
@@ -81,11 +82,27 @@ export class LockWait {
       this.#signal.throwIfAborted()
       const leftMs = this.#leftMs
       const finding = leftMs > 0 ? undefined : this.#queue.finding
-      if (finding === 'taken') return this.#isFirst
+      if (finding === 'taken') return (isBehindJob && (await this.#wasRemoved(holderId))) || this.#isFirst
       if (finding !== undefined && areEqual(finding.settings, this.#lock.settings)) throw finding.error
       if (finding !== undefined || this.#isFirst) return true
       await this.#untilWoken(leftMs)
     }
+  }
+
+  /** Returns whether the lock of a running job is gone, as after a `delete`. The job notices only at its next renewal. */
+  async #wasRemoved(holderId: string): Promise<boolean> {
+    const queue = this.#queue
+    if (!this.#locks.running.has(holderId)) return false
+    queue.removalCheck ??= this.#lock
+      .read(undefined, false)
+      .then(
+        (stored) => stored === undefined,
+        () => false,
+      )
+      .finally(() => {
+        queue.removalCheck = undefined
+      })
+    return (await untilAborted(queue.removalCheck, this.#signal)) && this.#locks.running.has(holderId)
   }
 
   #untilWoken(leftMs: number): Promise<void> {
@@ -136,7 +153,7 @@ export class LockWait {
     const result = await this.#lock.acquire(this.#signal)
     this.#queue.note('taken')
     if (typeof result === 'string') return void this.#checkForDeadlock(result)
-    this.#queue.holderId = result.id
+    if (this.#isFirst || !this.#locks.running.has(this.#queue.holderId)) this.#queue.holderId = result.id
     return result
   }
 

@@ -76,6 +76,18 @@ test('waiters for a lock', async (t) => {
       t.match(await holder.cache.withLock('f', String), { acquired: true }, 'no place is left')
     })
 
+    await scenario("deleting the lock of a stuck job frees it for the job's own client", async (t) => {
+      const { cache, engine } = await world.connect()
+      const stuck = cache.withLock('h', () => time.sleep(500)).catch(({ code }) => code)
+      await time.sleep(100)
+      const others = await Promise.all(Array.from({ length: 50 }, () => cache.withLock('h', String)))
+      t.ok(others.every(({ acquired }) => !acquired))
+      t.ok(engine.stats().requests < 10, 'the callers share their check')
+      await cache.delete('h')
+      for (const waitMs of [0, 0, 20]) t.match(await cache.withLock('h', String, { waitMs }), { acquired: true })
+      t.equal(await stuck, 'RINGHOLD_LOCK_LOST')
+    })
+
     await scenario("a client's other calls do not starve its renewals", async (t) => {
       const { cache, engine } = await world.connect({ inFlightMax: 2 })
       const job = async () => {
