@@ -30,6 +30,7 @@ export const schedule: Schedule = {
     'integration/collection-faults',
     'integration/fleet',
     'integration/fleet-identity',
+    'integration/guide',
     'integration/keys',
     'integration/large-values',
     'integration/loads',
