@@ -92,6 +92,7 @@ export const schedule: Schedule = {
     'node/store/byte-store.model',
     'node/store/deletion-records',
     'node/store/eviction/eviction',
+    'node/store/eviction/markers',
     'node/store/eviction/memory-shares',
     'node/store/keys-of-token',
     'node/store/large-values',
