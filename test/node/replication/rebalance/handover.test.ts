@@ -90,8 +90,7 @@ function slowFleet(): SmallNet {
 }
 
 /** Lets nodes leave until their handovers end. They then stop without a message, as if they were killed. */
-function leave(net: SmallNet, names: readonly string[], settings: LeaveSettings) {
-  const statuses = net.all
+function leave(net: SmallNet, names: readonly string[], settings: LeaveSettings, statuses = net.all) {
   for (const name of names) statuses[name] = 'leaving'
   net.setView(statuses)
   const startedAt = net.now
@@ -127,6 +126,19 @@ test('a remaining node reports the entries that it had not pulled when their las
   const { lost, reported } = leave(slowFleet(), ['b', 'c'], { leaveTimeoutMs: 2_000 })
   t.ok(lost > 100)
   t.ok(Math.abs(reported - lost) < lost / 10, `${reported} reported, ${lost} lost`)
+})
+
+test('a scale-down by one node at a time reports what the last handover lost, and nothing if that completes', async (t) => {
+  const scaleDown = (lastSettings: LeaveSettings) => {
+    const net = slowFleet()
+    const statuses = net.all
+    t.match(leave(net, ['c'], { leaveTimeoutMs: 500 }, statuses), { ends: ['timed-out'], count: 0 })
+    return leave(net, ['b'], lastSettings, statuses)
+  }
+  const { lost, reported } = scaleDown({ leaveTimeoutMs: 1_000 })
+  t.ok(lost > 50)
+  t.ok(Math.abs(reported - lost) < lost / 10, `${reported} reported, ${lost} lost`)
+  t.match(scaleDown(shortTimeout), { ends: ['complete'], lost: 0, count: 0 })
 })
 
 test('a remaining node estimates the loss if the holders ended before its claims', async (t) => {

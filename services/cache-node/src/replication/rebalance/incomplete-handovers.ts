@@ -20,6 +20,8 @@ import type { PullListener, Pulls } from './pulls.ts'
 
 /** The number of incomplete handovers that the statistics list. */
 const listedHandoversMax = 16
+/** The time without a leave or copying that ends a series of leaves. Copying starts with a delay, and has pauses. */
+const seriesGapMs = 3_000
 
 /** A member that ended with the last copies of ring tokens that this node now coordinates. */
 export interface IncompleteHandover {
@@ -57,12 +59,14 @@ export class IncompleteHandovers implements PullListener {
   count = 0
   readonly #options: IncompleteHandoversOptions
   readonly #context: ReplicationContext
-  /** The members of the current series of overlapping leaves. */
+  /** The members of the current series of leaves, which lasts until this node has copied what they left to it. */
   readonly #leavers = new Map<string, Leaver>()
   readonly #awaited = new Map<number, AwaitedToken>()
   /** The ring before the first of those leaves, and this node's mean number of entries per ring token at that time. */
   #formerRing: Ring
   #entriesPerToken = 0
+  /** When a member of the series was last leaving, or this node was last copying. */
+  #activeAt = 0
   #reports: (Omit<IncompleteHandover, 'agoMs'> & { readonly at: number })[] = []
 
   constructor(options: IncompleteHandoversOptions) {
@@ -88,6 +92,7 @@ export class IncompleteHandovers implements PullListener {
         this.#formerRing = previousRing
         this.#entriesPerToken = store.entries / (tokensOf(previousRing, self).owned.size || Number.POSITIVE_INFINITY)
       }
+      this.#activeAt = this.#context.now
       this.#leavers.set(name, { instance, tokens: 0, entries: 0 })
     }
     for (const [token, { holders, entries, hasFailed }] of this.#awaited) {
@@ -126,10 +131,16 @@ export class IncompleteHandovers implements PullListener {
 
   /** Reports the losses once this node has claimed all its ring tokens, so that each member is reported once. */
   tick(): void {
-    const { ownership } = this.#options
+    const { ownership, pulls, completeness } = this.#options
     if (this.#leavers.size === 0 || ownership.coordinated.without(ownership.holding).size > 0) return
     for (const [node, leaver] of this.#leavers) if (leaver.tokens > 0) this.#report(node, leaver)
-    if (![...this.#leavers.keys()].every((name) => this.#hasEnded(name))) return
+    const { now, view } = this.#context
+    const names = [...this.#leavers.keys()]
+    const haveEnded = names.every((name) => this.#hasEnded(name))
+    if (!haveEnded || pulls.isCopying || completeness.syncingTokens > 0) this.#activeAt = now
+    const hasOneReturned = names.some((name) => !isGone(view.get(name)?.status ?? 'left'))
+    // Until this node has its new replicas, the next leave can take their last copies.
+    if (!haveEnded || (!hasOneReturned && now - this.#activeAt < seriesGapMs)) return
     this.#leavers.clear()
     this.#awaited.clear()
   }
