@@ -17,6 +17,8 @@ test("the advertised host is the machine and the default zone, unless it is a co
     ['machine', 'Big.Example', 'big.example', 'big.example'],
     ['machine', '127.0.0.1', '127.0.0.1', ''],
     ['pod', '10.0.0.1', undefined, ''],
+    ['pod', '127.0.0.1', '127.0.0.1', ''],
+    ['pod', '127.0.0.2', '127.0.0.2', '127.0.0.2'],
     ['container', 'big.example', 'big.example', 'big.example'],
     ['container', '127.0.0.2', '127.0.0.2', '127.0.0.2'],
     ['container', '[::1]', '[::1]', ''],

@@ -4,7 +4,7 @@
  * address says nothing about the machine, which is then unknown.
  */
 import { existsSync, readdirSync } from 'node:fs'
-import { BlockList, isIPv6 } from 'node:net'
+import { BlockList, isIPv4, isIPv6 } from 'node:net'
 import { type Container, thisContainer } from './swarm.ts'
 
 /** The longest name of a machine, which is the longest zone that peers accept. A longer name is truncated. */
@@ -21,9 +21,11 @@ export async function machineOf(
 ): Promise<string | undefined> {
   if (machine !== undefined) return machine.slice(0, machineCharsMax)
   const host = new URL(peerUrl).hostname
+  // Only nodes on the same machine can use a loopback address, also in a container or a pod.
+  if (isLocalHost(host) || (isIPv4(host) && host.startsWith('127.'))) return host
   try {
     const kind = network ?? networkKind()
-    const isKnown = kind === 'container' ? isLocalHost(host) || (await isOutside(host, container)) : kind === 'machine'
+    const isKnown = kind === 'container' ? await isOutside(host, container) : kind === 'machine'
     return isKnown ? host.slice(0, machineCharsMax) : undefined
   } catch {
     // A sandbox may forbid listing the network interfaces.
