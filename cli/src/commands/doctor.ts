@@ -103,9 +103,13 @@ function textOf(finding: Finding, paint: Painter): string {
   return `${mark}  ${finding.text}\n         ${finding.advice}`
 }
 
-function summaryOf({ survey }: Evidence, findings: readonly Finding[]): string {
+/** Returns the line that follows the findings. */
+export function summaryOf({ survey, stats }: Evidence, findings: readonly Finding[]): string {
   const nodes = plural(viewsOf(survey).length, 'node')
+  const lacking = [...stats.values()].reduce((sum, { copies }) => sum + (copies.underReplicatedEntries ?? 0), 0)
+  const replication =
+    lacking === 0 ? 'all keys are fully replicated' : `${plural(lacking, 'entry lacks', 'entries lack')} a copy`
   if (findings.length === 0)
-    return `No problems found: ${nodes} ${viewsOf(survey).length === 1 ? 'agrees' : 'agree'} on the ring, and all keys are fully replicated.`
+    return `No problems found: ${nodes} ${viewsOf(survey).length === 1 ? 'agrees' : 'agree'} on the ring, and ${replication}.`
   return `\nFound ${plural(findings.filter(isProblem).length, 'problem')}; ${nodes} responded.`
 }

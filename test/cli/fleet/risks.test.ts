@@ -1,5 +1,6 @@
 import { ringOf } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
+import { summaryOf } from '#cli/commands/doctor.js'
 import { snapshotOf } from '#cli/console/fleet-snapshot.js'
 import { diagnose, type Evidence, strictFindings } from '#cli/fleet/diagnosis.js'
 import { isProblem } from '#cli/fleet/finding.js'
@@ -117,4 +118,10 @@ test('missing copies and an unready node stay problems, with a broken link as th
   const fleet = fleetOf(on('ab', { gossip: { brokenLinks: [{ ...link, reason: 'large-messages', waiting: 'n2' }] } }))
   const health = new Map([['n2', { unready: 'the node is joining', warnings: [], clockLeadMs: 0 }]])
   t.match(diagnose({ ...fleet, health })[0], { code: 'not-ready', text: /keeps n2 off the ring/, advice: /MTU/ })
+})
+
+test('the summary counts entries that lack a copy, even if they are too few for a finding', async (t) => {
+  const fleet = fleetOf(on('abc', { copies: { underReplicatedEntries: 9 } }))
+  t.match(summaryOf(fleet, diagnose(fleet)), /^No problems found.* 27 entries lack a copy/)
+  t.match(summaryOf(fleetOf(on('abc')), []), /all keys are fully replicated/)
 })
