@@ -33,6 +33,7 @@ export const schedule: Schedule = {
     'integration/guide',
     'integration/keys',
     'integration/large-values',
+    'integration/loaded-values',
     'integration/loads',
     'integration/locks',
     'integration/one-address',

@@ -23,6 +23,7 @@ import type { ReplicationContext } from '../context.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
 import { HitSink, ttlMsLeft } from '../hit-sink.ts'
 import type { NodeCommand } from '../node-command.ts'
+import type { Readiness } from '../ownership/decide.ts'
 import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './command-result.ts'
 import { isDeduplicated } from './derive.ts'
 import type { KeyQueues } from './key-queues.ts'
@@ -41,6 +42,7 @@ export interface LocalExecutionOptions {
   readonly retries: Retries
   readonly waiting: WaitingCommands
   readonly counters: Counters
+  readonly readiness: (now: number) => Readiness
 }
 
 const misses: Record<AbsenceReason, Outcome> = {
@@ -125,7 +127,7 @@ export class LocalExecution {
     const { now, self: by } = this.#context
     const { lease, ttlMs, waitMs, loadMs, client } = command
     const { writes, leases } = this.#options
-    const onResult = (result: LeaseResult) => done.succeed({ outcome: leaseOutcomes[result], by })
+    const onResult = (result: LeaseResult) => this.#endLeaseWait(result, done)
     if (listsTurn(command.condition)) {
       if (ttlMs === undefined) leases.releaseTurn(command, lease, now)
       const result = ttlMs === undefined ? 'given' : leases.requestTurn(command, { lease, waitMs, now }, onResult)
@@ -140,6 +142,15 @@ export class LocalExecution {
     }
     const result = leases.request(command, { lease, ttlMs, waitMs, loadMs, now, client }, onResult)
     return result === undefined ? undefined : { outcome: leaseOutcomes[result], by }
+  }
+
+  /** Answers a lease request that has waited. After a pause, another node may have granted the same lease. */
+  #endLeaseWait(result: LeaseResult, done: CommandCallback): void {
+    const { now, self } = this.#context
+    if (this.#options.readiness(now) !== 'fenced')
+      return void done.succeed({ outcome: leaseOutcomes[result], by: self })
+    const detail = `${self} was paused while the request waited for a lease`
+    done.fail(new RingholdError('RINGHOLD_NOT_READY', { detail, node: self }))
   }
 
   #read(command: NodeCommand, sink: HitSink = this.#copyingSink): CommandResult | typeof HIT_IN_SINK {
