@@ -38,5 +38,7 @@ function adviceOf(reason: string, to: string): string {
   if (reason === 'rejected')
     return 'Check that these nodes have the same secret and fleet name, and valid certificates.'
   const address = `RINGHOLD_PEER_URL on ${to} is an address at which the other nodes reach it`
-  return `Check that ${address}${reason === 'refused' || reason === 'silent' ? ', and that no firewall blocks it' : ''}.`
+  // A DNS server that does not answer looks like a silent peer.
+  if (reason === 'silent') return `Check that ${address}, that DNS resolves it, and that no firewall blocks it.`
+  return `Check that ${address}${reason === 'refused' ? ', and that no firewall blocks it' : ''}.`
 }
