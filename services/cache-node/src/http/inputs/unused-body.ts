@@ -7,12 +7,14 @@ import type { FastifyRequest } from 'fastify'
 import { decodeText } from '../../config/text-file.ts'
 import { quoted } from '../../net/validation-errors.ts'
 import type { Destruction } from '../schema.ts'
+import { conditionHeaders } from './unused-headers.ts'
 
 /** A longer body is only searched for names, because parsing it would block the node. */
 export const parsedCharsMax = 16_384
 
 const conditions = 'if[-_]?(?:match|none[-_]?match|version|absent)|(?:ringhold[-_]?)?lease'
-const prefixes = '(?:key[-_]?)?(?:prefix(?:es)?|patterns?)|starts?[-_]?with|match|glob|regex|filter|keys?'
+const prefixes =
+  '(?:[a-z]{1,12}[-_]?)?(?:prefix(?:es)?|patterns?|(?:start|begin)s?[-_]?with)|match|glob|regex|filter|keys?'
 /** The names of the fields that would spare some of the entries in each scope. */
 const narrowingNames: Readonly<Record<Destruction['scope'], string>> = {
   key: conditions,
@@ -25,14 +27,14 @@ type Field = readonly [name: string, value: unknown]
 /** Returns whether a body asks for anything. Throws RINGHOLD_BAD_REQUEST if ignoring it would delete too much. */
 export function checkUnusedBody(request: FastifyRequest, bytes: Uint8Array, scope: Destruction['scope']): boolean {
   const text = decodeText(bytes).trim()
-  if (/^(\{\s*\}|null|""|)$/.test(text)) return false
+  if (/^(\{\s*\}|\[\s*\]|null|""|)$/.test(text)) return false
   const names = narrowingNames[scope]
-  const isNarrowing = new RegExp(`^(?:${names})$`, 'i')
   const fields = fieldsOf(text)
+  // In any other format, punctuation distinguishes the name of a field from a word of a sentence.
   const name =
     fields === undefined
-      ? new RegExp(`\\b(${names})\\b`, 'i').exec(text)?.[1]
-      : fields.find((field) => isNarrowing.test(field[0]) && field[1] !== null && !isRedundant(request, field))?.[0]
+      ? new RegExp(String.raw`\b(${names})(?:["'\\[>%]|\s{0,8}[:=])`, 'i').exec(text)?.[1]
+      : narrowingNameIn(fields, names, request)
   // A bare text or list can only be meant as a prefix or as keys.
   const isBareSelection = fields === undefined && scope === 'cache' && !('prefix' in (request.query as object))
   if (name === undefined && !isBareSelection) return true
@@ -51,13 +53,23 @@ export function tooBroad(part: string, scope: Destruction['scope']): RingholdErr
   return new RingholdError('RINGHOLD_BAD_REQUEST', { detail, advice: cures[scope] })
 }
 
-/** Returns whether the URL or a header says the same as a field. */
-function isRedundant({ headers, params, query }: FastifyRequest, [name, value]: Field): boolean {
-  const plain = (text: string): string => text.toLowerCase().replace(/ringhold|[-_]/g, '')
-  const taken = Object.entries({ ...headers, ...(params as object), ...(query as object) })
-  return (
-    typeof value !== 'object' && taken.some(([other, text]) => plain(other) === plain(name) && text === String(value))
-  )
+/** Returns the first of `names` that a field sets, unless the URL or a header says the same. */
+function narrowingNameIn(fields: readonly Field[], names: string, request: FastifyRequest): string | undefined {
+  const { headers, params, query } = request
+  const isNarrowing = new RegExp(`^(?:${names})$`, 'i')
+  const plain = (name: string): string => name.toLowerCase().replace(/ringhold|[-_]/g, '')
+  // Only conditions are read from headers.
+  const given = [
+    ...conditionHeaders.map((name): Field => [name, headers[name]]),
+    ...Object.entries({ ...(params as object), ...(query as object) }),
+  ]
+  const taken = new Map(given.map(([name, text]) => [plain(name), text]))
+  // A client may encode its arguments twice, as in data={"prefix":"user:"}.
+  const wrapped = fields.flatMap(([, value]) => (typeof value === 'string' && fieldsOf(value)) || [])
+  return [...fields, ...wrapped].find(([name, value]) => {
+    if (value === null || value === false || !isNarrowing.test(name)) return false
+    return typeof value === 'object' || taken.get(plain(name)) !== String(value)
+  })?.[0]
 }
 
 /** Returns the fields of a form, or of a JSON object at any depth. Returns undefined for any other text. */

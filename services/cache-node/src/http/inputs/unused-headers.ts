@@ -34,7 +34,7 @@ const misspellings: readonly (readonly [pattern: RegExp, meant: string, advice: 
   [lookalike('if[-_]?none[-_]?match'), 'if-none-match', 'use "if-none-match"'],
   [lookalike('lease'), headerNames.lease, 'use "ringhold-lease"'],
   [lookalike('ack'), 'ack', '"ack" is a query parameter'],
-  [lookalike('prefix'), 'prefix', '"prefix" is a query parameter'],
+  [lookalike('(?:key[-_]?)?prefix'), 'prefix', '"prefix" is a query parameter'],
 ]
 
 /** Matches all names above, so that any other header costs one test and no allocation. */
