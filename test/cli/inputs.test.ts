@@ -8,6 +8,7 @@ import { groupingCachesIn } from '#node/config/caches-variable.js'
 import { configOf } from '#node/config/config.js'
 import { startProcess } from '#support/node-process.js'
 import { addNode } from '../integration/in-process-fleet.ts'
+import { send } from '../node/http/wire.ts'
 import { called, calledWithInput, stateFolder } from './ringhold.ts'
 
 const secret = '0123456789abcdef0123456789abcdef'
@@ -28,7 +29,7 @@ test('a node and the CLI read each kind of file alike, and print no secret', asy
   writeFileSync(at('secret'), `# current\n${secret}\n`)
   writeFileSync(at('caches'), '{\n"a":{"groupByHashTag":true}\n}\n')
   const names = ['ca', 'n1', 'shop'].flatMap((name) => [`${name}.pem`, `${name}-key.pem`])
-  const texts = new Map(
+  const contents = new Map(
     [...names, 'tokens', 'secret', 'caches'].map(at).map((path) => [path, readFileSync(path, 'utf8')]),
   )
   const tlsOf = (name: string) => ({
@@ -41,7 +42,7 @@ test('a node and the CLI read each kind of file alike, and print no secret', asy
   const env = { ...tlsOf('shop'), RINGHOLD_TOKEN: token, RINGHOLD_STATE_DIR: stateFolder(t), RINGHOLD_NODES: '' }
 
   for (const [form, encode] of Object.entries(encodings)) {
-    for (const [path, text] of texts) writeFileSync(path, encode(text))
+    for (const [path, text] of contents) writeFileSync(path, encode(text))
     const config = configOf({ ...files, RINGHOLD_TLS_MUTUAL: '1' })
     env.RINGHOLD_NODES = (await addNode(t, [], 'n1', { ...config, port: 0, peerPort: 0, logLevel: 'silent' })).clientUrl
     t.strictSame(await called(['count'], env), { code: 0, stdout: '0\n', stderr: '' }, form)
@@ -52,7 +53,7 @@ test('a node and the CLI read each kind of file alike, and print no secret', asy
   }
 
   for (const [name, path] of Object.entries(credentials)) {
-    const text = texts.get(path) as string
+    const text = contents.get(path) as string
     const isPem = name.includes('TLS')
     const message = new RegExp(`${name} must be the path of a file, such as \\S+ but holds a credential itself`)
     for (const value of isPem ? [text, btoa(text), text.replace(/-----.*|\n/g, '')] : [text]) {
@@ -64,7 +65,7 @@ test('a node and the CLI read each kind of file alike, and print no secret', asy
 
   t.match((await called(['count'], { ...env, RINGHOLD_TLS_KEY: at('n1-key.pem') })).stderr, /is not the key of/)
   t.match((await called(['count'], { ...env, RINGHOLD_TLS_KEY: '' })).stderr, /warning: only one of/)
-  writeFileSync(at('bundle'), `-----BEGIN CERTIFICATE-----\nAAAA\n${texts.get(at('ca.pem'))}`)
+  writeFileSync(at('bundle'), `-----BEGIN CERTIFICATE-----\nAAAA\n${contents.get(at('ca.pem'))}`)
   t.match(await called(['count'], { ...env, RINGHOLD_TLS_CA: at('bundle') }), { code: 0, stderr: /damaged/ })
 })
 
@@ -110,4 +111,18 @@ test('a mistaken setting is logged, and is a notice of doctor that needs an acce
   t.match(await called(['doctor', '--strict'], env), { code: 0, stdout: both })
   t.match(node.stdout, both)
   t.strictSame(await (await fetch(`${client}/readyz`)).json(), { status: 'ready' })
+})
+
+test('only an admin learns that the secret is easy to guess, and only under an allowed host name', async (t) => {
+  const tokens = join(stateFolder(t), 'tokens')
+  writeFileSync(tokens, `anonymous read\n${lineOf('shop', token, ['admin'])}`)
+  const config = configOf({ RINGHOLD_TOKENS: tokens, RINGHOLD_SECRET: '$RINGHOLD_SECRET', RINGHOLD_ZONE: 'a # rack' })
+  const { clientUrl } = await addNode(t, [], 'n1', { ...config, port: 0, peerPort: 0, logLevel: 'silent' })
+  const namedTo = async (headers: Record<string, string>) => [
+    ...(`${(await send(clientUrl, { path: '/readyz', headers })).body}`.match(/RINGHOLD_\w+/g) ?? []),
+  ]
+  const authorization = `Bearer ${token}`
+  t.strictSame(await namedTo({ authorization }), ['RINGHOLD_ZONE', 'RINGHOLD_SECRET'])
+  t.strictSame(await namedTo({}), ['RINGHOLD_ZONE'])
+  t.strictSame(await namedTo({ authorization, host: 'other.example' }), [])
 })

@@ -152,6 +152,17 @@ export class Authorizer {
     return principal
   }
 
+  /** Returns the principal of a request for an open path, or undefined if any other path would refuse the request. */
+  optionalPrincipalOf(request: IncomingMessage): Principal | undefined {
+    try {
+      this.#checkNames(request)
+      return this.principalOf(request)
+    } catch (error) {
+      if (error instanceof RingholdError) return undefined
+      throw error
+    }
+  }
+
   /** Returns whether a request has a permission. It has none if its access token was revoked meanwhile. */
   allows(request: Credentials, access: AccessRequest): boolean {
     const list = this.#list
