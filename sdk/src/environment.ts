@@ -54,7 +54,9 @@ function fileOf(variable: string, path: string): Buffer {
     return process.getBuiltinModule('node:fs').readFileSync(path)
   } catch (error) {
     // A text that does not look like a path may be the private key itself.
-    const shown = /^[^\n+=]{1,200}$/.test(path) ? ` ${withoutCredentials(path)}` : ''
+    const shown = /^(?!.*-----|LS0tLS1|M[A-Za-z\d/]{63})[^\n+=]{1,200}$/.test(path)
+      ? ` ${withoutCredentials(path)}`
+      : ''
     const { code } = error as NodeJS.ErrnoException
     throw badOption(`cannot read the file${shown} (${code}); ${variable} must be the path of a PEM file`)
   }

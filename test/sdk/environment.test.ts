@@ -57,3 +57,12 @@ testEachTransport('a client from the environment sends its access token, and nev
   shown.push(await cache.get('a', { timeoutMs: 100 }).catch((error) => error), cache.stats())
   t.notMatch(inspect(shown, { depth: null, showHidden: true, getters: true }), 'hunter2')
 })
+
+test('a short private key in place of its path is not printed', async (t) => {
+  const body = `MC4CAQAwBQYDK2VwBCIEI${'k'.repeat(43)}`
+  const pem = `-----BEGIN PRIVATE KEY----- ${body} -----END PRIVATE KEY----- `
+  for (const key of [body, pem, Buffer.from(pem).toString('base64url')]) {
+    const env = { RINGHOLD_NODES: 'a:1', RINGHOLD_TLS_CERT: import.meta.filename, RINGHOLD_TLS_KEY: key }
+    t.throws(() => optionsFrom(env, {}), /cannot read the file \(ENOENT\); RINGHOLD_TLS_KEY/)
+  }
+})

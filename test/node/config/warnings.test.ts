@@ -33,6 +33,11 @@ test('a secret file with an assignment keeps its meaning, and gets a warning', a
   t.match(readSecretFile(Buffer.from(line)), { secrets: [line], warnings: [/line 1 begins with a name/] })
 })
 
+test('a secret in base64 without padding is not printed as a missing file', async (t) => {
+  t.throws(() => configOf({ RINGHOLD_SECRET_FILE: 'q3Zx/8KpT1vB'.repeat(4) }), /holds a credential itself/)
+  t.doesNotThrow(() => configOf({ RINGHOLD_SECRET_FILE: '/Users/Shared/Library/ringhold/secrets/fleet1' }))
+})
+
 test('a walk finds the source of each JSON value, down to the greatest depth', async (t) => {
   const walk = (text: string) => {
     const seen: string[] = []
