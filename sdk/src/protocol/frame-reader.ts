@@ -118,6 +118,11 @@ export class FrameReader {
     return this.chunk.length - this.#chunkAt
   }
 
+  /** The type of a frame of which only a part has arrived, or undefined if there is none or its head is incomplete. */
+  get partialType(): number | undefined {
+    return this.#partialLength < headBytes ? undefined : this.#partial?.[8]
+  }
+
   /** Returns the current frame's buffer to the pool, if it was borrowed. */
   release(): void {
     if (this.#borrowed === undefined || this.#partial !== undefined) return

@@ -26,6 +26,8 @@ export interface PendingRequestsOptions {
   readonly valueBytesMax: number
   /** Called with the node's ring checksum after the handshake, and whenever the ring changes. */
   readonly onRing: (ring: string) => void
+  /** Called once for a chunk that has more than pushed invalidations, before the first other frame is handled. */
+  readonly onResponse?: () => void
   readonly onGoodbye?: () => void
   /** Called when the node reports that a command's deadline has passed, although its call has not timed out. */
   readonly onExpired?: (attempt: Attempt) => void
@@ -98,7 +100,13 @@ export class PendingRequests {
   receive(chunk: Uint8Array): void {
     const reader = this.#reader
     reader.feed(chunk)
+    let hasResponse = false
     while (reader.next()) {
+      // An invalidation message with an id answers a poll.
+      if (!hasResponse && (reader.id !== 0 || !isInvalidation(reader.type))) {
+        hasResponse = true
+        this.#options.onResponse?.()
+      }
       if (!isAnswer(reader.type)) {
         this.#onControlFrame(reader)
         continue
@@ -118,6 +126,8 @@ export class PendingRequests {
       if (answer instanceof RingholdError) attempt.fail({ type: 'reply', error: answer, ring: answer.facts.ring })
       else attempt.succeed(answer)
     }
+    if (!hasResponse && reader.partialType !== undefined && !isInvalidation(reader.partialType))
+      this.#options.onResponse?.()
   }
 
   #onControlFrame(reader: FrameReader): void {
@@ -126,12 +136,15 @@ export class PendingRequests {
       this.#options.onHello?.(hello)
       this.#options.onRing(hello.ring)
     } else if (reader.type === frameTypes.ring) this.#options.onRing(readRing(reader))
-    else if (reader.type === frameTypes.changed || reader.type === frameTypes.cleared)
-      this.#options.onInvalidation?.(readNews(reader))
+    else if (isInvalidation(reader.type)) this.#options.onInvalidation?.(readNews(reader))
     else if (reader.type === frameTypes.goodbye) this.#options.onGoodbye?.()
     else if (reader.type === frameTypes.pong) this.#options.onPong?.()
     else throw reader.bad('a client does not accept this frame type')
   }
+}
+
+function isInvalidation(type: number): boolean {
+  return type === frameTypes.changed || type === frameTypes.cleared
 }
 
 /**

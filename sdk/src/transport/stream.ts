@@ -10,7 +10,8 @@
  *
  * Firewalls, load balancers and replaced machines drop connections silently. A stream therefore pings the node when a
  * response is overdue, and closes if nothing arrives within a second. Its commands are then retried on a new
- * connection. A stream on which a call has timed out in silence gets no new commands even before that.
+ * connection. A stream on which a call has timed out in silence gets no new commands even before that. Invalidations
+ * that the node pushes do not end a silence, because they also arrive while the client's requests are being lost.
  */
 
 import type { Duplex } from 'node:stream'
@@ -59,6 +60,8 @@ export const silentChecksMax = 3
  * interval for each block of this many unacknowledged bytes.
  */
 const bytesPerExtraCheck = 262_144
+/** A read of this size ends a silence whatever it holds. The link may be full, so that the pong is still on its way. */
+const busyReadBytes = 1_024
 /** Number of liveness checks after which an idle stream sends a keep-alive ping. */
 const idleChecksMax = 75
 
@@ -124,6 +127,7 @@ export class Stream {
         this.#resume()
         options.onHello?.(hello)
       },
+      onResponse: () => this.#responded(),
       onGoodbye: () => this.#leave(),
       // Unless the command really was late, the node has a wrong offset between the two clocks. Reconnect, so that
       // it measures the offset again.
@@ -202,7 +206,7 @@ export class Stream {
     }
   }
 
-  /** The time since the node last sent data. */
+  /** The time since the node last responded. */
   get quietMs(): number {
     return this.#runtime.now() - this.#receivedMs
   }
@@ -370,13 +374,17 @@ export class Stream {
     return this.#socket.errored === null
   }
 
-  #receive(chunk: Uint8Array): void {
+  #responded(): void {
     this.#silentChecks = 0
     this.#isPinged = false
     this.#receivedMs = this.#runtime.now()
     this.#bytesSinceInput = 0
-    this.#readLag.bytes += chunk.length
     this.#options.onResponse?.()
+  }
+
+  #receive(chunk: Uint8Array): void {
+    this.#readLag.bytes += chunk.length
+    if (chunk.length >= busyReadBytes) this.#responded()
     try {
       const { errors } = this.#pending
       this.#pending.receive(chunk)

@@ -2,7 +2,7 @@
 import t, { test } from 'tap'
 import type { Cache } from '#sdk/cache.js'
 import { clientUrlOf } from '../replication/sim-node.ts'
-import { timed } from './open-load.ts'
+import { failed, offer, timed } from './open-load.ts'
 import { planOf } from './plan.ts'
 import { runPlan } from './run.ts'
 import { simulate } from './sdk-world.ts'
@@ -49,6 +49,26 @@ test("forwarded writes succeed after their coordinator's clock has jumped ahead"
     t.equal(await errorOf(forwarded.cache), undefined)
     world.chaos.inject({ type: 'jump-clock', at: 0, node: 2, byMs: 7_200_000 })
     t.equal(await errorOf(forwarded.cache), undefined)
+  })
+  t.strictSame(oracle.breaches, [])
+})
+
+test('a client whose requests are lost fails over, although the node still pushes invalidations', async (t) => {
+  const { oracle } = await simulate({ seed: 1, nodes: 2, copies: 2, latencyMs: [1, 1] }, async (world) => {
+    const { time } = world
+    const { cache, engine, name } = await time.until(world.connect({ nearCache: {} }))
+    const writer = await time.until(world.connect())
+    const keys = Array.from({ length: 200 }, (_, at) => `k${at}`).filter(
+      (key) => engine.fleet.ownerOf(key) === 'node-1',
+    )
+    await time.until(Promise.all(keys.map((key) => writer.cache.set(key, 1))))
+    await time.until(cache.getMany(keys))
+    world.network.cut(name, 'node-1')
+    const changes = offer(world, 60, 80, (at) => writer.cache.set(keys[at] as string, 2))
+    const writes = await time.until(offer(world, 6, 500, (at) => cache.set(keys.at(-1 - at) as string, 3)))
+    t.equal(failed(await time.until(changes)).length, 0)
+    t.equal(failed(writes).length, 0)
+    world.network.heal(name, 'node-1')
   })
   t.strictSame(oracle.breaches, [])
 })
