@@ -141,6 +141,7 @@ function send(
   { method, paths, settings }: Pick<AnyNodeRequest, 'method' | 'settings'> & { readonly paths: readonly string[] },
 ): Promise<unknown> {
   const trace = { ...subject, cache, keys: [], ...(prefix !== undefined && { prefix }) }
+  const lastCall = engine.counters.requests
   return tracedHttp(trace, async (headers) => {
     try {
       let body: unknown
@@ -149,7 +150,9 @@ function send(
     } catch (error) {
       engine.failOpen(error, undefined, { ack: 'all', failOpen: settings.failOpen })
       traceFailedOpen(trace, error as RingholdError)
-      if (subject.tags !== undefined) engine.lateDeletes.addTags(cache, subject.tags)
+      if (subject.tags === undefined) return undefined
+      if (engine.admission.calls > 0) engine.recovery.deleteAfterSets(cache, subject.tags, lastCall)
+      engine.lateDeletes.addTags(cache, subject.tags)
       return undefined
     }
   })

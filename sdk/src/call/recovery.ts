@@ -37,6 +37,7 @@ import {
   isOtherFleet,
   RingholdError,
   tlsAdviceOf,
+  unpackTags,
   withUnknownOutcome,
 } from '../protocol/index.ts'
 import { type Runtime, soon } from '../time/timers.ts'
@@ -46,9 +47,17 @@ import { readLagAdvice } from '../transport/read-lag.ts'
 import { BatchCall } from './batch-call.ts'
 import type { Call, Counters } from './call.ts'
 import { busyKeyError, responseMsOf } from './key-capacity.ts'
-import { isSlowIfPipelined, isWrite, type KeyOrder, keyIdOf, mustWait, overwrittenOutcome } from './key-order.ts'
+import {
+  isOverwrite,
+  isSlowIfPipelined,
+  isWrite,
+  type KeyOrder,
+  keyIdOf,
+  mustWait,
+  overwrittenOutcome,
+} from './key-order.ts'
 import { KeyQueue, type KnownRoute, type Waiter } from './key-queue.ts'
-import type { FailedDelete, LateDeletes } from './late-deletes.ts'
+import { type FailedDelete, type LateDeletes, lateDeletesMax } from './late-deletes.ts'
 import type { RetryBudget } from './retry-budget.ts'
 
 export interface RecoveryOptions {
@@ -232,6 +241,24 @@ export class Recovery {
     return order
       .callsOn(command, fleet.tokenOf(command.key))
       .some((call) => call.number > number && call.number < second.number)
+  }
+
+  /**
+   * Queues a delete behind each unfinished plain set, up to the call `lastCall`, that has a tag whose invalidation has
+   * failed open. The set's next attempt follows the late invalidation, and would otherwise bring the old value back.
+   */
+  deleteAfterSets(cache: string, tags: readonly string[], lastCall: number): void {
+    const { order, lateDeletes } = this.#options
+    const invalidated = new Set(tags)
+    for (const { command, number, overwrittenBy } of [...order.all()]) {
+      if (number > lastCall || command.type !== 'set' || command.cache !== cache) continue
+      if (command.tags === undefined || !isOverwrite(command) || overwrittenBy !== undefined) continue
+      // An invalidation never displaces a waiting delete.
+      if (lateDeletes.counts.lateDeletes >= lateDeletesMax) return
+      // The number lies before that of a batch which begins with the next call.
+      if (unpackTags(command.tags).some((tag) => invalidated.has(tag)))
+        lateDeletes.add({ command: { type: 'delete', cache, key: command.key }, number: number + 0.25 })
+    }
   }
 
   /** Records the version of a failed delete's retry, which may have undone a later write whose reply was lost. */
