@@ -1,11 +1,11 @@
-/** Runs the first seeds of outages.ts. SIM_SEED=N starts at another one, and SIM_COUNT=N runs that many. */
+/** Runs a few seeds of outages.ts. SIM_SEED=N starts at another one, and SIM_COUNT=N runs that many. */
 import t, { test } from 'tap'
 import { runOutages } from './outages.ts'
 import { simulate } from './sdk-world.ts'
 
 t.setTimeout(7_200_000)
 
-const { SIM_SEED = 1, SIM_COUNT = 6 } = process.env
+const { SIM_SEED = 6, SIM_COUNT = 6 } = process.env
 
 test('an outage costs a client with failOpen only its hits', { timeout: 7_200_000 }, async (t) => {
   const missed = new Set(['call in a known outage', 'lateDelete done', 'lateInvalidation done'])
