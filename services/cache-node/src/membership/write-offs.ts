@@ -46,6 +46,8 @@ export class WriteOffs {
   /** Writes off the dead members whose peer address this node now has. The costly `hasAllCopies` is called only then. */
   addReplaced(hasAllCopies: () => boolean): void {
     const { self, view } = this.#members
+    // A node off the ring has replaced no member, and its empty share of the copies proves nothing.
+    if (self.status !== 'alive') return
     for (const record of view.values()) {
       const isReplaced = record.status === 'dead' && record.urls.peer === self.urls.peer
       if (isReplaced && !this.has(record) && hasAllCopies()) this.add(record)
