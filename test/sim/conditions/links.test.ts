@@ -73,6 +73,64 @@ test('a healing partition takes no reachable node off the ring', async (t) => {
   })
 })
 
+test('a long partition from a waiting newcomer costs the fleet no entries', async (t) => {
+  for (const isRepaired of [false, true]) {
+    const outageMsMax = 10_000
+    const fleet = runningFleet(three, { seed: 1, settings: { outageMsMax } })
+    const healthy = fleet.up
+    fleet.routes.set(urlOf('new'), 'refused')
+    const newcomer = fleet.start('new', { seeds: [urlOf('node-1')] })
+    fleet.run(2_000)
+    fleet.cut(['new'], three)
+    t.ok(
+      fleet.msUntil(() => isAlive(newcomer), 2 * minute),
+      'the newcomer enters a ring of its own',
+    )
+    fleet.run(2 * outageMsMax)
+    if (isRepaired) fleet.routes.clear()
+    fleet.heal()
+    fleet.run(15_000)
+    t.strictSame(
+      healthy.flatMap((node) => [...node.happened('declared-dead'), ...node.happened('drop-entries')]),
+      [],
+    )
+    t.ok(fleet.agreed(isRepaired ? [...three, 'new'] : three, healthy))
+    t.equal(isAlive(newcomer), isRepaired)
+  }
+})
+
+test('after a long partition from a waiting member, only that member drops its entries', async (t) => {
+  const outageMsMax = minute
+  for (const [names, waitMs] of [
+    [three, 0],
+    [three.slice(0, 2), outageMsMax],
+  ] as const) {
+    const fleet = runningFleet(names, { seed: 1, settings: { outageMsMax } })
+    const member = fleet.process('node-1')
+    fleet.routes.set(member.url, 'refused')
+    member.freeze()
+    fleet.run(10_000)
+    member.thaw()
+    t.ok(
+      fleet.msUntil(() => !isAlive(member), 10_000),
+      'the member withdraws',
+    )
+    fleet.run(waitMs)
+    fleet.cut(['node-1'], names.slice(1))
+    t.ok(
+      fleet.msUntil(() => isAlive(member), 2 * minute),
+      'the member enters a ring of its own',
+    )
+    fleet.run(outageMsMax)
+    const healedAt = fleet.now
+    fleet.routes.clear()
+    fleet.heal()
+    fleet.run(15_000)
+    const dropped = fleet.up.filter((node) => node.happened('drop-entries').some((at) => at >= healedAt))
+    t.strictSame([fleet.agreed(names), dropped.map(({ name }) => name)], [true, ['node-1']], `${names.length} nodes`)
+  }
+})
+
 test('a node that waits off the ring succeeds the last node that leaves', async (t) => {
   const fleet = runningFleet(['node-1'], { seed: 1 })
   fleet.routes.set(urlOf('new'), 'unresolved')

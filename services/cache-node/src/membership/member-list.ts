@@ -128,10 +128,19 @@ export class MemberList {
     const forgotten: string[] = []
     for (const [name, goneAt] of this.#goneAt) {
       if (now - goneAt < this.#options.rememberMs) continue
-      this.#remove(name)
+      this.remove(name)
       forgotten.push(name)
     }
     return forgotten
+  }
+
+  /** Removes a member that has died or left. */
+  remove(name: string): void {
+    this.#members.delete(name)
+    this.#goneAt.delete(name)
+    this.#live.delete(name)
+    this.#snapshot = undefined
+    this.#names = undefined
   }
 
   #put(record: Member): void {
@@ -150,19 +159,11 @@ export class MemberList {
     }
   }
 
-  #remove(name: string): void {
-    this.#members.delete(name)
-    this.#goneAt.delete(name)
-    this.#live.delete(name)
-    this.#snapshot = undefined
-    this.#names = undefined
-  }
-
   #ensureCapacity(): boolean {
     if (this.#members.size < this.#options.membersMax) return true
     const [longestGone] = this.#goneAt.keys()
     if (longestGone === undefined) return false
-    this.#remove(longestGone)
+    this.remove(longestGone)
     return true
   }
 }

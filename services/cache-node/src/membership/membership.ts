@@ -158,7 +158,7 @@ export class Membership {
     this.#links = new BrokenLinks(core, builder)
     this.#detector = new Detector(core, builder, {
       maySuspect: () => this.#admission.maySuspect,
-      applyVerdict: (verdict) => this.#messages.applyVerdict(verdict),
+      applyVerdict: (verdict) => this.#applyVerdict(verdict),
       notify: (member) => this.#disseminator.contact(member),
       confirmed: (member) => core.broadcasts.add(member),
     })
@@ -508,6 +508,16 @@ export class Membership {
     // A node with live peers ('fleet') must stop serving after a pause, until a peer has replied. A node without live
     // peers can always serve, because no other node can have declared it dead.
     return liveCount > 1 ? 'fleet' : 'yes'
+  }
+
+  /**
+   * Applies a verdict of this node's failure detector. A node that waits off the ring without entries keeps no record of
+   * a death, and finds the fleet again like a node that started alone. The members count it as gone, so they cannot tell
+   * when a partition from it began, and such a record could make them drop their entries (see partition.ts).
+   */
+  #applyVerdict(verdict: Member): void {
+    this.#messages.applyVerdict(verdict)
+    if (verdict.status === 'dead' && this.#ownRecord.isWaitingEmpty) this.#core.memberList.remove(verdict.name)
   }
 
   #wake(pausedMs: number): void {

@@ -34,6 +34,11 @@ export class OwnRecord {
     return this.#hasEntered
   }
 
+  /** Whether this node has withdrawn, and has either never had entries or dropped them since. */
+  get isWaitingEmpty(): boolean {
+    return this.#core.keptOutBy !== undefined && !(this.#hasEntered && Number.isFinite(this.#outdatedAt))
+  }
+
   update(change: Partial<Pick<Member, 'incarnation' | 'status'>>): void {
     const { self, memberList } = this.#core
     const after = { ...self, ...change }
@@ -65,6 +70,8 @@ export class OwnRecord {
     assert(core.announced.incarnation < core.self.incarnation, 'the current record overrides the announced one')
     this.tick()
     this.#outdatedAt = Number.POSITIVE_INFINITY
+    // No peer receives this refutation, so the outage goes on, and the same death must be judged again when it ends.
+    if (core.liveCount === 1) this.#goneUpTo = 0
     core.announced = undefined
     core.keptOutBy = undefined
     this.#events.changed()
