@@ -78,6 +78,8 @@ function narrows(
   if (meant === 'prefix') return destroys.scope !== 'key' && value !== (query as { prefix?: string }).prefix
   // Only existing entries can be deleted anyway.
   if (meant === 'if-match' && value === '*' && destroys.scope !== 'key') return false
+  // The SDK's names for the conditions take other values than the headers that they stand for.
+  if (/(?:version|present|absent)$/.test(name) && (value === 'false' || meant in headers)) return false
   return conditionHeaders.includes(meant) && (name === meant || value !== headers[meant])
 }
 

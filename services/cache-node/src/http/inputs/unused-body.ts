@@ -19,7 +19,7 @@ const prefixes =
 const narrowingNames: Readonly<Record<Destruction['scope'], string>> = {
   key: conditions,
   tags: `${conditions}|${prefixes}|cache`,
-  cache: `${conditions}|${prefixes}|cache|namespace|(?:cache[-_]?)?tags?`,
+  cache: `${conditions}|${prefixes}|cache|namespace|ids|query|search|selector|where|(?:cache[-_]?)?tags?`,
 }
 
 type Field = readonly [name: string, value: unknown]

@@ -32,6 +32,8 @@ const misspellings: readonly (readonly [pattern: RegExp, meant: string, advice: 
   [lookalike('min[-_]?copies'), headerNames.minCopies, 'use "min-copies"'],
   [lookalike('if[-_]?match'), 'if-match', 'use "if-match"'],
   [lookalike('if[-_]?none[-_]?match'), 'if-none-match', 'use "if-none-match"'],
+  [lookalike('if[-_]?(?:version|present)'), 'if-match', 'use "if-match"'],
+  [lookalike('if[-_]?absent'), 'if-none-match', 'use "if-none-match: *"'],
   [lookalike('lease'), headerNames.lease, 'use "ringhold-lease"'],
   [lookalike('ack'), 'ack', '"ack" is a query parameter'],
   [lookalike('(?:key[-_]?)?prefix'), 'prefix', '"prefix" is a query parameter'],
