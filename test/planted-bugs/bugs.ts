@@ -472,8 +472,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a coordinator does not report a missed write',
     caughtBy: doubtTest('a retry does not count twice on a replica'),
     file: '#node/replication/commands/replica-logs.js',
-    find: 'markAfterGap(log, recordAt);',
-    replace: ';',
+    find: 'reportGap(log, recordAt, ',
+    replace: 'reportGap(log, recordAt, false && ',
   },
   {
     name: 'a claim does not pass a gap on',

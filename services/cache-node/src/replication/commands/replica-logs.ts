@@ -28,7 +28,7 @@ import { ttlMsOf } from '../record.ts'
 import type { PeerRpc, RpcCall } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { PeerRequest, RpcResult } from '../wire/messages.ts'
-import { encodedBytes, markAfterGap, markAsPatch, receipt, writeRecord } from '../wire/records.ts'
+import { encodedBytes, markAsPatch, receipt, reportGap, writeRecord } from '../wire/records.ts'
 import { isOfKeyBatch } from './derive.ts'
 import type { Draft } from './draft.ts'
 import type { HintedHandoff } from './hinted-handoff.ts'
@@ -255,7 +255,7 @@ export class ReplicaLogs {
     const { log } = replica
     const recordAt = log.length
     location.moveTo(log.buffer, writeRecord(log, location, change, ttlMs, idempotencyKey))
-    if (replica.peer.missed.has(location.token)) markAfterGap(log, recordAt)
+    reportGap(log, recordAt, replica.peer.missed.has(location.token))
     moveValue(write, log)
     this.#addToBatch(replica, write, 0)
   }
@@ -282,7 +282,11 @@ export class ReplicaLogs {
       writeRecord(writer, write.location, write.change, ttlMs, write.idempotencyKey)
       // All replicas share this record, so it reports a gap if any of them has one.
       const { token } = write.location
-      if (this.of(token).some(({ peer }) => peer.missed.has(token))) markAfterGap(writer, 0)
+      reportGap(
+        writer,
+        0,
+        this.of(token).some(({ peer }) => peer.missed.has(token)),
+      )
       moveValue(write, writer)
       write.largeRecord = writer.handOver()
       // Copy the key, because it may be needed after the record's buffer has returned to the pool.
@@ -337,7 +341,7 @@ export class ReplicaLogs {
     const recordAt = writer.length
     writeRecord(writer, location, content, ttlMsOf(content, this.#context.now), idempotencyKey)
     if (isPatch) markAsPatch(writer, recordAt)
-    if (replica.peer.missed.has(location.token)) markAfterGap(writer, recordAt)
+    reportGap(writer, recordAt, replica.peer.missed.has(location.token))
     for (const key of keys) writeRecord(writer, location, receipt, receipt.ttlMs, key)
     if (!isLarge) return void this.#addToBatch(replica, write, keys.length)
     const { bytes: records, buffer } = writer.handOver()

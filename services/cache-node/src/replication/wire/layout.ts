@@ -130,7 +130,7 @@ export const frameFlags = {
 
 /**
  * The flag bits of an encoded record. With `afterGap`, the receiver may have missed an earlier write of the ring token
- * (dedup/gaps.ts). Every record has `reportsGaps`, except those of version 0.5.0, which ignores both bits.
+ * (dedup/gaps.ts). Only a replicated write has `reportsGaps`. Version 0.5.0 neither sets nor reads the two bits.
  */
 export const recordFlags = {
   tombstone: 1,

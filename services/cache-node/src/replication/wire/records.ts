@@ -102,8 +102,7 @@ export function writeRecord(
   const savedReply = idempotencyKey?.savedReply
   const { cache, bytes, from, to } = key
   writer.u8(
-    recordFlags.reportsGaps |
-      (entry === undefined ? recordFlags.tombstone : 0) |
+    (entry === undefined ? recordFlags.tombstone : 0) |
       (ttlMs === undefined ? 0 : recordFlags.ttl) |
       (idempotencyKey === undefined ? 0 : recordFlags.idempotencyKey) |
       (savedReply === undefined ? 0 : recordFlags.savedReply) |
@@ -140,9 +139,9 @@ export function markAsPatch({ buffer }: FrameWriter, recordAt: number): void {
   buffer[at] = (buffer[at] as number) | (patchBit >>> 24)
 }
 
-/** Marks the record that starts at an offset as one that follows a missed write. */
-export function markAfterGap({ buffer }: FrameWriter, recordAt: number): void {
-  buffer[recordAt] = (buffer[recordAt] as number) | recordFlags.afterGap
+/** States in the record that starts at an offset whether it follows a missed write. */
+export function reportGap({ buffer }: FrameWriter, recordAt: number, isAfterGap: boolean): void {
+  buffer[recordAt] = (buffer[recordAt] as number) | recordFlags.reportsGaps | (isAfterGap ? recordFlags.afterGap : 0)
 }
 
 /** Returns an upper bound on the encoded size of a list of records. */
@@ -156,7 +155,7 @@ export function encodeRecords(records: readonly ReplicatedRecord[], { isAfterGap
   for (const record of records) {
     const recordAt = writer.length
     writeRecord(writer, rangeOf(record), record, record.ttlMs, record.idempotencyKey)
-    if (isAfterGap) markAfterGap(writer, recordAt)
+    if (isAfterGap) reportGap(writer, recordAt, true)
   }
   return writer.bytes
 }
