@@ -73,7 +73,9 @@ import { badOption } from './protocol/bad-option.ts'
 import { ackOf, type Command, checkCacheName, type GetCommand, type RingholdError } from './protocol/index.ts'
 import {
   type Count,
+  type CountingDecoders,
   countDecoder,
+  countingDecoders,
   decodersFor,
   deleteDecoder,
   type Entry,
@@ -86,7 +88,6 @@ import {
   touchDecoder,
 } from './results.ts'
 import { isTraced, traced } from './tracing/channels.ts'
-import { type CountingDecoders, countingDecoders } from './tracing/reads.ts'
 import { type UpdateOptions, update } from './updating/update.ts'
 import { settingsAfterWait } from './validation/delayed-calls.ts'
 import { Validator } from './validation/validator.ts'

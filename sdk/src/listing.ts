@@ -4,11 +4,12 @@
  */
 
 import { type AnyNodeRequest, sendToAnyNode } from './call/any-node.ts'
+import { tagPathsOf } from './call/tag-requests.ts'
 import { type CallOptions, type CallSettings, strictSettingsOf } from './call-options.ts'
 import { storedPrefixesOf } from './commands.ts'
 import type { Engine } from './engine.ts'
 import { badOption } from './protocol/bad-option.ts'
-import { encodeTag, type RingholdError } from './protocol/index.ts'
+import type { RingholdError } from './protocol/index.ts'
 import { type CommandTrace, tracedHttp, traceFailedOpen } from './tracing/channels.ts'
 
 /** The options of `keys`, `entries`, `count` and `clear`. */
@@ -34,12 +35,8 @@ export interface ListingContext {
 }
 
 const pageKeys = 5_000
-/** The maximum length of the tag list in one request path. Nodes accept request heads of up to 16 KiB. */
-const pathCharsMax = 8_000
 /** The default timeout of `count` and `clear`. It is long because their duration grows with the size of the cache. */
 const bulkTimeoutMs = 60_000
-/** The shortest timeout of a retry in the background. With a very short one, it could block its cache forever. */
-const lateTimeoutMs = 2_000
 
 /** Yields the keys of a cache page by page, each key once. The timeout applies to each page separately. */
 export async function* pagesOf(context: ListingContext, options: KeysOptions): AsyncGenerator<string[]> {
@@ -93,26 +90,6 @@ export async function invalidate(
   const paths = tagPathsOf(context.cache, tags)
   if (paths.length === 0) return
   await send(context, { command: 'invalidateTag', tags: [...tags] }, { method: 'POST', paths, settings })
-}
-
-/** Retries an invalidation that has failed open, and rejects if it fails again. */
-export async function invalidateLate(engine: Engine, cache: string, tags: readonly string[]): Promise<void> {
-  const settings = { timeoutMs: Math.max(lateTimeoutMs, engine.settings.timeoutMs), signal: undefined, failOpen: true }
-  for (const path of tagPathsOf(cache, tags))
-    await sendToAnyNode(engine, { method: 'POST', cache, path, headers: {}, settings })
-}
-
-/** Returns the paths that invalidate the tags. A long list of tags is split across several requests. */
-function tagPathsOf(cache: string, tags: readonly string[]): string[] {
-  const lists: string[] = []
-  for (const tag of tags) {
-    encodeTag(tag)
-    const encoded = encodeURIComponent(tag)
-    const last = lists.at(-1)
-    if (last === undefined || last.length + encoded.length > pathCharsMax) lists.push(encoded)
-    else lists[lists.length - 1] = `${last},${encoded}`
-  }
-  return lists.map((list) => `/v1/caches/${cache}/tags/${list}/invalidate`)
 }
 
 function withBulkTimeout(options: ListOptions): ListOptions {

@@ -22,6 +22,7 @@ import {
   unpackTags,
   type Version,
 } from './protocol/index.ts'
+import type { Reads } from './tracing/reads.ts'
 
 /** The result of `lookup`: the entry, or the reason for the miss. */
 export type Lookup<T> =
@@ -278,5 +279,19 @@ export class RingholdPartialError extends RingholdError {
     // Make these properties non-enumerable. Otherwise Node.js would print the stack trace of every failed key if the
     // error is not caught.
     for (const name of ['failures', 'values', 'facts']) Object.defineProperty(this, name, { enumerable: false })
+  }
+}
+
+export type CountingDecoders = ReturnType<typeof countingDecoders>
+
+/** Returns the decoders of a cache's reading methods. The SDK's own reads, as for a lock, are not counted. */
+export function countingDecoders(reads: Reads, { value, entry, lookup, changedValue }: ValueDecoders) {
+  return {
+    value: reads.counting(value),
+    entry: reads.counting(entry),
+    changedValue: reads.counting(changedValue),
+    bytes: reads.counting(bytesDecoder),
+    lookup: reads.counting(lookup, ({ found }) => (found ? 'hit' : 'miss')),
+    presence: reads.counting(presenceDecoder, (isPresent) => (isPresent ? 'hit' : 'miss')),
   }
 }

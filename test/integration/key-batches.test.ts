@@ -1,11 +1,13 @@
 /** Tests that the commands in a key batch are subject to the same settings, limits and permissions as single ones. */
+
 import { join } from 'node:path'
 import { test } from 'tap'
 import { RateLimits } from '#node/auth/principal.js'
-import { attachKeyBatch, commandCountOf } from '#node/operations/key-batch/request.js'
+import { attachKeyBatch } from '#node/operations/key-batch/request.js'
 import { runKeyBatch } from '#node/operations/key-batch/run.js'
 import { Executor } from '#node/replication/executor.js'
 import { NodeCommand } from '#node/replication/node-command.js'
+import { commandCountOf } from '#node/replication/wire/program-head.js'
 import { type Command, encodeKeyBatch, keyBatchBytesMax, keyBatchCommandsMax } from '#sdk/protocol/index.js'
 import { patienceMs } from '#support/until.js'
 import { Ringhold } from './client.ts'

@@ -4,6 +4,7 @@
  * Every write is conditional, so none can change another holder's lock. A failed condition does not prove that there is
  * another holder, because an earlier write with an unknown outcome may have changed the version. The stored ID decides.
  */
+
 import { keyIdOf } from '../call/key-order.ts'
 import type { ResultDecoder } from '../call/result-decoder.ts'
 import type { CallSettings } from '../call-options.ts'
@@ -23,15 +24,10 @@ import {
 } from '../protocol/index.ts'
 import { type SetResult, setDecoder } from '../results.ts'
 import { turnDecoder } from '../updating/turn.ts'
+import type { LockSettings } from './lock-queue.ts'
 
 /** The parts of the client that locks use. */
 export type LockEngine = Pick<Engine, 'step' | 'locks' | 'wholeCalls' | 'events' | 'isDestroyed'>
-
-export interface LockSettings {
-  readonly ttlMs: number
-  readonly timeoutMs: number
-  readonly minCopies: number | undefined
-}
 
 /** A confirmed write of a lock. */
 export interface Grant {

@@ -3,7 +3,12 @@
  * holds the lock. The others write nothing, so they cannot delay its renewals or its release.
  */
 import type { RingholdError } from '../protocol/index.ts'
-import type { LockSettings } from './lock-key.ts'
+
+export interface LockSettings {
+  readonly ttlMs: number
+  readonly timeoutMs: number
+  readonly minCopies: number | undefined
+}
 
 /** What the latest attempt has shown: that a caller has the lock, or that a call with these settings fails. */
 export type LockFinding = 'taken' | { readonly error: RingholdError; readonly settings: LockSettings }

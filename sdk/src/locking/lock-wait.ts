@@ -12,8 +12,8 @@ import { callSites } from '../call/deadlocks.ts'
 import { newLeaseId } from '../loading/lease.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort, untilAborted } from '../time/aborts.ts'
-import type { Grant, LockKey, LockSettings } from './lock-key.ts'
-import type { LockCaller, LockQueue } from './lock-queue.ts'
+import type { Grant, LockKey } from './lock-key.ts'
+import type { LockCaller, LockQueue, LockSettings } from './lock-queue.ts'
 import type { Locks } from './locks.ts'
 
 /**

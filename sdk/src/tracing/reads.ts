@@ -1,7 +1,6 @@
 /** Counts the hits and misses of the application's reads, and adds them to their traces. */
 import type { ResultDecoder } from '../call/result-decoder.ts'
 import type { Command } from '../protocol/index.ts'
-import { bytesDecoder, presenceDecoder, type ValueDecoders } from '../results.ts'
 import { type ReadOutcome, traceRead } from './channels.ts'
 
 export class Reads {
@@ -27,20 +26,6 @@ export class Reads {
       },
       whenUnreachable,
     }
-  }
-}
-
-export type CountingDecoders = ReturnType<typeof countingDecoders>
-
-/** Returns the decoders of a cache's reading methods. The SDK's own reads, as for a lock, are not counted. */
-export function countingDecoders(reads: Reads, { value, entry, lookup, changedValue }: ValueDecoders) {
-  return {
-    value: reads.counting(value),
-    entry: reads.counting(entry),
-    changedValue: reads.counting(changedValue),
-    bytes: reads.counting(bytesDecoder),
-    lookup: reads.counting(lookup, ({ found }) => (found ? 'hit' : 'miss')),
-    presence: reads.counting(presenceDecoder, (isPresent) => (isPresent ? 'hit' : 'miss')),
   }
 }
 

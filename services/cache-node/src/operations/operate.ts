@@ -2,6 +2,7 @@
  * Runs a batch of Redis commands on one key (an operation) at the key's coordinator, given its entry and the time. All
  * commands see the same time, so a key cannot expire between two of them.
  */
+
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Publication } from '../pubsub/message.ts'
 import type {
@@ -10,6 +11,7 @@ import type {
   OperationEntry,
   OperationResult,
 } from '../replication/commands/operation.ts'
+import { keyBatchAt } from '../replication/wire/program-head.ts'
 import type { Command } from './command.ts'
 import { checkGroupTtl, Group, unlessEmptyGroup } from './groups/group.ts'
 import { applyFromProgram, memberOperationOf } from './groups/group-commands.ts'
@@ -23,7 +25,7 @@ import { runTyped } from './typed/run.ts'
 import { takeOperation, usageOperation } from './types/entry-operations.ts'
 import { CommandError, commandErrorOf } from './wire/errors.ts'
 import { type FlatReply, flatten } from './wire/flat-reply.ts'
-import { encodeResult, keyBatchAt, operationBytes, Program, resultBytes, Unexecuted } from './wire/program.ts'
+import { encodeResult, operationBytes, Program, resultBytes, Unexecuted } from './wire/program.ts'
 import type { Reply } from './wire/reply.ts'
 import type { Request } from './wire/request.ts'
 

@@ -1,5 +1,5 @@
 /** Tests that a write whose first attempt may have been executed takes effect once, or reports an unknown outcome. */
-import { test } from 'tap'
+import { type Test, test } from 'tap'
 import { crashChecksMax } from '#node/replication/commands/routing.js'
 import { dataParts } from '#node/replication/data-parts.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
@@ -52,34 +52,36 @@ const writes: { call: Call; type: string; value: string | undefined; isUpdate?: 
   { call: { type: 'delete' }, type: 'deleted', value: undefined },
   { call: { type: 'take' }, type: 'hit', value: undefined },
 ]
-const endings = {
-  crashes: 'Redis and HTTP writes to busy keys survive the crash of their coordinator',
-  'is dead': 'they also survive if the coordinator is declared dead before their retry',
-  'is silent': 'only updates run again while their first coordinator may be alive',
+
+async function checkWritesInDoubt(t: Test, ending: 'crashes' | 'is dead' | 'is silent'): Promise<void> {
+  const { net, b, c, plain, placeOf, crash, declareDead, finish } = start()
+  net.fate = ({ to, from }) => (to === 'a' || from === 'a' ? 'lost' : 1)
+  const calls = [b, c]
+    .flatMap((node) => [0, retryWindowMs].flatMap((retryMs) => writes.map((write) => ({ ...write, node, retryMs }))))
+    .map((each, nth) => ({ ...each, at: placeOf(nth) }))
+    .map((each) => ({ ...each, box: each.node.execute(plain(each.call, each.at, each.retryMs)) }))
+  net.run(10)
+  if (ending !== 'is silent') crash()
+  if (ending !== 'crashes') declareDead()
+  for (const { at } of calls) b.set(`${at.key}`, '5')
+  finish(calls.map(({ box }) => box))
+  for (const { box, at, type, value, isUpdate } of calls) {
+    const runs = isUpdate || ending !== 'is silent'
+    t.match(resultOf(box), runs ? { type } : unknown)
+    t.equal(b.storedValue(`${at.key}`), runs ? value : '5')
+  }
+  const checks = net.sent.filter(({ request }) => request.type === 'apply' && request.records.length === 0)
+  const others = calls.filter(({ isUpdate }) => !isUpdate)
+  t.equal(checks.length, others.length * (ending === 'is silent' ? crashChecksMax : 1))
 }
-for (const [ending, title] of Object.entries(endings)) {
-  test(title, async (t) => {
-    const { net, b, c, plain, placeOf, crash, declareDead, finish } = start()
-    net.fate = ({ to, from }) => (to === 'a' || from === 'a' ? 'lost' : 1)
-    const calls = [b, c]
-      .flatMap((node) => [0, retryWindowMs].flatMap((retryMs) => writes.map((write) => ({ ...write, node, retryMs }))))
-      .map((each, nth) => ({ ...each, at: placeOf(nth) }))
-      .map((each) => ({ ...each, box: each.node.execute(plain(each.call, each.at, each.retryMs)) }))
-    net.run(10)
-    if (ending !== 'is silent') crash()
-    if (ending !== 'crashes') declareDead()
-    for (const { at } of calls) b.set(`${at.key}`, '5')
-    finish(calls.map(({ box }) => box))
-    for (const { box, at, type, value, isUpdate } of calls) {
-      const runs = isUpdate || ending !== 'is silent'
-      t.match(resultOf(box), runs ? { type } : unknown)
-      t.equal(b.storedValue(`${at.key}`), runs ? value : '5')
-    }
-    const checks = net.sent.filter(({ request }) => request.type === 'apply' && request.records.length === 0)
-    const others = calls.filter(({ isUpdate }) => !isUpdate)
-    t.equal(checks.length, others.length * (ending === 'is silent' ? crashChecksMax : 1))
-  })
-}
+
+test('Redis and HTTP writes to busy keys survive the crash of their coordinator', (t) =>
+  checkWritesInDoubt(t, 'crashes'))
+
+test('they also survive if the coordinator is declared dead before their retry', (t) =>
+  checkWritesInDoubt(t, 'is dead'))
+
+test('only updates run again while their first coordinator may be alive', (t) => checkWritesInDoubt(t, 'is silent'))
 
 test('concurrent conditional HTTP writes of one key each get one reply after a crash', async (t) => {
   const { net, b, key, plain, crash, finish } = start()

@@ -1,4 +1,5 @@
 /** The side of a key batch (the SDK's protocol/key-batch.ts) at the node that its client is connected to. */
+
 import {
   checkCacheName,
   defaultContentType,
@@ -10,7 +11,8 @@ import {
 } from '@ringhold/sdk/protocol'
 import type { Caches } from '../../config/caches.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
-import { encodeKeyBatchProgram, keyBatchAt, operationBytes } from '../wire/program.ts'
+import { u16At } from '../../replication/wire/program-head.ts'
+import { encodeKeyBatchProgram, operationBytes } from '../wire/program.ts'
 
 /**
  * Turns a command whose value is a client's batch into one that carries the program for the coordinator, which validates
@@ -31,25 +33,4 @@ export function attachKeyBatch(command: NodeCommand, caches: Caches | undefined)
   command.reportsCopies = true
   command.contentType = defaultContentType
   command.valueLength = 0
-}
-
-/** Returns the number of commands that a key batch may run, or 1 for any other command. */
-export function commandCountOf(program: Uint8Array | undefined): number {
-  const at = keyBatchAt(program)
-  return at === 0 ? 1 : u16At(program as Uint8Array, at)
-}
-
-/** Makes a key batch stop after this many commands. Its client then sends the others again. */
-export function shortenKeyBatch(program: Uint8Array, count: number): void {
-  program.set([count & 0xff, count >>> 8], keyBatchAt(program))
-}
-
-/** Returns whether a command has a condition, or is a key batch with a command that has one. */
-export function isConditional({ condition, operation }: NodeCommand): boolean {
-  const at = keyBatchAt(operation)
-  return at === 0 ? condition !== undefined : operation?.[at + 2] === 1
-}
-
-function u16At(bytes: Uint8Array, at: number): number {
-  return (bytes[at] as number) | ((bytes[at + 1] as number) << 8)
 }

@@ -31,6 +31,7 @@ import type { KeyBatchContext, OperationEntry, OperationResult } from '../../rep
 import { ttlMsLeft } from '../../replication/hit-sink.ts'
 import { NodeCommand } from '../../replication/node-command.ts'
 import type { Patch } from '../../replication/patch.ts'
+import { commandCountOf, keyBatchAt } from '../../replication/wire/program-head.ts'
 import { freshOf } from '../../store/content-types.ts'
 import { type Entry, nowhere } from '../../store/store.ts'
 import { KeyState } from '../key-state.ts'
@@ -38,8 +39,7 @@ import { scriptWorkMax } from '../lua/limits.ts'
 import { attachOperation } from '../typed/commands.ts'
 import { failureOf } from '../typed/results.ts'
 import { runTyped } from '../typed/run.ts'
-import { keyBatchAt, Program } from '../wire/program.ts'
-import { commandCountOf } from './request.ts'
+import { Program } from '../wire/program.ts'
 
 /** A client reads a result of this size whatever its `valueBytesMax` is, because a frame may have more overhead. */
 const resultBytesMin = 65_536

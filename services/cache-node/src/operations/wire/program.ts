@@ -23,8 +23,10 @@
  * A result can instead be the one tag `tooLarge`, with the number of bytes that the replies need, or the tag
  * of another reason why nothing was executed.
  */
+
 import { FrameWriter, highestLimits, type ValueRange } from '@ringhold/sdk/protocol'
 import type { Publication } from '../../pubsub/message.ts'
+import { keyBatchFlag, protocolAt, settingsBytes, typedProtocol } from '../../replication/wire/program-head.ts'
 import { copy } from './copy.ts'
 import { CommandError } from './errors.ts'
 import type { FlatReply } from './flat-reply.ts'
@@ -67,15 +69,11 @@ export interface KeyArguments {
 export const scriptFlags = { hasScripts: 1, hasSources: 2, wasPostponed: 4 } as const
 /** The flag of a batch whose commands belong to one `MULTI`. */
 export const transactionFlag = 8
-const keyBatchFlag = 16
 /** The flag of a batch whose commands are on the members of a group. */
 export const groupFlag = 32
 /** Nodes of version 0.5.0 also set the flags 64 and 128, which have no meaning. */
 const scriptFlagsMask = scriptFlags.hasScripts | scriptFlags.hasSources | scriptFlags.wasPostponed
 
-const settingsBytes = 19
-const protocolAt = 16
-const typedProtocol = 0
 /** The name of the command of a typed operation, which no version has as a Redis command. */
 const typedName = 'typed'
 const tags = {
@@ -163,12 +161,6 @@ export function encodeKeyBatchProgram(settings: CommonSettings, request: ValueRa
   writer.u32(0)
   copy(writer, valueBuffer, valueAt, valueAt + valueLength)
   return writer === shared ? writer.take() : writer.bytes
-}
-
-/** Returns the offset of the client's request in the program of a key batch, or 0 for anything else. */
-export function keyBatchAt(program: Uint8Array | undefined): number {
-  if (program === undefined || program[protocolAt] !== typedProtocol) return 0
-  return program[settingsBytes - 2] === keyBatchFlag ? settingsBytes + (program[settingsBytes - 1] as number) + 4 : 0
 }
 
 type CommonSettings = Omit<ProgramSettings, 'protocol'>

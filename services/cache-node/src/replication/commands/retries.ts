@@ -11,7 +11,6 @@
  * key's later writes continue meanwhile.
  */
 import { type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
-import { isConditional } from '../../operations/key-batch/request.ts'
 import { EntryHead } from '../../store/entry-head.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { Coverage } from '../dedup/coverage.ts'
@@ -20,6 +19,7 @@ import { ttlMsLeft } from '../hit-sink.ts'
 import type { NodeCommand } from '../node-command.ts'
 import { keyReferenceText } from '../record.ts'
 import type { KeyReference } from '../wire/messages.ts'
+import { isConditional } from '../wire/program-head.ts'
 import { type AcknowledgeOptions, acknowledge } from './acknowledge.ts'
 import type { CommandCallback } from './command-result.ts'
 import { Confirmation } from './confirmation.ts'

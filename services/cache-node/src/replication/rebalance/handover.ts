@@ -8,7 +8,6 @@
 import type { View } from '@ringhold/sdk/membership'
 import { isOnRing } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
-import type { ReplicationStatus } from '../status.ts'
 import type { PeerRequest } from '../wire/messages.ts'
 
 /** The longest time for a leave that keeps making progress. The grace periods in the deployment files cover it. */
@@ -25,7 +24,11 @@ export interface LeaveSettings {
 
 /** The parts of the replication engine that show the state of a handover. */
 export interface HandoverSource {
-  readonly status: Pick<ReplicationStatus, 'tokens' | 'strayTokens' | 'entries'>
+  readonly status: {
+    readonly tokens: { readonly held: number; readonly claiming: number; readonly provisional: number }
+    readonly strayTokens: number
+    readonly entries: { readonly coordinated: number; readonly replicas: number; readonly strays: number }
+  }
   /** See `HandoverSteps`. */
   readonly handoverSteps: number
 }
@@ -77,7 +80,7 @@ export class Handover {
 }
 
 /** Returns the number of entries that a node holds in any role. */
-export function entriesOf({ entries }: Pick<ReplicationStatus, 'entries'>): number {
+export function entriesOf({ entries }: Pick<HandoverSource['status'], 'entries'>): number {
   return entries.coordinated + entries.replicas + entries.strays
 }
 

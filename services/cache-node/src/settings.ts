@@ -1,0 +1,23 @@
+/** The `@ringhold/cache-node/settings` entry point, with which the CLI reads settings as a node does. It is unstable. */
+
+export { allocatorEnv } from './config/allocator.ts'
+export { groupingCachesIn } from './config/caches-variable.ts'
+export { credentialAsPathIn } from './config/credential-paths.ts'
+export { isLocalHost } from './config/machine.ts'
+export { appendedLine, decodeText, encodingOf } from './config/text-file.ts'
+export { clientTlsOf, type PemFile } from './config/tls-files.ts'
+export {
+  booleanOf,
+  bytesOf,
+  isAuto,
+  listOf,
+  secretWarnings,
+  unquoted,
+  unquotedEnvironment,
+  withoutCredentials,
+} from './config/values.ts'
+export { variableWarnings } from './config/variable-warnings.ts'
+export { longWaitMs } from './memory/account.ts'
+export { type NoticeName, noticeNames, operationNotices } from './operations/notices.ts'
+export { leaveMsMax } from './replication/rebalance/handover.ts'
+export { setV8Flag } from './runtime/tuning/v8-flags.ts'
