@@ -17,11 +17,11 @@
  */
 import { lockType } from '@ringhold/sdk/protocol'
 import type { CacheState } from '../cache-names.ts'
-import { applyRoles } from '../deferred-cleanup.ts'
 import type { StoreEngine } from '../engine.ts'
 import { main, probation, replicas } from '../memory/entry.ts'
 import type { Log } from '../memory/log.ts'
 import { MarkerBudget } from './markers.ts'
+import { applyRoles } from './role-moves.ts'
 import { type EvictionSettings, passesMax, readsToSurvive } from './settings.ts'
 
 /**
