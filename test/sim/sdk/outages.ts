@@ -75,8 +75,11 @@ class Shop {
     const [world, random] = [this.#world, this.#random]
     const type = oneOf(random, ['freeze', 'crash', 'unplug', 'cut-client', 'cut-client'] as const)
     const [ms, client] = [between(random, [500, 9_000]), oneOf(random, [1, 2, 3])]
+    // Otherwise the world restarts the last crashed node at once, and the others never.
+    world.isChaos = true
     for (let node = 1; node <= world.plan.nodes; node++) world.chaos.inject({ type, at: 0, node, client, ms })
     await world.time.sleep(ms + catchUpMs)
+    world.isChaos = false
     const laggard = type === 'cut-client' && this.#laggard()
     if (laggard) world.oracle.breach(`${catchUpMs} ms after the outage, ${laggard}`)
     await world.waitFor(() => this.#laggard())
