@@ -102,7 +102,11 @@ export class Recovery {
 
   /** Returns whether a new call must wait for the calls in flight on its key, which has no queue yet. */
   mustWait(call: Call): boolean {
-    return mustWait(call) || (isSlowIfPipelined(call) && this.#acceptsBatches(call.command))
+    if (mustWait(call)) return true
+    if (!isSlowIfPipelined(call)) return false
+    // Before the handshake, expect batches. If the node has none, the calls are pipelined after the first replies.
+    const isUnknown = this.#options.fleet.coordinatorOf(call.command.key)?.connection.capabilities === 0
+    return isUnknown || this.#acceptsBatches(call.command)
   }
 
   /** Returns the latest refusal because of the rate limit, or undefined if there was none since the given time. */

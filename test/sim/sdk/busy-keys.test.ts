@@ -56,6 +56,18 @@ for (const [name, handle] of Object.entries(handlers)) {
   })
 }
 
+for (const routing of ['direct', 'forwarded'] as const) {
+  test(`alternating writes and reads share round trips on a new connection too (${routing})`, async (t) => {
+    const { oracle } = await simulate({ ...fleet, nodes: 2, copies: 2 }, async (world) => {
+      const { cache } = await world.time.until(world.connect({ routing }))
+      const values = Array.from({ length: 200 }, (_, at) => at)
+      const writeAndRead = async (value: number) => (await Promise.all([cache.set('k', value), cache.get('k')]))[1]
+      t.strictSame(await world.time.until(Promise.all(values.map(writeAndRead))), values)
+    })
+    t.strictSame(oracle.breaches, [])
+  })
+}
+
 const floods: Record<string, (at: number) => number> = { equal: () => 1, different: (at) => 1 + (at % 3) }
 
 for (const [name, costOf] of Object.entries(floods)) {
