@@ -13,7 +13,12 @@ const redis = new Redis(redisUrl, { retryStrategy: () => null })
 const counts = { copied: 0, skipped: 0, failed: 0 }
 /** The number of keys of each type that Ringhold does not have. */
 const unsupported = {}
+/** The order gives each type its number in a group. */
 const readers = { string: readString, hash: readHash, set: readSet, zset: readSortedSet }
+/** The keys of each hash tag, with their types, by the key of their group. They are copied after the scan. */
+const groups = new Map()
+/** How often a group is read again if the application writes to it during the copy. */
+const groupTries = 20
 let hashTagged = 0
 
 async function readString(key) {
@@ -80,26 +85,109 @@ function needsEscape(key) {
   return hasOnlyEscapes && needsEscape(Buffer.from(text, 'latin1'))
 }
 
-async function copy(key, read) {
+/** Returns a key's content and expiry time, or undefined if it no longer exists. */
+async function readEntry(key, type) {
   const askedAt = Date.now()
-  const [content, ttlMs] = await Promise.all([read(key), redis.pttl(key)])
-  if (content === null || ttlMs === -2) return 'skipped'
-  const entry = { ...content, expiresAt: ttlMs === -1 ? undefined : askedAt + ttlMs }
-  const result = await cache.importEntry(storedKeyOf(key), entry, { ifAbsent: true })
-  if (/^[^{]*\{[^}]+\}/.test(key.toString())) hashTagged++
-  return result?.stored ? 'copied' : 'skipped'
+  const [content, ttlMs] = await Promise.all([readers[type](key), redis.pttl(key)])
+  if (content === null || ttlMs === -2) return undefined
+  return { ...content, expiresAt: ttlMs === -1 ? undefined : askedAt + ttlMs }
+}
+
+async function copy(key, type) {
+  const tag = /^[^{]*\{([^}]+)\}/.exec(key.toString('latin1'))?.[1]
+  if (tag !== undefined) hashTagged++
+  if (tag !== undefined && isGrouping) {
+    const group = storedKeyOf(Buffer.from(`{ringhold:group}${tag}`, 'latin1'))
+    if (!groups.has(group)) groups.set(group, [])
+    groups.get(group).push({ key, type })
+    return
+  }
+  const entry = await readEntry(key, type)
+  const result = entry && (await cache.importEntry(storedKeyOf(key), entry, { ifAbsent: true }))
+  counts[result?.stored ? 'copied' : 'skipped']++
+}
+
+/** Returns whether Redis clients get groups in the cache, or undefined if no node reports its settings. */
+async function fetchIsGrouping() {
+  if (/^db(1[6-9]|2\d|3[01])$/.test(name)) return true
+  const headers = token ? { authorization: `Bearer ${token}` } : {}
+  const settings = nodeUrls.split(',').map(async (node) => {
+    const url = new URL(`/v1/stats?cache=${name}`, node.includes('://') ? node : `http://${node}`)
+    const { caches } = await (await fetch(url, { headers, signal: AbortSignal.timeout(10_000) })).json()
+    return caches[name]?.settings?.groupByHashTag === true
+  })
+  return Promise.any(settings).catch(() => undefined)
+}
+
+/** Adds the keys that a group lacks in one conditional write. Returns their number. */
+async function copyGroup(group, keys) {
+  const read = await Promise.all(keys.map(async (each) => ({ ...each, ...(await readEntry(each.key, each.type)) })))
+  for (let tries = 0; tries < groupTries; tries++) {
+    const askedAt = Date.now()
+    const stored = await cache.getEntry(group)
+    const isLive = ({ value, expiresAt = Infinity }) => value !== undefined && expiresAt > askedAt
+    const kept = stored ? membersOf(Buffer.from(stored.value), askedAt + stored.ttlMs).filter(isLive) : []
+    const members = new Map([...read.filter(isLive), ...kept].map((each) => [each.key.toString('latin1'), each]))
+    if (members.size === kept.length) return 0
+    const condition = stored ? { ifVersion: stored.version } : { ifAbsent: true }
+    const result = await cache.importEntry(group, groupOf([...members.values()]), condition)
+    if (result?.stored) return members.size - kept.length
+  }
+  throw new Error('the keys of its hash tag keep changing in Ringhold; run the copy again')
+}
+
+/** Encodes a group as docs/internals/redis-port.md specifies. A member's expiry counts back from the group's. */
+function groupOf(members) {
+  const inThousandYears = Date.now() + 31_557_600_000_000
+  const last = members.reduce((latest, { expiresAt = inThousandYears }) => Math.max(latest, expiresAt), 0)
+  const elements = members.map(({ key, type, value, expiresAt }) => {
+    const fields = Buffer.alloc(10)
+    fields.set([Object.keys(readers).indexOf(type), expiresAt === undefined ? 0 : 1])
+    fields.writeBigUInt64LE(BigInt(last - (expiresAt ?? last)), 2)
+    return [lengthOf(key), key, fields, lengthOf(value), value]
+  })
+  return { ...collectionOf('group', elements), expiresAt: members.some((each) => each.expiresAt) ? last : undefined }
+}
+
+function membersOf(bytes, groupExpiresAt) {
+  let at = 0
+  const take = (length) => {
+    at += length
+    return bytes.subarray(at - length, at)
+  }
+  const members = []
+  while (at < bytes.length) {
+    const [key, fields, value] = [take(take(4).readUInt32LE()), take(10), take(take(4).readUInt32LE())]
+    const expiresAt = fields[1] === 0 ? undefined : groupExpiresAt - Number(fields.readBigUInt64LE(2))
+    members.push({ key, type: Object.keys(readers)[fields[0]], value, expiresAt })
+  }
+  return members
+}
+
+async function copyAndCountGroup([group, keys]) {
+  try {
+    const copied = await copyGroup(group, keys)
+    counts.copied += copied
+    counts.skipped += keys.length - copied
+  } catch (error) {
+    for (const { key } of keys) fail(key, error)
+  }
 }
 
 async function copyAndCount(key) {
   try {
     const type = await redis.type(key)
     if (type === 'none') counts.skipped++
-    else if (type in readers) counts[await copy(key, readers[type])]++
+    else if (type in readers) await copy(key, type)
     else unsupported[type] = (unsupported[type] ?? 0) + 1
   } catch (error) {
-    counts.failed++
-    console.error(`${JSON.stringify(key.toString())}: ${error.message}`)
+    fail(key, error)
   }
+}
+
+function fail(key, error) {
+  counts.failed++
+  console.error(`${JSON.stringify(key.toString())}: ${error.message}`)
 }
 
 const database = redis.options.db
@@ -113,21 +201,23 @@ else if (name !== expected)
     `warning: Redis clients of database ${database} use the cache "${expected}", not "${name}"; to copy into it, pass ${expected} as the third argument`,
   )
 
+const isGrouping = await fetchIsGrouping()
 const sourceKeys = await redis.dbsize()
 let scanned = 0
 for await (const keys of redis.scanBufferStream({ count: 100 })) {
   scanned += keys.length
   await Promise.all(keys.map(copyAndCount))
 }
+for (const left = [...groups]; left.length > 0; ) await Promise.all(left.splice(-100).map(copyAndCountGroup))
 console.log(counts)
 for (const type of Object.keys(unsupported).sort())
   console.log(`left out, unsupported type ${type}: ${unsupported[type]}`)
 console.log(`total: ${scanned} keys, from database ${database} to the cache "${name}"`)
 if (scanned !== sourceKeys)
   console.error(`warning: the database had ${sourceKeys} keys at the start, so keys expired or changed during the copy`)
-if (hashTagged > 0)
+if (hashTagged > 0 && isGrouping === undefined)
   console.error(
-    `warning: Redis clients do not find keys with a hash tag (${hashTagged} here) in databases 16 to 31, or if the cache has groupByHashTag`,
+    `warning: could not read the cache's settings from /v1/stats; if it has groupByHashTag, Redis clients do not find the ${hashTagged} keys with a hash tag`,
   )
 process.exitCode = counts.failed > 0 ? 1 : 0
 await Promise.all([redis.quit(), cache.close()])

@@ -140,3 +140,32 @@ total: 10000 keys, from database ${db} to the cache "${cache}"\n`,
   }
   t.match(await runScript(`redis://127.0.0.1:${server.port}/99`, node.clientUrl), { stderr: /out of range/, code: 1 })
 })
+
+test('a Redis client finds copied keys with a hash tag, whether or not the cache groups them', async (t) => {
+  const server = await startRedis(t)
+  const node = await addNode(t, [], 'n1', { respPort: 0, caches: new Map([['db1', { groupByHashTag: true }]]) })
+  const strings = ['{a}:text', '{}:none', '{b}:timed', Buffer.from('x{\xff}', 'latin1'), `{${'é'.repeat(900)}}`]
+  for (const db of [1, 2, 16]) {
+    const source = new Redis({ port: server.port, db: db % 16 })
+    const target = new Redis({ port: node.respPort as number, db })
+    t.teardown(() => [source, target].map((redis) => redis.disconnect()))
+    for (const key of [...strings, '{a}:newer']) await source.set(key, 'old')
+    await source.multi().hset('{a}:hash', 'f', 'v').sadd('{a}:set', 'm').zadd('{a}:zset', 1.5, 'm').exec()
+    await source.multi().expire('{a}:hash', 3_600).expire('{b}:timed', 1_600).exec()
+    await target.set('{a}:newer', 'new', 'EX', 7_600)
+    const copy = () => runScript(`redis://127.0.0.1:${server.port}/${db % 16}`, node.clientUrl, `db${db}`)
+    t.match(await copy(), { stdout: '{ copied: 8, skipped: 1, failed: 0 }', code: 0 })
+    if (db === 1) t.match(await copy(), { stdout: '{ copied: 0, skipped: 9, failed: 0 }', stderr: /^$/ })
+    await source.set('{a}:newer', 'new', 'EX', 7_600)
+    const contentsOf = (redis: Redis) =>
+      Promise.all([
+        redis.mget(...strings, '{a}:newer'),
+        redis.hgetall('{a}:hash'),
+        redis.smembers('{a}:set'),
+        redis.zscore('{a}:zset', 'm'),
+        redis.dbsize(),
+        ...[...strings, '{a}:hash', '{a}:newer'].map(async (key) => Math.floor((await redis.ttl(key)) / 1_000)),
+      ])
+    t.strictSame(await contentsOf(target), await contentsOf(source), `database ${db}`)
+  }
+})
