@@ -95,7 +95,8 @@ const conditions = ['if-match', 'if-none-match', 'ringhold-lease']
 /** The inputs with which the previous version deleted or overwrote more than was asked. */
 const nowRefused: Readonly<Record<string, (input: Input) => boolean>> = {
   batch: ({ name }) => conditions.includes(name),
-  clearCache: ({ name, body = '' }) => conditions.includes(name) || /prefix|ifMatch|"key"|^\{$/.test(body),
+  clearCache: ({ name, body = '' }) =>
+    [...conditions, 'cache-tags'].includes(name) || /prefix|ifMatch|"key"|^\{$/.test(body),
   invalidateTags: ({ name, body = '' }) => conditions.includes(name) || /prefix|ifMatch|"key"/.test(body),
   deleteKey: ({ body = '' }) => body.includes('ifMatch'),
   take: ({ body = '' }) => body.includes('ifMatch'),

@@ -1,4 +1,5 @@
 /** Requests as people write them. test/long/http-inputs.long.ts tries every single input on every route. */
+import { batchBytesMax } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { Check } from 'typebox/schema'
 import { parsedCharsMax } from '#node/http/inputs/unused-body.js'
@@ -13,6 +14,7 @@ const form = { 'content-type': 'application/x-www-form-urlencoded' }
 const chunked = { ...form, 'transfer-encoding': 'chunked' }
 const hashSet = (fields: string) => `{"type":"hash.set","fields":{${fields}}}`
 const batch = (command: string) => `{"commands":[{"key":"k",${command}}]}`
+const oversized = (name: string) => `{"${name}":"${'x'.repeat(batchBytesMax + 100_000)}"}`
 const operate = 'POST keys/new/operations'
 
 const rows: readonly Row[] = [
@@ -27,6 +29,18 @@ const rows: readonly Row[] = [
   ['DELETE keys', {}, '{ }\n', 204],
   ['DELETE keys', chunked, '', 204],
   ['DELETE keys', {}, '[]', 204],
+  ['DELETE keys', {}, '{"userIds":[1]}', 400, /"userIds"/],
+  ['DELETE keys', {}, '{"id":"k1"}', 400, /the body/],
+  ['DELETE keys', {}, '{"reason":"deploy","by":{"id":1}}', 204, /body was ignored/],
+  ['DELETE keys', { 'cache-tags': 't' }, '', 400, /"cache-tags"/],
+  ['DELETE keys', {}, 'purge the cache after a deploy', 204, /body was ignored/],
+  ['DELETE keys', {}, 'all', 204, /body was ignored/],
+  ['DELETE keys', {}, 'only user:*', 400, /the body/],
+  ['DELETE keys', {}, 'k1 k2', 400, /the body/],
+  ['DELETE keys', {}, '["a b c"]', 400, /the body/],
+  ['DELETE keys', {}, oversized('log'), 204, /body was ignored/],
+  ['DELETE keys', {}, oversized('keys'), 400, /"keys"/],
+  ['POST tags/t/invalidate', chunked, oversized('log'), 204, /body was ignored/],
   ['DELETE keys', {}, '{"cache":false}', 204, /body was ignored/],
   ['DELETE keys', {}, '{"cachePrefix":"user:"}', 400, /"cachePrefix"/],
   ['DELETE keys', form, 'key_starts_with=user:', 400, /"key_starts_with"/],

@@ -76,6 +76,7 @@ function narrows(
   const value = headers[name]
   if (value === '' || destroys.when?.(body) === false) return false
   if (meant === 'prefix') return destroys.scope !== 'key' && value !== (query as { prefix?: string }).prefix
+  if (meant === headerNames.tags) return destroys.scope === 'cache'
   // Only existing entries can be deleted anyway.
   if (meant === 'if-match' && value === '*' && destroys.scope !== 'key') return false
   // The SDK's names for the conditions take other values than the headers that they stand for.

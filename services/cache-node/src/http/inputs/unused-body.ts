@@ -15,11 +15,15 @@ export const parsedCharsMax = 16_384
 const conditions = 'if[-_]?(?:match|none[-_]?match|version|absent)|(?:ringhold[-_]?)?lease'
 const prefixes =
   '(?:[a-z]{1,12}[-_]?)?(?:prefix(?:es)?|patterns?|(?:start|begin)s?[-_]?with)|match|glob|regex|filter|keys?'
+const selections = [
+  '(?:[a-z]{1,12}[-_]?)?(?:ids|keys)|(?:cache[-_]?)?(?:key|tags?)|namespaces?|names|entries|items|paths|urls',
+  'query|search|selector|where|suffix|contains|ends?[-_]?with|older[-_]?than|only|except|exclude|keep|dry[-_]?run',
+].join('|')
 /** The names of the fields that would spare some of the entries in each scope. */
 const narrowingNames: Readonly<Record<Destruction['scope'], string>> = {
   key: conditions,
   tags: `${conditions}|${prefixes}|cache`,
-  cache: `${conditions}|${prefixes}|cache|namespace|ids|query|search|selector|where|(?:cache[-_]?)?tags?`,
+  cache: `${conditions}|${prefixes}|cache|${selections}`,
 }
 
 type Field = readonly [name: string, value: unknown]
@@ -35,10 +39,19 @@ export function checkUnusedBody(request: FastifyRequest, bytes: Uint8Array, scop
     fields === undefined
       ? new RegExp(String.raw`\b(${names})(?:["'\\[>%]|\s{0,8}[:=])`, 'i').exec(text)?.[1]
       : narrowingNameIn(fields, names, request)
-  // A bare text or list can only be meant as a prefix or as keys.
-  const isBareSelection = fields === undefined && scope === 'cache' && !('prefix' in (request.query as object))
+  const isBareSelection = scope === 'cache' && !('prefix' in (request.query as object)) && looksLikeKeys(text, fields)
   if (name === undefined && !isBareSelection) return true
   throw tooBroad(name === undefined ? 'the body' : `the body field ${quoted(name)}`, scope)
+}
+
+/** Returns whether a body reads as a prefix or as keys, rather than as a document, a remark or a word for all keys. */
+function looksLikeKeys(text: string, fields: readonly Field[] | undefined): boolean {
+  // Beside other fields, an "id" usually identifies the request or its sender.
+  if (fields !== undefined) return fields.map(([name]) => name).join('') === 'id'
+  const start = text.slice(0, parsedCharsMax)
+  if (/^(\{\s*"|<|--)|^"?(\*|all|clear|flush|purge|true|undefined|\[object Object\])"?$/i.test(start)) return false
+  const isSentence = /(^"?| )\p{L}+ \p{L}/u.test(start) && !/^\[|\*|\p{L}:(\S|$)/u.test(start)
+  return !isSentence
 }
 
 const cures: Readonly<Record<Destruction['scope'], string>> = {

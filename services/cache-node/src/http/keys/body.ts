@@ -33,8 +33,11 @@ export interface Body {
  */
 export type ReadBody = (request: FastifyRequest, bytesMax: number) => Promise<Body>
 
+/** What happens to a body beyond its size limit. With `discard`, the `Body` is its beginning. */
+type Excess = 'refuse' | 'discard'
+
 /** Removes the content type parsers of a Fastify plugin, and returns the function with which its own ones read bodies. */
-export function bodyReaderOf(app: FastifyInstance, accounts: Accounts): ReadBody {
+export function bodyReaderOf(app: FastifyInstance, accounts: Accounts, excess: Excess = 'refuse'): ReadBody {
   app.removeAllContentTypeParsers()
   // Fastify does not pass the reply to a parser.
   app.decorateRequest('response')
@@ -50,7 +53,7 @@ export function bodyReaderOf(app: FastifyInstance, accounts: Accounts): ReadBody
   return (request, bytesMax) =>
     new Promise((resolve, reject) => {
       const response = request.getDecorator<ServerResponse>('response')
-      new BodyReader({ request: request.raw, response, accounts, bytesMax, resolve, reject })
+      new BodyReader({ request: request.raw, response, accounts, bytesMax, excess, resolve, reject })
     })
 }
 
@@ -62,6 +65,12 @@ export function acceptBytes(
 ): void {
   const readBody = bodyReaderOf(app, accounts)
   app.addContentTypeParser('*', (request: FastifyRequest) => readBody(request, bytesMaxOf(request)))
+}
+
+/** Makes the routes of a Fastify plugin read the first `bytesMax` bytes of any body as a `Body`, and discard the rest. */
+export function acceptFirstBytes(app: FastifyInstance, accounts: Accounts, bytesMax: number): void {
+  const readBody = bodyReaderOf(app, accounts, 'discard')
+  app.addContentTypeParser('*', (request: FastifyRequest) => readBody(request, bytesMax))
 }
 
 export interface JsonBodyOptions {
@@ -151,6 +160,7 @@ function jsonIn(bytes: Uint8Array): { readonly value: unknown; readonly text: st
 interface BodyReaderOptions extends Pick<JsonBodyOptions, 'accounts' | 'bytesMax'> {
   readonly request: IncomingMessage
   readonly response: ServerResponse
+  readonly excess: Excess
   readonly resolve: (body: Body) => void
   readonly reject: (error: Error) => void
 }
@@ -164,17 +174,18 @@ class BodyReader implements Body, Holder {
   /** Undefined once the body has been released. */
   #memory: Uint8Array | undefined = nothing
   #length = 0
+  #discardedBytes = 0
   /** A received chunk that is waiting for a buffer from the pool. */
   #rest: Uint8Array | undefined
   #isEnded = false
   #isDone = false
 
   constructor(options: BodyReaderOptions) {
-    const { request, bytesMax } = options
+    const { request, bytesMax, excess } = options
     this.#options = options
     const { 'content-length': announced } = request.headers
-    this.#expected = announced === undefined ? bytesMax : Number(announced)
-    if (this.#expected > bytesMax) {
+    this.#expected = announced === undefined ? bytesMax : Math.min(Number(announced), bytesMax)
+    if (excess === 'refuse' && Number(announced) > bytesMax) {
       this.#fail(tooLarge(bytesMax))
       return
     }
@@ -210,7 +221,7 @@ class BodyReader implements Body, Holder {
   }
 
   progress(): number | undefined {
-    return this.#isDone || this.#rest !== undefined ? undefined : this.#length
+    return this.#isDone || this.#rest !== undefined ? undefined : this.#length + this.#discardedBytes
   }
 
   close(): void {
@@ -223,8 +234,9 @@ class BodyReader implements Body, Holder {
 
   #take(chunk: Uint8Array): void {
     if (this.#isDone) return
-    const { request, bytesMax } = this.#options
-    const length = this.#length + chunk.length
+    const { request, bytesMax, excess } = this.#options
+    const kept = excess === 'discard' ? chunk.subarray(0, bytesMax - this.#length) : chunk
+    const length = this.#length + kept.length
     if (length > bytesMax) {
       this.#fail(tooLarge(bytesMax))
       return
@@ -235,7 +247,8 @@ class BodyReader implements Body, Holder {
       request.pause()
       return
     }
-    memory.set(chunk, this.#length)
+    memory.set(kept, this.#length)
+    this.#discardedBytes += chunk.length - kept.length
     this.#length = length
     if (isFromWire(request)) free(chunk)
   }

@@ -8,7 +8,7 @@ import { completeListing } from '../../auth/listable-caches.ts'
 import type { Accounts } from '../../memory/accounts.ts'
 import type { Scans } from '../../scans/scans.ts'
 import { Count, NoQuery, strict } from '../schema.ts'
-import { acceptBytes } from './body.ts'
+import { acceptFirstBytes } from './body.ts'
 
 export interface KeysRoutesOptions {
   /** Authorizes a request for a fleet-wide operation and returns the scan API. Throws if the request is not allowed. */
@@ -102,7 +102,6 @@ const clearSchema = {
   }),
   destroys: { scope: 'cache' } as const,
   replies: deleted,
-  errors: [413],
 }
 
 const invalidateSchema = {
@@ -116,12 +115,11 @@ const invalidateSchema = {
   }),
   querystring: NoQuery,
   destroys: { scope: 'tags' } as const,
-  errors: [413],
 }
 
 export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app, options, done) => {
   const { enter, localKeys, authorizer, storedCaches, countCommand } = options
-  acceptBytes(app, options.accounts, () => batchBytesMax)
+  acceptFirstBytes(app, options.accounts, batchBytesMax)
   app.addHook('onSend', async (_request, reply) => {
     reply.header('cache-control', 'no-store')
   })
