@@ -27,6 +27,8 @@ export interface NodeMetrics extends Rates {
   readonly memoryBytesMax: number
   /** Number of under-replicated ring tokens, whose owners are not all known to hold the same entries. */
   readonly missing: number
+  /** Number of entries that lack a copy because a replica has no memory for them. Older nodes do not report it. */
+  readonly underReplicatedEntries?: number | undefined
   /** Number of ring tokens that the node is taking over or pulling entries for. */
   readonly moving: number
   /** The keys that this node's clients request most often. */
@@ -104,6 +106,7 @@ export function metricsOf(
     bytes,
     memoryBytesMax,
     missing: copies.underReplicatedTokens,
+    underReplicatedEntries: copies.underReplicatedEntries,
     moving: copies.syncingTokens + copies.tokens.claiming,
     hotKeys,
     ...(pubsub && { pubsub }),
@@ -226,16 +229,18 @@ export function conditionOf(
 ): Condition {
   const withStatus = (...statuses: NodeSnapshot['status'][]) => nodes.filter(({ status }) => statuses.includes(status))
   const present = withStatus('alive', 'suspect')
-  const having = (name: 'missing' | 'moving' | 'evictions') =>
+  const having = (name: 'missing' | 'underReplicatedEntries' | 'moving' | 'evictions') =>
     present.filter(({ figures }) => (figures?.[name] ?? 0) > 0)
   const [silent, dead, full] = [withStatus('unreachable'), withStatus('dead'), having('evictions')]
   const isMissing = having('missing').length > 0
+  const lacksCopies = having('underReplicatedEntries').length > 0
   if (silent.length > 0) return { level: 'bad', text: `${subject(silent, 'is', 'are')} not responding.` }
   if (brokenLink !== undefined) return { level: 'bad', text: `${brokenLink}.` }
   if (dead.length > 0) {
-    const rest = isMissing
-      ? 'the other nodes are re-replicating the affected keys'
+    const copied = lacksCopies
+      ? 'some keys lack a copy, because memory is short'
       : 'the remaining keys are fully replicated'
+    const rest = isMissing ? 'the other nodes are re-replicating the affected keys' : copied
     return { level: 'bad', text: `${subject(dead, 'is', 'are')} dead; ${rest}.` }
   }
   if (present.length === 0) return { level: 'busy', text: 'No node is ready yet.' }
@@ -252,6 +257,8 @@ export function conditionOf(
     return { level: 'busy', text: 'Some keys are under-replicated. The nodes are creating the missing copies.' }
   if (full.length > 0)
     return { level: 'busy', text: `${subject(full, 'is', 'are')} out of memory and evicting entries.` }
+  if (lacksCopies)
+    return { level: 'busy', text: 'Some keys lack a copy, because their replica has no memory for them.' }
   if (present.length === 1) return { level: 'good', text: 'One node is up. Add a second node to replicate the keys.' }
   const places = Math.min(copies, present.length)
   return {

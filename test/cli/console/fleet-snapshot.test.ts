@@ -54,6 +54,8 @@ test('the health summary describes the most severe condition', async (t) => {
     [[a, node('b', 'alive', { moving: 1, missing: 1 })], 'busy', /^Rebalancing/],
     [[a, node('b', 'alive', { missing: 1 })], 'busy', /under-replicated/],
     [[a, node('b', 'alive', { evictions: 1 })], 'busy', /^b is out of memory and evicting/],
+    [[a, node('b', 'alive', { underReplicatedEntries: 1 })], 'busy', /^Some keys lack a copy/],
+    [[node('a', 'alive', { underReplicatedEntries: 1 }), node('b', 'dead')], 'bad', /dead; some keys lack a copy/],
     [[a, b, node('c', 'joining')], 'busy', /^c is joining and being filled/],
     [[node('a', 'joining')], 'busy', /No node is ready/],
   ]

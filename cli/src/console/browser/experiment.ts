@@ -151,5 +151,8 @@ export function experiment(live: Live): Component<FleetSnapshot> {
 }
 
 function isFullyReplicated({ nodes, ring }: FleetSnapshot): boolean {
-  return ring !== undefined && sumOf(nodes, ({ missing, moving }) => missing + moving) === 0
+  return (
+    ring !== undefined &&
+    sumOf(nodes, ({ missing, moving, underReplicatedEntries = 0 }) => missing + moving + underReplicatedEntries) === 0
+  )
 }
