@@ -58,13 +58,16 @@ caches: {}
 
 # Other variables of the nodes, which docs/configuration.md describes: RINGHOLD_CONNECTIONS_PER_ADDRESS,
 # RINGHOLD_CONSOLE_URL, RINGHOLD_HEDGE_AFTER_MS, RINGHOLD_JOIN_TIMEOUT_MS, RINGHOLD_LOG_LEVEL, RINGHOLD_SCRIPTS,
-# RINGHOLD_SLOW_MS, RINGHOLD_LEAVE_TIMEOUT_MS (the pod's grace period follows from it), and the one below.
+# RINGHOLD_SLOW_MS, RINGHOLD_LEAVE_TIMEOUT_MS (the pod's grace period follows from it), and those below.
 # Example: env: { RINGHOLD_LOG_LEVEL: warn, RINGHOLD_SCRIPTS: false, RINGHOLD_SLOW_MS: 50 }
 env:
   # The memory for entries. `auto` leaves room for 400 client connections, or 200 with TLS. With more, set a size
   # that fits into `memory`.
   # Example: RINGHOLD_MEMORY: 64MiB
   RINGHOLD_MEMORY: auto
+  # How long a stopping pod serves clients, such as a running backup, and waits for its handover to make progress.
+  # Example: RINGHOLD_LEAVE_WAIT_MS: 300000
+  RINGHOLD_LEAVE_WAIT_MS: 120000
 
 # Host names that HTTP clients may use in addition to the names of the Services, such as the name of an Ingress.
 # Example: allowedHosts: [cache.example.com]

@@ -36,7 +36,7 @@ function withoutAdditions(objects: Objects): Yaml {
   const { metadata, spec } = specs['StatefulSet ringhold'].spec.template
   const [container] = spec.containers
   container.image = container.image.replace(/:latest$/, '')
-  for (const name of ['FLEET', 'COPIES', 'CACHES']) delete container.env[`RINGHOLD_${name}`]
+  for (const name of ['FLEET', 'COPIES', 'CACHES', 'LEAVE_WAIT_MS']) delete container.env[`RINGHOLD_${name}`]
   delete specs['ConfigMap ringhold-caches']
   delete container.volumeMounts.caches
   delete spec.volumes.caches

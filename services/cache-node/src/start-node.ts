@@ -41,12 +41,14 @@ export function newNode(config: Partial<NodeConfig>, options: StartNodeOptions =
   const given = Object.entries(config).filter(([, value]) => value !== undefined)
   // The default memory need not fit into the container if `config` replaces it.
   const defaults = configWithin({}, config.memoryBytesMax === undefined ? undefined : Number.POSITIVE_INFINITY)
+  const { leaveWaitMs = defaults.leaveTimeoutMs } = config
   // A timeout that the caller has chosen is a fixed limit, also if it overrides a result of `configOf`.
-  const { leaveTimeoutMs = defaults.leaveTimeoutMs, extendsLeave = config.leaveTimeoutMs === undefined } = config
+  const { leaveTimeoutMs = leaveWaitMs, extendsLeave = config.leaveTimeoutMs === undefined } = config
   const withDefaults: NodeConfig = {
     ...defaults,
     ...Object.fromEntries(given),
-    extendsLeave: extendsLeave && leaveTimeoutMs === defaults.leaveTimeoutMs,
+    leaveTimeoutMs,
+    extendsLeave: extendsLeave && leaveTimeoutMs === leaveWaitMs,
   }
   const logger = newLogger(withDefaults)
   const logFatal = (error: RingholdError): void => logger.fatal({ code: error.code }, error.message)

@@ -33,3 +33,17 @@ test('an explicit leave timeout is a fixed limit, even if it equals the default'
     await node.cut()
   }
 })
+
+test('a pod of the chart serves a backup for 120 s of its leave, and then still hands over', async (t) => {
+  const values = readFileSync(new URL('../../../../deploy/helm/values.yaml', import.meta.url), 'utf8')
+  const RINGHOLD_LEAVE_WAIT_MS = /^ +RINGHOLD_LEAVE_WAIT_MS: (\d+)/m.exec(values)?.[1]
+  for (const [RINGHOLD_LEAVE_TIMEOUT_MS, ...expected] of [
+    ['', 120_000, 600_000],
+    ['120000', 120_000, 120_000],
+    ['5000', 5_000, 5_000],
+  ] as const) {
+    const node = newNode({ ...configOf({ RINGHOLD_LEAVE_WAIT_MS, RINGHOLD_LEAVE_TIMEOUT_MS }), logLevel: 'silent' })
+    t.strictSame([node.config.leaveTimeoutMs, longestLeaveMs(node.config)], expected)
+    await node.cut()
+  }
+})

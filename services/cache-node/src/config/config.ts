@@ -182,6 +182,13 @@ export const variables = Type.Object({
     description:
       'How long a stopping node hands over its entries, in milliseconds. If unset, progress restarts this time, for up to 10 minutes',
   }),
+  RINGHOLD_LEAVE_WAIT_MS: Type.Integer({
+    minimum: 1_000,
+    maximum: 600_000,
+    default: 10_000,
+    description:
+      'How long a stopping node serves clients and waits for progress, unless RINGHOLD_LEAVE_TIMEOUT_MS is set',
+  }),
   RINGHOLD_HEDGE_AFTER_MS: Type.Integer({
     minimum: 0,
     maximum: 10_000,
@@ -275,6 +282,8 @@ export interface NodeConfig {
   readonly leaveTimeoutMs: number
   /** Whether progress of the handover restarts the leave timeout. Default: true, unless `leaveTimeoutMs` is given. */
   readonly extendsLeave?: boolean
+  /** The default for `leaveTimeoutMs`. Unlike a given timeout, progress restarts it. Default: 10,000. */
+  readonly leaveWaitMs?: number
   readonly hedgeAfterMs: number
   /** The duration from which a command enters the slow log. Default: 10. */
   readonly slowMs?: number
@@ -326,7 +335,8 @@ export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = contai
     consoleUrl: baseUrl('RINGHOLD_CONSOLE_URL', values.RINGHOLD_CONSOLE_URL),
     logLevel: values.RINGHOLD_LOG_LEVEL,
     joinTimeoutMs: values.RINGHOLD_JOIN_TIMEOUT_MS,
-    leaveTimeoutMs: values.RINGHOLD_LEAVE_TIMEOUT_MS,
+    leaveTimeoutMs: extendsLeave ? values.RINGHOLD_LEAVE_WAIT_MS : values.RINGHOLD_LEAVE_TIMEOUT_MS,
+    leaveWaitMs: values.RINGHOLD_LEAVE_WAIT_MS,
     extendsLeave,
     hedgeAfterMs: values.RINGHOLD_HEDGE_AFTER_MS,
     slowMs: values.RINGHOLD_SLOW_MS,
