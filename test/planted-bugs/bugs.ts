@@ -746,7 +746,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'a batch runs each command on the stored entry',
     caughtBy: sdkPlan(healthyFleet, 'a (write is out of order|read is wrong)'),
-    file: '#node/operations/key-batch/run.js',
+    file: '#node/operations/key-batch.js',
     find: 'this.#entry = write.entry;',
     replace: ';',
   },

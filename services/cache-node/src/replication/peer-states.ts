@@ -17,7 +17,6 @@
  */
 import { isGone, type View } from '@ringhold/sdk/membership'
 import type { ReplicationContext } from './context.ts'
-import { MissedWrites } from './dedup/gaps.ts'
 
 export type PeerState = 'responding' | 'silent' | 'unresponsive'
 
@@ -250,5 +249,27 @@ export class RestartWatcher {
       this.#incarnations.set(member, this.#peers.incarnationOf(member))
     }
     return restarted
+  }
+}
+
+/** The ring tokens in which one replica may have missed a write, and does not know it yet (dedup/gaps.ts). */
+export class MissedWrites {
+  /** The number of missed writes so far. */
+  count = 0
+  /** The value of `count` after each ring token's last missed write. */
+  readonly #tokens = new Map<number, number>()
+
+  add(token: number): void {
+    this.#tokens.set(token, ++this.count)
+  }
+
+  /** Returns whether the next record of a ring token must report a gap. */
+  has(token: number): boolean {
+    return this.#tokens.size > 0 && this.#tokens.has(token)
+  }
+
+  /** Records that the replica has stored a record of the ring token, which was encoded after `count` missed writes. */
+  reported(token: number, count: number): void {
+    if (this.has(token) && (this.#tokens.get(token) as number) <= count) this.#tokens.delete(token)
   }
 }

@@ -26,7 +26,7 @@ import {
 import type { ClientRecord } from '../observability/client-list.ts'
 import type { StableKey } from '../observability/command-timer.ts'
 import { isOversizedWrite, targetOf } from '../observability/oversized-writes.ts'
-import { attachKeyBatch } from '../operations/key-batch/request.ts'
+import { attachKeyBatch } from '../operations/key-batch-request.ts'
 import { attachOperation } from '../operations/typed/commands.ts'
 import { failureOf } from '../operations/typed/results.ts'
 import { type CommandResult, DeferredResult, type ResultReceiver } from '../replication/commands/command-result.ts'

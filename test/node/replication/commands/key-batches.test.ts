@@ -1,7 +1,7 @@
 /** Tests how a coordinator replicates and stores the key batches of many clients. */
 import { type Command, encodeKeyBatch, keyBatchBytesMax, packTags } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { attachKeyBatch } from '#node/operations/key-batch/request.js'
+import { attachKeyBatch } from '#node/operations/key-batch-request.js'
 import { largeRecordBytes } from '#node/replication/commands/replica-logs.js'
 import { busyFleet, range, resultOf, setTo } from '../busy-key.ts'
 

@@ -12,7 +12,7 @@
  * The program of a typed operation (see typed/) has the protocol 0, and one command whose arguments are the items of the
  * client's request. Its result has a format of its own.
  *
- * The program of a key batch (see key-batch/) has the protocol 0, a flag, and an empty command before the client's
+ * The program of a key batch (see key-batch.ts) has the protocol 0, a flag, and an empty command before the client's
  * request. A node of version 0.5.0 takes it for a truncated typed operation, and refuses it without changing the key.
  *
  * The payload of a text or of bytes starts with its length (u32). An error with a refusal code is preceded by that

@@ -89,25 +89,3 @@ export class Gaps {
       if (this.#context.now - lastAt > watermarkKeptMs) this.#sources.delete(id)
   }
 }
-
-/** The coordinator's side: the ring tokens in which one replica may have missed a write, and does not know it yet. */
-export class MissedWrites {
-  /** The number of missed writes so far. */
-  count = 0
-  /** The value of `count` after each ring token's last missed write. */
-  readonly #tokens = new Map<number, number>()
-
-  add(token: number): void {
-    this.#tokens.set(token, ++this.count)
-  }
-
-  /** Returns whether the next record of a ring token must report a gap. */
-  has(token: number): boolean {
-    return this.#tokens.size > 0 && this.#tokens.has(token)
-  }
-
-  /** Records that the replica has stored a record of the ring token, which was encoded after `count` missed writes. */
-  reported(token: number, count: number): void {
-    if (this.has(token) && (this.#tokens.get(token) as number) <= count) this.#tokens.delete(token)
-  }
-}

@@ -9,10 +9,10 @@ import {
   keyBatchHeadBytes,
   RingholdError,
 } from '@ringhold/sdk/protocol'
-import type { Caches } from '../../config/caches.ts'
-import type { NodeCommand } from '../../replication/node-command.ts'
-import { u16At } from '../../replication/wire/program-head.ts'
-import { encodeKeyBatchProgram, operationBytes } from '../wire/program.ts'
+import type { Caches } from '../config/caches.ts'
+import type { NodeCommand } from '../replication/node-command.ts'
+import { u16At } from '../replication/wire/program-head.ts'
+import { encodeKeyBatchProgram, operationBytes } from './wire/program.ts'
 
 /**
  * Turns a command whose value is a client's batch into one that carries the program for the coordinator, which validates
