@@ -16,7 +16,13 @@ import type { ScriptHost } from './operations/scripts/script-host.ts'
 import type { Gossiper } from './peers/gossiper.ts'
 import type { Replicator } from './peers/replicator.ts'
 import type { PubSub } from './pubsub/pubsub.ts'
-import { entriesOf, Handover, type HandoverEnd, type HandoverSource } from './replication/rebalance/handover.ts'
+import {
+  causeOf,
+  entriesOf,
+  Handover,
+  type HandoverEnd,
+  type HandoverSource,
+} from './replication/rebalance/handover.ts'
 
 /** How long in-flight requests may take to finish during shutdown. */
 export const drainMsMax = 2_000
@@ -81,24 +87,23 @@ async function handOver(node: LeavingNode, options: LeaveOptions, startedAt: num
       end = poll()
     }
     if (end !== undefined) {
-      logEnd(end, Math.round(performance.now() - startedAt), options)
+      logEnd(end, Math.round(performance.now() - startedAt), { ...options, config: node.config })
       return end
     }
     await new Promise((resolve) => setTimeout(resolve, handoverPollMs))
   }
 }
 
-function logEnd(end: HandoverEnd, ms: number, { engine: { status }, logger }: LeaveOptions): void {
+function logEnd(end: HandoverEnd, ms: number, options: LeaveOptions & Pick<LeavingNode, 'config'>): void {
+  const { engine, logger, config } = options
+  const { status } = engine
   const entries = entriesOf(status)
   const fields = { end, ms, tokens: status.tokens, strays: status.entries.strays, entries }
   if (end === 'complete' || (end === 'no-successor' && entries === 0)) logger.info(fields, 'handover ended')
   else if (end === 'no-successor')
     logger.warn(fields, `handover ended without a successor, so this node's ${entries} entries are discarded`)
   else {
-    const cause =
-      end === 'stalled'
-        ? 'the other nodes have stopped copying, so check their logs and the network'
-        : 'the time ran out, so unset or raise RINGHOLD_LEAVE_TIMEOUT_MS, and stop one node at a time'
+    const cause = causeOf(end, config)
     logger.error(fields, `handover ended incomplete, and ${entries} entries may be lost or lack a copy: ${cause}`)
   }
 }

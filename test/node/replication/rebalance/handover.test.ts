@@ -2,7 +2,7 @@
 import type { Status, View } from '@ringhold/sdk/membership'
 import { test } from 'tap'
 import { dataParts } from '#node/replication/data-parts.js'
-import { entriesOf, Handover, type LeaveSettings, leaveMsMax } from '#node/replication/rebalance/handover.js'
+import { causeOf, entriesOf, Handover, type LeaveSettings, leaveMsMax } from '#node/replication/rebalance/handover.js'
 import { SmallNet } from '../small-net.ts'
 
 const urls = { client: 'http://x', peer: 'http://x' }
@@ -50,8 +50,6 @@ test('a leaving node may exit immediately if no other node can take over', async
 test('each kind of progress restarts the default timeout, but not an explicit one', async (t) => {
   const kinds: ((steps: number) => Remainder)[] = [
     (steps) => ({ held: 100 - steps, strayTokens: steps }),
-    (steps) => ({ strayTokens: 100 - steps }),
-    (steps) => ({ strayTokens: 1, strays: 100 - steps }),
     (steps) => ({ strayTokens: 1, handoverSteps: steps }),
   ]
   for (const kind of kinds) {
@@ -73,6 +71,11 @@ test('a leave that never stops making progress ends after ten minutes', async (t
     endOf((second) => ({ held: 1, handoverSteps: second })),
     ['timed-out', leaveMsMax / 1_000],
   )
+})
+
+test('the advice names the leave timeout only if it is set', async (t) => {
+  t.match(causeOf('timed-out', byDefault), /^(?!.*RINGHOLD_).*10 minutes/)
+  t.match(causeOf('timed-out', { leaveTimeoutMs: 10_000 }), /RINGHOLD_LEAVE_TIMEOUT_MS/)
 })
 
 const total = 900
@@ -153,6 +156,20 @@ test('a handover whose pages never arrive stalls, and the loss is reported', asy
   t.strictSame(ends, ['stalled'])
   t.ok(lost > 100)
   t.equal(reported, lost)
+})
+
+test('expiring entries do not prolong a stalled handover', async (t) => {
+  t.strictSame(
+    endOf((second) => ({ strayTokens: 500 - second, strays: 900 - second })),
+    ['stalled', 10],
+  )
+})
+
+test('a handover goes on while its successors slowly confirm the strays', async (t) => {
+  const net = slowFleet()
+  net.fate = ({ request, isReply }) => (isReply && request.type === 'compare' ? 200 : 1)
+  const { ms, ...result } = leave(net, ['c'], shortTimeout)
+  t.match(result, { ends: ['complete'], lost: 0 }, `it took ${ms} ms`)
 })
 
 test('nothing is reported if a remaining node has the entries', async (t) => {

@@ -1,7 +1,8 @@
 /**
  * Decides how long a leaving node waits for its successors. The handover makes progress when one of these happens:
  *
- *      - The node has fewer ring tokens and entries left than ever before.
+ *      - The node coordinates fewer ring tokens than ever before.
+ *      - It drops strays that their owners have confirmed. Entries that merely expire do not count.
  *      - A peer requests a page of entries that it has not requested before.
  *      - A successor reports that it is receiving entries, which may come from other nodes.
  */
@@ -70,13 +71,19 @@ export class Handover {
     if (coordinated + strayTokens === 0) return 'complete'
     if (!hasSuccessor(this.#self, view)) return 'no-successor'
     if (now - this.#startedAt >= longestLeaveMs(this.#settings)) return 'timed-out'
-    // A coordinated ring token counts twice, because it becomes a stray before it is dropped.
-    const left = 2 * coordinated + strayTokens + entriesOf(status)
-    if (left < this.#leastLeft || handoverSteps > this.#steps) this.#progressAt = now
-    this.#leastLeft = Math.min(this.#leastLeft, left)
+    if (coordinated < this.#leastLeft || handoverSteps > this.#steps) this.#progressAt = now
+    this.#leastLeft = Math.min(this.#leastLeft, coordinated)
     this.#steps = handoverSteps
     return now - this.#progressAt >= this.#settings.leaveTimeoutMs ? 'stalled' : undefined
   }
+}
+
+/** Returns why a handover ended incomplete, and what the operator can do. */
+export function causeOf(end: 'stalled' | 'timed-out', { extendsLeave }: LeaveSettings): string {
+  if (end === 'stalled') return 'the other nodes have stopped copying, so check their logs and the network'
+  return extendsLeave
+    ? `a leave takes at most ${leaveMsMax / 60_000} minutes, so stop one node at a time, check the network, or use more and smaller nodes`
+    : 'the time ran out, so unset or raise RINGHOLD_LEAVE_TIMEOUT_MS, and stop one node at a time'
 }
 
 /** Returns the number of entries that a node holds in any role. */
@@ -102,6 +109,11 @@ export class HandoverSteps {
     const page = `${from} ${type} ${firstToken} ${cursor}`
     if (!this.#pages.has(page)) this.count++
     this.#pages.add(page)
+  }
+
+  /** Counts the entries or ring tokens that this node has dropped because their owners have them. */
+  straysDropped(count: number): void {
+    this.count += count
   }
 
   successorIsReceiving(): void {

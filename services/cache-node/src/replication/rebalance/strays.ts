@@ -116,6 +116,7 @@ export class Strays {
       if (this.#currentRound !== round) return
       this.#currentRound = undefined
       this.#droppedInPass += dropped
+      this.#options.handoverSteps.straysDropped(dropped)
       if (refusedBy !== undefined) {
         this.#batches = this.#batches.filter(({ owners }) => !owners.includes(refusedBy))
         this.#backoffMs = backoffMsMin
@@ -312,6 +313,7 @@ export class StrayRound {
       dropped += digest.entries
     }
     if (equal.length > 0) store.drop(equal)
+    this.#options.handoverSteps.straysDropped(equal.length)
     if (this.#differing.size === 0) this.#options.ended(dropped)
     else {
       this.#collectCandidates()
