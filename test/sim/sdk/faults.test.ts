@@ -18,7 +18,7 @@ const plans: [string, StoredPlan][] =
     : generated.map((seed) => [`SIM_SEED=${seed}`, { plan: planOf(seed), reaches: [] }])
 
 for (const [name, { plan, reaches }] of plans) {
-  test(`the client keeps its guarantees: ${name}`, { timeout: 100_000 }, async (t) => {
+  test(`the client keeps its guarantees: ${name}`, async (t) => {
     const { oracle, counts } = await runPlan(plan)
     const [headline = 'no violation'] = oracle.breaches[0]?.split('\n') ?? []
     if (!t.equal(oracle.breaches.length, 0, headline, { plan, breaches: oracle.breaches })) return

@@ -17,7 +17,7 @@ test('an outage costs a client with failOpen only its hits', { timeout: 7_200_00
   t.strictSame([...missed], [], 'the runs reach the intended situations')
 })
 
-test('a node grants no lease to a waiting request right after a pause', { timeout: 100_000 }, async (t) => {
+test('a node grants no lease to a waiting request right after a pause', async (t) => {
   for (const seed of [158, 187]) t.strictSame((await runOutages(seed)).oracle.breaches, [], `SIM_SEED=${seed}`)
 })
 

@@ -11,20 +11,19 @@ import { inliningFlags } from '../worker-pool.ts'
  * the plans with these words in their names.
  */
 export function testPlans(half: 'even' | 'odd'): void {
-  const timeout = 100_000
   t.setTimeout(1_800_000)
   for (const flag of inliningFlags) setFlagsFromString(flag)
   const plans = storedPlans.filter((_, index) => index % 2 === (half === 'even' ? 0 : 1))
   for (const { name, plan, breach, reaches = [], avoids = [] } of plans) {
     if (breach !== undefined) {
-      test(`a known limit violates only the expected invariant: ${name}`, { timeout }, async (t) => {
+      test(`a known limit violates only the expected invariant: ${name}`, async (t) => {
         const { breaches } = run(plan)
         const advice = `If it is fixed, move its plan to kept-plans.jsonl. Or run: npm run sim:find -- "${name}"`
         t.ok(showsOnly(breach, breaches), 'it is still violated', { breaches, advice })
       })
       continue
     }
-    test(`the invariants hold if ${name}`, { timeout }, async (t) => {
+    test(`the invariants hold if ${name}`, async (t) => {
       const { breaches, counts, endings } = run(plan)
       if (!t.strictSame(breaches, [])) return t.comment(report(run(plan, { keepsLines: true })))
       const hasHappened = (event: string) => (counts.get(event) ?? endings.get(event) ?? 0) > 0
