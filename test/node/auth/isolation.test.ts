@@ -24,6 +24,7 @@ import {
   FrameWriter,
   framesContentType,
   frameTypes,
+  type Hit,
   isAnswer,
   isCommand,
   isOperation,
@@ -189,14 +190,15 @@ function encoded(sent: readonly ByteCommand[], isHedge = false): Uint8Array {
 }
 
 /** Decodes the answers and the invalidation messages in a node's output. */
-function decoded(bytes: Uint8Array): { id: number; frame: unknown }[] {
+function decoded(bytes: Uint8Array, isBatch = false): { id: number; frame: unknown }[] {
   const reader = new FrameReader({ frameBytesMax: 100_000, fault: 'RINGHOLD_BAD_REPLY' })
   reader.feed(bytes)
   const found = []
   while (reader.next()) {
     if (reader.type === frameTypes.hello) continue
     const frame = isAnswer(reader.type) ? readAnswer(reader) : readNews(reader)
-    found.push({ id: reader.id, frame: frame instanceof RingholdError ? frame.message : frame })
+    if (isBatch && reader.type === frameTypes.hit) found.push(...decoded((frame as Hit).value.subarray(1)))
+    else found.push({ id: reader.id, frame: frame instanceof RingholdError ? frame.message : frame })
   }
   return found
 }
@@ -205,9 +207,10 @@ const commandFrames: Row = async ({ fleet, viewer, cache }) => {
   const headers = { ...bearer(viewer), 'content-type': framesContentType }
   const replies = []
   const hedged = encoded([{ type: 'get', ...place(cache, 'absent') }], true)
-  for (const body of [hedged, ...Object.values(frames).map((frameOf) => encoded([frameOf(cache)]))]) {
+  const others = Object.entries(frames).map(([name, frameOf]) => [encoded([frameOf(cache)]), name === 'batch'] as const)
+  for (const [body, isBatch] of [[hedged, false] as const, ...others]) {
     const reply = await send(fleet.nodes[0].clientUrl, { method: 'POST', path: '/v1/commands', headers, body })
-    replies.push(reply.status, decoded(reply.body))
+    replies.push(reply.status, decoded(reply.body, isBatch))
   }
   return replies
 }
