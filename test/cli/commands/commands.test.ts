@@ -206,7 +206,9 @@ test('commands work against a running fleet', async (t) => {
     const { stdout: input } = await fleet.call(['dump', '--cache', 'tagged'])
     t.match(await fleet.run(['restore', '--cache', 'again'], { input: Buffer.from(input) }), { code: 0 })
     t.match(await fleet.json(['get', 'page', '--cache', 'again']), { tags: ['product:1', 'home, sweet'] })
-    t.match(await fleet.call(['invalidate', 'home, sweet', 'unused', '--cache', 'again']), { stderr: /^deleted/ })
+    t.match(await fleet.call(['invalidate', 'home, sweet', 'unused', '--cache', 'again']), {
+      stderr: /^warning: "home, sweet" is one tag.*\ndeleted/,
+    })
     const left = ['again', 'tagged'].map((cache) => fleet.call(['keys', '--cache', cache]))
     t.match(await Promise.all(left), [{ stdout: 'other\n' }, { stdout: /page\n/ }])
   })
