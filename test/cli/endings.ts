@@ -51,7 +51,7 @@ const table: Readonly<Record<string, Row>> = {
   restart: { before: ['set k NAME'], prints: /Restarted 1 node/, proof: ['get k', /^NAME$/] },
   add: { words: '--name NAME', proof: ['members', /NAME +alive/] },
   kill: { words: '1', before: ['start 1'], proof: ['members', /node-1 +dead/] },
-  forget: { words: 'node-1', before: ['start 1', 'kill 1'], prints: /node-1 is written off/ },
+  forget: { words: 'node-1', before: ['start 1', 'kill 1'], proof: ['members', /node-1 +written off/] },
   stop: { words: '1', before: ['start 1'], proof: ['members', /node-1 +left/] },
   start: { words: '1', before: ['stop 1'], proof: ['members', /node-1 +alive/] },
   wait: { words: '1', prints: /is ready/ },
