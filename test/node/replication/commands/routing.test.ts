@@ -159,21 +159,19 @@ test("an SDK's conditional write whose reply is lost is left to the SDK to retry
   const net = fleet(['a', 'b', 'c'])
   const key = net.keyOf('c', ['a', 'b'])
   net.fate = ({ to, request, isReply }) => (request.type.startsWith('command') && isReply && to === 'c' ? 'lost' : 1)
-  const box = net
-    .node('c')
-    .execute(
-      Object.assign(
-        NodeCommand.of({
-          type: 'set',
-          cache: 'default',
-          key: Buffer.from(key),
-          value: Buffer.from('x'),
-          contentType: 'text/plain',
-          condition: { type: 'absent' },
-        }),
-        { client: 7, sequence: 1 },
-      ),
-    )
+  const box = net.node('c').execute(
+    Object.assign(
+      NodeCommand.of({
+        type: 'set',
+        cache: 'default',
+        key: Buffer.from(key),
+        value: Buffer.from('x'),
+        contentType: 'text/plain',
+        condition: { type: 'absent' },
+      }),
+      { client: 7, sequence: 1 },
+    ),
+  )
   net.run(settings.commandTimeoutMs + settings.replicaTimeoutMs + 100)
   t.match(box.answer, { code: 'RINGHOLD_OWNER_TIMEOUT', executed: 'unknown' })
   t.equal(net.sent.filter(({ request }) => request.type.startsWith('command')).length, 1)
