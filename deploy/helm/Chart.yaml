@@ -5,6 +5,3 @@ type: application
 version: 0.6.0
 appVersion: 0.6.0
 keywords: [cache, redis]
-annotations:
-  # The default of image.repository, which a template cannot read from values.yaml once it is overridden.
-  ringhold/repository: ringhold-node

@@ -28,8 +28,7 @@ commonLabels: {}
 commonAnnotations: {}
 
 image:
-  # The registry, which replaces any host name in the repository. The default is `global.imageRegistry`, unless you set a
-  # repository with a host name.
+  # The registry, which replaces any host name in the repository.
   # Example: registry: registry.example:5000/mirror
   registry: ''
   # There is no published image, so build the Dockerfile and push the result to your registry.
@@ -43,9 +42,13 @@ image:
   digest: ''
   # Example: pullPolicy: Always
   pullPolicy: IfNotPresent
-  # The names of the Secrets with the registry's credentials, in addition to `global.imagePullSecrets`.
+  # The names of the Secrets with the registry's credentials.
   # Example: pullSecrets: [registry]
   pullSecrets: []
+  # Whether a parent chart's `global.imageRegistry` is the default of `registry`, and its `global.imagePullSecrets` are
+  # added to `pullSecrets`. Otherwise the chart ignores both, because they may be meant for other dependencies.
+  # Example: useGlobal: true
+  useGlobal: false
 
 # The number of nodes. A change restarts no other node. Nodes leave one at a time and hand over their entries, so you
 # can remove several in one upgrade if the rest have enough memory.
@@ -228,8 +231,10 @@ prometheus:
 
 # `helm test` waits until all nodes are ready, agree on the ring, and have their copies. It changes no entry.
 tests:
-  # Example: enabled: false
-  enabled: true
+  # Whether the release has the test. With `auto`, it has, but `helm template` does not print the test's pod, which
+  # `kubectl apply` would start.
+  # Example: enabled: true
+  enabled: auto
   # The key of any access token in the access tokens' Secret. The default is the alphabetically first client. With
   # `accessTokens.existingSecret` there is no default, and without a key the test checks only that every node is ready.
   # Example: tokenKey: operator

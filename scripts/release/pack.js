@@ -107,8 +107,7 @@ function packChart({ folder, repository, image }, staging) {
   cpSync(join(root, 'deploy/helm'), copy, { recursive: true })
   cpSync(join(root, 'LICENSE'), join(copy, 'LICENSE'))
   edit(join(copy, 'README.md'), (text) => withLinks(text, 'deploy/helm', repository))
-  for (const file of ['values.yaml', 'Chart.yaml'])
-    edit(join(copy, file), (text) => text.replace(/(?<=^ {2}(ringhold\/)?repository: )ringhold-node$/m, image))
+  edit(join(copy, 'values.yaml'), (text) => text.replace(/(?<=^ {2}repository: )ringhold-node$/m, image))
   if (repository) edit(join(copy, 'Chart.yaml'), (text) => `${text}home: ${repository}\nsources:\n  - ${repository}\n`)
   // A values file with secrets may lie in the folder, so only the chart's own files are named.
   const own = ['Chart.yaml', 'values.yaml', 'values.schema.json', 'alerts.yml', 'README.md', 'LICENSE', 'templates']

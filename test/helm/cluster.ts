@@ -18,6 +18,7 @@ interface ClusterState {
 
 interface Cluster extends ClusterState {
   readonly installed: Objects
+  readonly hooks: Objects
   /** The text that Helm printed after the installation. */
   readonly notes: string
   /** Returns the objects of `helm upgrade`, and changes nothing. The default argument is `--reset-values`. */
@@ -56,7 +57,8 @@ export async function install(t: Test, values: Yaml, options: InstallOptions = {
       data,
     })),
   ]
-  return Object.assign(state, { installed, upgrade, notes: record.info.notes })
+  const hooks = new Objects((record.hooks ?? []).map(({ manifest }: Yaml) => manifest).join('\n---\n'))
+  return Object.assign(state, { installed, hooks, upgrade, notes: record.info.notes })
 }
 
 /** Returns a running pod of a StatefulSet. */

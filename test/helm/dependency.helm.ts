@@ -4,7 +4,7 @@ import { test } from 'tap'
 import { parse } from 'yaml'
 import { parentChart } from './folders.ts'
 import { chart, helm } from './helm.ts'
-import { allFeatures, render, type Yaml } from './render.ts'
+import { allFeatures, render, withTestPod, type Yaml } from './render.ts'
 
 const aliases = [{ alias: 'pages' }, { alias: 'sessions' }]
 
@@ -23,7 +23,7 @@ test("the README's parent chart has two fleets, and a condition removes one", as
 
 test('two aliases share no name, and no selector matches the pods of both', async (t) => {
   const path = parentChart(t, aliases)
-  const features = { ...allFeatures, serviceAccount: { create: true } }
+  const features = { ...allFeatures, ...withTestPod, serviceAccount: { create: true } }
   for (const [release, override] of [
     ['ringhold-sessions', { nameOverride: 'sessions' }],
     ['a'.repeat(53), { nameOverride: 's'.repeat(52) }],

@@ -12,7 +12,6 @@ const plain = {
   image: { tag: 'latest' },
   secret: { existingSecret: 'ringhold' },
   accessTokens: { enabled: false },
-  tests: { enabled: false },
 }
 
 function manifests(): Objects {

@@ -1,10 +1,7 @@
 /** Checks what clusters commonly require of a chart: declared ports, Pod Security, labels, and their own registry. */
-import { cpSync, readFileSync } from 'node:fs'
 import { test } from 'tap'
 import { commandsOf } from '../docker/manual.ts'
-import { folderWith } from './folders.ts'
-import { chart } from './helm.ts'
-import { allFeatures, render, type Yaml } from './render.ts'
+import { allFeatures, render, withTestPod, type Yaml } from './render.ts'
 
 const objects = await render({
   ...allFeatures,
@@ -12,7 +9,8 @@ const objects = await render({
   serviceAccount: { create: true },
   commonLabels: { team: 'shop', 'app.kubernetes.io/name': 'other' },
   commonAnnotations: { owner: 'shop' },
-  image: { pullSecrets: ['own'] },
+  ...withTestPod,
+  image: { pullSecrets: ['own'], useGlobal: true },
   global: { imagePullSecrets: ['own', { name: 'shared' }] },
 })
 
@@ -73,23 +71,15 @@ test('the image consists of the registry, the repository, and the digest or else
   for (const [image, imageRegistry, expected] of [
     [{ registry: 'own.example/', digest }, 'all.example', `own.example/ringhold-node@${digest}`],
     [{ repository: 'team/node' }, 'all.example', 'all.example/team/node:1'],
-    [{ repository: 'own:5000/node' }, 'all.example', 'own:5000/node:1'],
+    [{ repository: 'own:5000/node' }, 'all.example', 'all.example/node:1'],
     [{ registry: 'own.example', repository: 'other.example/team/node' }, '', 'own.example/team/node:1'],
     [{}, { host: 'for.another.chart' }, 'ringhold-node:1'],
   ] as const) {
-    const { pods } = await render({ ...allFeatures, image: { ...image, tag: 1 }, global: { imageRegistry } })
+    const values = { image: { ...image, tag: 1, useGlobal: true }, global: { imageRegistry } }
+    const { pods } = await render({ ...allFeatures, ...withTestPod, ...values })
     t.strictSame(
       pods.map(({ spec }) => spec.containers[0].image),
       Array(3).fill(expected),
     )
   }
-})
-
-test("the global registry replaces the host of a published chart's default image", async (t) => {
-  const published = (file: string) =>
-    readFileSync(`${chart}/${file}`, 'utf8').replace('repository: ringhold-node', 'repository: public.example/node')
-  const path = folderWith(t, { 'Chart.yaml': published('Chart.yaml'), 'values.yaml': published('values.yaml') })
-  cpSync(chart, path, { recursive: true, force: false })
-  const { pod } = await render({ image: { tag: 1 }, global: { imageRegistry: 'all.example' } }, { path })
-  t.equal(pod.spec.containers[0].image, 'all.example/node:1')
 })

@@ -6,6 +6,8 @@ import { parentChart } from './folders.ts'
 import { allFeatures, type Objects, render, type Yaml } from './render.ts'
 
 const previous = `${await releasedBuild(releases.previous)}/deploy/helm`
+/** The global values of a parent chart, which the previous version ignores. */
+const global = { imageRegistry: 'mirror.example', imagePullSecrets: ['mirror'] }
 const reuseFlags = ['--reuse-values', '--reset-then-reuse-values']
 
 /** Returns the parts of an object that Kubernetes cannot change, or on which old pods and clients depend. */
@@ -21,6 +23,8 @@ function lastingPartsOf({ kind, metadata, spec, data, type }: Yaml): Yaml {
     podMetadata: template?.metadata,
     account: template?.spec.serviceAccountName,
     repository: template?.spec.containers[0].image.split(':')[0],
+    // A pod with pull secrets of its own does not get those of its service account.
+    pullSecrets: template?.spec.imagePullSecrets,
     volumes: kind === 'StatefulSet' ? template.spec.volumes : undefined,
   }
 }
@@ -37,10 +41,9 @@ function checkInPlace(t: Test, before: Objects, after: Objects, title: string): 
 }
 
 test('an upgrade keeps the names, selectors, immutable fields and generated credentials', async (t) => {
-  const mirrored = { global: { imageRegistry: 'mirror.example' }, image: { repository: 'registry.example/node' } }
   for (const [release, values] of [
     ['ringhold', {}],
-    ['shop', { ...allFeatures, ...mirrored, podLabels: { team: 'shop' } }],
+    ['shop', { ...allFeatures, global, image: { repository: 'team/node' }, podLabels: { team: 'shop' } }],
     [`1.${'a'.repeat(51)}`, { nodes: 5 }],
   ] as const) {
     const { installed, upgrade } = await install(t, values, { release, path: previous })
@@ -52,7 +55,7 @@ test('an upgrade keeps the names, selectors, immutable fields and generated cred
 test('a dependency upgrades in place, with or without an alias, and can get a second fleet', async (t) => {
   for (const alias of [undefined, 'cache']) {
     const key = alias ?? 'ringhold'
-    const values = { [key]: allFeatures }
+    const values = { global, [key]: allFeatures }
     const { installed, upgrade } = await install(t, values, {
       release: 'shop',
       path: parentChart(t, [{ alias }], previous),
@@ -84,10 +87,5 @@ test('--reuse-values accepts a part of a new group of values, and the current na
 
 test('the output of `helm template` replaces that of the previous version in place', async (t) => {
   const values = { ...allFeatures, secret: { existingSecret: 'own' }, accessTokens: { existingSecret: 'own' } }
-  checkInPlace(
-    t,
-    await render(values, { path: previous }),
-    await render(values, { args: ['--skip-tests'] }),
-    'all objects',
-  )
+  checkInPlace(t, await render(values, { path: previous }), await render(values), 'all objects')
 })

@@ -21,6 +21,9 @@ export const allFeatures = {
   prometheus: { podMonitor: true, rules: true },
 }
 
+/** Makes `helm template` print the pod of `helm test`. */
+export const withTestPod = { tests: { enabled: true } }
+
 export class Objects {
   readonly all: Yaml[]
 

@@ -6,9 +6,10 @@ import { configOf } from '#node/config/config.js'
 import type { CacheNode } from '#node/index.js'
 import { Shell } from '../docker/manual.ts'
 import { addNode, addWaitingNode } from '../integration/in-process-fleet.ts'
+import { install } from './cluster.ts'
 import { folderWith } from './folders.ts'
 import { root } from './helm.ts'
-import { type Objects, render, type Yaml } from './render.ts'
+import { type Objects, render, withTestPod, type Yaml } from './render.ts'
 
 const runNode = (args: string[], env = {}) => promisify(execFile)(process.execPath, args, { env })
 
@@ -44,7 +45,7 @@ test('the test passes only when all nodes have joined, also with mutual TLS and 
     accessTokens: { clients: { app: 'none' } },
   }
   for (const values of [{}, secured]) {
-    const objects = await render({ ...values, nodes: 2 })
+    const objects = await render({ ...values, ...withTestPod, nodes: 2 })
     const { tls, secrets, tokens } = configOf(variablesOf(t, objects.pod, { objects, own }))
     const first = await addNode(t, [], 'n1', { tls, secrets, tokens })
     const pod = objects.get('Pod')
@@ -58,7 +59,11 @@ test('the test passes only when all nodes have joined, also with mutual TLS and 
 })
 
 test('without an access token, the test checks that every node is ready', async (t) => {
-  const objects = await render({ nodes: 2, accessTokens: { existingSecret: 'own' }, tests: { timeoutSeconds: 1 } })
+  const objects = await render({
+    nodes: 2,
+    accessTokens: { existingSecret: 'own' },
+    tests: { enabled: true, timeoutSeconds: 1 },
+  })
   const ready = await addNode(t, [], 'n1', { secrets: ['a'.repeat(32)] })
   const rejected = await addWaitingNode(t, [ready], 'n2', { secrets: ['b'.repeat(32)] })
   const args: string[] = objects.get('Pod').spec.containers[0].command.slice(1)
@@ -68,11 +73,12 @@ test('without an access token, the test checks that every node is ready', async 
   await t.rejects(runWith(rejected), { code: 4, stderr: /is not ready after 1 s/ })
 })
 
-test("the test's pod is a hook that needs no host of its own, and `kubectl apply` never has to change it", async (t) => {
+test("an installed release has the test's pod as a hook, which needs no host of its own", async (t) => {
   const affinity = { nodeAffinity: {}, podAntiAffinity: {} }
-  const [three, five] = await Promise.all([render({ affinity }), render({ affinity, nodes: 5 })])
-  t.equal(three.get('Pod').metadata.annotations['helm.sh/hook'], 'test')
-  t.strictSame([three.get('Pod').spec.affinity, three.pod.spec.affinity], [{ nodeAffinity: {} }, affinity])
-  t.not(three.get('Pod').metadata.name, five.get('Pod').metadata.name)
-  t.notOk((await render({ nodes: 0 })).find('Pod'), 'a stopped fleet has no test')
+  const { hooks, installed } = await install(t, { affinity })
+  const { metadata, spec } = hooks.get('Pod', 'ringhold-test')
+  t.equal(metadata.annotations['helm.sh/hook'], 'test')
+  t.strictSame([spec.affinity, installed.pod.spec.affinity], [{ nodeAffinity: {} }, affinity])
+  for (const values of [{ nodes: 0 }, { tests: { enabled: false } }])
+    t.strictSame((await install(t, values)).hooks.all, [], JSON.stringify(values))
 })

@@ -6,7 +6,7 @@ import { parse } from 'yaml'
 import { TokenList } from '#node/auth/token-list.js'
 import { configOf, variables } from '#node/config/config.js'
 import { chart, helm } from './helm.ts'
-import { allFeatures, type Objects, render, type Yaml } from './render.ts'
+import { allFeatures, type Objects, render, withTestPod, type Yaml } from './render.ts'
 
 const valuesFile = readFileSync(`${chart}/values.yaml`, 'utf8')
 const withTls = { tls: { existingSecret: 'fleet-tls' } }
@@ -15,6 +15,8 @@ const defaults = await render({})
 /** The values without which another value, or a group of them, has no effect. */
 const prerequisites: readonly (readonly [RegExp, Yaml])[] = [
   [/^tls\.(mutual|optional|ca)\b/, withTls],
+  [/^image\.useGlobal$/, { global: { imageRegistry: 'mirror.example' } }],
+  [/^tests\.(?!enabled)/, withTestPod],
   [/^secret\.key$/, { secret: { existingSecret: 'own' } }],
   [/^service\.ipFamilyPolicy$/, { env: { RINGHOLD_HOST: '::' } }],
   [/^serviceAccount\.annotations$/, { serviceAccount: { create: true } }],
@@ -181,7 +183,7 @@ test('without a cluster, a second rendering cannot replace the credentials', asy
 
 test('releases with any name share a namespace without sharing names, pods or a fleet', async (t) => {
   const releases = ['ringhold', 'cache', '1.0', '1-0', 'true', `${'a'.repeat(52)}1`, `${'a'.repeat(52)}2`]
-  const rendered = await Promise.all(releases.map((release) => render(allFeatures, { release })))
+  const rendered = await Promise.all(releases.map((release) => render({ ...allFeatures, ...withTestPod }, { release })))
   const names = rendered.flatMap(({ all }) => all.map(({ kind, metadata }) => `${kind} ${metadata.name}`))
   t.equal(new Set(names).size, names.length)
   t.strictSame(

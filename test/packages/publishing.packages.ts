@@ -107,13 +107,7 @@ test('a release for publishing', { timeout: 10 * patienceMs }, async (t) => {
       const helm = (await promisify(execFile)(process.execPath, [join(root, 'scripts/helm.js')])).stdout.trim()
       await t.resolves(run(helm, 'lint', '--strict', archiveOf('chart')))
       t.match(await run(helm, 'template', 'cache', archiveOf('chart')), image)
-      const mirrored = await run(
-        helm,
-        'template',
-        'cache',
-        archiveOf('chart'),
-        '--set=global.imageRegistry=mirror.example',
-      )
+      const mirrored = await run(helm, 'template', 'cache', archiveOf('chart'), '--set=image.registry=mirror.example')
       t.match(mirrored, /mirror\.example\S*\/ringhold-node/)
       t.match(await run(helm, 'show', 'chart', archiveOf('chart')), `sources:\n- ${repository}`)
       t.strictSame(

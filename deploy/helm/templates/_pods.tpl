@@ -23,7 +23,7 @@ serviceAccountName: {{ quote . }}
 securityContext: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- /* Other charts define the global values too, so the schema cannot prescribe their types. */}}
-{{- $global := (.Values.global).imagePullSecrets }}
+{{- $global := and .Values.image.useGlobal (.Values.global).imagePullSecrets }}
 {{- $pullSecrets := list }}
 {{- range concat (.Values.image.pullSecrets | default list) (kindIs "slice" $global | ternary $global list) }}
   {{- $pullSecrets = append $pullSecrets (kindIs "map" . | ternary . (dict "name" .)) }}
@@ -50,10 +50,9 @@ securityContext:
 
 {{- define "ringhold.image" -}}
 {{- $image := .Values.image -}}
-{{- $global := (.Values.global).imageRegistry -}}
+{{- $global := and $image.useGlobal (.Values.global).imageRegistry -}}
 {{- $host := regexFind "^(localhost|[^/]*[.:][^/]*)/" $image.repository -}}
-{{- $hasChosenHost := and $host (ne $image.repository (index .Chart.Annotations "ringhold/repository")) -}}
-{{- with coalesce $image.registry (and (kindIs "string" $global) (not $hasChosenHost) | ternary $global "") $host -}}
+{{- with coalesce $image.registry (kindIs "string" $global | ternary $global "") $host -}}
 {{- trimSuffix "/" . }}/
 {{- end -}}
 {{- trimPrefix $host $image.repository -}}

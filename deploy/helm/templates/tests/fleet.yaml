@@ -48,16 +48,16 @@ containers:
     {{- end }}
 {{- end }}
 
-{{- if and (dig "enabled" true (.Values.tests | default dict)) (int .Values.nodes) }}
-{{- $spec := include "ringhold.testSpec" . }}
+{{- $enabled := dig "enabled" "auto" (.Values.tests | default dict) }}
+{{- if kindIs "string" $enabled }}{{ $enabled = not (include "ringhold.isOffline" .) }}{{ end }}
+{{- if and $enabled (int .Values.nodes) }}
 {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" }}
 # `helm test` runs this pod.
 apiVersion: v1
 kind: Pod
 metadata:
-  {{- /* `helm template | kubectl apply` creates this pod too, and would later fail to change its immutable spec. */}}
-  name: {{ include "ringhold.name" . }}-test{{ if include "ringhold.isOffline" . }}-{{ sha256sum $spec | trunc 5 }}{{ end }}
+  name: {{ include "ringhold.name" . }}-test
   namespace: {{ quote .Release.Namespace }}
   {{- include "ringhold.podMetadata" (list . "test" (merge $hook ((.Values.tests).podAnnotations | default dict))) | nindent 2 }}
-spec: {{- $spec | nindent 2 }}
+spec: {{- include "ringhold.testSpec" . | nindent 2 }}
 {{- end }}
