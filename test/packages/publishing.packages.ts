@@ -57,7 +57,12 @@ test('a release for publishing', { timeout: 10 * patienceMs }, async (t) => {
     await npmInstall('consumers', work, ['--ignore-scripts'])
     for (const [name, profile] of Object.entries(profiles)) {
       await t.resolves(run('node_modules/.bin/publint', archiveOf(name), '--strict'), `publint: ${name}`)
-      await t.resolves(run('node_modules/.bin/attw', archiveOf(name), '--profile', profile), `attw: ${name}`)
+      // The CLI has no `exports`, which would end the resolution of paths without an extension, and no main module.
+      const entries = name === 'cli' ? ['--entrypoints', 'dist/main.js'] : []
+      await t.resolves(
+        run('node_modules/.bin/attw', archiveOf(name), '--profile', profile, ...entries),
+        `attw: ${name}`,
+      )
     }
   })
 

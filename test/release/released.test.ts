@@ -1,6 +1,8 @@
 /** Checks backward compatibility: the current build must still provide everything that surfaces/ lists. */
+
 import { execFileSync, spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { basename, join, resolve } from 'node:path'
 import { test } from 'tap'
 import { breakingChanges } from './fields.ts'
@@ -65,4 +67,10 @@ test('the comparison reports removals and changes, and ignores additions', async
     '/codes/BAD/status is 409 and was 400',
   ])
   t.strictSame(breakingChanges(was, { codes: {} }), ['/flags is gone', '/codes/BAD is gone'])
+})
+
+test("a program can resolve the CLI's files, with or without their extensions", async (t) => {
+  const require = createRequire(import.meta.url)
+  for (const path of ['bin/ringhold', 'bin/ringhold.js', 'dist/main', 'package', 'package.json'])
+    t.doesNotThrow(() => require.resolve(`@ringhold/cli/${path}`), path)
 })
