@@ -2,12 +2,20 @@
  * Changes a collection while other clients write to it. An edit is a typed operation on one element, so it keeps the
  * other elements, the TTL and the tags, and never recreates a deleted key.
  *
- * Nodes have no conditions on single elements. The check for another client's change is therefore a read just before the
- * write, and a rename is an addition followed by a removal. A write to that same element in between is overwritten.
+ * Each write is conditional on its element. Nodes of 0.5.0 refuse that condition, so with them the only check is the read
+ * just before the write. A rename is an addition followed by a removal, and is undone if the removal's condition fails.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Cache, ChangeOptions, ChangeResult } from '@ringhold/sdk'
-import { type CollectionType, checkTtlMs, collectionTypeOf, nameOf } from '@ringhold/sdk/protocol'
+import {
+  type CollectionType,
+  checkTtlMs,
+  collectionTypeOf,
+  elementFingerprintOf,
+  ifElementOption,
+  nameOf,
+  type RingholdError,
+} from '@ringhold/sdk/protocol'
 import { keyGone } from './collection-pages.ts'
 import { badEdit, type Cell, cellBytesOf, fieldCellOf, scoreCellOf, scoreOf } from './value-text.ts'
 
@@ -22,7 +30,7 @@ export interface ElementEdit {
   readonly newName?: Cell | undefined
   /** The new value or score. A change without it keeps the current one. */
   readonly value?: Cell | undefined
-  /** For a change: the value that the editor showed. If it is outdated, `value` is not saved. */
+  /** The value or score that the editor showed. Without it, the edit overwrites another client's change. */
   readonly shown?: Cell | undefined
 }
 
@@ -43,30 +51,51 @@ export interface SettingsEdit {
 /** The calls that the three types of collection have in common. */
 interface Handle {
   get(name: string): Promise<Cell | undefined>
-  set(name: string, value: Cell): Promise<ChangeResult>
+  set(name: string, value: Cell, options: ChangeOptions): Promise<ChangeResult>
   remove(names: string[], options?: ChangeOptions): Promise<ChangeResult>
 }
 
+/** The state in which a write must find its element. */
+type Expected = Cell | 'absent' | 'anything'
+
+const taken: ElementResult = { result: 'taken' }
 /** The value of every member of a plain set. */
 const noValue: Cell = { text: '', format: 'text' }
 
 /** Adds, changes or removes one element. Rejects with RINGHOLD_KEY_NOT_FOUND instead of creating the key. */
 export async function saveElement(cache: Cache, key: string, edit: ElementEdit): Promise<ElementResult> {
-  const { action, value, shown } = edit
-  const handle = handleOf(cache, key, edit.type)
+  const { type, action, value, shown } = edit
+  if (!['add', 'change', 'remove'].includes(action)) throw badEdit('"action" must be add, change or remove')
+  const handle = handleOf(cache, key, type)
   const name = storedNameOf(edit.name)
-  if (action === 'remove') return saved(await handle.remove([name]))
-  if (action === 'add')
-    return (await handle.get(name)) ? { result: 'taken' } : saved(await handle.set(name, value ?? noValue))
-  if (action !== 'change') throw badEdit('"action" must be add, change or remove')
   const newName = edit.newName === undefined ? name : storedNameOf(edit.newName)
-  if (newName !== name && (await handle.get(newName))) return { result: 'taken' }
+  /** Sets an element, or removes it if `cell` is undefined. Returns undefined if the element is not as expected. */
+  const write = async (target: string, cell: Cell | undefined, expected: Expected) => {
+    const change = await withCondition(fingerprintOf(type, expected), (options) =>
+      cell ? handle.set(target, cell, options) : handle.remove([target], options),
+    )
+    return !change.stored && (await cache.has(key)) ? undefined : saved(change)
+  }
+  if (action === 'add')
+    return (await handle.get(name)) ? taken : ((await write(name, value ?? noValue, 'absent')) ?? taken)
+
+  const isRemoval = action === 'remove'
+  const isRename = !isRemoval && newName !== name
+  if (isRename && (await handle.get(newName))) return taken
   const current = await handle.get(name)
-  if (current === undefined) return { result: 'missing' }
-  if (value === undefined && newName === name) return { result: 'unchanged' }
-  if (value && shown && !isDeepStrictEqual(shown, current)) return { result: 'conflict', current }
-  const result = saved(await handle.set(newName, value ?? current))
-  return newName === name ? result : saved(await handle.remove([name]))
+  if (current === undefined || ((value || isRemoval) && shown && !isDeepStrictEqual(shown, current)))
+    return conflictWith(current)
+  const expected = shown || type === 'set' ? current : 'anything'
+  if (!isRename) {
+    if (!isRemoval && value === undefined) return { result: 'unchanged' }
+    return (await write(name, isRemoval ? undefined : value, expected)) ?? conflictWith(await handle.get(name))
+  }
+  const moved = value ?? current
+  if ((await write(newName, moved, 'absent')) === undefined) return taken
+  const removed = await write(name, undefined, expected)
+  if (removed !== undefined) return removed
+  await write(newName, undefined, moved)
+  return conflictWith(await handle.get(name))
 }
 
 /**
@@ -108,7 +137,7 @@ function handleOf(cache: Cache, key: string, type: CollectionType['name']): Hand
       const hash = cache.hash(key, 'bytes', defaults)
       return {
         get: (name) => hash.get(name).then((bytes) => bytes && fieldCellOf(Buffer.from(bytes))),
-        set: (name, value) => hash.set({ [name]: cellBytesOf(value) }),
+        set: (name, value, options) => hash.set({ [name]: cellBytesOf(value) }, options),
         remove: (names, options) => hash.remove(names, options),
       }
     }
@@ -116,7 +145,7 @@ function handleOf(cache: Cache, key: string, type: CollectionType['name']): Hand
       const set = cache.memberSet(key, defaults)
       return {
         get: async (name) => ((await set.has(name)) ? noValue : undefined),
-        set: (name) => set.add(name),
+        set: (name, _, options) => set.add(name, options),
         remove: (names, options) => set.remove(names, options),
       }
     }
@@ -124,13 +153,33 @@ function handleOf(cache: Cache, key: string, type: CollectionType['name']): Hand
       const set = cache.sortedSet(key, defaults)
       return {
         get: (name) => set.get(name).then((member) => member && scoreCellOf(member.score)),
-        set: (name, value) => set.set([[name, scoreOf(value)]]),
+        set: (name, value, options) => set.set([[name, scoreOf(value)]], options),
         remove: (names, options) => set.remove(names, options),
       }
     }
     default:
       throw badEdit('"type" must be hash, set or zset')
   }
+}
+
+function fingerprintOf(type: CollectionType['name'], expected: Expected): number | undefined {
+  if (expected === 'anything') return undefined
+  if (expected === 'absent') return elementFingerprintOf(undefined)
+  return elementFingerprintOf(type === 'hash' ? cellBytesOf(expected) : type === 'zset' ? scoreOf(expected) : 0)
+}
+
+/** Sends a write with a condition on its element, and again without it if the node does not know such conditions. */
+function withCondition(
+  fingerprint: number | undefined,
+  send: (options: ChangeOptions) => Promise<ChangeResult>,
+): Promise<ChangeResult> {
+  return send({ [ifElementOption]: fingerprint } as ChangeOptions).catch((error: RingholdError) =>
+    error.code === 'RINGHOLD_UNSUPPORTED' ? send({}) : Promise.reject(error),
+  )
+}
+
+function conflictWith(current: Cell | undefined): ElementResult {
+  return current === undefined ? { result: 'missing' } : { result: 'conflict', current }
 }
 
 function storedNameOf(cell: Cell): string {

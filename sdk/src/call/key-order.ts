@@ -233,7 +233,7 @@ function commute(first: IncrementCommand, second: IncrementCommand): boolean {
 /** Returns whether two typed writes leave the same elements, expiry and tags in either order, whatever they name. */
 function operationsCommute(first: OperationSettings, second: OperationSettings): boolean {
   const { type, only, ifPresent, renewTtl, ttlMs } = first
-  if (type !== second.type) return false
+  if (type !== second.type || first.ifElement !== undefined || second.ifElement !== undefined) return false
   if (type === 'limiter.consume') {
     const { limit, periodMs, burst, cost } = first
     return limit === second.limit && periodMs === second.periodMs && burst === second.burst && cost === second.cost

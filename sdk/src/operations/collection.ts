@@ -2,7 +2,7 @@
 import { type CallOptions, type CallSettings, checkNames, givenSettings, noOptions } from '../call-options.ts'
 import { type CacheContext, listOf, minCopiesOf, storedKeyOf } from '../commands.ts'
 import { badOption } from '../protocol/bad-option.ts'
-import { checkTtlMs, type Operation, type OperationType, packTags } from '../protocol/index.ts'
+import { checkTtlMs, ifElementOption, type Operation, type OperationType, packTags } from '../protocol/index.ts'
 import { type OperationCall, sendWrite, writeDecoder } from './send.ts'
 
 /** The options of every write to a hash, a set or a sorted set. They apply in the same atomic step as the write. */
@@ -52,6 +52,7 @@ export type ChangeResult<Result = unknown> =
 
 /** The options that only some writes have. */
 interface OwnOptions {
+  readonly [ifElementOption]?: number | undefined
   readonly only?: 'higher' | 'lower' | undefined
   readonly keepHighest?: number | undefined
   readonly removeBelow?: number | undefined
@@ -124,6 +125,7 @@ export class Collection<Defaults extends CollectionOptions = CollectionOptions> 
       renewTtl,
       tags: tags === undefined ? undefined : packTags(tags),
       ifPresent,
+      ifElement: options[ifElementOption],
       countsCopies: minCopies !== undefined && minCopies > 1,
       only,
       keepHighest: optionNames.has('keepHighest') ? keepHighest : undefined,

@@ -91,6 +91,7 @@ export { isCommand, isOperation, type Sending, writeCommand } from './command-fr
 export { CommandView, framesAheadMax, KeysAhead, readCommand } from './command-view.ts'
 export { FrameKey, type PlainSet, readPlainSet } from './compat.ts'
 export { addressAdviceOf, isOtherFleet, tlsAdviceOf } from './connection-advice.ts'
+export { elementFingerprintOf, ifElementOption } from './element-condition.ts'
 export { nameBytesOf, nameOf } from './element-names.ts'
 export {
   type ErrorCode,

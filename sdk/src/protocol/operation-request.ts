@@ -8,7 +8,7 @@
  * The four numbers depend on the type:
  *
  *      reads      min · max · offset · limit
- *      changes    TTL (0: none) · by · keepHighest · removeBelow
+ *      changes    TTL (0: none) · by, or ifElement with its flag · keepHighest · removeBelow
  *      limits     limit · periodMs · burst · cost
  */
 import { hashItemEnd, hashItemHeadBytes as itemHeadBytes } from './collection-format.ts'
@@ -29,8 +29,16 @@ import {
 import { checkOperation } from './operation-check.ts'
 import { tagsIn } from './tags.ts'
 
-const flagBits = { renewTtl: 1, ifPresent: 2, countsCopies: 4, descending: 8, higher: 16, lower: 32 } as const
-const knownFlags = 63
+const flagBits = {
+  renewTtl: 1,
+  ifPresent: 2,
+  countsCopies: 4,
+  descending: 8,
+  higher: 16,
+  lower: 32,
+  ifElement: 64,
+} as const
+const knownFlags = 127
 export const float64Bytes = 8
 const fixedHeadBytes = 2 + 4 * float64Bytes
 /** A longer string is measured first, so that its request does not keep three bytes per character in memory. */
@@ -80,7 +88,7 @@ export function encodeOperation(operation: Operation): Uint8Array {
 }
 
 function writeHead({ code, role }: OperationKind, settings: OperationSettings): void {
-  const { renewTtl, ifPresent, countsCopies, descending, only, tags } = settings
+  const { renewTtl, ifPresent, ifElement, countsCopies, descending, only, tags } = settings
   const bytes = fixedHeadBytes + (tags?.length ?? 0)
   writer.reserve(itemHeadBytes + bytes)
   writer.u32(bytes)
@@ -88,13 +96,14 @@ function writeHead({ code, role }: OperationKind, settings: OperationSettings): 
   writer.u8(
     (renewTtl ? flagBits.renewTtl : 0) |
       (ifPresent ? flagBits.ifPresent : 0) |
+      (ifElement === undefined ? 0 : flagBits.ifElement) |
       (countsCopies ? flagBits.countsCopies : 0) |
       (descending ? flagBits.descending : 0) |
       (only === undefined ? 0 : flagBits[only]),
   )
   if (role === 'changes') {
     const { ttlMs = 0, by = 1, keepHighest = infinity, removeBelow = -infinity } = settings
-    writeNumbers(ttlMs, by, keepHighest, removeBelow)
+    writeNumbers(ttlMs, ifElement ?? by, keepHighest, removeBelow)
   } else if (role === 'reads') {
     const { min = -infinity, max = infinity, offset = 0, limit = infinity } = settings
     writeNumbers(min, max, offset, limit)
@@ -218,6 +227,11 @@ export class OperationHead implements OperationSettings {
     return this.#number(1)
   }
 
+  get ifElement(): number | undefined {
+    const flags = this.#bytes[this.#numbersAt - 1] as number
+    return flags & flagBits.ifElement ? this.#number(1) : undefined
+  }
+
   get keepHighest(): number {
     return this.#number(2)
   }
@@ -265,6 +279,8 @@ export function readOperation(bytes: Uint8Array, from: number, to: number): { he
   }
   const isComplete = elements === 'none' ? items === 0 : elements === 'name' ? items === 1 : items % step === 0
   if (!isComplete) throw malformed(`${head.type} cannot have ${items} arguments`)
+  if (head.ifElement !== undefined && (elements === 'name' || items !== step))
+    throw malformed('only a write that sets, adds or removes one element can have a condition on it')
   return { head, items }
 }
 

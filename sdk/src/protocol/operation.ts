@@ -16,6 +16,8 @@ export interface ChangeSettings {
   readonly tags?: Uint8Array | undefined
   /** Whether to change nothing if the key does not exist. */
   readonly ifPresent?: boolean | undefined
+  /** Changes nothing unless the one named element has this fingerprint; see element-condition.ts. */
+  readonly ifElement?: number | undefined
   /** Whether to replicate the key even if it stays the same, so that the result has its number of copies. */
   readonly countsCopies?: boolean | undefined
 }

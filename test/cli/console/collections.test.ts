@@ -1,6 +1,6 @@
 /** Tests the console's pages and edits of collections, and its facts about limiters and locks. */
-import { Ringhold, typedJson } from '@ringhold/sdk'
-import { bucketType, encodeBucket } from '@ringhold/sdk/protocol'
+import { type Cache, Ringhold, typedJson } from '@ringhold/sdk'
+import { bucketType, encodeBucket, ifElementOption } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
 import root, { test } from 'tap'
 import { type ElementEdit, rewritesMax, saveElement, saveSettings } from '#cli/console/collection-edits.js'
@@ -107,6 +107,72 @@ test('edited fields keep their types, and a field that another client has change
     t.strictSame(await save('9'), { result: 'conflict', current: { ...shown, text } })
   }
   t.strictSame(await hash.getAll(), { text: '008', count: 8, list: [8], seen: new Date('2008-01-01') })
+})
+
+/** Returns the cache with handles that call `before` ahead of each write, with the write's options. */
+function intercepted(before: (options: object) => unknown): Cache {
+  const wrapped = (handle: object) =>
+    new Proxy(handle, {
+      get: (_, method: string) => async (first: unknown, options: object) => {
+        if (['set', 'add', 'remove'].includes(method)) await before(options)
+        return Reflect.get(handle, method).call(handle, first, options)
+      },
+    })
+  return new Proxy(cache, {
+    get:
+      (_, method) =>
+      (...args: unknown[]) => {
+        const result = Reflect.get(cache, method).apply(cache, args)
+        return result instanceof Promise ? result : wrapped(result)
+      },
+  })
+}
+
+test("another client's write during a save is kept, and stops the save only if it is to the same element", async (t) => {
+  const change = { action: 'change', name: cell('a'), shown: number(1), value: number(9) } as const
+  const rename = { ...change, value: undefined, newName: cell('b') }
+  // Each row has the edit, the other client's write, the number of the edit's write that it precedes, and the outcome.
+  const rows = [
+    [change, 'a=2', 1, 'conflict', 'a=2 z=1'],
+    [change, 'a', 1, 'missing', 'z=1'],
+    [change, 'z=2', 1, 'saved', 'a=9 z=2'],
+    [{ ...change, shown: undefined }, 'a=2', 1, 'saved', 'a=9 z=1'],
+    [{ ...change, action: 'add', name: cell('b') }, 'b=2', 1, 'taken', 'a=1 b=2 z=1'],
+    [{ ...change, action: 'remove' }, 'a=2', 1, 'conflict', 'a=2 z=1'],
+    [rename, 'b=2', 1, 'taken', 'a=1 b=2 z=1'],
+    [rename, 'a=2', 1, 'conflict', 'a=2 z=1'],
+    [rename, 'a=2', 2, 'conflict', 'a=2 z=1'],
+    [rename, 'a', 2, 'missing', 'z=1'],
+    [rename, 'z=2', 2, 'saved', 'b=1 z=2'],
+  ] as const
+  for (const type of ['hash', 'zset'] as const) {
+    const other = type === 'hash' ? cache.hash('raced', 'number') : cache.sortedSet('raced')
+    for (const [edit, write, nth, ...expected] of rows) {
+      await cache.delete('raced')
+      await other.set({ a: 1, z: 1 })
+      const [name = '', value] = write.split('=')
+      let writes = 0
+      const racing = intercepted(() => ++writes === nth && (value ? other.set({ [name]: +value }) : other.remove(name)))
+      const { result } = await saveElement(racing, 'raced', { type, ...edit })
+      const stored = (await readPage(cache, 'raced', {})).rows.map((row) => `${row.name.text}=${row.value?.text}`)
+      t.strictSame([result, stored.sort().join(' ')], expected, `${type}: ${write} before write ${nth}`)
+    }
+  }
+})
+
+test('an edit is saved without its condition if the node does not know that, but not after another error', async (t) => {
+  await cache.sortedSet('old').set({ a: 1 })
+  const edit = { type: 'zset', action: 'change', name: cell('a'), shown: number(1), value: number(2) } as const
+  const failing = (code: string) => intercepted((options) => ifElementOption in options && Promise.reject({ code }))
+  await t.rejects(saveElement(failing('RINGHOLD_TIMEOUT'), 'old', edit), { code: 'RINGHOLD_TIMEOUT' })
+  t.match(await saveElement(failing('RINGHOLD_UNSUPPORTED'), 'old', edit), { result: 'saved' })
+})
+
+test('a node refuses a condition on an increment, and on any number of elements but one', async (t) => {
+  const options = { ifPresent: false, [ifElementOption]: 0 }
+  const board = cache.sortedSet('conditional')
+  await t.rejects(board.increment('a', 1, options), bad)
+  for (const names of [[], ['a', 'b']]) await t.rejects(board.remove(names, options), bad)
 })
 
 test('removing a tag or the TTL loses no concurrent write, and gives up on a key that stays busy', async (t) => {

@@ -53,6 +53,7 @@ export function elementForm(live: Live, { collection, row, onChange, onCancel }:
   const send = (edit: Omit<ElementEdit, 'type'>) =>
     status.run('Saving …', async () => {
       const reply = await live.ask<ElementResult>('POST', '/collections/element', { ...collection, ...edit })
+      const advice = edit.action === 'remove' ? 'Remove it again to confirm.' : 'Save again to overwrite it.'
       switch (reply.result) {
         case 'saved':
           onChange(
@@ -70,7 +71,7 @@ export function elementForm(live: Live, { collection, row, onChange, onCancel }:
           // The second attempt is unconditional, because a busy element would never pass the check.
           shown = undefined
           throw new Error(
-            `Not saved: another client has changed this ${noun} to “${shortText(reply.current)}”. Save again to overwrite it.`,
+            `Not saved: another client has changed this ${noun} to “${shortText(reply.current)}”. ${advice}`,
           )
       }
     })
@@ -84,7 +85,7 @@ export function elementForm(live: Live, { collection, row, onChange, onCancel }:
     row &&
     el(
       'button',
-      { type: 'button', ...whereAllowed, click: () => send({ action: 'remove', name: row.name }) },
+      { type: 'button', ...whereAllowed, click: () => send({ action: 'remove', name: row.name, shown }) },
       `Remove ${noun}`,
     )
   if (shown?.codec) status.show(`The value is encoded as ${shown.codec}, and keeps that codec.`)

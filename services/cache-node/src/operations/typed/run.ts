@@ -16,6 +16,7 @@ import type { KeyState } from '../key-state.ts'
 import { CommandError } from '../wire/errors.ts'
 import type { Program } from '../wire/program.ts'
 import type { Request } from '../wire/request.ts'
+import { storedFingerprintOf } from './element-condition.ts'
 import { getField, getFields, incrementField, removeFields, setFields } from './hashes.ts'
 import { addMembers, countMembers, getMembers, hasMember, removeMembers } from './member-sets.ts'
 import { absentResult, failedResult } from './results.ts'
@@ -56,6 +57,8 @@ export function runTyped(program: Program, key: KeyState, now: number): Operatio
       throw new RingholdError('RINGHOLD_BAD_TTL', {
         detail: '`renewTtl` needs a `ttlMs`, and the cache has no default',
       })
+    if (head.ifElement !== undefined && head.ifElement !== storedFingerprintOf(key, request, head))
+      return { isWritten: false, entry: stored, reply: absentResult, hits: 0, misses: 0 }
     const reply = head.ifPresent && stored === undefined ? absentResult : table[head.type](key, request, head)
     if (head.kind.role === 'changes') applySettings(key, head)
     else if (reply.length - resultHeadBytesMax > program.replyBytesMax)
