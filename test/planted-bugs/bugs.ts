@@ -97,7 +97,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a token is released without waiting for its in-flight writes',
-    caughtBy: 'a batch from a leaving node arrives after its token has moved to another coordinator',
+    caughtBy: testOf('node/replication/ownership/ownership.test', 'a write in flight delays only the batch'),
     file: '#node/replication/ownership/ownership.js',
     find: 'if (busy.size === 0)',
     replace: 'if (true)',
