@@ -44,6 +44,8 @@ export interface AcknowledgedWrite {
 export class History {
   readonly key: SimKey
   readonly issued = new Map<number, IssuedVersion>()
+  /** The operations of the versions that their coordinator has completed without storing, because it had a newer one. */
+  readonly overtaken = new Map<number, number | undefined>()
   readonly holders = new Map<SimNode, HeldCopy>()
   /** The highest version of the key that each node process has ever held. */
   readonly everHeld = new Map<SimNode, number>()

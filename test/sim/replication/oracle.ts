@@ -26,7 +26,7 @@ import { History, type IssuedVersion } from './history.ts'
 import { readValue, type SimKey } from './keys.ts'
 import type { Acknowledgement } from './overlaps.ts'
 import type { SimNode } from './sim-node.ts'
-import type { Cause } from './watched-store.ts'
+import { type Cause, nameOf } from './watched-store.ts'
 
 /** How much earlier or later than scheduled a value may expire, to allow for clock drift and message delay. */
 const expiryToleranceMs = 1_000
@@ -205,11 +205,20 @@ export class Oracle {
     return this.#writes[readValue(value)?.operation ?? -1]
   }
 
-  /** Returns the version under which a node has stored a value, or 0 if none has. Redis replies have no versions. */
+  /** Called when a coordinator has applied a write. A write that waits for no replica may have overtaken it. */
+  applied(node: SimNode, key: Uint8Array, change: Change): void {
+    const history = this.#byName.get(nameOf(key))
+    if (history !== undefined && change.type === 'entry' && (history.everHeld.get(node) ?? 0) > change.version)
+      history.overtaken.set(change.version, readValue(change.value)?.operation)
+  }
+
+  /** Returns the version under which a value has taken effect, or 0 if it has not. Redis replies have no versions. */
   versionOf(key: Uint8Array, value: Uint8Array): number {
     const operation = readValue(value)?.operation
-    const issued = [...(this.#byName.get(Buffer.from(key).toString('latin1'))?.issued ?? [])]
-    return Math.max(0, ...issued.filter(([, each]) => each.operation === operation).map(([version]) => version))
+    const history = this.#byName.get(nameOf(key))
+    const stored = [...(history?.issued ?? [])].filter(([, each]) => each.operation === operation)
+    const overtaken = [...(history?.overtaken ?? [])].filter(([, each]) => each === operation)
+    return Math.max(0, ...[...stored, ...overtaken].map(([version]) => version))
   }
 
   /** Called when a node issues a version, which marks the start of a write's execution. */
@@ -582,7 +591,8 @@ export class Oracle {
     const { name, index } = history.key
     const written = readValue(value)
     const issued = history.issued.get(version)
-    if (written?.key !== index || issued?.type !== 'entry' || issued.operation !== written.operation) {
+    const operation = issued?.type === 'entry' ? issued.operation : history.overtaken.get(version)
+    if (written?.key !== index || operation !== written.operation) {
       this.breach(`a read of ${name} at ${version} returned a value that differs from the written one`)
     }
   }

@@ -17,7 +17,9 @@ import { operate } from '#node/operations/operate.js'
 import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/command-result.js'
 import { newCounters } from '#node/replication/commands/local-execution.js'
 import type { ReplicationEffect } from '#node/replication/context.js'
+import { dataParts, type PartsFactory } from '#node/replication/data-parts.js'
 import { ReplicationEngine } from '#node/replication/engine.js'
+import type { ReplicationEngineOptions } from '#node/replication/engine-parts.js'
 import type { InvalidationRequest } from '#node/replication/invalidation/invalidations.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import type { Origin } from '#node/replication/ownership/decide.js'
@@ -159,7 +161,16 @@ export class SimNode implements Server {
         ...(plan.limits && { bytesMax: memoryShare * plan.limits.bytesMax, segmentBytes: 4_096 }),
       },
     )
-    this.engine = new ReplicationEngine({
+    const parts: PartsFactory = (shared, memory) => {
+      const data = dataParts(shared, memory)
+      const { written } = data.followers
+      data.followers.written = (write) => {
+        world.oracle.applied(this, write.location.key, write.change)
+        written.call(data.followers, write)
+      }
+      return data
+    }
+    const options: ReplicationEngineOptions = {
       operate: (program, entry, context) => {
         const result = operate(program, entry, context)
         world.collecting.operated(program, result)
@@ -175,7 +186,8 @@ export class SimNode implements Server {
       random,
       readiness: (now) => this.membership.readiness(now),
       memory: this.#memory,
-    })
+    }
+    this.engine = new ReplicationEngine(options, parts)
   }
 
   get localNow(): number {
