@@ -130,7 +130,8 @@ test('a full fleet keeps its hit ratio while it is resized beside a temporary no
   // Batches cost far less CPU time than single calls, so the nodes have time left for their handovers.
   const load = Array.from({ length: 2 }, async () => {
     for (; isLoading; await sleep(pauseMs)) {
-      const batch = Array.from({ length: 100 }, () => `key-${Math.floor(keys ** random())}`)
+      // Stratified sampling gives every window the same share of rare keys, so that chance hardly moves its hit ratio.
+      const batch = Array.from({ length: 100 }, (_, at) => `key-${Math.floor(keys ** ((at + random()) / 100))}`)
       const values = await client.getMany(batch)
       const missing = batch.filter((_, at) => values[at] === undefined)
       await client.setMany(missing.map((key) => [key, value] as const))
