@@ -12,12 +12,13 @@
  * V8 does not follow a promise that has several consumers, or one that a callback resolves later. A cycle through such
  * a promise is not detected, and ends with the call's timeout.
  */
-import { RingholdError } from '../protocol/index.ts'
+import { InFlightMap, RingholdError } from '../protocol/index.ts'
 
 /** The running loaders and `update` functions, keyed by the function name under which each appears in stack traces. */
-const running = new Map<string, Task>()
-/** The calls whose waits are not in the graph yet. Each function wakes one, so that it adds its wait. */
-const undeclared = new Set<(signal: typeof mustDeclare) => void>()
+const running = new InFlightMap<string, Task>()
+/** The calls whose waits are not in the graph yet, by number. Each function wakes one, so that it adds its wait. */
+let undeclared = new InFlightMap<number, (signal: typeof mustDeclare) => void>()
+let waits = 0
 const mustDeclare = Symbol('mustDeclare')
 
 /** A function with a unique name that runs application code. Naming a function is slow, so they are reused. */
@@ -75,8 +76,8 @@ export class Task {
   static async declareWait(declare: (waiting: Task) => void): Promise<void> {
     const task = currentTask()
     if (task === undefined) return
-    for (const wake of undeclared) wake(mustDeclare)
-    undeclared.clear()
+    for (const wake of undeclared.values()) wake(mustDeclare)
+    undeclared = new InFlightMap()
     // The calls that were woken run first.
     await undefined
     declare(task)
@@ -84,16 +85,15 @@ export class Task {
 
   /** Waits for the result of tasks that the caller has just started, and calls `declare` only if that gets necessary. */
   static async awaitNew(result: Promise<unknown>, declare: (waiting: Task) => void): Promise<void> {
-    let wake!: (signal: unknown) => void
+    const number = ++waits
     const woken = new Promise((resolve, reject) => {
-      wake = resolve
+      undeclared.set(number, resolve)
       result.then(resolve, reject)
     })
-    undeclared.add(wake)
     try {
       if ((await woken) !== mustDeclare) return
     } finally {
-      undeclared.delete(wake)
+      undeclared.delete(number)
     }
     const task = currentTask()
     if (task !== undefined) declare(task)

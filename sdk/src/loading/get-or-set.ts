@@ -386,7 +386,7 @@ class Caller {
     if (result?.type === 'failed' && !this.#shares(result)) this.#countFailedJoin(requested.key)
     else if (result === undefined || (result.type === 'failed' && hasFallback)) this.#serveCached(requested)
     else if (result.type === 'failed') throw result.error
-    else if (result.type === 'loaded') await this.#accept(requested.key, result.value)
+    else if (result.type === 'loaded') return this.#accept(requested.key, result.value)
     else if (result.type === 'unencoded') {
       if (result.schema === this.#request.context.validator?.schema) this.#values.set(requested.key, result.value)
       else this.#countFailedJoin(requested.key)
@@ -397,19 +397,23 @@ class Caller {
    * Records this call's own copy of a loaded value. It records nothing if the value does not match the cache's schema
    * or codec, which happens if another handle has loaded it.
    */
-  async #accept(key: string, value: Encoded | undefined): Promise<void> {
-    const { context, settings } = this.#request
+  #accept(key: string, value: Encoded | undefined): Promise<void> | undefined {
+    const { context } = this.#request
     if (value !== undefined && lacksCodecFor(value.contentType, context.target.codec))
       return void this.#countFailedJoin(key)
-    if (value === undefined || context.validator === undefined) {
-      try {
-        this.#values.set(key, value && shared(context, copyOfEncoded(value, context.target.codec), value.contentType))
-      } catch (error) {
-        if (this.#countFailedJoin(key) > failedJoinsMax) throw error
-      }
-      return
+    if (value !== undefined && context.validator !== undefined)
+      return this.#acceptIfValid(key, value, context.validator)
+    try {
+      this.#values.set(key, value && shared(context, copyOfEncoded(value, context.target.codec), value.contentType))
+    } catch (error) {
+      if (this.#countFailedJoin(key) > failedJoinsMax) throw error
     }
-    const [verdict] = (await context.validator.verdictsOf([{ key, ...value }], settings.call)) as [Verdict]
+    return undefined
+  }
+
+  async #acceptIfValid(key: string, value: Encoded, validator: Validator): Promise<void> {
+    const { settings } = this.#request
+    const [verdict] = (await validator.verdictsOf([{ key, ...value }], settings.call)) as [Verdict]
     if (verdict.error === undefined) this.#values.set(key, verdict.output)
     else if (isNull(value) && settings.missingTtlMs !== undefined) this.#values.set(key, null)
     else if (this.#countFailedJoin(key) > failedJoinsMax) throw verdict.error

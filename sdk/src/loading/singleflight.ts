@@ -13,7 +13,7 @@
 import { Task } from '../call/deadlocks.ts'
 import { keyIdOf } from '../call/key-order.ts'
 import type { Encoded } from '../codecs/codec.ts'
-import type { GetCommand, Leasing, Version } from '../protocol/index.ts'
+import { type GetCommand, InFlightMap, type Leasing, type Version } from '../protocol/index.ts'
 import type { Runtime } from '../time/timers.ts'
 
 /** How a load ended for one caller. 'changed' means that the caller must read the key again. */
@@ -167,7 +167,7 @@ type KeyOfCache = Pick<GetCommand, 'cache' | 'key'>
 
 /** The loads of one client. */
 export class Loads {
-  readonly #keys = new Map<string, Readers>()
+  readonly #keys = new InFlightMap<string, Readers>()
   /**
    * For each key, when reloading its stale value last failed, and that value's version. The oldest failure comes first.
    */

@@ -129,6 +129,7 @@ export {
   parseEtags,
   parseTags,
 } from './http.ts'
+export { InFlightMap } from './in-flight-map.ts'
 export {
   checkCacheName,
   checkContentType,

@@ -18,7 +18,7 @@
  * The turns of `update` and `withLock` (turns.ts) are requested with the same command, and end on the same events.
  */
 
-import { type Condition, isLockTurn, listsTurn, lockType } from '@ringhold/sdk/protocol'
+import { type Condition, InFlightMap, isLockTurn, listsTurn, lockType } from '@ringhold/sdk/protocol'
 import { hash32, hash32Bytes } from '@ringhold/sdk/ring'
 import { loadKeyBytesMax } from '../memory/sizes.ts'
 import { tagHashes } from '../store/tag-log.ts'
@@ -143,9 +143,8 @@ const defaultLimits: LeasesLimits = {
 
 export class Leases {
   /** The keys that are being loaded, by the hash of their cache and key. */
-  readonly #keys = new Map<number, KeyLoads>()
-  readonly #records = new Set<LoadRecord>()
-  readonly #clients = new Map<string, ClientLoads>()
+  readonly #keys = new InFlightMap<number, KeyLoads>()
+  readonly #clients = new InFlightMap<string, ClientLoads>()
   /**
    * The client with the most loads in progress, updated whenever a load is recorded. When the table is full, one of
    * this client's records is evicted. A client that floods the table therefore soon evicts only its own records.
@@ -155,6 +154,7 @@ export class Leases {
   readonly #turns = new Turns()
   readonly #limits: LeasesLimits
   readonly #hasValue: (location: LeasedKey) => boolean
+  #loads = 0
   #leases = 0
   #keyBytes = 0
   #waiting = 0
@@ -287,7 +287,7 @@ export class Leases {
    */
   invalidated(cache: string, tag?: number): void {
     if (tag !== undefined) this.#invalidated.add(cache, tag)
-    else for (const record of this.#records) if (record.location.cache === cache) this.#drop(record, 'changed')
+    else for (const record of this.#records()) if (record.location.cache === cache) this.#drop(record, 'changed')
   }
 
   /** Returns the keys of a cache that are being loaded and start with a prefix, by their ring token. */
@@ -295,7 +295,7 @@ export class Leases {
     const start = textOf(prefix)
     const found = new Map<number, Uint8Array[]>()
     const seen = new Set<string>()
-    for (const { location } of this.#records) {
+    for (const { location } of this.#records()) {
       if (location.cache !== cache || !location.key.startsWith(start) || seen.has(location.key)) continue
       seen.add(location.key)
       const keys = found.get(location.token) ?? []
@@ -308,7 +308,7 @@ export class Leases {
   /** Cancels the leases and loads in progress for keys that this node no longer coordinates. */
   retainTokens(isOurs: (token: number) => boolean): void {
     this.#turns.retainTokens(isOurs)
-    for (const record of this.#records) if (!isOurs(record.location.token)) this.#drop(record, 'taken')
+    for (const record of this.#records()) if (!isOurs(record.location.token)) this.#drop(record, 'taken')
   }
 
   /** Expires leases and load records, and times out waiters. */
@@ -316,7 +316,7 @@ export class Leases {
     this.#turns.tick(now)
     if (now < this.#dueAt) return
     this.#dueAt = Number.POSITIVE_INFINITY
-    for (const record of this.#records) {
+    for (const record of this.#records()) {
       const { lease } = record.loads
       if (lease?.holder === record) {
         if (lease.until <= now) this.#grantToNext(lease, now)
@@ -326,6 +326,10 @@ export class Leases {
       else this.#dueAt = Math.min(this.#dueAt, record.until)
     }
     this.#evict()
+  }
+
+  *#records(): Generator<LoadRecord> {
+    for (const { records } of this.#keys.values()) yield* records.values()
   }
 
   /**
@@ -344,14 +348,13 @@ export class Leases {
       const client = this.#clients.get(name) ?? { name, records: new Set<LoadRecord>() }
       record = { id, location, loads, client, since: this.#invalidated.latest, until: now }
       this.#keys.set(hash, loads)
-      this.#clients.set(name, client)
-      this.#records.add(record)
+      if (client.records.size === 0) this.#clients.set(name, client)
+      this.#loads++
       loads.records.set(id, record)
       this.#keyBytes += location.key.length
       this.#invalidated.retain(location.cache)
-    }
+    } else record.client.records.delete(record)
     const { client } = record
-    client.records.delete(record)
     client.records.add(record)
     if (this.#largest === undefined || client.records.size > this.#largest.records.size) this.#largest = client
     record.until = Math.max(record.until, now + loadMs)
@@ -387,8 +390,8 @@ export class Leases {
 
   /** Evicts the records of loads in progress until the table is within its limits. */
   #evict(): void {
-    while (this.#records.size > this.#limits.leasesMax || this.#keyBytes > this.#limits.loadKeyBytesMax) {
-      const [oldest] = this.#largest?.records.size ? this.#largest.records : this.#records
+    while (this.#loads > this.#limits.leasesMax || this.#keyBytes > this.#limits.loadKeyBytesMax) {
+      const [oldest] = this.#largest?.records.size ? this.#largest.records : this.#records()
       this.#drop(oldest as LoadRecord, 'taken')
     }
   }
@@ -398,11 +401,11 @@ export class Leases {
    * waiting clients get `result`.
    */
   #drop(record: LoadRecord, result: LeaseResult): void {
-    if (!this.#records.delete(record)) return
     const { id, location, loads, client } = record
+    if (!client.records.delete(record)) return
+    this.#loads--
     loads.records.delete(id)
     if (loads.records.size === 0) this.#keys.delete(loads.hash)
-    client.records.delete(record)
     if (client.records.size === 0) this.#clients.delete(client.name)
     this.#keyBytes -= location.key.length
     this.#invalidated.release(location.cache)
@@ -473,7 +476,7 @@ interface CacheRecord {
  * cache as invalidated.
  */
 export class InvalidatedTags {
-  readonly #caches = new Map<string, CacheRecord>()
+  readonly #caches = new InFlightMap<string, CacheRecord>()
   readonly #sizeMax: number
   #size = 0
   #latest = 0
