@@ -10,7 +10,7 @@ export interface Report {
   readonly failed: number
   /** The messages of the first few failures. */
   readonly failures: readonly string[]
-  /** Number of unexpected misses, plus entries whose final value is not the last acknowledged or failed write. */
+  /** Number of reads that returned neither the key's last acknowledged write nor a later failed one. */
   readonly lost: number
   /** The key, the expected value and the actual value of the first few losses. */
   readonly losses: readonly string[]
@@ -46,15 +46,12 @@ while (!isOver) {
   pauseMs = Math.max(pauseMs, performance.now() - checkedMs)
   checkedMs = performance.now()
   const due = ((performance.now() - beginMs) / 1_000) * callsPerSecond
-  for (; calls < due; calls++) track(call(keys[(calls * 7) % entries] as string, calls))
+  for (; calls < due; calls++) track(call(keys[calls % entries] as string, calls))
   await new Promise((resolve) => setTimeout(resolve, 10))
 }
 await Promise.all(running)
-const held = await cache.getMany([...expected.keys()])
-for (const [at, [key, value]] of [...expected].entries()) {
-  if (held[at] !== value && !uncertain.get(key)?.includes(held[at]))
-    losses.push(`${key} was ${held[at] ?? 'missing'} instead of ${value} at the end`)
-}
+const held = await cache.getMany(keys)
+for (const [at, key] of keys.entries()) check(key, held[at])
 await cache.close()
 const report: Report = {
   calls,
@@ -68,25 +65,31 @@ const report: Report = {
 console.log(JSON.stringify(report))
 
 /**
- * Makes one call, alternating between writes and reads. The key stride of 7 is coprime with the number of entries, so
- * writes to one key do not overlap.
+ * Makes one call. A third of the keys are only read. The others are written in one pass over the keys and read in the
+ * next, so that no write hides the loss of the one before it. A pass takes longer than a call's timeout.
  */
 async function call(key: string, number: number): Promise<void> {
+  const isWrite = number % 3 === Math.floor(number / entries) % 2
   const startMs = performance.now()
   try {
-    if (number % 2 === 0) {
+    if (isWrite) {
       await cache.set(key, number)
       expected.set(key, number)
       uncertain.delete(key)
-    } else if ((await cache.get(key)) === undefined) {
-      losses.push(`${key} was missing instead of ${expected.get(key)} at ${new Date().toISOString()}`)
+    } else {
+      check(key, await cache.get(key))
     }
   } catch (error) {
     failed++
-    if (number % 2 === 0) uncertain.set(key, [...(uncertain.get(key) ?? []), number])
+    if (isWrite) uncertain.set(key, [...(uncertain.get(key) ?? []), number])
     if (failures.length < reportedFailuresMax) failures.push(String(error))
   }
   slowestMs = Math.max(slowestMs, performance.now() - startMs)
+}
+
+function check(key: string, value: unknown): void {
+  if (value === expected.get(key) || uncertain.get(key)?.includes(value)) return
+  losses.push(`${key} was ${value ?? 'missing'} instead of ${expected.get(key)} at ${new Date().toISOString()}`)
 }
 
 function track(done: Promise<void>): void {

@@ -54,4 +54,5 @@ test('an upgrade from the previous version, a wrong secret and the way back fail
   t.comment(`${calls} calls, the slowest took ${slowestMs} ms; the application stalled for up to ${pauseMs} ms`)
   t.strictSame(bad, { failed: 0, failures: [], lost: 0, losses: [] }, 'no call fails, and no entry is lost')
   t.ok((await release.credentials()) === credentials, 'the secret and the access tokens have not changed')
+  await t.resolves(release.upgrade('memory=512Mi'), 'Helm can still upgrade the objects that kubectl has changed')
 })
