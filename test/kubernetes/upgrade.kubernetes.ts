@@ -38,7 +38,7 @@ test('an upgrade from the previous version, a wrong secret and the way back fail
     await space.run('create', 'secret', 'generic', 'wrong', `--from-literal=secret=${randomUUID()}`)
     await shell.run('kubectl() { command kubectl --namespace "$NS" "$@"; }')
     const values = `${localImage},secret.existingSecret=wrong,accessTokens.existingSecret=${name}-tokens`
-    await shell.run(`helm template ${name} deploy/helm --skip-tests --set ${values} | kubectl apply --filename -`)
+    await shell.run(`helm template ${name} deploy/helm --set ${values} | kubectl apply --filename -`)
     const isRejected = async () => (await space.run('logs', `${name}-2`)).includes('rejects it')
     await until(isRejected, 'the fleet rejects the first new pod', waitOptions)
     await t.rejects(release.helm('test', name), /failed/, '`helm test` fails')
