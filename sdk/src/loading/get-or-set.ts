@@ -170,7 +170,7 @@ export async function getOrSet<T, Args extends unknown[]>(
     }
     if (context.validator !== undefined) await validate(context.validator, [requested], settings)
     if (isWithin(requested.found, 0)) return valueIn(requested.found) as T
-    const loadOne: LoadRequest['load'] = async (_keys, abortable) => [await load(loadContextOf(abortable))]
+    const loadOne: LoadRequest['load'] = (_keys, abortable) => load(loadContextOf(abortable))
     const caller = new Caller({ context, settings, load: loadOne, isBatch: false }, requested.reader.enteredAt)
     const values = await caller.valuesOf([requested])
     return values.get(key) as T
@@ -321,11 +321,11 @@ class Caller {
         const mayBeNested = Task.isAnyRunning
         const waits = this.#join(unresolved)
         const { signal } = settings.call
-        const ends = waits.map((wait) => this.#wait(wait))
-        const ended = untilAborted<unknown>(ends.length === 1 ? (ends[0] as Promise<void>) : Promise.all(ends), signal)
+        const ending = waits.length === 1 ? this.#wait(waits[0] as LoadWait) : Promise.all(waits.map(this.#wait, this))
+        const ended = untilAborted<unknown>(ending, signal)
         await (mayBeNested ? unlessDeadlocked(ended, waits, signal) : ended)
+        if (this.#values.size === keys.length) return this.#values
         unresolved = unresolved.filter(({ key }) => !this.#values.has(key))
-        if (unresolved.length === 0) return this.#values
         for (const requested of unresolved) {
           leave(context.engine, requested)
           requested.reader = loads.enter(requested.command)

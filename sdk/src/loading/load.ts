@@ -9,6 +9,9 @@
  *
  * The loader runs for the granted keys without waiting for the held ones, so overlapping batches cannot deadlock. It is
  * called again only for keys that another client held and then did not store.
+ *
+ * The path of a quick load builds its arrays in loops. `map` returns another kind of array once V8 has optimized its
+ * caller, so every function further down the path would be compiled again.
  */
 import { batchInFlightMax, runAll } from '../call/batch.ts'
 import { Task } from '../call/deadlocks.ts'
@@ -63,8 +66,8 @@ export interface LoadRequest {
   readonly settings: LoadSettings
   /** Whether the call is `getOrSetMany`, whose loader can fail because of any of its keys. */
   readonly isBatch: boolean
-  /** Calls the application's loader, and returns one value for each key. */
-  readonly load: (keys: string[], abortable: Abortable) => Promise<readonly unknown[]>
+  /** Calls the application's loader. Its awaited result is the value or, for a batch, one value for each key. */
+  readonly load: (keys: string[], abortable: Abortable) => unknown
   /** The time at which the call stops waiting for other clients and loads the values itself. */
   readonly untilMs: number
 }
@@ -129,8 +132,12 @@ export async function loadAll(request: LoadRequest, keys: readonly MissingKey[])
   try {
     if (keys.some(({ readLease }) => readLease?.isInFlight)) await whenReadsSettle(request, keys)
     const renewals = new Renewals(request)
-    const loads = keys.map((key) => loadOf(engine, key))
-    for (const load of loads) if (load.lease.isRecorded) renewals.add(load)
+    const loads: Load[] = []
+    for (const key of keys) {
+      const load = loadOf(engine, key)
+      loads.push(load)
+      if (load.lease.isRecorded) renewals.add(load)
+    }
     await (loads.some(needsLease) ? leaseAndLoad : loadTogether)(request, loads, renewals)
   } finally {
     engine.wholeCalls.leave()
@@ -198,9 +205,10 @@ async function loadTogether(request: LoadRequest, loads: readonly Load[], renewa
   let values: readonly unknown[]
   let cause: LoadFailure['cause'] = 'loader'
   try {
-    values = await callLoader(request, loads, () => {
+    const returned = await callLoader(request, loads, () => {
       cause = 'timeout'
     })
+    values = request.isBatch ? (returned as readonly unknown[]) : [returned]
   } catch (error) {
     // If the caller's signal is aborted, attribute the failure to that caller and not to the loader, because a loader
     // often uses the same signal.
@@ -211,7 +219,8 @@ async function loadTogether(request: LoadRequest, loads: readonly Load[], renewa
   const { target, validator } = request.context
   const unencoded: Promise<Loaded[]>[] = []
   const results: Returned[] = []
-  for (const [at, load] of loads.entries()) {
+  for (let at = 0; at < loads.length; at++) {
+    const load = loads[at] as Load
     const given = values[at]
     try {
       results.push({ load, given, value: given === undefined ? given : storedFormOf(given, target.codec) })
@@ -227,8 +236,7 @@ async function loadTogether(request: LoadRequest, loads: readonly Load[], renewa
       loaded.push(unstorable(request, { load: result.load, result: { type: 'loaded', value: result.value } }, error))
     }
   }
-  const unstored = await store(request, loaded)
-  if (unstored.length > 0) await release(request, unstored)
+  await store(request, loaded)
 }
 
 /** Encodes a loaded value. Throws RINGHOLD_BAD_VALUE if that fails, or if the codec cannot decode the result. */
@@ -306,15 +314,16 @@ function callLoader(
   { context, settings, load }: LoadRequest,
   loads: readonly Load[],
   onTimeout: () => void,
-): Promise<readonly unknown[]> {
+): Promise<unknown> {
   const timeoutMs = settings.loadTimeoutMs
   const task = new Task()
   const startedAt = nextTime()
-  for (const { flight } of loads) {
+  const keys: string[] = []
+  for (const { key, flight } of loads) {
+    keys.push(key)
     flight.startedAt = startedAt
     flight.task.delegate = task
   }
-  const keys = loads.map(({ key }) => key)
   const timeoutDetail = () => {
     task.abandon()
     onTimeout()
@@ -434,12 +443,14 @@ function ttlMsOf({ ttlMs }: LoadSettings, value: unknown, key: string): number |
 }
 
 /**
- * Stores the loaded values, and passes them to the waiting callers. Returns the values that were not stored. A failure
- * is emitted as `error`.
+ * Stores the loaded values, and passes them to the waiting callers. Releases the leases of those that were not stored. A
+ * failure is emitted as `error`.
  */
-async function store({ context: { engine }, settings }: LoadRequest, loaded: readonly Loaded[]): Promise<Loaded[]> {
-  const sent = loaded.filter(({ load, write }) => write !== undefined && !load.flight.isSuperseded)
-  const commands = sent.map(({ write }) => write as SetCommand | DeleteCommand)
+async function store(request: LoadRequest, loaded: readonly Loaded[]): Promise<void> {
+  const { settings } = request
+  const { engine } = request.context
+  const commands: (SetCommand | DeleteCommand)[] = []
+  for (const { load, write } of loaded) if (write !== undefined && !load.flight.isSuperseded) commands.push(write)
   const sentAt = nextTime()
   const results = await runAll(
     engine,
@@ -458,12 +469,13 @@ async function store({ context: { engine }, settings }: LoadRequest, loaded: rea
   let at = 0
   for (const each of loaded) {
     each.load.flight.end(each.result)
-    if (each === sent[at] && results[at++]) each.load.flight.confirm(sentAt)
+    if (at < commands.length && each.write === commands[at] && results[at++]) each.load.flight.confirm(sentAt)
     else unstored.push(each)
   }
+  if (unstored.length === 0) return
   const rejected = unstored.filter(({ write }) => write?.type === 'set').map(({ load }) => load)
   if (rejected.length > 0) void reportMoved(engine, rejected)
-  return unstored
+  await release(request, unstored)
 }
 
 /** Emits an error for the loads whose key has moved to another coordinator. */
