@@ -13,7 +13,8 @@
  */
 import type { Engine } from '../engine.ts'
 import { type GetCommand, handOverMs, type Outcome } from '../protocol/index.ts'
-import { leaseMs, newLeaseId, renewEveryMs, sendLeases } from './lease.ts'
+import { untilDeadline } from '../time/aborts.ts'
+import { leaseMs, newLeaseId, renewEveryMs, sendLeases, waitMs } from './lease.ts'
 import type { Grant, RequestedLease } from './singleflight.ts'
 
 export class ReadLease implements RequestedLease {
@@ -87,6 +88,13 @@ export class ReadLease implements RequestedLease {
   drop(mayBeMissing: boolean): void {
     this.#isDropped = true
     if (this.#state === 'granted' || (this.#state === 'lost' && mayBeMissing)) this.#giveBack()
+    else if (this.isInFlight && mayBeMissing) this.#delayClose()
+  }
+
+  /** Makes `close` wait briefly for the reply. Other clients would otherwise wait until its lease has expired. */
+  #delayClose(): void {
+    const limit = { timeoutMs: waitMs, executed: 'no', detail: 'a read has not brought its lease' } as const
+    this.#engine.wholeCalls.run(() => untilDeadline(this.#engine, this.whenSettled(), limit)).catch(() => {})
   }
 
   #giveBack(): void {

@@ -154,6 +154,30 @@ test('loads', async (t) => {
       await othersLoadOnce(t, key)
     })
 
+    const abortAndClose = async ({ cache, engine }: Application, key: string) => {
+      const abort = new AbortController()
+      const aborted = cache.getOrSet(key, () => 'loaded', { signal: abort.signal })
+      await time.sleep(1)
+      abort.abort()
+      await Promise.allSettled([aborted, engine.close(5_000)])
+    }
+
+    await scenario('a client that closes gives back the lease of an aborted read', async (t) => {
+      const client = await connect(world)
+      const key = newKey(client)
+      await abortAndClose(client, key)
+      await othersLoadOnce(t, key)
+    })
+
+    await scenario('a client that closes waits only half a second for the reply to an aborted read', async (t) => {
+      const client = await connect(world)
+      const startedMs = time.nowMs
+      network.cut('node-2', client.name)
+      await abortAndClose(client, newKey(client))
+      t.ok(time.nowMs - startedMs < 600, `after ${time.nowMs - startedMs} ms`)
+      network.heal('node-2', client.name)
+    })
+
     await scenario('a call does not wait for its own lease if the reply with it was lost', async (t) => {
       const client = await connect(world, routings.forwarded)
       const [source, key, startedMs] = [sourceIn(world), newKey(client), time.nowMs]
