@@ -12,7 +12,6 @@ import {
   overflowingPartition,
   overflowingTags,
   patchedFailover,
-  retryDuringHandover,
   shortPauses,
   slowCleanup,
   slowCoordinators,
@@ -49,6 +48,7 @@ const testOf = (file: string, title: string): CatchingTest => ({
   file,
   sign: new RegExp(`# Subtest: ${title}(?![^]*# Subtest)`),
 })
+const syncTest = testOf('node/replication/rebalance/sync.test', 'an increment during a sync')
 const doubtTest = (title: string) => testOf('node/replication/commands/in-doubt.test', title)
 const retryTest = (title: string) => testOf('node/replication/commands/retry-costs.test', title)
 const heldTest = (title: string) => testOf('node/replication/commands/held-replies.test', title)
@@ -118,7 +118,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'an increment uses the local value while the token is still syncing',
-    caughtBy: slowSync,
+    caughtBy: syncTest,
     file: '#node/replication/commands/routing.js',
     find: 'if (pending.isFetched ||',
     replace: "if (pending.isFetched || pending.command.type === 'increment' ||",
@@ -202,7 +202,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a token is released while a retry waits for its replicas',
-    caughtBy: retryDuringHandover,
+    caughtBy: retryTest('a handover waits for a retry'),
     file: '#node/replication/commands/retries.js',
     find: 'const { ownership } = this.#options;',
     replace:
@@ -231,7 +231,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a token never fails back to its original coordinator',
-    caughtBy: 'links flap while nodes join, so ring tokens must fail back',
+    caughtBy: testOf('node/replication/commands/routing.test', 'a token fails back even if'),
     file: '#node/replication/ownership/claims.js',
     find: 'if (now < this.#failbackAt)',
     replace: 'if (true)',
@@ -315,7 +315,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'entries lose their tags when they are sent to another node',
-    caughtBy: overflowingTags,
+    caughtBy: syncTest,
     file: '#node/replication/record.js',
     find: 'now + ttlMs, tags',
     replace: 'now + ttlMs',
@@ -449,7 +449,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a write of a batch loses its idempotency key and its reserved version when it is retried',
-    caughtBy: lostReplies,
+    caughtBy: testOf('node/replication/commands/batches.test', 'a lost reply to a batch applies no write twice'),
     file: '#node/replication/commands/forward-batches.js',
     find: 'routing.sentInBatch(pending, this.#clientOf(batch), batch.sequences[id], batch.reserved[id]);',
     replace: ';',

@@ -23,7 +23,6 @@ export const fleetRestart =
   'all nodes restart while a client retries a write, so no node is left that can deduplicate it'
 export const slowOperations = 'operations on one key overlap, because replicas are far away'
 export const slowCleanup = 'a former owner misses a delete, and its cleanup takes longer than the delete is remembered'
-export const retryDuringHandover = 'a leaving node answers a retry while its ring token is claimed'
 export const slowCoordinators = 'slow links cause quick failovers, and the coordinators keep serving'
 export const leaveAfterFailover =
   'a replica leaves after a quick failover, so both coordinators get the same new replica'

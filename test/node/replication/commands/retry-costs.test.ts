@@ -183,3 +183,18 @@ test('a retry does not send a value ahead of the records of the writes that it i
   finish([a.execute(retried)])
   t.strictSame(traffic().sequences, [2, 3, 1])
 })
+
+test('a handover waits for a retry that its replica has yet to confirm', async (t) => {
+  const { net, a, b, place, commandOf, send, finish } = busyFleet()
+  const command = commandOf(increment)
+  const first = send([command])
+  net.fate = ({ request }) => (request.type === 'apply' ? 50 : 1)
+  const retry = a.pipeline([command.kept()])
+  net.setView({ a: 'leaving', b: 'alive', c: 'alive' })
+  net.run(40)
+  t.equal(b.engine.ownershipOf(place.token), 'claiming')
+  finish(retry)
+  t.strictSame(retry.map(resultOf), first)
+  net.run(40)
+  t.equal(b.engine.ownershipOf(place.token), 'held')
+})

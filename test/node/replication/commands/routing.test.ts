@@ -32,6 +32,18 @@ test('a command from a ring-aware client is forwarded only by the owners of its 
   t.match(box.answer, { by: 'a', outcome: { type: 'miss' } })
 })
 
+test('a token fails back even if no write tells its coordinator of the takeover', async (t) => {
+  const net = fleet(['a', 'b', 'c'])
+  const [a, b] = [net.node('a'), net.node('b')]
+  a.isDown = true
+  b.get(net.keyOf('b', ['a', 'b']))
+  net.run(50)
+  t.equal(b.engine.status.tokens.provisional, 1)
+  a.isDown = false
+  net.run(2 * settings.failbackIntervalMs)
+  t.equal(b.engine.status.tokens.provisional, 0)
+})
+
 test('a replica takes over a token when its coordinator is unreachable, and later fails back', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const [a, b, c] = ['a', 'b', 'c'].map((name) => net.node(name)) as [

@@ -4,10 +4,12 @@
  */
 import { encodeTag, packTags } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
+import { dataParts } from '#node/replication/data-parts.js'
 import { PullQueue } from '#node/replication/rebalance/pull-queue.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import { tagHash } from '#node/store/tag-log.js'
 import { Peers } from '../peers.ts'
+import { SmallNet } from '../small-net.ts'
 
 const keys = Array.from({ length: 400 }, (_, index) => `key-${index}`)
 const isSynced = (peers: Peers) => () =>
@@ -60,7 +62,6 @@ test('during a sync, a key is fetched on demand from every source whose digest d
   const key = keys.find((name) => peers.node('c').core.ring.coordinator(peers.place(name).token) === 'c') as string
   peers.put('a', key, { version: 5 })
   peers.put('b', key, { version: 9 })
-  !peers.node('c').parts.completeness.isSyncing(peers.place(key).token)
   // Add enough other keys that the background transfer does not deliver the test key.
   for (const name of keys) peers.put('a', `other-${name}`, { version: 1 })
   peers.claim()
@@ -359,4 +360,21 @@ test('newly acquired tokens are pulled in the order in which key scans visit the
   }
   const nextBatch = () => queue.take(new TokenSet()).map(({ digest }) => digest.token)
   t.same([nextBatch(), nextBatch()], [[7, 300], [9_000]])
+})
+
+test('an increment during a sync builds on the counter and the tags of the previous coordinator', async (t) => {
+  const net = new SmallNet(['a', 'b'], { copies: 1, parts: dataParts })
+  net.setView(net.all)
+  net.run(200)
+  const [a, b, key, tags] = [net.node('a'), net.node('b'), net.keyOf('a', ['a']), packTags(['kept'])]
+  const place = { token: a.engine.ring.token(key), cache: 'default', key: Buffer.from(key) }
+  a.set(key, '41', { tags })
+  net.fate = ({ request }) => (request.type === 'claim' ? 1 : 100)
+  net.setView({ a: 'leaving', b: 'alive' })
+  net.run(100)
+  t.strictSame([b.engine.ownershipOf(place.token), b.storedValue(key)], ['held', undefined])
+  const increment = b.execute({ type: 'increment', ...place, by: 1n })
+  net.run(500)
+  t.match(increment.answer, { outcome: { value: 42n } })
+  t.strictSame([...(b.store.read(place, net.now)?.tags ?? [])], [...(tags as Uint8Array)])
 })
