@@ -231,8 +231,8 @@ prometheus:
 
 # `helm test` waits until all nodes are ready, agree on the ring, and have their copies. It changes no entry.
 tests:
-  # Whether the release has the test. With `auto`, it has, but `helm template` does not print the test's pod, which
-  # `kubectl apply` would start.
+  # Whether the release has the test. `auto` includes it in `helm install` and `helm upgrade`, but not in the output of
+  # `helm template`, because `kubectl apply` would start its pod.
   # Example: enabled: true
   enabled: auto
   # The key of any access token in the access tokens' Secret. The default is the alphabetically first client. With
