@@ -9,6 +9,7 @@ import { root } from '../lockfiles/projects.ts'
 test('the script with which the workflows follow the quick start passes', { timeout: 5 * patienceMs }, async (t) => {
   const [port] = await freePorts(16)
   const options = { cwd: root, env: installerEnv }
-  const { stdout } = await promisify(execFile)(process.execPath, ['scripts/quick-start.js', `${port}`], options)
-  t.match(stdout, /All nodes stopped\..*The quick start works\./s)
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, ['scripts/quick-start.js', `${port}`], options)
+  t.match(stderr, 'All nodes stopped.')
+  t.match(stdout, 'The quick start works.')
 })
