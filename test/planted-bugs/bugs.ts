@@ -773,7 +773,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: "a retry goes to the end of its key's queue",
-    caughtBy: sdkPlan(brokenConnections, 'a (write is out of order|read is wrong)'),
+    caughtBy: orderTest,
     file: '#sdk/call/key-queue.js',
     find: 'findLastIndex((other) => other.call.number < call.number)',
     replace: 'findLastIndex(() => true)',
@@ -837,7 +837,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: "a limiter allows the calls that its key's queue refuses",
-    caughtBy: { file: 'sdk/call/busy-key.test', sign: /not ok \d+ - with failOpen, a flood is denied/ },
+    caughtBy: testOf('sdk/call/busy-key.test', 'with round trips of 10 to 30 ms'),
     file: '#sdk/engine.js',
     find: 'isKeyBusy ? decoder.whenKeyBusy : undefined',
     replace: 'undefined',
