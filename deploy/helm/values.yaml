@@ -156,10 +156,10 @@ tls:
 service:
   # Example: annotations: { config.linkerd.io/opaque-ports: '7001,7201' }
   annotations: {}
-  # The protocol that port 7001 declares. With `tcp`, a service mesh lets the SDK's streams through. Change it only for
-  # a gateway that requires an HTTP backend.
+  # The protocol that port 7001 declares. With `tcp`, a service mesh lets the SDK's streams through, but a gateway may
+  # refuse the Service. The default depends on the cluster, as "Gateways" in README.md describes.
   # Example: appProtocol: http
-  appProtocol: tcp
+  appProtocol: ''
   # Gives this Service and SERVICE-redis both an IPv4 and an IPv6 address. That needs env.RINGHOLD_HOST set to '::'.
   # Example: ipFamilyPolicy: PreferDualStack
   ipFamilyPolicy: ''

@@ -2,6 +2,7 @@
 # Redis clients connect to redis://ringhold:7201.
 #
 # Every port is declared as TCP. A service mesh would otherwise detect HTTP, and refuse the upgrade to Ringhold's frames.
+# If an HTTPRoute leads to `clients`, remove that port's appProtocol, because some gateways refuse `tcp`.
 apiVersion: v1
 kind: Service
 metadata:

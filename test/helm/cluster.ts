@@ -8,12 +8,16 @@ import { folderWith } from './folders.ts'
 import { chart, helm } from './helm.ts'
 import { Objects, type RenderOptions, type Yaml } from './render.ts'
 
+type Kinds = Record<string, readonly string[]>
+
 interface ClusterState {
   pods: Yaml[]
   /** The objects that a template can look up by name. */
   objects: Yaml[]
   /** The Secrets in which Helm stores the release. */
   history: Yaml[]
+  /** The kinds that the stub offers, by API version. Helm refuses to render any other kind. */
+  readonly kinds: Kinds
 }
 
 interface Cluster extends ClusterState {
@@ -29,12 +33,14 @@ interface InstallOptions extends Pick<RenderOptions, 'path' | 'release'> {
   /** The data of the operator's own Secrets, by name. */
   readonly secrets?: Record<string, Record<string, string>>
   readonly configMaps?: Record<string, Record<string, string>>
+  /** The cluster's kinds in addition to those that the chart uses. */
+  readonly kinds?: Kinds
 }
 
 /** Installs a release, with one ready pod for each StatefulSet. */
 export async function install(t: Test, values: Yaml, options: InstallOptions = {}): Promise<Cluster> {
   const { release = 'ringhold', path = chart, secrets = {}, configMaps = {} } = options
-  const state: ClusterState = { pods: [], objects: [], history: [] }
+  const state: ClusterState = { pods: [], objects: [], history: [], kinds: { ...chartKinds, ...options.kinds } }
   const env = await serve(t, state)
   const flags = ['--namespace=cache', '--values=-', '--output=json', '--dry-run=server', '--disable-openapi-validation']
   const run = async (args: string[], values: Yaml): Promise<Yaml> =>
@@ -92,8 +98,7 @@ async function serve(t: Test, state: ClusterState): Promise<NodeJS.ProcessEnv> {
   return { KUBECONFIG: `${folder}/kubeconfig`, KUBECACHEDIR: folder }
 }
 
-/** The kinds that the stub offers, by API version. Helm refuses to render any other kind. */
-const kinds: Record<string, readonly string[]> = {
+const chartKinds: Kinds = {
   v1: ['Pod', 'Secret', 'ConfigMap', 'Service'],
   'apps/v1': ['StatefulSet', 'Deployment'],
   'monitoring.coreos.com/v1': ['PodMonitor', 'PrometheusRule'],
@@ -102,7 +107,7 @@ const kinds: Record<string, readonly string[]> = {
 }
 
 /** Returns the reply to a request with which Helm discovers the API, or undefined for any other path. */
-function discovery(path: string): Yaml | undefined {
+function discovery(path: string, kinds: Kinds): Yaml | undefined {
   const groups = Object.keys(kinds)
     .filter((groupVersion) => groupVersion !== 'v1')
     .map((groupVersion) => ({ name: groupVersion.split('/')[0], versions: [{ groupVersion, version: 'v1' }] }))
@@ -114,9 +119,9 @@ function discovery(path: string): Yaml | undefined {
   return resources && { kind: 'APIResourceList', groupVersion, resources }
 }
 
-function replyTo(path: string, { pods, objects, history }: ClusterState): Yaml | undefined {
+function replyTo(path: string, { pods, objects, history, kinds }: ClusterState): Yaml | undefined {
   const [, resource] = path.split('/namespaces/cache/')
-  if (resource === undefined) return discovery(path)
+  if (resource === undefined) return discovery(path, kinds)
   if (resource === 'pods') return { apiVersion: 'v1', kind: 'PodList', items: pods }
   if (resource === 'secrets') return { apiVersion: 'v1', kind: 'SecretList', items: history }
   return objects.find(({ kind, metadata }) => resource === `${kind.toLowerCase()}s/${metadata.name}`)

@@ -89,3 +89,19 @@ test('the output of `helm template` replaces that of the previous version in pla
   const values = { ...allFeatures, secret: { existingSecret: 'own' }, accessTokens: { existingSecret: 'own' } }
   checkInPlace(t, await render(values, { path: previous }), await render(values), 'all objects')
 })
+
+test('in a cluster with the Gateway API, the Service declares no protocol that would break an HTTPRoute', async (t) => {
+  const gateway = { 'gateway.networking.k8s.io/v1': ['HTTPRoute'] }
+  const both = { ...gateway, 'networking.istio.io/v1': ['Sidecar'] }
+  const protocolOf = (objects: Objects) => objects.get('Service', 'ringhold').spec.ports[0].appProtocol
+  for (const kinds of [gateway, both]) {
+    const { upgrade } = await install(t, {}, { path: previous, kinds })
+    t.equal(protocolOf(await upgrade({})), undefined)
+    t.equal(protocolOf(await upgrade({}, { args: ['--reuse-values'] })), undefined)
+    t.equal(protocolOf(await upgrade({ service: { appProtocol: 'tcp' } })), 'tcp')
+  }
+  t.equal(protocolOf(await render({}, { args: ['--api-versions', ...Object.keys(gateway)] })), undefined)
+
+  const { installed, upgrade } = await install(t, {}, { kinds: both })
+  t.strictSame([installed, await upgrade({})].map(protocolOf), ['tcp', 'tcp'], 'a new release works with Istio')
+})

@@ -2,6 +2,15 @@
 {{- $name := include "ringhold.name" . }}
 {{- $service := .Values.service | default dict }}
 {{- $protocol := $service.appProtocol | default "tcp" | quote }}
+{{- /* Istio needs `tcp`, and a gateway may refuse it. In a cluster with both, an installed Service stays as it is. */}}
+{{- $apis := .Capabilities.APIVersions }}
+{{- $isDeclared := true }}
+{{- if and (not $service.appProtocol) ($apis.Has "gateway.networking.k8s.io/v1") }}
+  {{- $isDeclared = or ($apis.Has "networking.istio.io/v1") ($apis.Has "networking.istio.io/v1beta1") }}
+  {{- range lookup "v1" "Service" .Release.Namespace $name | dig "spec" "ports" list }}
+    {{- if and (eq .name "clients") (ne (.appProtocol | default "") "tcp") }}{{ $isDeclared = false }}{{ end }}
+  {{- end }}
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -13,7 +22,7 @@ spec:
   {{- end }}
   selector: {{- include "ringhold.nodeLabels" . | nindent 4 }}
   ports:
-    - { name: clients, port: 7001, targetPort: clients, appProtocol: {{ $protocol }} }
+    - { name: clients, port: 7001, targetPort: clients{{ if $isDeclared }}, appProtocol: {{ $protocol }}{{ end }} }
     {{- if .Values.redis.enabled }}
     - { name: resp, port: 7201, targetPort: resp, appProtocol: tcp }
     {{- end }}
