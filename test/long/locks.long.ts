@@ -14,7 +14,6 @@ import { Ringhold } from '#sdk/index.js'
 import { ringOf, type Topology } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { stateFolder } from '../cli/ringhold.ts'
-import { addNode } from '../integration/in-process-fleet.ts'
 import type { Order, Report } from './lock-contender.ts'
 import { releasedBuild, releases } from './released-build.ts'
 
@@ -169,9 +168,10 @@ test('jobs overlap only after a signal has aborted, and fencing numbers rise', {
 for (const transport of ['stream', 'post'] as const) {
   test(`a job that uses up its client's rate limit keeps its lock (${transport})`, async (t) => {
     const tokens = join(stateFolder(t), 'tokens')
-    writeFileSync(tokens, lineOf('slow', 'slow', ['write', '500/s']))
-    const { clientUrl } = await addNode(t, [], 'n1', { tokens })
-    await using client = await Ringhold.connect({ nodes: clientUrl, token: 'slow', transport })
+    writeFileSync(tokens, `anonymous admin\n${lineOf('slow', 'slow', ['write', '500/s'])}`)
+    const fleet = await Fleet.start({ size: 1, memory: '64MiB', envOf: () => ({ RINGHOLD_TOKENS: tokens }) })
+    t.teardown(() => fleet.end())
+    await using client = await Ringhold.connect({ nodes: fleet.urls, token: 'slow', transport })
     const write = (_: unknown, at: number) => client.set(`row:${at}`, at, { timeoutMs: runMs })
     const job = () => Promise.all(Array.from({ length: 4_000 }, write))
     t.match(await client.withLock(key, job, { ttlMs }), { acquired: true })
