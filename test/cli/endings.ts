@@ -49,11 +49,6 @@ const table: Readonly<Record<string, Row>> = {
   up: { words: '--nodes 1 --no-console --no-resp --data FILE', writes: 'file', failing: '--data FILE/absent' },
   console: { prints: /Console: http/, failing: '--port 0' },
   restart: { before: ['set k NAME'], prints: /Restarted 1 node/, proof: ['get k', /^NAME$/] },
-  add: { words: '--name NAME', proof: ['members', /NAME +alive/] },
-  kill: { words: '1', before: ['start 1'], proof: ['members', /node-1 +dead/] },
-  forget: { words: 'node-1', before: ['start 1', 'kill 1'], proof: ['members', /node-1 +written off/] },
-  stop: { words: '1', before: ['start 1'], proof: ['members', /node-1 +left/] },
-  start: { words: '1', before: ['stop 1'], proof: ['members', /node-1 +alive/] },
   wait: { words: '1', prints: /is ready/ },
   ping: { prints: /PONG/ },
   members: { prints: /alive/ },
@@ -84,6 +79,12 @@ const table: Readonly<Record<string, Row>> = {
   subscribe: { words: 'NAME --count 1', prints: /^m\n$/ },
   token: { words: 'shop read --file FILE', prints: /^rh_/, writes: 'file', failing: 'shop fly', needsStdout: true },
   certs: { words: 'FILE', writes: 'file/localhost.pem', failing: '/dev/null/tls' },
+  // These rows come last, because they change the fleet, and need the nodes that `add` starts.
+  add: { words: '--name NAME', proof: ['members', /NAME +alive/] },
+  kill: { words: '1', before: ['start 1'], proof: ['members', /node-1 +dead/] },
+  forget: { words: 'node-1', before: ['start 1', 'kill 1'], proof: ['members', /node-1 +written off/] },
+  stop: { words: '1', before: ['start 1'], proof: ['members', /node-1 +left/] },
+  start: { words: '1', before: ['stop 1'], proof: ['members', /node-1 +alive/] },
 }
 
 export const tableCommands = Object.keys(table)

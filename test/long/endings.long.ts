@@ -7,20 +7,14 @@ import { checkClosed, checkFailsClosed, checkSignal, cli, tableCommands, watched
 import { called, startFleet, stateFolder } from '../cli/ringhold.ts'
 
 const streams = ['stdout', 'stderr'] as const
-/** These rows stay together, because each needs the fleet that the one before it leaves. */
-const fleetChanges = ['add', 'kill', 'stop', 'start']
-const commands = [
-  ...tableCommands.filter((name) => !fleetChanges.includes(name)).map((name) => [name]),
-  fleetChanges,
-].flat()
 
 test('every command does its work with a closed stream', async (t) => {
   const fleet = await startFleet(t, ['--nodes', '1', '--no-console'])
-  for (const command of commands) for (const closed of streams) await checkClosed(t, fleet, command, closed)
+  for (const command of tableCommands) for (const closed of streams) await checkClosed(t, fleet, command, closed)
 })
 
 test('every command that fails says so with a closed stream', async (t) => {
-  for (const command of commands) for (const closed of streams) await checkFailsClosed(t, command, closed)
+  for (const command of tableCommands) for (const closed of streams) await checkFailsClosed(t, command, closed)
 })
 
 test('a backup and a restore that report their progress to a closed stderr go on', async (t) => {
@@ -44,7 +38,7 @@ test('a backup and a restore that report their progress to a closed stderr go on
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   test(`${signal} ends every command`, async (t) => {
-    for (const command of commands) await checkSignal(t, command, signal)
+    for (const command of tableCommands) await checkSignal(t, command, signal)
   })
 }
 
