@@ -44,6 +44,6 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
 
 test('every command that can wait obeys signals as process 1', async (t) => {
   // `token` only reads and writes a local file.
-  for (const command of commands.filter((name) => name !== 'token'))
+  for (const command of tableCommands.filter((name) => name !== 'token'))
     for (const signal of ['SIGINT', 'SIGTERM'] as const) await checkSignal(t, command, signal, true)
 })
