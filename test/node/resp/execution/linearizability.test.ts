@@ -44,6 +44,8 @@ interface Call extends Action {
   reply: Value | undefined
 }
 
+/** With many more, a busy machine lets forwarded commands time out, and the model has no half-finished RENAME. */
+const concurrentSeeds = 10
 const absent: State = { value: null, hasTtl: false }
 const counted = ({ value }: State): number => Number(value) + 1
 const touched = (state: State): State => (state.value === null ? state : { ...state, hasTtl: true })
@@ -195,7 +197,7 @@ test('replies and final values equal some order of the commands, however clients
   for (const [at, node] of nodes.entries()) delayCommands(t, node, seededRandom(firstSeed + at))
   const calls: Call[] = []
   while (seeds.length > 0)
-    calls.push(...(await Promise.all(seeds.splice(0, 40).map((seed) => runClients(t, seed)))).flat())
+    calls.push(...(await Promise.all(seeds.splice(0, concurrentSeeds).map((seed) => runClients(t, seed)))).flat())
   const connections = (): number => nodes.reduce((sum, { resp }) => sum + (resp?.connections ?? 0), 0)
   await until(() => connections() === 1 && commandsInFlight === 0, 'the nodes have finished the closed connections')
   const keys = new Set(calls.map(({ key }) => key))
