@@ -49,7 +49,8 @@ testEachTransport('later commands for a key are not reordered ahead of a redirec
 testEachTransport('the topology is fetched from the node that answered 421', async (t, transport) => {
   const fleet = await fakeFleet(t, 5)
   fleet.copies = 1
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+  // With automatic routing, a slow connection starts a survey, which also requests the topology.
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, routing: 'direct' })
   await fleet.add('node-6')
   const [key = ''] = keysOf(fleet, 'node-6', 1)
   const former = fleet.node(cache.ownerOf(key) as string)
