@@ -6,6 +6,7 @@
 import { cacheName } from '../keys.ts'
 import type { Fault } from '../plan.ts'
 import type { SimNode } from '../sim-node.ts'
+import { replicationSettings } from '../sim-settings.ts'
 import { integerBetween, oneOf, type Random, streamOf } from '../streams.ts'
 import type { World } from '../world.ts'
 
@@ -73,16 +74,23 @@ export class Counting {
     // A client may never find a fleet whose seed nodes have all left for good.
     const isReachable = running.some(({ name }) => seedNames.includes(name))
     const isGentle = plan.faults.every(({ type }) => gentle.has(type))
-    for (const [name, { asked, acknowledged }] of this.#counts) {
-      const key = Buffer.from(name)
-      clients[0]?.call(name, { type: 'get', cache: cacheName, key }, (ending) => {
-        if (ending.type === 'failed' && !isReachable) return
+    // The final reads of all keys can exceed a small limit on waiting commands, if they go through one node. They have
+    // ended when this read times out, so a second one must succeed.
+    const mayBeShed = plan.hasOneAddress === true && (replicationSettings(plan).waitingMax as number) < plan.keys
+    const read = (name: string, count: Count, mayRepeat: boolean): void => {
+      const { asked, acknowledged } = count
+      clients[0]?.call(name, { type: 'get', cache: cacheName, key: Buffer.from(name) }, (ending) => {
+        if (ending.type === 'failed') {
+          if (!isReachable || !isGentle || acknowledged === 0) return
+          return mayRepeat ? read(name, count, false) : oracle.breach(`${name} could not be read at the end`)
+        }
         const value = ending.type === 'hit' ? Number(Buffer.from(ending.value)) : 0
         if (value > asked) oracle.breach(`${name} is ${value} after ${asked} increments`)
         if (isGentle && value < acknowledged)
           oracle.breach(`${name} is ${value}, but ${acknowledged} increments were acknowledged`)
       })
     }
+    for (const [name, count] of this.#counts) read(name, count, mayBeShed)
   }
 
   #one(name: string, by: number): void {
