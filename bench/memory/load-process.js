@@ -3,7 +3,8 @@ import { once } from 'node:events'
 import { setTimeout } from 'node:timers/promises'
 
 /** Matches the errors with which an overloaded fleet answers, or with which a client gives up on it. */
-const overloadError = /RINGHOLD_(OVERLOADED|(OWNER_|REQUEST_)?TIMEOUT)|could not connect: no response/
+export const overloadError =
+  /RINGHOLD_(OVERLOADED|(OWNER_|REQUEST_)?TIMEOUT|NO_NODES.*no response)|could not connect: no response/
 
 export class Counts {
   operations = 0

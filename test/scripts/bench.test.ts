@@ -1,8 +1,13 @@
-/** Tests the dispatcher of `npm run bench`. test/long/benchmarks.long.ts runs the benchmarks through it. */
+/** Tests the parts of `npm run bench` that need no fleet. test/long/benchmarks.long.ts runs the benchmarks. */
 import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import { join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { test } from 'tap'
+import { Ringhold } from '#sdk/index.js'
+import { patienceMs } from '#support/until.js'
 
 const root = resolve(import.meta.dirname, '../../..')
 
@@ -32,4 +37,18 @@ test('a benchmark gets the options after its name, and decides the exit code', a
 
 test('options without a name go to the comparison', async (t) => {
   t.match(bench('--servers', '2'), { status: 2, stderr: /--servers must be one of/ })
+})
+
+test("the memory benchmark takes the SDK's error for overload if a node is silent, but not if it is gone", async (t) => {
+  const { overloadError } = await import(pathToFileURL(join(root, 'bench/memory/load-process.js')).href)
+  const silent = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1')
+  await once(silent, 'listening')
+  const nodes = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`
+  const failure = (connectTimeoutMs: number) =>
+    Ringhold.connect({ nodes, connectTimeoutMs }).then(String, (error) => `${error.code} ${error}`)
+  t.match(await failure(100), overloadError)
+  silent.close()
+  const refusal = await failure(patienceMs)
+  t.match(refusal, /RINGHOLD_NO_NODES.*ECONNREFUSED/)
+  t.notMatch(refusal, overloadError)
 })
