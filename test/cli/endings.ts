@@ -82,7 +82,7 @@ const table: Readonly<Record<string, Row>> = {
   // These rows come last, because they change the fleet, and need the nodes that `add` starts.
   add: { words: '--name NAME', proof: ['members', /NAME +alive/] },
   kill: { words: '1', before: ['start 1'], proof: ['members', /node-1 +dead/] },
-  forget: { words: 'node-1', before: ['start 1', 'kill 1'], proof: ['members', /node-1 +written off/] },
+  forget: { words: 'node-1', before: ['start 1', 'kill 1'], proof: ['members', /2 alive, 1 written off/] },
   stop: { words: '1', before: ['start 1'], proof: ['members', /node-1 +left/] },
   start: { words: '1', before: ['stop 1'], proof: ['members', /node-1 +alive/] },
 }
