@@ -10,9 +10,9 @@ import { SlowLog } from '../observability/slow-log.ts'
 import type { ByteStore } from '../store/byte-store.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import type { KeyHash } from '../store/key-hash.ts'
-import { type KeyLocation, ReadTarget, rangeOf } from '../store/store.ts'
+import { type Change, type KeyLocation, ReadTarget, rangeOf } from '../store/store.ts'
 import type { ReplicationSettings } from './settings.ts'
-import type { PeerEnvelope, PeerReply, PeerRequest } from './wire/messages.ts'
+import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from './wire/messages.ts'
 
 export interface ReplicationContextOptions {
   readonly self: string
@@ -27,6 +27,8 @@ export interface ReplicationContextOptions {
 
 /** A read target without a buffer, used to look up an entry's version without copying its value. */
 const versionOnly = new ReadTarget()
+/** Copies of smaller values are left to the garbage collector. */
+const freedValueBytesMin = 262_144
 
 export class ReplicationContext {
   readonly self: string
@@ -154,6 +156,12 @@ export class ReplicationContext {
     if (reply.type === 'refused' && reply.error.code === 'RINGHOLD_TIMEOUT')
       this.clock.accept(this.clock.readAt(this.wallMs))
     this.effects.push({ type: 'reply', requestId, envelope: this.envelope, reply })
+  }
+
+  /** Frees a large value that was copied from the store. The caller must have encoded it already. */
+  freeValueOf(copy: Change | ReplicatedRecord): void {
+    if (copy.type === 'entry' && copy.value.length >= freedValueBytesMin)
+      this.effects.push({ type: 'free', bytes: copy.value })
   }
 
   log(level: 'debug' | 'info' | 'warn' | 'error', text: string, fields: Record<string, unknown> = {}): void {

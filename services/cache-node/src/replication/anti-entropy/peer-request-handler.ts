@@ -5,7 +5,7 @@
  * different rings could both drop the same entries. Each node would rely on the other node's copy.
  */
 import { FrameWriter, RingholdError } from '@ringhold/sdk/protocol'
-import type { KeyLocation } from '../../store/store.ts'
+import { EntryView, type KeyLocation } from '../../store/store.ts'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
 import { type FloorExchange, isWorthPulling } from '../floor-exchange.ts'
@@ -222,6 +222,7 @@ export class PeerRequestHandler {
       const ttlMs = ttlMsOf(change, now)
       writer.reserve(encodedBytes(location, change, undefined))
       writeRecord(writer, location, change, ttlMs, undefined)
+      if (!(change instanceof EntryView)) this.#context.freeValueOf(change)
     })
     this.#options.repair.bytesSent += writer.length
     this.#options.repair.served(from, tokens, { isFirst: cursor === undefined, isLast: page.cursor === undefined })
@@ -238,7 +239,7 @@ export class PeerRequestHandler {
     let bytes = 0
     for (const [at, reference] of references.entries()) {
       if (bytes >= unpacedFactor * settings.pageBytesMax || records.length >= changesMax)
-        return { type: 'records', records: encodeRecords(records), cursor: at }
+        return this.#replyWith(records, at)
       const location = this.#locationOf(reference)
       this.#options.repair.fetched(from, location.token)
       const change = store.change(location, now)
@@ -247,7 +248,13 @@ export class PeerRequestHandler {
         change === undefined ? this.#floorExchange.tombstoneFor(location) : recordOf(location, change, now),
       )
     }
-    return { type: 'records', records: encodeRecords(records), cursor: undefined }
+    return this.#replyWith(records, undefined)
+  }
+
+  #replyWith(records: readonly ReplicatedRecord[], cursor: number | undefined): PeerReply {
+    const encoded = encodeRecords(records)
+    for (const record of records) this.#context.freeValueOf(record)
+    return { type: 'records', records: encoded, cursor }
   }
 
   /**
@@ -273,9 +280,7 @@ export class PeerRequestHandler {
       }
     }
     const hasNoStrays = isFormerOwner && ownership.holding.without(ownership.owned).size === 0 && strays.tokens === 0
-    return tombstones.length === 0 && !hasNoStrays
-      ? { type: 'noted' }
-      : { type: 'records', records: encodeRecords(tombstones), cursor: undefined }
+    return tombstones.length === 0 && !hasNoStrays ? { type: 'noted' } : this.#replyWith(tombstones, undefined)
   }
 
   #add(records: ReplicatedRecord[], record: ReplicatedRecord | undefined): number {

@@ -201,7 +201,9 @@ export class HintedHandoff {
     const onResult = (outcome: RpcResult) => this.#replayCompleted(owner, backlog, { sent, missed, outcome })
     // A key's current value may include writes whose hints come later, or were dropped.
     const encoded = encodeRecords(records, { isAfterGap: true })
+    for (const record of records) this.#context.freeValueOf(record)
     this.#options.rpc.request(owner, { type: 'apply', records: encoded }, onResult, timeoutMs)
+    this.#context.effects.push({ type: 'free', bytes: new Uint8Array(encoded.buffer) })
   }
 
   /** Discards all hints. Called when the store is emptied. */
