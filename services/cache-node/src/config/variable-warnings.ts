@@ -51,7 +51,7 @@ function zoneProblemsOf(zone: string): string[] {
   const is = `is ${JSON.stringify(zone)}`
   if (/(^|\s)(#|\/\/|;)/.test(zone)) return [`${is}, so the comment is part of the zone; put it on a line of its own`]
   if (placeholder.test(zone)) return [`${is}, a placeholder that was not replaced; all such nodes share one zone`]
-  return /["'“”‘’,;]/.test(zone) ? [`${is}, which is one zone, including its punctuation`] : []
+  return /["'\u201c\u201d\u2018\u2019,;]/.test(zone) ? [`${is}, which is one zone, including its punctuation`] : []
 }
 
 function shown(address: string): string {
