@@ -5,8 +5,9 @@
  *          |<------- half of the duration each ------>|
  *          |<------------------- under load ------------------->|
  *
- * A restart resets a node's RSS, so the second half has none and shows whether memory grows. The first node runs for
- * the whole duration, which exposes faults that need a long uptime.
+ * A restart resets a node's RSS, so the second half has none and shows whether memory grows. In a long run, that half
+ * waits until the restarted nodes are warm. The first node runs for the whole duration, which exposes faults that need
+ * a long uptime.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { allocatorEnv } from '@ringhold/cache-node/settings'
@@ -18,7 +19,7 @@ import { type Listener, type Published, type Publishing, publishNumbers, sdkList
 import { Findings } from './findings.ts'
 import { nodeSizeOf, type SizeOptions } from './node-sizes.ts'
 import { Pacer } from './pacer.ts'
-import { coresOf, growthMiB, Resources } from './resources.ts'
+import { coresOf, growthMiB, Resources, steadyPeriodOf } from './resources.ts'
 import { Restarts } from './restarts.ts'
 import { valueBytesMax } from './values.ts'
 import { cacheSettings, Workload, type WorkloadOptions } from './workload.ts'
@@ -148,9 +149,10 @@ export class SoakRun {
     const recoveredAtMs = performance.now()
     await reach(0.34)
     restartsMs.loaded.push(await this.#restart(1, 'SIGTERM'))
-    await reach(0.5)
+    const { fromMs, toMs } = steadyPeriodOf(durationMs, performance.now() - beganMs)
+    await reach(fromMs / durationMs)
     const steadyMs = performance.now()
-    await reach(1)
+    await reach(toMs / durationMs)
     this.#result.steady = this.#fleet.running.map((node) => {
       const samples = this.#resources.between(node, steadyMs)
       return { growthMiB: growthMiB(samples), cores: coresOf(samples) }

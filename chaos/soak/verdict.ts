@@ -2,7 +2,7 @@
 
 import { selfChecks } from '@ringhold/sdk/protocol'
 import { nodeSizeOf } from './node-sizes.ts'
-import { median, rssBoundMiB } from './resources.ts'
+import { growthFromMs, median, rssBoundMiB } from './resources.ts'
 import type { SoakOptions, SoakResult } from './run.ts'
 
 export interface Row {
@@ -14,12 +14,10 @@ export interface Row {
 }
 
 /**
- * Maximum allowed RSS growth, as a fraction of the documented RSS limit. Some growth is allowed because garbage
+ * Maximum allowed RSS growth, as a fraction of the allowed peak RSS. Some growth is allowed because garbage
  * collection makes RSS fluctuate.
  */
 const growthShareMax = 0.03
-/** In a shorter run, the nodes' heaps and buffer pools are still growing to their working size. */
-const growthFromMs = 10 * 60_000
 /** Under load, a leave and a fill each yield to clients for up to 30 s. */
 const restartMsMax = 60_000
 /** RSS is read from /proc. */

@@ -16,7 +16,7 @@ import {
 import { Random } from '#chaos/soak/random.js'
 import { RedisCache } from '#chaos/soak/redis-cache.js'
 import { RedisClient } from '#chaos/soak/redis-client.js'
-import { growthMiB } from '#chaos/soak/resources.js'
+import { growthMiB, steadyPeriodOf } from '#chaos/soak/resources.js'
 import type { SoakOptions, SoakResult } from '#chaos/soak/run.js'
 import { decodeValue, encodeValue, valueBytesMax } from '#chaos/soak/values.js'
 import { rowsOf } from '#chaos/soak/verdict.js'
@@ -293,4 +293,12 @@ test('a broken promise fails every run, and slowness fails only a strict one', a
   const steady = [{ growthMiB: growthMiB(growing), cores: 1 }]
   t.strictSame(failedRows({ steady }, 599_999), [0, 1])
   t.strictSame(failedRows({ steady }, 600_000), [1, 1], 'growth fails every run of ten minutes')
+})
+
+test('a long run measures growth for half of its duration, after the restarted node has warmed up', async (t) => {
+  const minutes = (duration: number, restarted: number) =>
+    Object.values(steadyPeriodOf(duration * 60_000, restarted * 60_000)).map((ms) => ms / 60_000)
+  t.strictSame(minutes(12, 5), [9, 15])
+  t.strictSame(minutes(60, 21), [30, 60])
+  t.strictSame(minutes(3, 1), [1.5, 3], 'a short run does not wait')
 })
