@@ -99,9 +99,6 @@ test('in a cluster with the Gateway API, the Service declares no protocol that w
     t.equal(protocolOf(await upgrade({})), undefined)
     t.equal(protocolOf(await upgrade({}, { args: ['--reuse-values'] })), undefined)
     t.equal(protocolOf(await upgrade({ service: { appProtocol: 'tcp' } })), 'tcp')
+    t.equal(protocolOf(await render({}, { args: ['--api-versions', Object.keys(kinds).join()] })), undefined)
   }
-  t.equal(protocolOf(await render({}, { args: ['--api-versions', ...Object.keys(gateway)] })), undefined)
-
-  const { installed, upgrade } = await install(t, {}, { kinds: both })
-  t.strictSame([installed, await upgrade({})].map(protocolOf), ['tcp', 'tcp'], 'a new release works with Istio')
 })

@@ -2,15 +2,8 @@
 {{- $name := include "ringhold.name" . }}
 {{- $service := .Values.service | default dict }}
 {{- $protocol := $service.appProtocol | default "tcp" | quote }}
-{{- /* Istio needs `tcp`, and a gateway may refuse it. In a cluster with both, an installed Service stays as it is. */}}
-{{- $apis := .Capabilities.APIVersions }}
-{{- $isDeclared := true }}
-{{- if and (not $service.appProtocol) ($apis.Has "gateway.networking.k8s.io/v1") }}
-  {{- $isDeclared = or ($apis.Has "networking.istio.io/v1") ($apis.Has "networking.istio.io/v1beta1") }}
-  {{- range lookup "v1" "Service" .Release.Namespace $name | dig "spec" "ports" list }}
-    {{- if and (eq .name "clients") (ne (.appProtocol | default "") "tcp") }}{{ $isDeclared = false }}{{ end }}
-  {{- end }}
-{{- end }}
+{{- /* A gateway may refuse `tcp`, which would break an existing HTTPRoute. */}}
+{{- $isDeclared := or $service.appProtocol (not (.Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1")) }}
 apiVersion: v1
 kind: Service
 metadata:
