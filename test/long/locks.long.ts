@@ -175,5 +175,6 @@ for (const transport of ['stream', 'post'] as const) {
     const write = (_: unknown, at: number) => client.set(`row:${at}`, at, { timeoutMs: runMs })
     const job = () => Promise.all(Array.from({ length: 4_000 }, write))
     t.match(await client.withLock(key, job, { ttlMs }), { acquired: true })
+    t.ok(client.stats().retries > 0, 'the rate limit has refused calls')
   })
 }

@@ -96,7 +96,7 @@ testEachTransport(
   'a client created with new connects on its first call, and concurrent first calls share one topology fetch',
   async (t, transport) => {
     const fleet = await fakeFleet(t, 3)
-    await using cache = new Ringhold({ transport, nodes: fleet.urls, routing: 'direct' })
+    await using cache = new Ringhold({ transport, nodes: fleet.urls, hedgeAfterMs: 0 })
     const events: string[] = []
     cache.on('ready', () => events.push('ready')).on('ring', ({ joined }) => events.push(...joined))
     t.equal(cache.status, 'idle')
