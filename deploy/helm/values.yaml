@@ -156,8 +156,8 @@ tls:
 service:
   # Example: annotations: { config.linkerd.io/opaque-ports: '7001,7201' }
   annotations: {}
-  # The protocol that port 7001 declares. With `tcp`, a service mesh lets the SDK's streams through, but a gateway may
-  # refuse the Service. The default depends on the cluster, as "Gateways" in README.md describes.
+  # The protocol of this Service's port 7001. With `tcp`, a service mesh lets the SDK's streams through, but a gateway
+  # may refuse the Service. The default depends on the cluster, as "Gateways" in README.md describes.
   # Example: appProtocol: http
   appProtocol: ''
   # Gives this Service and SERVICE-redis both an IPv4 and an IPv6 address. That needs env.RINGHOLD_HOST set to '::'.

@@ -83,3 +83,10 @@ test('the image consists of the registry, the repository, and the digest or else
     )
   }
 })
+
+test("a protocol for a gateway does not apply to the pods' addresses, to which the SDK connects", async (t) => {
+  const rendered = await render({ service: { appProtocol: 'http' } })
+  const protocolOf = (name: string) =>
+    rendered.get('Service', name).spec.ports.find(({ port }: Yaml) => port === 7001).appProtocol
+  t.strictSame(['ringhold', 'ringhold-peers'].map(protocolOf), ['http', 'tcp'])
+})

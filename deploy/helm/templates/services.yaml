@@ -33,7 +33,7 @@ spec:
   publishNotReadyAddresses: true
   ports:
     - { name: peers, port: 7101, targetPort: peers, appProtocol: tcp }
-    - { name: pod-clients, port: 7001, targetPort: clients, appProtocol: {{ $protocol }} }
+    - { name: pod-clients, port: 7001, targetPort: clients, appProtocol: tcp }
     {{- if .Values.redis.enabled }}
     - { name: pod-resp, port: 7201, targetPort: resp, appProtocol: tcp }
     {{- end }}
