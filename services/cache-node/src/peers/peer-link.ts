@@ -132,7 +132,7 @@ export class PeerLink<Request, Reply> {
 
   /**
    * Queues a request for sending, and later calls `onCompleted` exactly once. If the protocol allows only one request
-   * at a time, no other may be in flight.
+   * at a time, no other may be in flight. The request is copied at once, so the caller may then free its bytes.
    */
   send(id: number, request: Request): void {
     const number = this.#options.protocol.isSequential ? 0 : this.#nextNumber()
