@@ -7,7 +7,7 @@ import { rowsOf, tableOf } from './verdict.ts'
 
 const usage = `npm run soak [-- OPTIONS]
 
-  --duration=3m    time under load, in s, m or h; from 10m, growing RSS fails the run
+  --duration=3m    minimum time under load, in s, m or h; from 10m, growing RSS fails the run
   --seed=N         seed of the workload (default: the variable SEED, or 1)
   --memory=64MiB   memory of each node
   --largest=8MiB   size of the largest values
@@ -39,6 +39,7 @@ const isStrict = values.strict
 values.timeout ??= isStrict ? '10s' : '30s'
 const options: SoakOptions = {
   durationMs: quantityOf('duration', timeUnits),
+  isStrict,
   seed: quantityOf('seed'),
   memoryBytes: Math.round(quantityOf('memory', sizeUnits)),
   isUnequal: values.unequal,
@@ -59,7 +60,7 @@ const flags = Object.entries(values).flatMap(([name, value]) =>
 )
 print(`npm run soak -- ${flags.join(' ')}`)
 const result = await SoakRun.run(options, print, interruption.signal)
-const rows = rowsOf(result, options, isStrict)
+const rows = rowsOf(result, options)
 const failed = rows.filter(({ status }) => status === 'FAILED')
 if (failed.length > 0) {
   for (const text of [...result.logs, ...result.leaks, ...result.findings.examples]) print(`\n${text}`)

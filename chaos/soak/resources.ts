@@ -13,17 +13,27 @@ export interface Sample {
 
 const sampleEveryMs = 1_000
 /** In a shorter run, the nodes' heaps and buffer pools are still growing to their working size. */
-export const growthFromMs = 10 * 60_000
+const growthFromMs = 10 * 60_000
 /** A restarted node grows by about 30 MiB in this time, while V8 compiles its code and its buffer pool fills. */
 const restartWarmUpMs = 4 * 60_000
 
+export interface GrowthOptions {
+  readonly durationMs: number
+  readonly isStrict: boolean
+}
+
+/** Returns whether growing RSS fails a run. */
+export function judgesGrowth({ durationMs, isStrict }: GrowthOptions): boolean {
+  return isStrict || durationMs >= growthFromMs
+}
+
 /**
  * Returns the period in which growth is measured, given the time at which the last restart ended. All times count from
- * the start of the load. A long run postpones the period until the restarted node is warm, and does not shorten it.
+ * the start of the load. A run that judges growth postpones the whole period until the restarted node is warm.
  */
-export function steadyPeriodOf(durationMs: number, restartedMs: number): { fromMs: number; toMs: number } {
-  const halfMs = durationMs / 2
-  const fromMs = durationMs < growthFromMs ? halfMs : Math.max(halfMs, restartedMs + restartWarmUpMs)
+export function steadyPeriodOf(options: GrowthOptions, restartedMs: number): { fromMs: number; toMs: number } {
+  const halfMs = options.durationMs / 2
+  const fromMs = judgesGrowth(options) ? Math.max(halfMs, restartedMs + restartWarmUpMs) : halfMs
   return { fromMs, toMs: fromMs + halfMs }
 }
 

@@ -19,14 +19,12 @@ import { type Listener, type Published, type Publishing, publishNumbers, sdkList
 import { Findings } from './findings.ts'
 import { nodeSizeOf, type SizeOptions } from './node-sizes.ts'
 import { Pacer } from './pacer.ts'
-import { coresOf, growthMiB, Resources, steadyPeriodOf } from './resources.ts'
+import { coresOf, type GrowthOptions, growthMiB, Resources, steadyPeriodOf } from './resources.ts'
 import { Restarts } from './restarts.ts'
 import { valueBytesMax } from './values.ts'
 import { cacheSettings, Workload, type WorkloadOptions } from './workload.ts'
 
-export interface SoakOptions extends WorkloadOptions, SizeOptions {
-  readonly durationMs: number
-}
+export interface SoakOptions extends WorkloadOptions, SizeOptions, GrowthOptions {}
 
 export interface SoakResult {
   readonly findings: Findings
@@ -149,7 +147,7 @@ export class SoakRun {
     const recoveredAtMs = performance.now()
     await reach(0.34)
     restartsMs.loaded.push(await this.#restart(1, 'SIGTERM'))
-    const { fromMs, toMs } = steadyPeriodOf(durationMs, performance.now() - beganMs)
+    const { fromMs, toMs } = steadyPeriodOf(this.#options, performance.now() - beganMs)
     await reach(fromMs / durationMs)
     const steadyMs = performance.now()
     await reach(toMs / durationMs)

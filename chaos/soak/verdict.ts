@@ -2,7 +2,7 @@
 
 import { selfChecks } from '@ringhold/sdk/protocol'
 import { nodeSizeOf } from './node-sizes.ts'
-import { growthFromMs, median, rssBoundMiB } from './resources.ts'
+import { judgesGrowth, median, rssBoundMiB } from './resources.ts'
 import type { SoakOptions, SoakResult } from './run.ts'
 
 export interface Row {
@@ -24,7 +24,8 @@ const restartMsMax = 60_000
 const hasProc = process.platform === 'linux'
 
 /** Returns the table. Rates and restart times depend on the machine, so they are only figures unless `isStrict`. */
-export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boolean): Row[] {
+export function rowsOf(result: SoakResult, options: SoakOptions): Row[] {
+  const { isStrict } = options
   const { findings, restartsMs, steady } = result
   const always = (isMet: boolean) => (isMet ? 'ok' : 'FAILED')
   const requiredIf = (applies: boolean, requirement: string, isMet: boolean): Partial<Row> =>
@@ -58,7 +59,6 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
   const excessesMiB = peaks.map((peak, index) => peak - boundMiBOf(index))
   const growths = steady.map(({ growthMiB }) => growthMiB)
   const growthMaxMiB = boundMiBOf(0) * growthShareMax
-  const judgesGrowth = isStrict || options.durationMs >= growthFromMs
   const seconds = (times: readonly number[]): string =>
     listOf(
       times.map((ms) => ms / 1000),
@@ -99,7 +99,7 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     {
       name: 'RSS growth in the second half, MiB',
       value: listOf(growths, 1),
-      ...requiredIf(judgesGrowth, `at most ${growthMaxMiB.toFixed(1)}`, areAtMost(growths, growthMaxMiB)),
+      ...requiredIf(judgesGrowth(options), `at most ${growthMaxMiB.toFixed(1)}`, areAtMost(growths, growthMaxMiB)),
     },
     {
       name: 'cores used in the second half',

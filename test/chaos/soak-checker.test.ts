@@ -265,7 +265,7 @@ test('a broken promise fails every run, and slowness fails only a strict one', a
       ...changes,
     }
     result.findings.hits++
-    const rows = [false, true].map((isStrict) => rowsOf(result, { ...options, durationMs }, isStrict))
+    const rows = [false, true].map((isStrict) => rowsOf(result, { ...options, durationMs, isStrict }))
     return rows.map((each) => each.filter(({ status }) => status === 'FAILED').length)
   }
   t.strictSame(failedRows({}), [0, 0])
@@ -296,9 +296,12 @@ test('a broken promise fails every run, and slowness fails only a strict one', a
 })
 
 test('a long run measures growth for half of its duration, after the restarted node has warmed up', async (t) => {
-  const minutes = (duration: number, restarted: number) =>
-    Object.values(steadyPeriodOf(duration * 60_000, restarted * 60_000)).map((ms) => ms / 60_000)
+  const minutes = (duration: number, restarted: number, isStrict = false) =>
+    Object.values(steadyPeriodOf({ durationMs: duration * 60_000, isStrict }, restarted * 60_000)).map(
+      (ms) => ms / 60_000,
+    )
   t.strictSame(minutes(12, 5), [9, 15])
   t.strictSame(minutes(60, 21), [30, 60])
   t.strictSame(minutes(3, 1), [1.5, 3], 'a short run does not wait')
+  t.strictSame(minutes(3, 1, true), [5, 6.5], 'unless it is strict')
 })
