@@ -195,3 +195,54 @@ test('the retry of a refused delete on which a later write has built gets the re
   t.match(send([commandOf(increment), command, commandOf(increment)]), [{ value: 1n }, unknown, { value: 1n }])
   t.match(send([command]), [{ type: 'deleted' }])
 })
+
+for (const other of ['replies', 'is silent', 'is dead']) {
+  test(`after a handover, a write in doubt replaces data only if all members have replied (one ${other})`, async (t) => {
+    const { net, b, c, plain, placeOf, finish } = start()
+    const calls = writes
+      .filter(({ call }) => !('condition' in call))
+      .map((each, nth) => ({ ...each, at: placeOf(nth) }))
+    net.fate = () => 'lost'
+    const boxes = calls.map(({ call, at }) => c.execute(plain(call, at, retryWindowMs)))
+    net.run(10)
+    net.fate = ({ to }) => (to === 'd' && other !== 'replies' ? 'lost' : 1)
+    net.add('d')
+    net.setView({ ...net.all, a: 'leaving', d: other === 'is dead' ? 'dead' : 'joining' })
+    finish(calls.map(({ at }) => b.set(`${at.key}`, '5')))
+    finish(boxes)
+    for (const [nth, { at, type, value, isUpdate }] of calls.entries()) {
+      const runs = isUpdate || other === 'replies'
+      t.match(boxes.map(resultOf)[nth], runs ? { type } : unknown)
+      t.equal(b.storedValue(`${at.key}`), runs ? value : '5')
+    }
+  })
+}
+
+test('a set that ran before a handover does not undo a later write', async (t) => {
+  const { net, a, b, c, key, place, plain, finish } = start()
+  net.fate = ({ to }) => (to === 'a' ? 1 : 'lost')
+  const box = c.execute(plain(setTo('x'), place, retryWindowMs))
+  net.run(settings.replicaTimeoutMs + 100)
+  t.equal(a.storedValue(key), 'x')
+  net.fate = ({ request, from }) => (request.type === 'apply' && from === 'a' ? 'lost' : 1)
+  net.setView({ ...net.all, a: 'leaving' })
+  net.run(100)
+  finish([b.set(key, '5'), box])
+  t.match(resultOf(box), { type: 'created' })
+  t.equal(b.storedValue(key), '5')
+})
+
+test("a hint that arrives after its sender's handover does not make a retry fail", async (t) => {
+  const { net, b, key, link, attempts, send } = start()
+  const [[first, retry], [, unsent]] = [attempts(), attempts()]
+  link.fate = 'lost'
+  send([first])
+  net.fate = ({ request, from }) => (request.type === 'apply' && from === 'a' ? 'lost' : 1)
+  net.run(settings.replicaTimeoutMs - 100)
+  net.setView({ ...net.all, a: 'leaving' })
+  net.run(50)
+  t.equal(b.storedValue(key), undefined)
+  net.fate = ({ request }) => (request.type === 'claim' ? 'lost' : 1)
+  while (b.storedValue(key) === undefined && net.now < 5_000) net.run(1)
+  t.match(send([retry, unsent], b), [{ value: 1n }, { value: 2n }])
+})

@@ -6,6 +6,7 @@
  *      the key has not changed since                                    run, with the version reserved for that attempt
  *      this node's value may include that attempt (dedup/gaps.ts)       unknown outcome
  *      the process that received that attempt has ended                 run
+ *      every member has passed on its entries in this node's claim      run
  *      the write neither replaces data nor deletes the key              run
  *      otherwise                                                        unknown outcome
  *
@@ -42,7 +43,7 @@ export function repetitionOf(options: InDoubtOptions, command: NodeCommand, pend
   if (type === 'touch' || type === 'get-and-touch') return 'new'
   if (inDoubtSince === undefined || gaps.unreportedAt >= inDoubtSince || !coverage.covers(token, inDoubtSince))
     throw keyChanged(context)
-  return command.receiver === 'ended' ? 'new' : 'only-update'
+  return command.receiver === 'ended' || coverage.hasEntriesOfAll(token) ? 'new' : 'only-update'
 }
 
 /** Throws if a write replaces data or deletes its key. */

@@ -137,9 +137,11 @@ export class ReplicaWrites {
     if (isNew) this.#options.dedup.add(record, token, version, type)
     const isReplica = !this.#options.ownership.holds(token)
     if (record.isAfterGap === undefined) this.#options.gaps.unreportedAt = context.now
-    else if (record.isAfterGap && (isReplica || applied !== 'stale')) this.#options.gaps.open(token, from)
+    const hasGap = record.isAfterGap === true && (isReplica || applied !== 'stale')
+    const isGapOld = hasGap && !this.#options.gaps.openUpTo(token, from, version)
     if (record.isAwaited) this.#options.fill.unverified.confirmed(token, version)
-    if (isReplica) return 'stored'
+    // After 'stored', the sender would stop reporting a gap, although it may have a newer one than this node has recorded.
+    if (isReplica) return isGapOld ? unconfirmed : 'stored'
     if (applied !== 'stale') {
       this.#options.leases.changed(location)
       this.#options.watches.changed(location)
@@ -150,8 +152,8 @@ export class ReplicaWrites {
   }
 
   /** Returns the result of a record that was not stored. A later value may include its write, so it leaves a gap. */
-  #refuse({ location }: RecordView, from: string, result: RecordResult): RecordResult {
-    this.#options.gaps.open(location.token, from)
+  #refuse({ location, version }: RecordView, from: string, result: RecordResult): RecordResult {
+    this.#options.gaps.openUpTo(location.token, from, version)
     return result
   }
 

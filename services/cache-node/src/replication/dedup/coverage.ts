@@ -6,6 +6,7 @@
  * their replies bring their entries. So coverage is lost only if all owners end before any has passed it on, or
  * if the node has missed a write (gaps.ts).
  */
+import type { Version } from '@ringhold/sdk/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
 import type { Ownership } from '../ownership/ownership.ts'
@@ -27,6 +28,8 @@ export interface CoverageOptions {
 export class Coverage {
   readonly #options: CoverageOptions
   readonly #since = new Float64Array(tokenCount).fill(uncovered)
+  /** For each ring token, the members that have not passed on their entries in the claim that acquired it. */
+  readonly #missingMembers = new Array<ReadonlySet<string> | undefined>(tokenCount)
 
   constructor(options: CoverageOptions) {
     this.#options = options
@@ -36,6 +39,16 @@ export class Coverage {
   covers(token: number, at: number): boolean {
     if (this.#options.gaps.hasSince(token, at)) return false
     return this.#options.context.now - at < this.#coveredMs(token)
+  }
+
+  /** Returns whether this node coordinates a ring token after every other member has passed on its entries. */
+  hasEntriesOfAll(token: number): boolean {
+    return this.#options.ownership.state(token) === 'held' && this.#missingMembers[token]?.size === 0
+  }
+
+  /** Records the claim that has acquired a ring token. The claim updates `missingMembers` as further replies arrive. */
+  acquired(token: number, missingMembers: ReadonlySet<string>): void {
+    this.#missingMembers[token] = missingMembers
   }
 
   /**
@@ -71,14 +84,14 @@ export class Coverage {
     return covered
   }
 
-  /** Adds the coverage and the gaps that the peer `from` has handed over. */
-  takeOver(tokens: TokenSet, coveredMs: readonly number[], from: string): void {
+  /** Adds the coverage and the gaps that the peer `from` has handed over when its clock read `upTo`. */
+  takeOver(tokens: TokenSet, coveredMs: readonly number[], from: string, upTo: Version): void {
     const { context, ownership, gaps } = this.#options
     let at = 0
     for (const token of tokens) {
       const ms = coveredMs[at++] ?? 0
       if (ownership.isOwner(token)) this.#since[token] = Math.min(this.#since[token] as number, context.now - ms)
-      gaps.close(token, from, context.now - ms)
+      if (ms > 0) gaps.close(token, from, { since: context.now - ms, upTo })
     }
     for (; at + 1 < coveredMs.length; at += 2) {
       const token = coveredMs[at] as number

@@ -8,7 +8,9 @@
  * A gap arises when a record says that an earlier one may be lost (`MissedWrites`), when this replica refuses a record,
  * and when it pulls records, which carry no idempotency keys. Only the process that sent the values has the missing
  * entries, so only its reply to a claim closes the gap. If that process is gone, claims pass the gap on.
+ * A hint or a page can arrive after that reply. It then opens no new gap, unless its value is newer than the reply.
  */
+import type { Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { PeerStates } from '../peer-states.ts'
 import type { TokenSet } from '../token-set.ts'
@@ -20,7 +22,15 @@ const never = Number.NEGATIVE_INFINITY
 interface GapSource {
   readonly member: string | undefined
   readonly times: Map<number, number>
+  /** For each ring token, the writes whose entries the process has passed on in its last reply to a claim. */
+  readonly handovers: Map<number, Handover>
   lastAt: number
+}
+
+/** The writes that were sent after the time `since`, and have at most the version `upTo`. */
+interface Handover {
+  readonly since: number
+  readonly upTo: Version
 }
 
 export class Gaps {
@@ -46,18 +56,36 @@ export class Gaps {
 
   /** Records a gap in the writes up to the time `at`. `member` has the missing entries, if any node does. */
   open(token: number, member: string | undefined, at = this.#context.now): void {
-    const id = member && this.#peers.processOf(member)
-    const source = this.#sources.get(id) ?? { member: id && member, times: new Map(), lastAt: at }
-    this.#sources.set(id, source)
-    source.times.set(token, Math.max(at, source.times.get(token) ?? at))
-    source.lastAt = Math.max(at, source.lastAt)
+    const { times } = this.#sourceOf(member, at)
+    times.set(token, Math.max(at, times.get(token) ?? at))
   }
 
-  /** Records that a member has passed on its entries for a ring token's writes after the time `since`. */
-  close(token: number, member: string, since: number): void {
-    const id = this.#peers.processOf(member)
-    const times = id === undefined ? undefined : this.#sources.get(id)?.times
-    if ((times?.get(token) ?? never) > since) times?.set(token, since)
+  /**
+   * Records a gap in the writes that a member's value of this version may include. Returns whether the gap reaches up to
+   * now. It does not if the member has passed on the entries of those writes.
+   */
+  openUpTo(token: number, member: string, version: Version): boolean {
+    const handover = this.#sources.get(this.#peers.processOf(member))?.handovers.get(token)
+    const isNew = handover === undefined || version > handover.upTo
+    this.open(token, member, isNew ? this.#context.now : handover.since)
+    return isNew
+  }
+
+  /** Records that a member has passed on its entries for some of a ring token's writes. */
+  close(token: number, member: string, handover: Handover): void {
+    if (this.#peers.processOf(member) === undefined) return
+    const { times, handovers } = this.#sourceOf(member, this.#context.now)
+    if ((times.get(token) ?? never) > handover.since) times.set(token, handover.since)
+    handovers.set(token, handover)
+  }
+
+  /** Returns the source for a member's process, and keeps it for as long as the time `at` can be covered. */
+  #sourceOf(member: string | undefined, at: number): GapSource {
+    const id = member && this.#peers.processOf(member)
+    const source = this.#sources.get(id) ?? { member: id && member, times: new Map(), handovers: new Map(), lastAt: at }
+    this.#sources.set(id, source)
+    source.lastAt = Math.max(at, source.lastAt)
+    return source
   }
 
   /** Records that this coordinator has forgotten a failed write, which a replica may have stored. */

@@ -88,6 +88,10 @@ interface PeerProgress {
 interface Claim {
   /** The ring tokens of the batch that this node has not acquired yet. */
   readonly tokens: TokenSet
+  /** The number of ring tokens with which the batch began. */
+  readonly size: number
+  /** The members whose deduplication entries for the batch have not arrived. It includes dead ones, which may be alive. */
+  readonly missingMembers: Set<string>
   readonly requiredReplies: RequiredReplies
   readonly progressByPeer: Map<string, PeerProgress>
   readonly startedAt: number
@@ -374,7 +378,11 @@ export class Claims {
   }
 
   #begin(tokens: TokenSet, requiredReplies: RequiredReplies, onEnd?: () => void): void {
-    const claim: Claim = { tokens, requiredReplies, progressByPeer: new Map(), startedAt: this.#context.now, onEnd }
+    const { view, now: startedAt } = this.#context
+    const { size } = tokens
+    const missingMembers = new Set<string>()
+    for (const { name, status } of view.values()) if (status === 'dead') missingMembers.add(name)
+    const claim: Claim = { tokens, size, missingMembers, requiredReplies, progressByPeer: new Map(), startedAt, onEnd }
     this.#open.add(claim)
     for (const name of this.#peers.live) this.#send(claim, name)
     this.#completeIfReplied(claim)
@@ -386,6 +394,7 @@ export class Claims {
       claim.progressByPeer.get(name) ?? newPeerProgress(this.#peers.incarnationOf(name), settings.claimRetryMs)
     claim.progressByPeer.set(name, progress)
     const request = ++progress.requests
+    if (request === 1) claim.missingMembers.add(name)
     progress.retryAt = now + settings.requestTimeoutMs
     // The request gets a copy of the token set, because acquired tokens are removed from the original while the request
     // is in flight.
@@ -400,10 +409,11 @@ export class Claims {
     }
     const onResult = (result: RpcResult) => {
       if (!isOpen()) return
-      const reply = result.type === 'reply' ? result.reply : undefined
-      if (reply?.type === 'released') {
+      if (result.type === 'reply' && result.reply.type === 'released') {
+        const { reply, envelope } = result
         this.#options.dedup.importEntries(reply.dedupEntries ?? [])
-        this.#options.coverage.takeOver(tokens, reply.coveredMs ?? [], name)
+        this.#options.coverage.takeOver(tokens, reply.coveredMs ?? [], name, envelope?.clock ?? 0)
+        if (tokens.size === claim.size) claim.missingMembers.delete(name)
         // Apply the peer's cache and tag invalidations before serving any of the claimed tokens.
         this.#options.invalidator.fromClaim(name, reply, () => onReleased(reply))
       } else if (this.#open.has(claim) && request === progress.requests) this.#scheduleRetry(progress, name, result)
@@ -465,6 +475,7 @@ export class Claims {
     for (const token of tokens) {
       claim.tokens.delete(token)
       this.#ownership.set(token, 'held')
+      this.#options.coverage.acquired(token, claim.missingMembers)
     }
     const digests = new Map<string, readonly TokenDigest[]>()
     for (const [name, progress] of claim.progressByPeer) {

@@ -309,6 +309,6 @@ export type PeerReply =
  * broken connection, so the request may or may not have been executed.
  */
 export type RpcResult =
-  | { readonly type: 'reply'; readonly reply: PeerReply }
+  | { readonly type: 'reply'; readonly reply: PeerReply; readonly envelope?: PeerEnvelope }
   | { readonly type: 'refused' }
   | { readonly type: 'failed' }
