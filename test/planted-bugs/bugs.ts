@@ -483,6 +483,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: ';',
   },
   {
+    name: 'a claim counts as complete although a member has not replied',
+    caughtBy: doubtTest('after a handover'),
+    file: '#node/replication/dedup/coverage.js',
+    find: 'this.#missingMembers[token]?.size === 0',
+    replace: 'true',
+  },
+  {
     name: 'a silent coordinator counts as crashed',
     caughtBy: doubtTest('only updates run again'),
     file: '#node/replication/commands/routing.js',

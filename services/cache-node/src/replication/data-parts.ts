@@ -50,9 +50,9 @@ export const dataParts: PartsFactory = (shared, memory = heapMemory) => {
   const followers = new Followers({ ...shared, memory })
   const applier = new RecordApplier({
     ...shared,
-    onNewerRecord: (token, from, upTo) => {
+    onNewerRecord: (token, from) => {
       if (shared.ownership.holds(token)) shared.gaps.pulledAsCoordinator(token)
-      else shared.gaps.openUpTo(token, from, upTo)
+      else shared.gaps.open(token, from)
       repair.receivedRecords(token)
       followers.receivedRecord(token)
     },

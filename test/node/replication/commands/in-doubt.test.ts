@@ -232,17 +232,20 @@ test('a set that ran before a handover does not undo a later write', async (t) =
   t.equal(b.storedValue(key), '5')
 })
 
-test("a hint that arrives after its sender's handover does not make a retry fail", async (t) => {
-  const { net, b, key, link, attempts, send } = start()
-  const [[first, retry], [, unsent]] = [attempts(), attempts()]
-  link.fate = 'lost'
-  send([first])
-  net.fate = ({ request, from }) => (request.type === 'apply' && from === 'a' ? 'lost' : 1)
-  net.run(settings.replicaTimeoutMs - 100)
-  net.setView({ ...net.all, a: 'leaving' })
-  net.run(50)
-  t.equal(b.storedValue(key), undefined)
-  net.fate = ({ request }) => (request.type === 'claim' ? 'lost' : 1)
-  while (b.storedValue(key) === undefined && net.now < 5_000) net.run(1)
-  t.match(send([retry, unsent], b), [{ value: 1n }, { value: 2n }])
-})
+for (const other of ['joining', 'dead'] as const) {
+  test(`a hint after its sender's handover fails a retry only if a member has not replied (${other})`, async (t) => {
+    const { net, b, key, link, attempts, send } = start()
+    const [[first, retry], [, unsent]] = [attempts(), attempts()]
+    link.fate = 'lost'
+    send([first])
+    net.fate = ({ request, from }) => (request.type === 'apply' && from === 'a' ? 'lost' : 1)
+    net.run(settings.replicaTimeoutMs - 100)
+    net.add('d')
+    net.setView({ ...net.all, a: 'leaving', d: other })
+    net.run(50)
+    t.equal(b.storedValue(key), undefined)
+    net.fate = ({ request }) => (request.type === 'claim' ? 'lost' : 1)
+    while (b.storedValue(key) === undefined && net.now < 5_000) net.run(1)
+    t.match(send([retry, unsent], b), [{ value: 1n }, other === 'dead' ? unknown : { value: 2n }])
+  })
+}

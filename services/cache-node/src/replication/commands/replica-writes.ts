@@ -35,7 +35,7 @@ export interface ReplicaWritesOptions {
   readonly gaps: Gaps
   readonly leases: Leases
   readonly watches: Watches
-  readonly ownership: Pick<Ownership, 'holds'>
+  readonly ownership: Pick<Ownership, 'holds' | 'isMine'>
   readonly claims: Pick<Claims, 'handleAnnouncement'>
   readonly fill: {
     readonly hasRequestedWrites: boolean
@@ -138,10 +138,10 @@ export class ReplicaWrites {
     const isReplica = !this.#options.ownership.holds(token)
     if (record.isAfterGap === undefined) this.#options.gaps.unreportedAt = context.now
     const hasGap = record.isAfterGap === true && (isReplica || applied !== 'stale')
-    const isGapOld = hasGap && !this.#options.gaps.openUpTo(token, from, version)
+    const isLateHint = hasGap && this.#openGap(token, from, version)
     if (record.isAwaited) this.#options.fill.unverified.confirmed(token, version)
-    // After 'stored', the sender would stop reporting a gap, although it may have a newer one than this node has recorded.
-    if (isReplica) return isGapOld ? unconfirmed : 'stored'
+    // After 'stored', the sender would stop reporting a gap, although it may have a newer one than the late hint's.
+    if (isReplica) return isLateHint ? unconfirmed : 'stored'
     if (applied !== 'stale') {
       this.#options.leases.changed(location)
       this.#options.watches.changed(location)
@@ -151,9 +151,17 @@ export class ReplicaWrites {
     return unconfirmed
   }
 
+  /** Records the gap that a record reports. Returns whether it is a hint from before its sender's handover to this node. */
+  #openGap(token: number, from: string, version: Version): boolean {
+    const { ownership, gaps } = this.#options
+    const isLate = ownership.isMine(token) && gaps.openIfLate(token, from, version)
+    if (!isLate) gaps.open(token, from)
+    return isLate
+  }
+
   /** Returns the result of a record that was not stored. A later value may include its write, so it leaves a gap. */
-  #refuse({ location, version }: RecordView, from: string, result: RecordResult): RecordResult {
-    this.#options.gaps.openUpTo(location.token, from, version)
+  #refuse({ location }: RecordView, from: string, result: RecordResult): RecordResult {
+    this.#options.gaps.open(location.token, from)
     return result
   }
 

@@ -37,7 +37,7 @@ export class Coverage {
 
   /** Returns whether the table has an entry or a watermark for every write of a ring token since the time `at`. */
   covers(token: number, at: number): boolean {
-    if (this.#options.gaps.hasSince(token, at)) return false
+    if (this.#options.gaps.hasSince(token, at, this.hasEntriesOfAll(token))) return false
     return this.#options.context.now - at < this.#coveredMs(token)
   }
 
@@ -91,7 +91,7 @@ export class Coverage {
     for (const token of tokens) {
       const ms = coveredMs[at++] ?? 0
       if (ownership.isOwner(token)) this.#since[token] = Math.min(this.#since[token] as number, context.now - ms)
-      if (ms > 0) gaps.close(token, from, { since: context.now - ms, upTo })
+      gaps.close(token, from, { since: context.now - ms, upTo })
     }
     for (; at + 1 < coveredMs.length; at += 2) {
       const token = coveredMs[at] as number

@@ -8,7 +8,9 @@
  * A gap arises when a record says that an earlier one may be lost (`MissedWrites`), when this replica refuses a record,
  * and when it pulls records, which carry no idempotency keys. Only the process that sent the values has the missing
  * entries, so only its reply to a claim closes the gap. If that process is gone, claims pass the gap on.
- * A hint or a page can arrive after that reply. It then opens no new gap, unless its value is newer than the reply.
+ *
+ * A hint can arrive after that reply. If its value is older than the reply, a coordinator that has the entries of all
+ * members ignores its gap. The sender's entries alone are not enough, because the value may come from a third node.
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
@@ -22,7 +24,7 @@ const never = Number.NEGATIVE_INFINITY
 interface GapSource {
   readonly member: string | undefined
   readonly times: Map<number, number>
-  /** For each ring token, the writes whose entries the process has passed on in its last reply to a claim. */
+  /** For each ring token, the writes whose entries the process has passed on. Any gap but a late hint's removes it. */
   readonly handovers: Map<number, Handover>
   lastAt: number
 }
@@ -49,26 +51,29 @@ export class Gaps {
   }
 
   /** Returns whether a ring token has a gap that may hide a write which was sent at the time `at`. */
-  hasSince(token: number, at: number): boolean {
-    for (const { times } of this.#sources.values()) if ((times.get(token) ?? never) >= at) return true
+  hasSince(token: number, at: number, hasEntriesOfAll: boolean): boolean {
+    for (const [id, { member, times, handovers }] of this.#sources) {
+      if ((times.get(token) ?? never) < at) continue
+      const hasReplied = hasEntriesOfAll && this.#isRunning(member, id)
+      if (!hasReplied || (handovers.get(token)?.since ?? at) >= at) return true
+    }
     return false
   }
 
   /** Records a gap in the writes up to the time `at`. `member` has the missing entries, if any node does. */
   open(token: number, member: string | undefined, at = this.#context.now): void {
-    const { times } = this.#sourceOf(member, at)
+    const { times, handovers } = this.#sourceOf(member, at)
+    handovers.delete(token)
     times.set(token, Math.max(at, times.get(token) ?? at))
   }
 
-  /**
-   * Records a gap in the writes that a member's value of this version may include. Returns whether the gap reaches up to
-   * now. It does not if the member has passed on the entries of those writes.
-   */
-  openUpTo(token: number, member: string, version: Version): boolean {
-    const handover = this.#sources.get(this.#peers.processOf(member))?.handovers.get(token)
-    const isNew = handover === undefined || version > handover.upTo
-    this.open(token, member, isNew ? this.#context.now : handover.since)
-    return isNew
+  /** Records the gap of a late hint. Returns false, and records none, if its version is not part of a handover. */
+  openIfLate(token: number, member: string, version: Version): boolean {
+    const { now } = this.#context
+    const { times, handovers } = this.#sourceOf(member, now)
+    const isLate = version <= (handovers.get(token)?.upTo ?? never)
+    if (isLate) times.set(token, now)
+    return isLate
   }
 
   /** Records that a member has passed on its entries for some of a ring token's writes. */
@@ -76,7 +81,8 @@ export class Gaps {
     if (this.#peers.processOf(member) === undefined) return
     const { times, handovers } = this.#sourceOf(member, this.#context.now)
     if ((times.get(token) ?? never) > handover.since) times.set(token, handover.since)
-    handovers.set(token, handover)
+    if (handover.since < this.#context.now) handovers.set(token, handover)
+    else handovers.delete(token)
   }
 
   /** Returns the source for a member's process, and keeps it for as long as the time `at` can be covered. */
@@ -103,11 +109,15 @@ export class Gaps {
   orphansIn(tokens: TokenSet): Map<number, number> {
     const orphans = new Map<number, number>()
     for (const [id, { member, times }] of this.#sources) {
-      if (member !== undefined && !this.#peers.isAway(member) && this.#peers.processOf(member) === id) continue
+      if (this.#isRunning(member, id)) continue
       for (const [token, at] of times)
         if (tokens.has(token) && at > (orphans.get(token) ?? never)) orphans.set(token, at)
     }
     return orphans
+  }
+
+  #isRunning(member: string | undefined, id: string | undefined): boolean {
+    return member !== undefined && !this.#peers.isAway(member) && this.#peers.processOf(member) === id
   }
 
   /** Forgets the sources whose gaps are older than any coverage. */

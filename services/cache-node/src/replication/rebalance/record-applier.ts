@@ -1,5 +1,4 @@
 /** Applies records pulled from peers to the local store, keeping the higher version of each key (last-write-wins). */
-import type { Version } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
 import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -19,8 +18,8 @@ export type RecordFilter = (location: KeyLocation, record: RecordView) => boolea
 export interface RecordApplierOptions {
   readonly context: ReplicationContext
   readonly watches: Watches
-  /** Called with each token for which a peer has sent records that were newer than the local ones, and at most `upTo`. */
-  readonly onNewerRecord: (token: number, from: string, upTo: Version) => void
+  /** Called with each token for which a peer has sent records that were newer than the local ones. */
+  readonly onNewerRecord: (token: number, from: string) => void
 }
 
 export class RecordApplier {
@@ -63,7 +62,7 @@ export class RecordApplier {
       this.#options.watches.changed(location)
       updated.add(location.token)
     })
-    for (const token of updated) this.#options.onNewerRecord(token, from, highest)
+    for (const token of updated) this.#options.onNewerRecord(token, from)
     this.#context.observeVersion(highest)
     this.#rate.add(records.length, now)
     if (!isValid) this.#context.log('warn', 'a peer sent a malformed record')
