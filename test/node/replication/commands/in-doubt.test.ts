@@ -196,7 +196,7 @@ test('the retry of a refused delete on which a later write has built gets the re
   t.match(send([command]), [{ type: 'deleted' }])
 })
 
-for (const other of ['replies', 'is silent', 'is dead']) {
+for (const other of ['replies', 'is silent', 'is dead', 'has left']) {
   test(`after a handover, a write in doubt replaces data only if all members have replied (one ${other})`, async (t) => {
     const { net, b, c, plain, placeOf, finish } = start()
     const calls = writes
@@ -207,7 +207,11 @@ for (const other of ['replies', 'is silent', 'is dead']) {
     net.run(10)
     net.fate = ({ to }) => (to === 'd' && other !== 'replies' ? 'lost' : 1)
     net.add('d')
-    net.setView({ ...net.all, a: 'leaving', d: other === 'is dead' ? 'dead' : 'joining' })
+    net.setView({
+      ...net.all,
+      a: 'leaving',
+      d: other === 'is dead' ? 'dead' : other === 'has left' ? 'left' : 'joining',
+    })
     finish(calls.map(({ at }) => b.set(`${at.key}`, '5')))
     finish(boxes)
     for (const [nth, { at, type, value, isUpdate }] of calls.entries()) {

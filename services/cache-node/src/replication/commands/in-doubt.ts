@@ -6,7 +6,7 @@
  *      the key has not changed since                                    run, with the version reserved for that attempt
  *      this node's value may include that attempt (dedup/gaps.ts)       unknown outcome
  *      the process that received that attempt has ended                 run
- *      every member has passed on its entries in this node's claim      run
+ *      every member has passed on its entries in this node's claim      run, unless it is a typed operation
  *      the write neither replaces data nor deletes the key              run
  *      otherwise                                                        unknown outcome
  *
@@ -19,7 +19,7 @@ import type { Coverage } from '../dedup/coverage.ts'
 import type { Gaps } from '../dedup/gaps.ts'
 import type { NodeCommand } from '../node-command.ts'
 import type { Ownership } from '../ownership/ownership.ts'
-import type { DerivedWrite } from './derive.ts'
+import { type DerivedWrite, isTypedWrite } from './derive.ts'
 
 export interface InDoubtOptions {
   readonly context: ReplicationContext
@@ -43,7 +43,9 @@ export function repetitionOf(options: InDoubtOptions, command: NodeCommand, pend
   if (type === 'touch' || type === 'get-and-touch') return 'new'
   if (inDoubtSince === undefined || gaps.unreportedAt >= inDoubtSince || !coverage.covers(token, inDoubtSince))
     throw keyChanged(context)
-  return command.receiver === 'ended' || coverage.hasEntriesOfAll(token) ? 'new' : 'only-update'
+  if (command.receiver === 'ended') return 'new'
+  // A typed operation that changed nothing is not handed over, and the client's next write may have travelled with it.
+  return coverage.hasEntriesOfAll(token) && !isTypedWrite(command) ? 'new' : 'only-update'
 }
 
 /** Throws if a write replaces data or deletes its key. */

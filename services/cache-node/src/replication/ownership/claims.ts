@@ -30,6 +30,7 @@
  * A node that was suspected or paused claims its tokens again. Only the other owners can have taken the tokens over in
  * the meantime, so only those owners must reply. If the node may have been declared dead, all peers must reply.
  */
+import { isGone } from '@ringhold/sdk/membership'
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { BackgroundWork } from '../background-work.ts'
 import type { Completeness } from '../completeness.ts'
@@ -90,7 +91,10 @@ interface Claim {
   readonly tokens: TokenSet
   /** The number of ring tokens with which the batch began. */
   readonly size: number
-  /** The members whose deduplication entries for the batch have not arrived. It includes dead ones, which may be alive. */
+  /**
+   * The processes whose deduplication entries for the batch have not arrived. It includes the members that are listed as
+   * dead or left, because they may only be cut off.
+   */
   readonly missingMembers: Set<string>
   readonly requiredReplies: RequiredReplies
   readonly progressByPeer: Map<string, PeerProgress>
@@ -381,7 +385,7 @@ export class Claims {
     const { view, now: startedAt } = this.#context
     const { size } = tokens
     const missingMembers = new Set<string>()
-    for (const { name, status } of view.values()) if (status === 'dead') missingMembers.add(name)
+    for (const { instance, status } of view.values()) if (isGone(status)) missingMembers.add(instance)
     const claim: Claim = { tokens, size, missingMembers, requiredReplies, progressByPeer: new Map(), startedAt, onEnd }
     this.#open.add(claim)
     for (const name of this.#peers.live) this.#send(claim, name)
@@ -394,7 +398,8 @@ export class Claims {
       claim.progressByPeer.get(name) ?? newPeerProgress(this.#peers.incarnationOf(name), settings.claimRetryMs)
     claim.progressByPeer.set(name, progress)
     const request = ++progress.requests
-    if (request === 1) claim.missingMembers.add(name)
+    const instance = this.#peers.processOf(name) ?? name
+    if (request === 1) claim.missingMembers.add(instance)
     progress.retryAt = now + settings.requestTimeoutMs
     // The request gets a copy of the token set, because acquired tokens are removed from the original while the request
     // is in flight.
@@ -413,7 +418,7 @@ export class Claims {
         const { reply, envelope } = result
         this.#options.dedup.importEntries(reply.dedupEntries ?? [])
         this.#options.coverage.takeOver(tokens, reply.coveredMs ?? [], name, envelope?.clock ?? 0)
-        if (tokens.size === claim.size) claim.missingMembers.delete(name)
+        if (tokens.size === claim.size) claim.missingMembers.delete(instance)
         // Apply the peer's cache and tag invalidations before serving any of the claimed tokens.
         this.#options.invalidator.fromClaim(name, reply, () => onReleased(reply))
       } else if (this.#open.has(claim) && request === progress.requests) this.#scheduleRetry(progress, name, result)
