@@ -1,7 +1,7 @@
 /** The context of a running scenario. It owns the fleets and clients, and collects checks and measurements. */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { selfChecks } from '@ringhold/sdk/protocol'
-import { patienceMs } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
 import { CpuLimit } from './cpu-limit.ts'
 import { CpuSampler } from './cpu-sampler.ts'
 import { type FailureGroup, failuresOf } from './failures.ts'
@@ -153,8 +153,19 @@ export class Stage {
     return violations
   }
 
-  /** Checks that the nodes together hold exactly the configured number of copies of each key. */
-  async checkCopies(fleet: Fleet, keys: number): Promise<void> {
+  /** Checks that the nodes together hold exactly the configured number of copies of each key, within a time. */
+  async checkCopies(fleet: Fleet, keys: number, withinMs = 0): Promise<void> {
+    let seen: unknown
+    const count = async (): Promise<boolean> => {
+      const { isExact, ...counts } = await this.#countCopies(fleet, keys)
+      seen = counts
+      return isExact
+    }
+    const isKept = await until(count, 'the copies are exact', { withinMs, everyMs: 250 }).catch(() => false)
+    this.check('each key is stored on exactly its coordinator and replicas, with no strays', isKept, seen)
+  }
+
+  async #countCopies(fleet: Fleet, keys: number): Promise<{ isExact: boolean } & Record<string, unknown>> {
     const reports = await fleet.reports()
     const sum = (of: (copies: (typeof reports)[number]['copies']) => number) =>
       reports.reduce((total, { copies }) => total + of(copies), 0)
@@ -163,10 +174,8 @@ export class Stage {
     const strays = sum(({ entries }) => entries.strays)
     const wanted = keys * (Math.min(fleet.copies, reports.length) - 1)
     const isExact = coordinated === keys && replicas === wanted && strays === 0
-    this.check('each key is stored on exactly its coordinator and replicas, with no strays', isExact, {
-      ...{ coordinated, replicas, strays },
-      perNode: Object.fromEntries(reports.map(({ node, entries }) => [node, entries])),
-    })
+    const perNode = Object.fromEntries(reports.map(({ node, entries }) => [node, entries]))
+    return { isExact, coordinated, replicas, strays, perNode }
   }
 
   /** Checks that no node exited unexpectedly. */

@@ -15,6 +15,11 @@ const sides = [
   [2, 3, 4],
 ] as const
 const partitionedWithinMs = 60_000
+/**
+ * A replica counts as a copy once it has been sent a token's keys, so a settled fleet may still have deletes to apply.
+ * This is the time for one more periodic comparison.
+ */
+const lastRepairWithinMs = 15_000
 
 export const split: Scenario = {
   name: 'split',
@@ -53,7 +58,7 @@ export const split: Scenario = {
     await fleet.settle(60_000)
     stage.record('settledMs', Math.round(performance.now() - since))
     await stage.checkFinalState(fleet, keys, history)
-    await stage.checkCopies(fleet, both.length + untouched.length)
+    await stage.checkCopies(fleet, both.length + untouched.length, lastRepairWithinMs)
   },
 }
 

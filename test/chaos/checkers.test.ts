@@ -3,6 +3,7 @@ import type { Operation } from '#chaos/operation.js'
 import { perSecond } from '#chaos/per-second.js'
 import { checkRegisters, countViolations, type ViolationKind } from '#chaos/register-checker.js'
 import { checkSet } from '#chaos/set-checker.js'
+import { Stage } from '#chaos/stage.js'
 
 type Row = [
   kind: Operation['kind'],
@@ -154,4 +155,23 @@ test('operations are grouped by their scheduled second, and latency includes the
     { second: 1, success: 0, miss: 1, wrong: 1, failed: 0, othersCores: 1 },
   ])
   t.same(countViolations([]), { wrong: 0, stale: 0, 'false-miss': 0, overtaken: 0 })
+})
+
+test('the check of copies waits only if it is given time, and fails if a surplus copy stays', async (t) => {
+  const stage = new Stage({ isLong: false, seed: 1, log: () => {} })
+  t.teardown(() => stage.end())
+  /** Returns a fleet of two nodes with one key, whose replica reports a second entry a number of times. */
+  const fleetOf = (times: number) => {
+    const report = (coordinated: number, replicas: number) => ({
+      copies: { entries: { coordinated, replicas, strays: 0 } },
+    })
+    return { copies: 2, reports: async () => [report(1, 0), report(0, times-- > 0 ? 2 : 1)] } as never
+  }
+  await stage.checkCopies(fleetOf(1), 1)
+  await stage.checkCopies(fleetOf(1), 1, 60_000)
+  await stage.checkCopies(fleetOf(Number.POSITIVE_INFINITY), 1, 300)
+  t.strictSame(
+    stage.checks.map(({ isKept }) => isKept),
+    [false, true, false],
+  )
 })
