@@ -484,7 +484,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a claim counts as complete although a member has not replied',
-    caughtBy: doubtTest('after a handover'),
+    caughtBy: doubtTest('they also survive if the coordinator is declared dead'),
     file: '#node/replication/dedup/coverage.js',
     find: 'this.#missingMembers[token]?.size === 0',
     replace: 'true',
