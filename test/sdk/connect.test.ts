@@ -96,7 +96,8 @@ testEachTransport(
   'a client created with new connects on its first call, and concurrent first calls share one topology fetch',
   async (t, transport) => {
     const fleet = await fakeFleet(t, 3)
-    await using cache = new Ringhold({ transport, nodes: fleet.urls, hedgeAfterMs: 0 })
+    // Automatic routing also requests the topology, in a survey, if no node has answered a call after 100 ms.
+    await using cache = new Ringhold({ transport, nodes: fleet.urls, routing: 'direct' })
     const events: string[] = []
     cache.on('ready', () => events.push('ready')).on('ring', ({ joined }) => events.push(...joined))
     t.equal(cache.status, 'idle')

@@ -95,7 +95,9 @@ test('writes with large replies wait for memory before they run, and lose no val
   const fitting = 7
   const release = fill(node.accounts.output, { freeBytes: (fitting + 1) * megabyte.length })
   const replies = values.map((_, at) => new RedisClient(t, node.respPort).one(`GETSET old${at} new`))
-  await until(() => port.results.length === values.length, 'every command has learned the size of its reply')
+  // After a stall of the process, a write first fails its guard, which adds a result that is not a hit.
+  const hits = () => port.results.filter(({ outcome }) => outcome.type === 'hit').length
+  await until(() => hits() === values.length, 'every command has learned the size of its reply')
   t.strictSame(new Set(await redis.all(...values.map((_, at) => `STRLEN old${at}`))), new Set([megabyte.length]))
   t.equal((await port.held(fitting)).length, fitting)
   release()
