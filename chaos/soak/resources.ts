@@ -14,7 +14,7 @@ export interface Sample {
 const sampleEveryMs = 1_000
 /** In a shorter run, the nodes' heaps and buffer pools are still growing to their working size. */
 const growthFromMs = 10 * 60_000
-/** A restarted node grows by about 30 MiB in this time, while V8 compiles its code and its buffer pool fills. */
+/** A restarted node grows by about 25 MiB in this time, while V8 compiles its code and its buffer pool fills. */
 const restartWarmUpMs = 4 * 60_000
 
 export interface GrowthOptions {
