@@ -90,10 +90,11 @@ test('the output of `helm template` replaces that of the previous version in pla
   checkInPlace(t, await render(values, { path: previous }), await render(values), 'all objects')
 })
 
+const protocolOf = (objects: Objects) => objects.get('Service', 'ringhold').spec.ports[0].appProtocol
+
 test('in a cluster with the Gateway API, the Service declares no protocol that would break an HTTPRoute', async (t) => {
   const gateway = { 'gateway.networking.k8s.io/v1': ['HTTPRoute'] }
   const both = { ...gateway, 'networking.istio.io/v1': ['Sidecar'] }
-  const protocolOf = (objects: Objects) => objects.get('Service', 'ringhold').spec.ports[0].appProtocol
   for (const kinds of [gateway, both]) {
     const { upgrade } = await install(t, {}, { path: previous, kinds })
     t.equal(protocolOf(await upgrade({})), undefined)
@@ -101,4 +102,10 @@ test('in a cluster with the Gateway API, the Service declares no protocol that w
     t.equal(protocolOf(await upgrade({ service: { appProtocol: 'tcp' } })), 'tcp')
     t.equal(protocolOf(await render({}, { args: ['--api-versions', Object.keys(kinds).join()] })), undefined)
   }
+})
+
+test("with a gateway's host name in the values, `helm template` declares no protocol either", async (t) => {
+  const values = { allowedHosts: ['cache.example.com'] }
+  t.equal(protocolOf(await render(values)), undefined)
+  t.equal(protocolOf(await render({ ...values, service: { appProtocol: 'tcp' } })), 'tcp')
 })

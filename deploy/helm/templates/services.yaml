@@ -2,8 +2,9 @@
 {{- $name := include "ringhold.name" . }}
 {{- $service := .Values.service | default dict }}
 {{- $protocol := $service.appProtocol | default "tcp" | quote }}
-{{- /* A gateway may refuse `tcp`, which would break an existing HTTPRoute. */}}
-{{- $isDeclared := or $service.appProtocol (not (.Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1")) }}
+{{- /* A gateway may refuse `tcp`, which would break an existing HTTPRoute. See "Gateways" in README.md. */}}
+{{- $mayHaveGateway := or .Values.allowedHosts (.Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1") }}
+{{- $isDeclared := or $service.appProtocol (not $mayHaveGateway) }}
 apiVersion: v1
 kind: Service
 metadata:
