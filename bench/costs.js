@@ -3,8 +3,8 @@
  * above its recorded value. CI runs it. Usage: `npm run bench -- costs [COMMIT_OR_FOLDER]`.
  *
  * The result does not depend on the machine's load. The client sends each batch in one socket write and waits for all
- * of its replies, so the batches are the same on every machine. Timers and code that V8 has not compiled yet can only
- * add to a count, so the lowest count of many short rounds is used.
+ * of its replies, so the batches are the same on every machine. Timers and code that V8 has not compiled yet add to a
+ * count, and V8's heap statistics occasionally report too little. So the third lowest count of many short rounds is used.
  */
 import { upgrade } from '@ringhold/sdk/lane'
 import {
@@ -21,6 +21,7 @@ import { probe, totalsOf } from './peers/counts.js'
 import { host } from './peers/processes.js'
 import { aligned } from './peers/report.js'
 import { startNodes } from './peers/servers.js'
+import { thirdLowest } from './peers/statistics.js'
 
 /** Heap bytes differ between versions of V8, so they are checked only on the container image's version of Node.js. */
 const recordedOn = 'v24.'
@@ -37,7 +38,7 @@ const checked = process.version.startsWith(recordedOn) ? measures : ['messages']
 const tolerance = 1.2
 const batchesPerRound = { 1: 500, 64: 50 }
 /** A scenario gets further rounds, and then new nodes, for as long as it exceeds a limit. */
-const rounds = { least: 24, most: 64 }
+const rounds = { least: 28, most: 64 }
 const fleets = 3
 const value = new Uint8Array(100)
 
@@ -116,7 +117,8 @@ async function measure(rows, build) {
     const keys = all.filter((key) => isForeign(key) === isForwarded).slice(0, batch)
     for (let done = 0; done < (excessOf(row).length > 0 ? rounds.most : rounds.least); done++) {
       const counts = await round(nodes, client, scenario, keys)
-      for (const measure of measures) row[measure] = Math.min(row[measure], counts?.[measure] ?? row[measure])
+      if (counts !== undefined) row.rounds.push(counts)
+      for (const measure of measures) row[measure] = thirdLowest(row.rounds.map((each) => each[measure]))
     }
   }
   await nodes.stop()
@@ -128,7 +130,7 @@ function excessOf(row) {
 }
 
 const build = process.argv[2] === undefined ? thisBuild : buildOf(process.argv[2])
-const rows = scenarios.map((scenario) => ({ scenario, heapBytes: Infinity, messages: Infinity }))
+const rows = scenarios.map((scenario) => ({ scenario, rounds: [], heapBytes: Infinity, messages: Infinity }))
 let failing = rows
 for (let fleet = 0; fleet < fleets && failing.length > 0; fleet++) {
   await measure(failing, build)

@@ -79,3 +79,8 @@ function roundsOf(results, scenario, client) {
 function eachMeasure(compute) {
   return Object.fromEntries(measures.map((measure) => [measure, compute(measure)]))
 }
+
+/** Returns the minimum without two possible outliers, or Infinity if there are fewer than three values. */
+export function thirdLowest(values) {
+  return values.toSorted((a, b) => a - b)[2] ?? Infinity
+}

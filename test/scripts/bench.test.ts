@@ -52,3 +52,9 @@ test("the memory benchmark takes the SDK's error for overload if a node is silen
   t.match(refusal, /RINGHOLD_NO_NODES.*ECONNREFUSED/)
   t.notMatch(refusal, overloadError)
 })
+
+test('two rounds that count too few heap bytes cannot hide the cost of a call', async (t) => {
+  const { thirdLowest } = await import(pathToFileURL(join(root, 'bench/peers/statistics.js')).href)
+  t.equal(thirdLowest([1_200, -287, 900, 124, 950]), 900)
+  t.equal(thirdLowest([-287, 124]), Infinity)
+})
