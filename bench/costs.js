@@ -4,7 +4,7 @@
  *
  * The result does not depend on the machine's load. The client sends each batch in one socket write and waits for all
  * of its replies, so the batches are the same on every machine. Timers and code that V8 has not compiled yet add to a
- * count, and V8's heap statistics occasionally report too little. So the third lowest count of many short rounds is used.
+ * count, and a round occasionally counts too few heap bytes. So the third lowest count of many short rounds is used.
  */
 import { upgrade } from '@ringhold/sdk/lane'
 import {

@@ -80,7 +80,7 @@ function eachMeasure(compute) {
   return Object.fromEntries(measures.map((measure) => [measure, compute(measure)]))
 }
 
-/** Returns the minimum without two possible outliers, or Infinity if there are fewer than three values. */
+/** Returns the third lowest value, or Infinity if there are fewer than three values. */
 export function thirdLowest(values) {
   return values.toSorted((a, b) => a - b)[2] ?? Infinity
 }
