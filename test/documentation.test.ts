@@ -27,6 +27,7 @@ const releasedLinks = [
   ...['values.md#codecs', 'deploy.md', 'monitoring.md', 'redis-clients.md#haproxy', 'using-the-sdk.md'],
   ...['internals/file-formats.md', 'internals/redis-port.md', 'access.md#enable-tls-without-downtime'],
   ...['access.md#replace-the-ca', 'using-the-sdk.md#take-a-best-effort-lock'],
+  ...['backup.md#kubernetes', 'deploy.md#undo-a-stopped-rollout', 'internals/releasing.md'],
 ].map((link) => `docs/${link}`)
 
 /** Returns a document's text without its code blocks. */

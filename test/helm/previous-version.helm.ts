@@ -6,7 +6,9 @@ import { parentChart } from './folders.ts'
 import { allFeatures, type Objects, render, type Yaml } from './render.ts'
 
 const previous = `${await releasedBuild(releases.previous)}/deploy/helm`
-/** The global values of a parent chart, which the previous version ignores. */
+/** The chart of 0.5.0 lacks several groups of values, and has another default for the leave timeout. */
+const older = `${await releasedBuild(releases.withLocks)}/deploy/helm`
+/** The global values of a parent chart, which have no effect without `image.useGlobal`. */
 const global = { imageRegistry: 'mirror.example', imagePullSecrets: ['mirror'] }
 const reuseFlags = ['--reuse-values', '--reset-then-reuse-values']
 
@@ -78,7 +80,7 @@ test('a dependency upgrades in place, with or without an alias, and can get a se
 })
 
 test('--reuse-values accepts a part of a new group of values, and the current name as fullnameOverride', async (t) => {
-  const { installed, upgrade } = await install(t, {}, { release: 'shop', path: previous })
+  const { installed, upgrade } = await install(t, {}, { release: 'shop', path: older })
   const values = { fullnameOverride: 'shop-ringhold', service: { annotations: { a: 'b' } }, tests: { tokenKey: 'app' } }
   const upgraded = await upgrade(values, { args: ['--reuse-values'] })
   checkInPlace(t, installed, upgraded, 'the release stays in place')

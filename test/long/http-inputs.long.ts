@@ -92,8 +92,8 @@ const hiddenEffect =
   / (traceparent|ringhold-route|stale)$|^(getValue ringhold-lease|increment if-none-match|countKeysHead prefix)$/
 
 const conditions = ['if-match', 'if-none-match', 'ringhold-lease']
-/** The inputs with which the previous version deleted or overwrote more than was asked. */
-const nowRefused: Readonly<Record<string, (input: Input) => boolean>> = {
+/** The inputs that must be refused, because ignoring them would delete or overwrite more than was asked. */
+const mustBeRefused: Readonly<Record<string, (input: Input) => boolean>> = {
   batch: ({ name }) => conditions.includes(name),
   clearCache: ({ name, body = '' }) =>
     [...conditions, 'cache-tags'].includes(name) || /prefix|ifMatch|"key"|^\{$/.test(body),
@@ -121,7 +121,7 @@ test('every input on every route takes effect, is refused or is named in a warni
       // The previous version is asked only about the inputs that change the status.
       const old = seen.status === plain.status ? oldPlain : await observe(before, route, input)
       const fault = (what: string) => faults.push(`${route.operationId} ${JSON.stringify(input)} ${what}`)
-      if (nowRefused[id]?.(input)) {
+      if (mustBeRefused[id]?.(input)) {
         if (seen.status < 400 || !seen.isUnchanged) fault('is not refused')
       } else if (old.status < 400 && seen.status !== old.status) fault(`gets ${seen.status} instead of ${old.status}`)
       if (seen.status === 500) fault('fails')

@@ -17,6 +17,8 @@ import { stateFolder } from '../cli/ringhold.ts'
 import type { Order, Report } from './lock-contender.ts'
 import { releasedBuild, releases } from './released-build.ts'
 
+/** The releases whose SDKs the contenders use in turn. An empty string stands for this build. */
+const sdks = ['', releases.previous, '', releases.withLocks]
 const key = 'report'
 const ttlMs = 3_000
 const runMs = 60_000
@@ -44,7 +46,7 @@ class Contenders {
   }
 
   async add(): Promise<void> {
-    const release = this.#added++ % 2 === 0 ? '' : releases.previous
+    const release = sdks[this.#added++ % sdks.length] as string
     const child = fork(new URL('lock-contender.js', import.meta.url), [this.#nodes, key, String(ttlMs), release], {
       execArgv: [],
       env: { PATH: process.env.PATH },
@@ -94,7 +96,7 @@ class Contenders {
 }
 
 test('jobs overlap only after a signal has aborted, and fencing numbers rise', { timeout: 600_000 }, async (t) => {
-  await releasedBuild(releases.previous)
+  for (const release of sdks.filter(Boolean)) await releasedBuild(release)
   const fleet = await Fleet.start({ size: 3, memory: '64MiB' })
   const contenders = new Contenders(fleet.urls.join())
   t.teardown(async () => {

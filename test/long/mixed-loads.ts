@@ -5,10 +5,10 @@ import type { RollingFleet } from '../end-to-end/rolling-fleet.ts'
 import { releasedSdk, releases } from './released-build.ts'
 import { clientOptionsFor } from './rolling-upgrade.ts'
 
-/** The first `upgraded` nodes of the fleet have the current version, and the last one has the previous version. */
-export async function checkMixedLoads(t: Test, fleet: RollingFleet, upgraded: 0 | 1): Promise<void> {
+/** The first `upgraded` nodes of the fleet have the current version, and the last one has that of `release`. */
+export async function checkMixedLoads(t: Test, fleet: RollingFleet, release: string, upgraded: 0 | 1): Promise<void> {
   const options = { ...clientOptionsFor(fleet), hedgeAfterMs: 0, cache: `loads-${upgraded}` }
-  await using previous = await (await releasedSdk(releases.previous)).connect(options)
+  await using previous = await (await releasedSdk(release)).connect(options)
   await using direct = await Ringhold.connect(options)
   await using byPost = await Ringhold.connect({ ...options, transport: 'post' })
   await using viaFirst = await Ringhold.connect({ ...options, routing: 'forwarded', nodes: fleet.urls.slice(0, 1) })
@@ -40,5 +40,10 @@ export async function checkMixedLoads(t: Test, fleet: RollingFleet, upgraded: 0 
     await viaFirst.getOrSet(key, () => key)
     commands.push(viaFirst.stats().requests - requests)
   }
-  t.equal(commands.sort()[15], 3 - upgraded, 'a new node brings the lease with a miss, also from an old coordinator')
+  const needsLeaseCommand = release === releases.withLocks && upgraded === 0
+  t.equal(
+    commands.sort()[15],
+    needsLeaseCommand ? 3 : 2,
+    'a new node brings the lease with a miss, also from an old coordinator',
+  )
 }

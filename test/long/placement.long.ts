@@ -69,16 +69,16 @@ for (const [title, machines, zones, kind, losesEntries] of layouts)
     t.equal((await killWorst(t, nodes, kind)) > 0, losesEntries)
   })
 
-test('an upgrade under load moves the copies to different machines, and neither fails a call nor loses an entry', {
+test('an upgrade from 0.5.0 under load moves the copies to different machines, and neither fails a call nor loses an entry', {
   timeout: 10 * patienceMs,
 }, async (t) => {
-  const [variables, program] = await Promise.all([variablesOf('2233'), releasedNode(releases.previous)])
+  const [variables, program] = await Promise.all([variablesOf('2233'), releasedNode(releases.withLocks)])
   const nodes = variables.map((env) => startProcess(t, { env, program }))
   await callEach(nodes, (client, key) => client.set(key, 0))
   t.match((await cli(nodes, 'doctor')).stdout, /losing machine 127.* would cost 1[67]/)
   const faults: unknown[] = []
   let [isRunning, calls] = [true, 0]
-  const loads = [Ringhold, await releasedSdk(releases.previous)].map(async (Client, index) => {
+  const loads = [Ringhold, await releasedSdk(releases.withLocks)].map(async (Client, index) => {
     const client = await Client.connect({ nodes: urlsOf(nodes), timeoutMs: 10_000 })
     t.teardown(() => {
       isRunning = false

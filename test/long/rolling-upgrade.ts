@@ -57,9 +57,9 @@ export interface UpgradeOptions {
   readonly restartsAgain?: boolean
 }
 
-/** Starts three nodes of the previous version, and waits until they form a fleet. */
-export async function previousFleet(t: Test): Promise<RollingFleet> {
-  const fleet = await RollingFleet.start(t, { env, program: await releasedNode(releases.previous) })
+/** Starts three nodes of a released version, and waits until they form a fleet. */
+export async function previousFleet(t: Test, release = releases.previous): Promise<RollingFleet> {
+  const fleet = await RollingFleet.start(t, { env, program: await releasedNode(release) })
   await fleet.whole()
   return fleet
 }

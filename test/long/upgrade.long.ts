@@ -1,4 +1,4 @@
-/** Tests the versions before the previous one. Their SDKs work during an upgrade, and their nodes are refused. */
+/** Tests the released versions. Their SDKs work during an upgrade, and nodes older than 0.5.0 are refused. */
 import { test } from 'tap'
 import { freePorts } from '#support/free-ports.js'
 import { startProcess } from '#support/node-process.js'
@@ -24,12 +24,17 @@ for (const [version, release] of Object.entries({ '0.3.0': releases.withScripts,
   })
 }
 
-test('each key is loaded once on nodes of the previous version, and in a mixed fleet', { timeout }, async (t) => {
-  const fleet = await previousFleet(t)
-  await checkMixedLoads(t, fleet, 0)
-  await fleet.replace(0)
-  await checkMixedLoads(t, fleet, 1)
-})
+for (const [version, release] of Object.entries({
+  '0.5.0': releases.withLocks,
+  'the previous version': releases.previous,
+})) {
+  test(`each key is loaded once on nodes of ${version}, and in a mixed fleet`, { timeout }, async (t) => {
+    const fleet = await previousFleet(t, release)
+    await checkMixedLoads(t, fleet, release, 0)
+    await fleet.replace(0)
+    await checkMixedLoads(t, fleet, release, 1)
+  })
+}
 
 test('every released SDK works during a rolling upgrade under load that also adds a secret', { timeout }, async (t) => {
   const First = await releasedSdk(releases.first)
@@ -37,6 +42,7 @@ test('every released SDK works during a rolling upgrade under load that also add
   const WithRedis = await releasedSdk(releases.withRedis)
   const WithScripts = await releasedSdk(releases.withScripts)
   const WithPubSub = await releasedSdk(releases.withPubSub)
+  const WithLocks = await releasedSdk(releases.withLocks)
   const fleet = await previousFleet(t)
   const options = clientOptionsFor(fleet)
   const plainClient: Client = await First.connect(options)
@@ -44,10 +50,17 @@ test('every released SDK works during a rolling upgrade under load that also add
   await using withRedis = await WithRedis.connect(options)
   await using withScripts = await WithScripts.connect(options)
   await using withPubSub = await WithPubSub.connect(options)
+  await using withLocks = await WithLocks.connect(options)
   try {
     await checkUpgrade(t, fleet, {
       plainClient,
-      olderClients: { '0.1.0': withTags, '0.2.0': withRedis, '0.3.0': withScripts, '0.4.0': withPubSub },
+      olderClients: {
+        '0.1.0': withTags,
+        '0.2.0': withRedis,
+        '0.3.0': withScripts,
+        '0.4.0': withPubSub,
+        '0.5.0': withLocks,
+      },
       // RINGHOLD_INSECURE lets the upgraded nodes accept the old nodes, which have no secret.
       upgradedEnv: { RINGHOLD_SECRET: 'the-secret-of-the-fleet', RINGHOLD_INSECURE: '1' },
       restartsAgain: true,
