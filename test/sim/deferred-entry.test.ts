@@ -1,6 +1,6 @@
 /** Tests the membership of a node that has found its fleet, but stays off the ring while it is filled. */
 import { test } from 'tap'
-import { SimFleet, type SimProcess, urlOf } from './fleet.ts'
+import { SimFleet, urlOf } from './fleet.ts'
 import { allSee, five, runningFleet, underSeeds } from './scenario.ts'
 
 const three = five.slice(0, 3)
@@ -8,15 +8,12 @@ const three = five.slice(0, 3)
 /** Returns a fleet with a joining node, and the set of all statuses in which any node has seen that node. */
 function withJoiner(seed: number) {
   const fleet = runningFleet(three, { seed })
-  const joiner = fleet.start('joiner', { seeds: [urlOf('node-1')], defersEntry: true })
+  fleet.fillMs = 'forever'
+  const joiner = fleet.start('joiner', { seeds: [urlOf('node-1')] })
   fleet.run(1_000)
   const seen = new Set<string | undefined>()
   fleet.onView = (process) => seen.add(process.status('joiner'))
   return { fleet, joiner, seen }
-}
-
-function enterRing(process: SimProcess): void {
-  process.perform(process.membership.enterRing(process.clock.now()))
 }
 
 test('a node gossips and serves as a joining member until it is told to enter the ring', async (t) => {
@@ -26,8 +23,8 @@ test('a node gossips and serves as a joining member until it is told to enter th
   t.ok(allSee(fleet, 'joiner', 'joining'), 'the join timeout does not apply')
   t.strictSame([joiner.readiness, joiner.status('node-3')], ['yes', 'dead'])
   t.strictSame([joiner.happened('found-fleet').length, joiner.happened('joined').length], [1, 0])
-  enterRing(joiner)
-  enterRing(joiner)
+  joiner.endFill()
+  joiner.endFill()
   fleet.run(50)
   t.ok(allSee(fleet, 'joiner', 'alive'))
   t.equal(joiner.happened('joined').length, 1)
@@ -62,7 +59,7 @@ test('a long pause during the fill does not make a node drop its entries once it
     fleet.run(pauseMs)
     joiner.thaw()
     fleet.run(2_000)
-    enterRing(joiner)
+    joiner.endFill()
     fleet.run(1_000)
   }
   t.ok(joiner.happened('declared-dead').length > 0)
@@ -72,7 +69,7 @@ test('a long pause during the fill does not make a node drop its entries once it
 test('a node that has begun to leave does not enter the ring', async (t) => {
   const { fleet, joiner, seen } = withJoiner(1)
   joiner.perform(joiner.membership.leave(joiner.clock.now()))
-  enterRing(joiner)
+  joiner.endFill()
   fleet.run(1_000)
   t.strictSame([...seen], ['leaving'])
 })
@@ -80,11 +77,12 @@ test('a node that has begun to leave does not enter the ring', async (t) => {
 test('of nodes that start together, one enters the ring at once, and each of the others enters it or finds it', async (t) => {
   underSeeds(t, 10, (seed, say) => {
     const fleet = new SimFleet({ seed })
-    for (const name of five) fleet.start(name, { seeds: five.map(urlOf), defersEntry: true })
+    fleet.fillMs = 'forever'
+    for (const name of five) fleet.start(name, { seeds: five.map(urlOf) })
     fleet.run(2_000)
     const deferred = fleet.up.filter((process) => process.happened('found-fleet').length > 0)
     t.ok(deferred.length < five.length, say('the ring has a member'))
-    for (const process of deferred) enterRing(process)
+    for (const process of deferred) process.endFill()
     fleet.run(2_000)
     t.ok(fleet.agreed(five), say('all are on the ring'))
   })

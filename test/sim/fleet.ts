@@ -27,6 +27,8 @@ export interface FleetOptions {
    * this off and share the record objects.
    */
   readonly wire?: boolean
+  /** The range of the time that a newcomer takes to be filled, in milliseconds. Default: 1 to 100. */
+  readonly fillMs?: Range
   readonly settings?: MembershipOptions['settings']
 }
 
@@ -61,6 +63,8 @@ export class SimFleet {
   readonly byUrl = new Map<string, SimProcess>()
   readonly wire: boolean
   loss: number
+  /** How long the fills take that start from now on. With 'forever', only `SimProcess.endFill` ends one. */
+  fillMs: Range | 'forever'
   /** The blocked network links, each as a `from>to` pair of URLs. */
   readonly cuts = new Set<string>()
   /** The links, written like `cuts`, on which `from` cannot connect to `to`, although it can answer its requests. */
@@ -89,6 +93,7 @@ export class SimFleet {
     this.random = seededRandom(options.seed)
     this.wire = options.wire ?? true
     this.loss = options.loss ?? 0
+    this.fillMs = options.fillMs ?? [1, 100]
   }
 
   get now(): number {
@@ -110,7 +115,6 @@ export class SimFleet {
       secret?: string
       fleet?: string
       copies?: number
-      defersEntry?: boolean
     } = {},
   ): SimProcess {
     const process = this.create(name, options)
@@ -129,7 +133,6 @@ export class SimFleet {
       secret = '',
       fleet = 'sim',
       copies = 2,
-      defersEntry = false,
     }: Parameters<SimFleet['start']>[1] = {},
   ): SimProcess {
     const instance = Math.floor(this.random() * 2 ** 32).toString(16)
@@ -143,7 +146,6 @@ export class SimFleet {
       },
       fleet: { name: fleet, copies },
       seeds,
-      defersEntry,
       startedAtWallMs: 1e12 + this.now,
       random: this.random,
       ...(this.#options.settings && { settings: this.#options.settings }),
@@ -390,9 +392,20 @@ export class SimProcess {
         else this.recordedEffects.push({ at: this.#fleet.now, effect })
         if (effect.type === 'missed') this.clock.skip(effect.ms)
         if (effect.type === 'view') this.#fleet.onView(this)
+        if (effect.type === 'found-fleet') this.#fill()
         if (effect.type === 'stop') this.condition = 'down'
       }
     }
+  }
+
+  /** Reports that the process has received its entries, so that it enters the ring. */
+  endFill(): void {
+    this.#whenRunning(() => this.perform(this.membership.enterRing(this.#now())))
+  }
+
+  #fill(): void {
+    const fleet = this.#fleet
+    if (fleet.fillMs !== 'forever') fleet.schedule.after(fleet.draw(fleet.fillMs), () => this.endFill())
   }
 
   #lookUp(host: string): void {

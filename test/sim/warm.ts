@@ -24,8 +24,8 @@ export function warmFleet(count: number, options: FleetOptions): SimFleet {
 }
 
 /**
- * Joins a process to the fleet by faking a seed's push/pull responses and the tests of its links. Returns the remaining
- * effects, which the network has yet to perform.
+ * Joins a process to the fleet by faking a seed's push/pull responses, the tests of its links and its fill. Returns the
+ * remaining effects, which the network has yet to perform.
  */
 function join(process: SimProcess, records: readonly Member[]): MembershipEffect[] {
   const { membership } = process
@@ -35,6 +35,10 @@ function join(process: SimProcess, records: readonly Member[]): MembershipEffect
   for (let effect = todo.shift(); effect; effect = todo.shift()) {
     if (effect.type === 'look-up') {
       todo.push(...membership.lookedUp(effect.host, [effect.host], 0))
+      continue
+    }
+    if (effect.type === 'found-fleet') {
+      todo.push(...membership.enterRing(0))
       continue
     }
     if (effect.type === 'exchange' && effect.message.type === 'probe') {

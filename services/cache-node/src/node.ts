@@ -477,7 +477,6 @@ export class CacheNode {
       fleet: { name: fleet, copies, grouping: groupingOf(groupingCachesOf(this.config.caches)) },
       seeds: config.seeds,
       joinTimeoutMs,
-      defersEntry: true,
       startedAtWallMs: Date.now(),
       random: Math.random,
       settings: { outageMsMax: defaultReplicationSettings.tombstoneGraceMs / 2, ...membershipSettings },

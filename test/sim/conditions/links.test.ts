@@ -265,7 +265,9 @@ test('a node that waits off the ring succeeds the last node that leaves', async 
   last.perform(last.membership.leave(fleet.now))
   last.perform(last.membership.seekSuccessor(fleet.now))
   fleet.msUntil(() => !last.membership.isSeekingSuccessor, 2_000)
-  t.equal(last.status('new'), 'alive')
+  t.equal(last.status('new'), 'joining', 'the search ends with a successor')
+  fleet.run(200)
+  t.equal(last.status('new'), 'alive', 'which enters the ring after its fill')
 })
 
 test('peers of version 0.5.0 test the address of a newcomer', async (t) => {

@@ -12,7 +12,7 @@ export class ConditionsRun {
 
   constructor(seed: number) {
     this.seed = seed
-    this.fleet = new SimFleet({ seed, latencyMs: seed % 5 === 0 ? [10, 30] : [0.5, 3] })
+    this.fleet = new SimFleet({ seed, latencyMs: seed % 5 === 0 ? [10, 30] : [0.5, 3], fillMs: [1, 1_000] })
   }
 
   pick<const T>(choices: readonly T[]): T {

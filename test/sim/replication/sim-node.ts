@@ -131,7 +131,6 @@ export class SimNode implements Server {
       fleet,
       seeds: world.seeds.filter((url) => url !== this.url),
       joinTimeoutMs: 60_000,
-      defersEntry: true,
       settings: membershipSettings(plan),
       random,
     })

@@ -79,8 +79,6 @@ export interface MembershipOptions {
   readonly seeds: readonly string[]
   /** How long the node looks for other nodes before it starts a fleet by itself, in milliseconds. Default: 15,000. */
   readonly joinTimeoutMs?: number
-  /** Whether a node that finds a running fleet stays off the ring until `enterRing()` is called. Default: false. */
-  readonly defersEntry?: boolean
   /** The wall-clock time at which the process started, in milliseconds. It orders fleet IDs by age. Default: 0. */
   readonly startedAtWallMs?: number
   readonly settings?: Partial<MembershipSettings>
@@ -93,7 +91,6 @@ export class Membership {
   readonly #builder: MessageBuilder
   readonly #seedUrls: readonly string[]
   readonly #joinTimeoutMs: number
-  readonly #defersEntry: boolean
   readonly #startedAtWallMs: number
   readonly #messages: MessageHandler
   readonly #ownRecord: OwnRecord
@@ -134,7 +131,6 @@ export class Membership {
     fleet,
     seeds,
     joinTimeoutMs = 15_000,
-    defersEntry = false,
     startedAtWallMs = 0,
     settings,
     random,
@@ -152,7 +148,6 @@ export class Membership {
     this.#builder = builder
     this.#seedUrls = seeds
     this.#joinTimeoutMs = joinTimeoutMs
-    this.#defersEntry = defersEntry
     this.#startedAtWallMs = startedAtWallMs
     this.#clock = new AwakeClock(0, awakeTickIntervals * core.settings.tickIntervalMs)
     this.#fence = new Fence(0, core.settings.fenceAfterMs)
@@ -585,7 +580,7 @@ export class Membership {
     if (this.#fill === 'running') return
     if (this.self.status === 'alive') return void this.#disseminator.markUrgent()
     const hasSource = [...this.view.values()].some(({ status }) => isOnRing(status) || status === 'leaving')
-    if (this.#fill === 'ended' || !this.#defersEntry || !hasSource) return void this.#enterRing()
+    if (this.#fill === 'ended' || !hasSource) return void this.#enterRing()
     this.#fill = 'running'
     this.#disseminator.broadcastNow()
     this.#core.effects.push({ type: 'found-fleet' })
