@@ -247,8 +247,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a node refutes a suspicion without raising its incarnation',
     caughtBy: longPause,
     file: '#node/membership/own-record.js',
-    find: 'this.update({ incarnation });',
-    replace: 'void incarnation;',
+    find: 'lifecycle.refute(incarnation, ',
+    replace: 'lifecycle.refute(self.incarnation, ',
   },
   {
     name: 'nodes keep backing off from a seed that has left',

@@ -1,9 +1,9 @@
 /**
- * Keeps this node off the ring while its links are broken (see link-check.ts).
+ * Tests this node's links (see link-check.ts), and reports to the lifecycle whether the node may be on the ring.
  *
  *      a newcomer                      enters once its links to all witnesses work
  *      a node that was declared dead   announces its refutation once its link to any witness works
- *      a node that started alone       becomes a newcomer when it meets a fleet (see founder.ts)
+ *      a node that started alone       becomes a newcomer when it meets a fleet (see lifecycle.ts)
  *
  * The witnesses are members that are alive. A newcomer must reach each of them, even one that no other node reaches,
  * because it could not claim that member's ring tokens, and calls for them would fail. If no other node is on the ring,
@@ -11,17 +11,14 @@
  *
  * After a partition, a node may list all peers as dead. Its witness is then the peer that it has just met again.
  *
- * If the tests keep failing, the node withdraws. It is then `joining` in its own view, forwards commands and keeps
- * testing. To its peers it announces that it is gone, because their claims and invalidations wait for every live member.
+ * If the tests keep failing, the node withdraws and keeps testing.
  */
 import type { Member } from '@ringhold/sdk/membership'
 import { isOnRing } from '@ringhold/sdk/protocol'
 import type { MembershipCore } from './core.ts'
-import { yieldsTo } from './founder.ts'
 import { checkLink, describeLink, type LinkCheckResult } from './link-check.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import type { BrokenLink, GossipEnvelope } from './messages/message.ts'
-import type { OwnRecord } from './own-record.ts'
 
 /** The most members with which a node tests its links. In a larger fleet, it takes those whose names follow its own. */
 export const witnessesMax = 8
@@ -53,32 +50,24 @@ export interface AdmissionEvents {
 }
 
 export class Admission {
-  /** Whether the node reports ready although it was not reached. It stays true, so that the name stays published. */
-  isReadyUnreached = false
   readonly #core: MembershipCore
   readonly #builder: MessageBuilder
-  readonly #ownRecord: OwnRecord
   readonly #events: AdmissionEvents
   #witnesses = new Map<string, Witness>()
-  #isNewcomer = true
-  #isVerified = false
   /** A node from the other side of a partition that is dead in the member list, but has sent a message since. */
   #metAgain: Member | undefined
   #contactAt = Number.NEGATIVE_INFINITY
 
-  constructor(
-    parts: { readonly core: MembershipCore; readonly builder: MessageBuilder; readonly ownRecord: OwnRecord },
-    events: AdmissionEvents,
-  ) {
-    this.#core = parts.core
-    this.#builder = parts.builder
-    this.#ownRecord = parts.ownRecord
+  constructor(core: MembershipCore, builder: MessageBuilder, events: AdmissionEvents) {
+    this.#core = core
+    this.#builder = builder
     this.#events = events
   }
 
   /** The links that keep this node off the ring. */
   get brokenLinks(): BrokenLink[] {
-    const { keptOutBy, self } = this.#core
+    const { lifecycle, self } = this.#core
+    const { keptOutBy } = lifecycle
     if (keptOutBy === undefined) return []
     const links = this.#confirmedFailures()
     return (links.length > 0 ? links : [keptOutBy]).map((link) => ({ ...link, waiting: self.name }))
@@ -89,9 +78,9 @@ export class Admission {
    * contact with it, because the fault is probably in its own links.
    */
   get maySuspect(): boolean {
-    const { keptOutBy, awake, settings } = this.#core
-    if (keptOutBy) return awake - this.#contactAt >= settings.reconnectMs + settings.staleAfterMs
-    return !this.#isNewcomer || awake - this.#contactAt >= settings.staleAfterMs
+    const { lifecycle, awake, settings } = this.#core
+    if (lifecycle.keptOutBy) return awake - this.#contactAt >= settings.reconnectMs + settings.staleAfterMs
+    return !lifecycle.isNewcomer || awake - this.#contactAt >= settings.staleAfterMs
   }
 
   /** Records a message from another node, before it is merged. */
@@ -100,33 +89,32 @@ export class Admission {
     const { from } = message
     if (!isOnRing(from.status)) return
     this.#contactAt = core.awake
-    this.#isNewcomer ||= yieldsTo(message, core)
+    core.lifecycle.met(message)
     if (core.memberList.get(from.name)?.status === 'dead') this.#metAgain ??= from
   }
 
   /** Starts the tests that are due, and acts on their results. Called after every input. */
   update(): void {
-    const { self, isSearching, announced, keptOutBy } = this.#core
-    if (announced === undefined || keptOutBy) this.#metAgain = undefined
-    const isWaiting = this.#isNewcomer || announced !== undefined
-    const isLeaving = self.status === 'leaving' || self.status === 'left'
-    if (isSearching || isLeaving || (this.#isVerified && !isWaiting)) {
+    const { self, lifecycle } = this.#core
+    if (lifecycle.announced === undefined || lifecycle.keptOutBy) this.#metAgain = undefined
+    if (!lifecycle.needsLinkTests) {
       if (this.#witnesses.size > 0) this.#witnesses.clear()
       return
     }
+    const { isNewcomer, awaitsAdmission } = lifecycle
     const peers = this.#chooseWitnesses()
     const working = peers.filter(({ name }) => this.#witnesses.get(name)?.result === 'works')
     const isAlone = !this.#hasPeerOnRing()
-    this.#isVerified = working.length > 0 && (working.length === peers.length || !this.#isNewcomer)
-    if (this.#isVerified || !(isAlone || this.#isNewcomer)) this.#core.founderId = undefined
-    if (this.#isVerified || (isAlone && this.#mayReturnFirst())) {
+    const isVerified = working.length > 0 && (working.length === peers.length || !isNewcomer)
+    lifecycle.tested({ isVerified, isAlone })
+    if (isVerified || (isAlone && this.#mayReturnFirst())) {
       this.#witnesses.clear()
-      if (isWaiting) this.#admit()
+      if (awaitsAdmission) this.#admit()
       return
     }
     const failures = this.#confirmedFailures()
     // Of two nodes on the ring, neither can tell which one has the fault.
-    const isAtFault = this.#isNewcomer || (failures.length === peers.length && (isWaiting || peers.length > 1))
+    const isAtFault = isNewcomer || (failures.length === peers.length && (awaitsAdmission || peers.length > 1))
     const cause = failures.find(({ to }) => to === self.name) ?? failures[0]
     if (cause && isAtFault && !isAlone) this.#stayOut(cause)
     for (const peer of peers) this.#testIfDue(peer, working[0])
@@ -199,21 +187,17 @@ export class Admission {
 
   #stayOut(link: BrokenLink): void {
     const core = this.#core
-    if (core.keptOutBy === undefined) {
+    const { lifecycle } = core
+    if (lifecycle.keptOutBy === undefined)
       core.log('warn', `this node stays off the ring and keeps trying, because ${describeLink(link)}`, { link })
-      this.#ownRecord.withdraw()
-    }
-    core.keptOutBy = link
-    if (this.isReadyUnreached || link.to !== core.self.name || core.uptimeMs < readyAfterMs) return
-    this.isReadyUnreached = true
+    lifecycle.withdraw(link)
+    if (lifecycle.isReadyUnreached || link.to !== core.self.name || core.uptimeMs < readyAfterMs) return
     core.log('warn', 'reporting ready although this node is not reachable; it only forwards commands until it is')
-    core.effects.push({ type: 'ready-unreached' })
+    lifecycle.reportReadyUnreached()
   }
 
   #admit(): void {
-    if (this.#core.keptOutBy) this.#core.log('info', 'this node no longer stays off the ring')
-    this.#isNewcomer = false
-    this.#ownRecord.announce()
+    if (this.#core.lifecycle.keptOutBy) this.#core.log('info', 'this node no longer stays off the ring')
     this.#events.admitted()
     if (this.#metAgain) this.#events.notify(this.#metAgain.name)
   }

@@ -47,9 +47,9 @@ export class BrokenLinks {
 
   /** Schedules a test of the link to a member, after a request to it has failed. */
   suspect(name: string): void {
-    const { memberList, awake, keptOutBy } = this.#core
+    const { memberList, awake, lifecycle } = this.#core
     const peer = memberList.livePeer(name)
-    if (!peer || keptOutBy || this.#tested.has(name) || this.#tested.size >= brokenLinksMax) return
+    if (!peer || lifecycle.keptOutBy || this.#tested.has(name) || this.#tested.size >= brokenLinksMax) return
     this.#tested.set(name, { instance: peer.instance, dueAt: awake + checkEveryMs, failures: 0, broken: undefined })
   }
 
@@ -64,11 +64,11 @@ export class BrokenLinks {
   }
 
   tick(): void {
-    const { awake, memberList, keptOutBy } = this.#core
+    const { awake, memberList, lifecycle } = this.#core
     for (const [name, { until }] of this.#reported) if (awake >= until) this.#reported.delete(name)
     for (const [name, tested] of this.#tested) {
       const peer = memberList.livePeer(name)
-      if (peer?.instance !== tested.instance || keptOutBy) this.#tested.delete(name)
+      if (peer?.instance !== tested.instance || lifecycle.keptOutBy) this.#tested.delete(name)
       else if (awake >= tested.dueAt) this.#test(peer, tested)
     }
   }

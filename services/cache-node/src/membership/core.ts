@@ -9,9 +9,10 @@ import type { MembershipEffect } from './effect.ts'
 import { type ExchangeOutcome, Exchanges } from './exchanges.ts'
 import { FalseDeathNotices } from './false-deaths.ts'
 import { Heartbeats } from './heartbeats.ts'
+import { Lifecycle } from './lifecycle.ts'
 import { LocalHealth } from './local-health.ts'
 import { MemberList } from './member-list.ts'
-import type { BrokenLink, PeerMessage } from './messages/message.ts'
+import type { PeerMessage } from './messages/message.ts'
 import { PartitionTracker } from './partition.ts'
 import { PeerOrder } from './peer-order.ts'
 import type { MembershipSettings } from './settings.ts'
@@ -32,6 +33,7 @@ export interface MembershipCoreOptions {
   readonly self: Member
   readonly fleet: { readonly name: string; readonly copies: number; readonly grouping?: number | undefined }
   readonly settings: MembershipSettings
+  readonly startedAtWallMs?: number
   readonly random: () => number
 }
 
@@ -40,6 +42,7 @@ export class MembershipCore {
   readonly fleet: MembershipCoreOptions['fleet']
   readonly random: () => number
   readonly memberList: MemberList
+  readonly lifecycle: Lifecycle
   readonly writeOffs: WriteOffs
   readonly heartbeats: Heartbeats
   readonly broadcasts = new BroadcastQueue()
@@ -52,13 +55,6 @@ export class MembershipCore {
   readonly effects: MembershipEffect[] = []
   /** Counts of suspicions, deaths and refutations that this node has observed since it started. */
   readonly detectorCounts: DetectorCounts = { suspicions: 0, deaths: 0, refutations: 0 }
-  hasFoundFleet = false
-  /** The record that messages carry instead of `self` until peers have reached this node. Its incarnation is lower. */
-  announced: Member | undefined
-  /** The link because of which this node has withdrawn (see admission.ts). While it is set, `announced` is gone. */
-  keptOutBy: BrokenLink | undefined
-  /** Set while this node is a founder (see founder.ts). An older founder has the smaller ID. */
-  founderId: string | undefined
   /** When this node started, on the clock of `now`. */
   startedAt = 0
   /** The IDs that the fleet answers to, sorted. See fleet-ids.ts. */
@@ -72,11 +68,12 @@ export class MembershipCore {
   /** The current time in milliseconds. This clock does not advance while the process is paused (see `AwakeClock`). */
   awake = 0
 
-  constructor({ self, fleet, settings, random }: MembershipCoreOptions) {
+  constructor({ self, fleet, settings, startedAtWallMs = 0, random }: MembershipCoreOptions) {
     this.settings = settings
     this.fleet = fleet
     this.random = random
     this.memberList = new MemberList({ self, membersMax: settings.membersMax, rememberMs: settings.rememberMs })
+    this.lifecycle = new Lifecycle(this, startedAtWallMs)
     this.writeOffs = new WriteOffs(this.memberList)
     this.heartbeats = new Heartbeats(settings.gossipIntervalMs)
     this.falseDeaths = new FalseDeathNotices(this)
@@ -96,7 +93,7 @@ export class MembershipCore {
 
   /** Whether this node is still looking for a fleet through its seeds. */
   get isSearching(): boolean {
-    return this.self.status === 'joining' && !this.hasFoundFleet
+    return this.lifecycle.phase === 'searching'
   }
 
   /** The number of members that have neither died nor left, including this node. */

@@ -5,9 +5,9 @@
  *           │
  *           ▼
  *    ┌─ Membership ───────────────────────────────────────────────────────────────────────────┐
+ *    │ lifecycle                      this node's own phase and record                        │
  *    │ seeds · name-conflict          joining the fleet; one process per node name            │
  *    │ admission · broken-links       staying off the ring if unreachable; naming bad links   │
- *    │ founder                        which side is new when a node that started alone merges │
  *    │ successor-search               finding restarted members before the last node exits    │
  *    │ message-handler · own-record   applying gossip about other members and about this node │
  *    │ dissemination · push-pull      gossip rounds and broadcasts; full state exchange       │
@@ -30,7 +30,7 @@
  * The class does no I/O. Time and randomness are passed in, and the caller (`Gossiper`) performs the returned effects.
  */
 import { AwakeClock, type Member, type View } from '@ringhold/sdk/membership'
-import { type ErrorCode, isOnRing, RingholdError } from '@ringhold/sdk/protocol'
+import { type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
 import { Admission } from './admission.ts'
 import { BrokenLinks } from './broken-links.ts'
 import { type DetectorCounts, MembershipCore } from './core.ts'
@@ -39,9 +39,8 @@ import { Disseminator } from './dissemination.ts'
 import type { ExchangeResult, MembershipEffect } from './effect.ts'
 import { outcomeOf } from './exchanges.ts'
 import { Fence } from './fence.ts'
-import { newFleetId } from './fleet-ids.ts'
-import { withFounderJoining } from './founder.ts'
 import { groupingMismatch } from './grouping.ts'
+import type { Lifecycle } from './lifecycle.ts'
 import { describeLink } from './link-check.ts'
 import { MessageBuilder } from './message-builder.ts'
 import { MessageHandler } from './message-handler.ts'
@@ -91,7 +90,7 @@ export class Membership {
   readonly #builder: MessageBuilder
   readonly #seedUrls: readonly string[]
   readonly #joinTimeoutMs: number
-  readonly #startedAtWallMs: number
+  readonly #lifecycle: Lifecycle
   readonly #messages: MessageHandler
   readonly #ownRecord: OwnRecord
   readonly #disseminator: Disseminator
@@ -110,10 +109,7 @@ export class Membership {
   #clock: AwakeClock
   #fence: Fence
   #startedAt = 0
-  /** The progress of the fill, which starts at the first admission and ends with `enterRing()`. */
-  #fill: 'pending' | 'running' | 'ended' = 'pending'
   #rejectedWarningAt = Number.NEGATIVE_INFINITY
-  #stopped = false
   #viewChanged = false
   #viewChangedAt = 0
   /**
@@ -137,7 +133,7 @@ export class Membership {
   }: MembershipOptions) {
     const { name, urls, zone, weight, instance } = self
     const record: Member = { name, urls, incarnation: 1, status: 'joining', zone, weight, instance }
-    const core = new MembershipCore({ self: record, fleet, settings: settingsOf(settings), random })
+    const core = new MembershipCore({ self: record, fleet, settings: settingsOf(settings), startedAtWallMs, random })
     const builder = new MessageBuilder(core)
     if (!parsePeerMessage(builder.gossip(name))) {
       throw new TypeError(
@@ -148,7 +144,11 @@ export class Membership {
     this.#builder = builder
     this.#seedUrls = seeds
     this.#joinTimeoutMs = joinTimeoutMs
-    this.#startedAtWallMs = startedAtWallMs
+    this.#lifecycle = core.lifecycle
+    this.#lifecycle.onChanged = () => {
+      this.#noteView()
+      this.#disseminator.markUrgent()
+    }
     this.#clock = new AwakeClock(0, awakeTickIntervals * core.settings.tickIntervalMs)
     this.#fence = new Fence(0, core.settings.fenceAfterMs)
     this.#pushPull = new PushPull(core, builder)
@@ -174,29 +174,20 @@ export class Membership {
       fleetIdsChanged: () => core.effects.push({ type: 'fleet-ids' }),
       returned: (name) => {
         core.partition.returned(name)
-        this.#ownRecord.dropIfOutdated()
+        this.#lifecycle.dropIfOutdated()
       },
       urgent: () => this.#disseminator.markUrgent(),
     })
-    this.#ownRecord = new OwnRecord(core, {
-      changed: () => {
-        this.#noteView()
-        this.#disseminator.markUrgent()
-      },
-      rival: (received) => this.#nameConflict.begin(received),
-    })
+    this.#ownRecord = new OwnRecord(core, (received) => this.#nameConflict.begin(received))
     this.#indirectProber = new IndirectProber(core, builder)
     this.#quickProbes = new QuickProbes(core, builder)
     this.#reconnector = new Reconnector(core, builder, (peerUrl) => this.#pushPull.hint(peerUrl))
     this.#seeds = new Seeds(core, this.#pushPull)
-    this.#admission = new Admission(
-      { core, builder, ownRecord: this.#ownRecord },
-      {
-        admitted: () => this.#onAdmitted(),
-        notify: (name) => this.#disseminator.contact(name),
-        unknownAt: (peerUrl) => this.#pushPull.hint(peerUrl),
-      },
-    )
+    this.#admission = new Admission(core, builder, {
+      admitted: () => this.#onAdmitted(),
+      notify: (name) => this.#disseminator.contact(name),
+      unknownAt: (peerUrl) => this.#pushPull.hint(peerUrl),
+    })
     this.#successorSearch = new SuccessorSearch({
       core,
       seeds: this.#seeds,
@@ -208,7 +199,7 @@ export class Membership {
     this.#nameConflict = new NameConflict(core, builder, {
       lost: (rival) =>
         this.#stop('RINGHOLD_NAME_TAKEN', `a node named ${name} is already running at ${rival.urls.peer}`),
-      won: (rival) => rival && this.#ownRecord.override(rival),
+      won: (rival) => rival && this.#lifecycle.override(rival),
     })
   }
 
@@ -249,20 +240,20 @@ export class Membership {
 
   /** Explains why this node stays out of a running fleet, if it does. */
   get obstacle(): string | undefined {
-    const { keptOutBy, isSearching } = this.#core
+    const { keptOutBy } = this.#lifecycle
     if (keptOutBy) return `this node stays off the ring, because ${describeLink(keptOutBy)}`
-    const rejection = isSearching ? this.#seeds.rejection : undefined
+    const rejection = this.#core.isSearching ? this.#seeds.rejection : undefined
     return rejection && describeRejection(rejection)
   }
 
   /** Whether the node reports ready without waiting for its copies, because peers could not reach it for 30 s. */
   get isReadyUnreached(): boolean {
-    return this.#admission.isReadyUnreached
+    return this.#lifecycle.isReadyUnreached
   }
 
   /** Whether the search that `seekSuccessor()` started may still find a node. */
   get isSeekingSuccessor(): boolean {
-    return !this.#stopped && this.#successorSearch.isRunning
+    return !this.#lifecycle.isStopped && this.#successorSearch.isRunning
   }
 
   /** Returns whether this node may serve commands right now. It is cheap enough to call for every request. */
@@ -320,7 +311,7 @@ export class Membership {
       this.#pushPull.tick()
       this.#reconnector.tick(this.#seeds)
       this.#links.tick()
-      this.#ownRecord.tick()
+      this.#lifecycle.tick()
       core.falseDeaths.tick()
       core.partition.tick()
       this.#aloneWarning.tick(this.#seeds.urls)
@@ -335,8 +326,8 @@ export class Membership {
    * by a later one.
    */
   receive(requestId: number, request: PeerMessage, now: number): MembershipEffect[] {
-    const message = withFounderJoining(request, this.#core)
-    if (this.#stopped) return [refusal(requestId, 'RINGHOLD_NOT_READY', 'This node is stopping')]
+    const message = this.#lifecycle.withFounderJoining(request)
+    if (this.#lifecycle.isStopped) return [refusal(requestId, 'RINGHOLD_NOT_READY', 'This node is stopping')]
     if (message.type !== 'gossip' && message.type !== 'probe') {
       return [refusal(requestId, 'RINGHOLD_BAD_REQUEST', 'A membership request must be of type gossip or probe')]
     }
@@ -366,7 +357,9 @@ export class Membership {
       const sent = this.#core.exchanges.take(exchangeId)
       if (!sent) return
       const outcome = outcomeOf(
-        result.type === 'reply' ? { type: 'reply', message: withFounderJoining(result.message, this.#core) } : result,
+        result.type === 'reply'
+          ? { type: 'reply', message: this.#lifecycle.withFounderJoining(result.message) }
+          : result,
       )
       if ('refusal' in outcome && outcome.refusal) this.#seeds.rejected(sent.to, outcome.refusal)
       if (outcome.type !== 'reply') return this.#core.exchanges.complete(sent, outcome)
@@ -455,7 +448,7 @@ export class Membership {
   /** Puts this node on the ring, after a 'found-fleet' effect. Does nothing if the node has begun to leave. */
   enterRing(now: number): MembershipEffect[] {
     return this.#handle(now, () => {
-      this.#enterRing()
+      this.#lifecycle.endFill()
       this.#disseminator.broadcastNow()
     })
   }
@@ -475,8 +468,7 @@ export class Membership {
 
   #announceStatus(now: number, status: 'leaving' | 'left'): MembershipEffect[] {
     return this.#handle(now, () => {
-      this.#ownRecord.update({ status })
-      this.#ownRecord.announce()
+      this.#lifecycle.leave(status)
       this.#disseminator.broadcastNow()
     })
   }
@@ -486,7 +478,7 @@ export class Membership {
    * perform. It updates the time before the handler, and sends urgent broadcasts after it.
    */
   #handle(now: number, input: () => void): MembershipEffect[] {
-    if (this.#stopped) return []
+    if (this.#lifecycle.isStopped) return []
     const core = this.#core
     core.at(now, this.#clock)
     core.sender = ''
@@ -496,21 +488,19 @@ export class Membership {
       this.#wake(pausedMs)
     }
     input()
-    if (!this.#stopped && core.isSearching) this.#awaitSeeds()
-    if (!this.#stopped) this.#admission.update()
-    if (!this.#stopped) this.#disseminator.broadcastIfDue()
+    if (!this.#lifecycle.isStopped && core.isSearching) this.#awaitSeeds()
+    if (!this.#lifecycle.isStopped) this.#admission.update()
+    if (!this.#lifecycle.isStopped) this.#disseminator.broadcastIfDue()
     this.#viewChanged = false
     this.#servingState = this.#currentServingState()
     return core.effects.splice(0)
   }
 
   #currentServingState(): 'yes' | 'joining' | 'fenced' | 'fleet' {
-    const { self, liveCount } = this.#core
-    if (this.#stopped || self.status === 'left') return 'fenced'
-    if (this.#core.isSearching) return 'joining'
+    const { readiness } = this.#lifecycle
     // A node with live peers ('fleet') must stop serving after a pause, until a peer has replied. A node without live
     // peers can always serve, because no other node can have declared it dead.
-    return liveCount > 1 ? 'fleet' : 'yes'
+    return readiness === 'yes' && this.#core.liveCount > 1 ? 'fleet' : readiness
   }
 
   /**
@@ -520,7 +510,7 @@ export class Membership {
    */
   #applyVerdict(verdict: Member): void {
     this.#messages.applyVerdict(verdict)
-    if (verdict.status === 'dead' && this.#ownRecord.isWaitingEmpty) this.#core.memberList.remove(verdict.name)
+    if (verdict.status === 'dead' && this.#lifecycle.isWaitingEmpty) this.#core.memberList.remove(verdict.name)
   }
 
   #wake(pausedMs: number): void {
@@ -540,7 +530,7 @@ export class Membership {
     if (ms === 0) return
     effects.push({ type: 'missed', ms })
     this.#fence.tick(now + ms)
-    this.#ownRecord.dropIfOutdated()
+    this.#lifecycle.dropIfOutdated()
   }
 
   #noteView(): void {
@@ -562,7 +552,7 @@ export class Membership {
     if (rejection) {
       if (seeds.isAllTried || isOverdue) this.#onRejected(rejection)
     } else if ((seeds.hasMet || isOverdue) && !this.#nameConflict.running) {
-      core.hasFoundFleet = true
+      this.#lifecycle.endSearch()
       this.#noteView()
       this.#pushPull.begin()
     }
@@ -577,33 +567,14 @@ export class Membership {
   }
 
   #onAdmitted(): void {
-    if (this.#fill === 'running') return
-    if (this.self.status === 'alive') return void this.#disseminator.markUrgent()
-    const hasSource = [...this.view.values()].some(({ status }) => isOnRing(status) || status === 'leaving')
-    if (this.#fill === 'ended' || !hasSource) return void this.#enterRing()
-    this.#fill = 'running'
-    this.#disseminator.broadcastNow()
-    this.#core.effects.push({ type: 'found-fleet' })
-  }
-
-  #enterRing(): void {
-    const core = this.#core
-    this.#fill = 'ended'
-    if (core.self.status !== 'joining' || core.keptOutBy) return
-    const { hasEntered } = this.#ownRecord
-    const ownId = newFleetId(core.self.instance, this.#startedAtWallMs)
-    if (core.fleetIds.length === 0) core.fleetIds = [ownId]
-    this.#ownRecord.update({ status: 'alive' })
-    if (hasEntered) return
-    if (core.liveCount === 1) core.founderId = ownId
-    // An outage during the fill has broken its streams, so it cannot have left any outdated entries.
-    core.partition.forget()
-    core.effects.push({ type: 'joined' })
+    if (this.#lifecycle.admit()) {
+      this.#disseminator.broadcastNow()
+      this.#core.effects.push({ type: 'found-fleet' })
+    } else if (this.#lifecycle.phase === 'member') this.#disseminator.markUrgent()
   }
 
   #stop(code: ErrorCode, detail: string): void {
-    this.#stopped = true
-    this.#core.effects.push({ type: 'stop', error: new RingholdError(code, { detail }) })
+    this.#lifecycle.stop(new RingholdError(code, { detail }))
   }
 
   /**

@@ -38,14 +38,14 @@ export class MessageBuilder {
   }
 
   envelope(): GossipEnvelope {
-    const { fleet, fleetIds, self, announced, heartbeat } = this.#core
+    const { fleet, fleetIds, self, lifecycle, heartbeat } = this.#core
     const { name, copies, grouping } = fleet
     return {
       fleet: name,
       copies,
       ...(grouping !== undefined && { grouping }),
       ...(fleetIds.length > 0 && { fleetIds }),
-      from: announced ?? self,
+      from: lifecycle.announced ?? self,
       heartbeat,
       ...this.#conditions(),
     }
@@ -53,8 +53,8 @@ export class MessageBuilder {
 
   /** Returns the fields of the envelope that a member of a healthy fleet does not send. */
   #conditions(): Partial<GossipEnvelope> | undefined {
-    const { keptOutBy, founderId, writeOffs } = this.#core
-    const { lacksCopies } = writeOffs
+    const { keptOutBy, founderId } = this.#core.lifecycle
+    const { lacksCopies } = this.#core.writeOffs
     if (!keptOutBy && !founderId && !lacksCopies) return undefined
     return { ...(keptOutBy && { keptOutBy }), ...(founderId && { founderId }), ...(lacksCopies && { lacksCopies }) }
   }
@@ -150,16 +150,17 @@ export class MessageBuilder {
   }
 
   #emptyBytes(): number {
-    const { fleet, fleetIds, self, announced } = this.#core
+    const { fleet, fleetIds, self, lifecycle } = this.#core
     const conditions = this.#conditions()
     const groupingBytes = fleet.grouping === undefined ? 0 : jsonBytes({ grouping: fleet.grouping })
-    const ownBytes = memberBytes(announced ?? self) + (conditions ? jsonBytes(conditions) : 0)
+    const ownBytes = memberBytes(lifecycle.announced ?? self) + (conditions ? jsonBytes(conditions) : 0)
     return emptyBytes + groupingBytes + jsonBytes({ fleetIds }) + jsonBytes(fleet.name) + ownBytes
   }
 
   #addRecord(draft: MessageDraft, name: string, reserve: number): boolean {
     const { memberList, suspicions, now } = this.#core
-    const member = name === this.#core.announced?.name ? this.#core.announced : memberList.get(name)
+    const { announced } = this.#core.lifecycle
+    const member = name === announced?.name ? announced : memberList.get(name)
     if (!member) return true
     if (member.status === 'suspect') {
       const accusers = suspicions.get(name)?.accusers

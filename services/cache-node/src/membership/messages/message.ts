@@ -56,7 +56,7 @@ export interface GossipEnvelope {
   readonly heartbeat: number
   /** The link that keeps the sender off the ring, if there is one. See admission.ts. */
   readonly keptOutBy?: BrokenLink
-  /** Present while the sender has only ever been on a ring of its own. See founder.ts. */
+  /** Present while the sender has only ever been on a ring of its own. See lifecycle.ts. */
   readonly founderId?: string
   /** Present while a replaced member is not written off, and the sender's entries lack copies. See write-offs.ts. */
   readonly lacksCopies?: true
