@@ -843,6 +843,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'this.#takeSequence();',
   },
   {
+    name: 'a lock reports an unknown outcome for a job that did not run',
+    caughtBy: testOf('sdk/locking/with-lock.test', 'a lock with too few copies is released'),
+    file: '#sdk/locking/lock-wait.js',
+    find: "advice, executed: 'no'",
+    replace: "advice, executed: 'unknown'",
+  },
+  {
     name: "a limiter allows the calls that its key's queue refuses",
     caughtBy: testOf('sdk/call/busy-key.test', 'with round trips of 10 to 30 ms'),
     file: '#sdk/engine.js',

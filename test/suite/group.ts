@@ -12,6 +12,7 @@ import tap, { type TestOpts, test } from 'tap'
 import '#support/self-checks.js'
 import { seed } from '../seed.ts'
 import { reportProgress } from './progress.ts'
+import './strict-match.ts'
 
 // The files are not arguments, because tap makes the name of each `t.testdir()` from the arguments.
 const files: string[] = JSON.parse(process.env.GROUP_FILES ?? '[]')
