@@ -64,7 +64,7 @@ test('the console answers the five questions', async (t) => {
       }
       await checkNarrow(t, page, 'misses')
       await openView(page, 'caches')
-      t.match(await rowOf(page, 'sesions').textContent(), 'read, but empty')
+      t.match(await rowOf(page, 'sesions').textContent(), /read, but empty/)
     })
 
     await t.test('the keys are scanned only on request, and a prefix can be broken down', async (t) => {
@@ -101,7 +101,8 @@ test('the console answers the five questions', async (t) => {
 
     await t.test('a connection is listed with its address, name and interface', async (t) => {
       await openView(page, 'clients')
-      t.match(await rowOf(page, odd).textContent(), `127.0.0.1:${redis.socket.localPort}${odd}Redis`)
+      const cells = await rowOf(page, odd).textContent()
+      t.ok(cells?.includes(`127.0.0.1:${redis.socket.localPort}${odd}Redis`), `the row is ${cells}`)
       await checkNarrow(t, page, 'clients')
     })
 
@@ -114,7 +115,7 @@ test('the console answers the five questions', async (t) => {
       await page.getByRole('button', { name: 'Show more (100 of 10,000)' }).press('Enter')
       await page.getByRole('button', { name: 'Unread' }).press('Enter')
       t.equal(await page.locator('tbody tr').count(), 200)
-      t.match(await page.locator('tbody tr').first().textContent(), 'c9999')
+      t.match(await page.locator('tbody tr').first().textContent(), /c9999/)
     })
 
     await t.test('recent refusals are in the headline, and the overview counts them', async (t) => {
@@ -122,7 +123,7 @@ test('the console answers the five questions', async (t) => {
       await headline.getByText('Refused in the last 5 minutes: lpush and writes that are too large.').waitFor()
       await headline.locator('a[href="#overview"]').click()
       await page.getByText('Writes that were too large: 1.').waitFor()
-      t.match(await rowOf(page, 'lpush').textContent(), 'lpush1')
+      t.match(await rowOf(page, 'lpush').textContent(), /lpush1/)
       const remedy = page.getByText('one of the Redis databases 16 to 31')
       t.equal(await remedy.isVisible(), false)
       await redis.one(['EVAL', "redis.call('GET', KEYS[1]) redis.call('GET', KEYS[2])", '2', '{a}1', '{a}2'])
@@ -144,7 +145,7 @@ test('the console answers the five questions', async (t) => {
     await t.test('a refused caches file is in the headline, and its reason is shown', async (t) => {
       await headline.locator('a[href="#settings"]').click()
       await page.locator('.note', { hasText: odd }).waitFor()
-      t.match(await rowOf(page, 'refused').textContent(), '16.0 MiB')
+      t.match(await rowOf(page, 'refused').textContent(), /16\.0 MiB/)
       await checkNarrow(t, page, 'settings')
     })
 

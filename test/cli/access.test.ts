@@ -29,7 +29,7 @@ test('a new access token authenticates with --token and with RINGHOLD_TOKEN', as
   const run = (words: string[], env = {}) => called(['--seeds', node.clientUrl, '--timeout-ms', '20000', ...words], env)
   t.match(await run(['set', 'k', 'v', '--token', token]), { code: 0 })
   t.match(await run(['get', 'k'], { RINGHOLD_TOKEN: token }), { code: 0, stdout: 'v' })
-  t.match(await run(['stats', '--token', token]), { code: 0, stdout: /n1/ })
+  t.match(await run(['stats', '--token', token]), { code: 0, stdout: /\bn1\b/ })
   t.match(await run(['get', 'k']), { code: 1, stderr: /RINGHOLD_UNAUTHORIZED/ })
   for (const command of ['members', 'stats', 'doctor', 'top', 'ping', 'caches', 'keys']) {
     t.match(

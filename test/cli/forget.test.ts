@@ -17,7 +17,7 @@ test('a forgotten member stays dead, and is not reported until it has returned a
   for (const command of ['doctor', 'members', 'stats', 'ring', 'ping', 'clients'])
     t.equal((await cli(first, command)).code, 0, command)
   const { stdout } = await cli(first, 'members')
-  t.match(stdout, /1 alive, 1 written off/)
+  t.match(stdout, '1 alive, 1 written off')
   t.notMatch(stdout, /^n2 /m, 'a member that is written off is counted, but not listed')
 
   const third = await addNode(t, [first], 'n3')

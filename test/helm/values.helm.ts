@@ -61,7 +61,7 @@ function configIn(objects: Objects) {
 }
 
 test('the chart passes `helm lint`', async (t) => {
-  t.match(await helm(['lint', '--strict', chart]), /0 chart\(s\) failed/)
+  t.match(await helm(['lint', '--strict', chart]), '0 chart(s) failed')
 })
 
 test('every value has an example', async (t) => {

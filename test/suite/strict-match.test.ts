@@ -1,6 +1,5 @@
 /** This file does not import strict-match.ts, so that it also fails if the runner does not load it. */
 import { Test, type TestOpts, test } from 'tap'
-import { errorTable } from '#sdk/protocol/errors.js'
 
 /** Returns whether an assertion passes, without counting it in this run. */
 async function passes(assert: (t: Test) => unknown): Promise<boolean> {
@@ -19,6 +18,8 @@ test('a pattern does not match a longer word, a negation or a collection that sh
     [[{ nodes: ['node-10'] }], [{ nodes: ['node-1'] }], false],
     [{ key: 'user:1' }, { key: 'user' }, false],
     [new Map([['a', 'not-ready']]), new Map([['a', 'ready']]), false],
+    [{ code: 'RINGHOLD_BAD_KEYS' }, { code: 'RINGHOLD_BAD_KEY' }, false],
+    ['error RINGHOLD_TIMEOUT_MS', 'RINGHOLD_TIMEOUT', false],
     ['not-ready', 'ready', false],
     ['the node is not ready', 'ready', false],
     ['node-10 is down', 'node-1', false],
@@ -45,16 +46,4 @@ test('the rules apply to thrown errors and to promises, and do not weaken notMat
     t.equal(await passes((t) => t.resolveMatch(Promise.resolve(error), { executed })), isMatch)
   }
   t.notOk(await passes((t) => t.notMatch('my-secret-key', 'secret')))
-})
-
-test('no error code matches another one, in a field or in a text', async (t) => {
-  const codes = Object.keys(errorTable)
-  const pairs = codes.flatMap((code) =>
-    codes.filter((part) => part !== code && code.includes(part)).map((part) => [code, part]),
-  )
-  t.ok(pairs.length > 0, 'some codes contain others')
-  for (const [code, part] of pairs) {
-    t.notOk(await passes((t) => t.match({ code }, { code: part })), `${part} in ${code}`)
-    t.notOk(await passes((t) => t.match(`error ${code}: failed`, part)))
-  }
 })

@@ -85,7 +85,7 @@ test('the everyday commands work on a fleet', async (t) => {
     const { clientUrl: url, peerUrl } = second
     const env = { RINGHOLD_STATE_DIR: stateFolder(t), RINGHOLD_NODES: peerUrl }
     t.match(await called(['--nodes', url, 'get', 'd'], env), { code: 0, stdout: '1' })
-    t.match(await called(['members', `--nodes=${url}`], env), { code: 0, stdout: /node-3/ })
+    t.match(await called(['members', `--nodes=${url}`], env), { code: 0, stdout: 'node-3' })
     const stderr = /RINGHOLD_NO_NODES.*this is the peer port of node-2/
     const ran = await Promise.all(
       [['members'], ['ping'], ['get', 'd', '--timeout', '3s']].map((words) => called(words, env)),

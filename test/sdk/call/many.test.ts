@@ -135,7 +135,7 @@ testEachTransport(
       () => t.fail('no failure'),
       (reason) => reason,
     )
-    t.match(error, { code: 'RINGHOLD_PARTIAL', message: /1 of 50 keys failed/ })
+    t.match(error, { code: 'RINGHOLD_PARTIAL', message: '1 of 50 keys failed' })
     t.strictSame([...error.failures.keys()], ['key-7'])
     t.equal(error.failures.get('key-7')?.code, 'RINGHOLD_INTERNAL')
     t.strictSame(
