@@ -314,7 +314,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'membership/messages/message#fleetIdsMax',
     ],
   },
-  'node/membership/dissemination': {
+  'node/membership/member-list': {
     'a full member list evicts the oldest dead member for a new one, but never a live member': [
       'membership/settings#membersMax',
     ],

@@ -14,11 +14,13 @@ test('nodes are named node-1 onwards and get consecutive ports', async (t) => {
 })
 
 test('overlapping ports, ports above 65535 and too many nodes are rejected', async (t) => {
+  const tooMany = { ...badOption, message: /at most 100 nodes/ }
   t.doesNotThrow(() => planFleet(100, range), 'a hundred fit between 7001 and 7101')
-  t.throws(() => planFleet(6, { port: 7001, peerPort: 7005 }), badOption)
-  t.throws(() => planFleet(6, { port: 7005, peerPort: 7001 }), badOption)
-  t.throws(() => planFleet(2, { port: 65_535, peerPort: 7001 }), badOption)
-  t.throws(() => planFleet(101, range), badOption)
+  t.throws(() => planFleet(6, { port: 7001, peerPort: 7005 }), { ...badOption, message: /overlap/ })
+  t.throws(() => planFleet(6, { port: 7005, peerPort: 7001 }), { ...badOption, message: /overlap/ })
+  t.throws(() => planFleet(2, { port: 65_535, peerPort: 7001 }), { ...badOption, message: /exceed 65535/ })
+  t.throws(() => planFleet(101, { port: 7001, peerPort: 8001 }), tooMany)
+  t.throws(() => planNext(planFleet(100, range), range), tooMany)
 })
 
 test('an added node gets the next higher number and the first unused ports', async (t) => {

@@ -43,46 +43,56 @@ test('a node with only a few commands starts all steps at once, and never rests'
   t.strictSame([started(), rests()], ['xyz', []])
 })
 
-test('a busy node runs one step at a time, and rests for twice as long as it took, up to 100 ms', async (t) => {
+test('a busy node runs one step at a time, and starts the next only after a rest', async (t) => {
   const { background, queue, started, replyAt, tickAt, rests } = scheduler(busy)
+  const restMs = () => rests().at(-1)?.ms as number
   queue('xyz')
   replyAt(5, 'x')
-  tickAt(14)
+  tickAt(5 + restMs() - 1)
   t.equal(started(), 'x')
   background.rested(1)
   t.equal(started(), 'xy')
   background.rested(1)
   t.equal(started(), 'xy', 'the timer of an earlier rest starts nothing')
   replyAt(200, 'y')
-  t.strictSame(
-    rests().map(({ ms }) => ms),
-    [10, 100],
-  )
-  tickAt(300)
+  tickAt(200 + restMs())
   t.equal(started(), 'xyz', 'a tick ends a rest whose timer is late')
 })
 
-test('a joining node rests only for as long as a step took', async (t) => {
+/** Returns for how long a busy node rests after one step. */
+function restAfter(stepMs: number, status: 'alive' | 'joining' = 'alive'): number {
   const { context, queue, replyAt, rests } = scheduler(busy)
-  context.view = new Map([['a', memberOf('a', { status: 'joining' })]])
+  context.view = new Map([['a', memberOf('a', { status })]])
   queue('x')
-  replyAt(5, 'x')
-  t.match(rests(), [{ ms: 5 }])
+  replyAt(stepMs, 'x')
+  return rests()[0]?.ms as number
+}
+
+test('short steps leave most of the time to clients, and slow steps do not make the rests ever longer', async (t) => {
+  for (const stepMs of [1, 5, 20]) t.ok(restAfter(stepMs) > stepMs, `a step of ${stepMs} ms`)
+  t.equal(restAfter(20), 4 * restAfter(5), 'the rest is proportional to the step')
+  t.equal(restAfter(10_000), restAfter(200))
 })
 
-test('a leave begins with a rest, and all rests of its first second are the longest', async (t) => {
+test('a joining node rests too, but less than a member', async (t) => {
+  t.ok(restAfter(5, 'joining') > 0)
+  t.ok(restAfter(5, 'joining') < restAfter(5))
+})
+
+test('a leave begins with a rest, and its first rests are the longest', async (t) => {
   const { background, queue, started, replyAt, tickAt, rests } = scheduler(busy)
+  const longestMs = restAfter(10_000)
   background.leaveBegan()
   queue('xy')
-  tickAt(99)
+  tickAt(longestMs - 1)
   t.equal(started(), '')
-  tickAt(100)
-  replyAt(105, 'x')
+  tickAt(longestMs)
+  replyAt(longestMs + 5, 'x')
   tickAt(1_000)
   replyAt(1_005, 'y')
   t.strictSame(
     rests().map(({ ms }) => ms),
-    [100, 10],
+    [longestMs, restAfter(5)],
   )
 })
 

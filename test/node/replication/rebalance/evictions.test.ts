@@ -1,7 +1,7 @@
 /**
  * Tests that evictions propagate from a coordinator to its replicas, and that repair does not restore evicted entries.
  */
-import { test } from 'tap'
+import { type Test, test } from 'tap'
 import { Peers } from '../peers.ts'
 
 const value = 'x'.repeat(16_000)
@@ -17,6 +17,30 @@ function write(peers: Peers, key: string, version: number): void {
   for (const owner of peers.node(coordinator).core.ring.owners(peers.place(key).token).reverse()) {
     peers.put(owner, key, { version, value })
   }
+}
+
+/**
+ * Makes node a evict version 3 of a key amid so many other entries that the store can neither list it nor remember its
+ * version. All listed entries are older, so they tell the node nothing about the key.
+ */
+function evictUnlisted(t: Test, peers: Peers, key: string): void {
+  const { store } = peers.node('a')
+  const location = peers.place(key)
+  const versions: number[] = []
+  const fill = (version: number) =>
+    peers.put('a', `filling-${versions.push(version) - 1}`, { version, value: value.slice(0, 3_000) })
+  // The key stays out of the store until the list is full.
+  store.evict(location, 3, peers.now)
+  while (store.evictions < 17_000) fill(1)
+  peers.put('a', key, { version: 3, value })
+  while (peers.version('a', key) !== undefined) fill(1)
+  while (store.evictionThreshold(location) !== undefined) fill(4)
+  for (const [at, version] of versions.entries()) store.evict(peers.place(`filling-${at}`), version, peers.now)
+  const takes = t.capture(store, 'takeEvicted', store.takeEvicted)
+  peers.node('a').parts.evictions.tick()
+  const { evicted, unlisted } = (takes.calls[0] as { returned: ReturnType<typeof store.takeEvicted> }).returned
+  takes.restore()
+  t.ok(unlisted > 0 && evicted.every(({ version }) => version < 3), 'the list has overflowed, and lacks the key')
 }
 
 test('replicas evict the entries that their coordinator evicts', async (t) => {
@@ -67,11 +91,8 @@ test('if the list of evictions overflows, replicas evict the unlisted entries af
   const key = ['k1', 'k2', 'k3', 'k4', 'k5'].find((name) => place(peers, name) === 'a') as string
   write(peers, key, 3)
   t.ok(peers.runUntil(isRepaired(peers), 5_000))
-  const { store, core } = peers.node('a')
-  core.clock.accept(3)
-  store.evict(peers.place(key), 3, peers.now)
-  t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
-  t.capture(store, 'evictionThreshold', () => undefined)
+  peers.node('a').core.clock.accept(3)
+  evictUnlisted(t, peers, key)
   peers.run(15_000)
   t.equal(peers.version('b', key), undefined)
   t.equal(peers.version('a', key), undefined)
@@ -86,11 +107,8 @@ test('a replica gets a second eviction notice if a delayed record restores the e
   const key = ['k1', 'k2', 'k3', 'k4', 'k5'].find((name) => place(peers, name) === 'a') as string
   write(peers, key, 3)
   t.ok(peers.runUntil(isRepaired(peers), 5_000))
-  const { store, core } = peers.node('a')
-  core.clock.accept(3)
-  store.evict(peers.place(key), 3, peers.now)
-  t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
-  t.capture(store, 'evictionThreshold', () => undefined)
+  peers.node('a').core.clock.accept(3)
+  evictUnlisted(t, peers, key)
   t.ok(
     peers.runUntil(() => peers.version('b', key) === undefined, 30_000),
     'once',
@@ -108,11 +126,8 @@ test('a tombstone held only by a replica reaches the coordinator, even if the co
   const key = ['k1', 'k2', 'k3', 'k4', 'k5'].find((name) => place(peers, name) === 'a') as string
   write(peers, key, 3)
   t.ok(peers.runUntil(isRepaired(peers), 5_000))
-  const { store, core } = peers.node('a')
-  core.clock.accept(9)
-  store.evict(peers.place(key), 3, peers.now)
-  t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
-  t.capture(store, 'evictionThreshold', () => undefined)
+  peers.node('a').core.clock.accept(9)
+  evictUnlisted(t, peers, key)
   peers.putTombstone('b', key, 5)
   peers.run(15_000)
   t.equal(peers.version('a', key), -5)

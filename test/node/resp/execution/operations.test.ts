@@ -2,7 +2,6 @@
 import tap, { test } from 'tap'
 import { operationBytes } from '#node/operations/wire/program.js'
 import { orderedCommandsMax } from '#node/resp/commands/exec.js'
-import { leastCommandBytes } from '#node/resp/execution/operating.js'
 import { stepsMax } from '#node/resp/fair-share.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
@@ -54,8 +53,8 @@ test('commands on one key beyond the limits of an operation run in parts, each e
     const writes = results.filter(({ outcome }, at) => isWrite[at] && outcome.type === 'hit' && outcome.version)
     return [writes.length, replies.at(-1)]
   }
-  const commands = operationBytes / leastCommandBytes
-  t.equal(commands, 16_384)
+  // The manual promises that this many short commands run as one operation.
+  const commands = 16_384
   const increments = times(commands, () => 'INCR many')
   t.strictSame(await run(...increments), [1, commands])
   t.strictSame(await run(...increments, 'INCR many'), [2, 2 * commands + 1])
