@@ -3,12 +3,14 @@
  * controlling each node's view of the ring and its response to any request or command.
  */
 
+import { randomUUID } from 'node:crypto'
 import { type Test, test } from 'tap'
 import type { TransportName } from '#sdk/transport/connection.js'
 import { FakeNode } from './fake-node.ts'
 
 export class FakeFleet {
   readonly name: string
+  readonly id = randomUUID()
   readonly members: FakeNode[] = []
   /** The replication factor in the topology. With 1, every node except the coordinator answers 421. */
   copies = 2

@@ -1,11 +1,16 @@
-/** A minimal fake node that speaks the client protocol, with hooks for injecting faults. */
+/**
+ * A minimal fake of a current node, with hooks for injecting faults. It executes gets, sets, deletes and takes, also
+ * in key batches, and grants every lease. A test answers other commands in `onCommand`.
+ */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Status } from '#sdk/membership/index.js'
 import {
   ackOf,
+  allCapabilities,
   type Command,
   type Condition,
+  capabilities,
   checkCacheName,
   checkKey,
   checkTtlMs,
@@ -56,10 +61,10 @@ export class FakeNode {
   readonly seen: Seen[] = []
   limits = defaultLimits
   /**
-   * The capability bits that the node announces in its handshake. It never really deduplicates, so a retried write runs
-   * twice.
+   * The capability bits that the node announces in its handshake. A test of older nodes clears some, and without
+   * `fleetIds` the node neither reports nor checks a fleet ID. It never really deduplicates, so a retried write runs twice.
    */
-  knows = 0
+  knows = allCapabilities
   status: Status = 'alive'
   url = ''
   hook: Hook | undefined
@@ -70,6 +75,8 @@ export class FakeNode {
   leaves = false
   /** The number of chunks received on upgraded connections. */
   reads = 0
+  /** The IDs of the leases that each key has had since its last write. */
+  readonly #leases = new Map<string, number[]>()
   readonly #sessions = new Set<FakeSession>()
   /** Set to true to stop reading from all sockets, so that the clients' send buffers fill up. */
   set deaf(isDeaf: boolean) {
@@ -159,7 +166,8 @@ export class FakeNode {
       }))
       .sort((a, b) => (a.name < b.name ? -1 : 1)) as Topology['members'][number][]
     const shape = { members: listed, ringSeed: seedOfFleet(name), copies: this.fleet.copies }
-    return { fleet: name, tokens: 16_384, ring: this.ring(shape).checksum, node: this.name, ...shape }
+    const ids = this.#hasFleetId ? { fleetIds: [this.fleet.id] } : {}
+    return { fleet: name, ...ids, tokens: 16_384, ring: this.ring(shape).checksum, node: this.name, ...shape }
   }
 
   /** Returns this node's ring. The last result is cached, because computing a ring takes a millisecond. */
@@ -169,12 +177,24 @@ export class FakeNode {
     return this.#ring.ring
   }
 
+  get #hasFleetId(): boolean {
+    return (this.knows & capabilities.fleetIds) !== 0
+  }
+
+  /** Returns the error for a request that names the ID of another fleet. */
+  #fleetRefusal({ headers }: IncomingMessage): RingholdError | undefined {
+    const named = headers[headerNames.fleetId] ?? this.fleet.id
+    return this.#hasFleetId && named !== this.fleet.id ? new RingholdError('RINGHOLD_OTHER_FLEET') : undefined
+  }
+
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method = '', url = '', headers } = request
     // The Node.js HTTP server keeps reading from paused sockets, so ignore requests on dropped connections here.
     if (this.#blackholed.has(request.socket)) return
     if (url !== '/v1/commands') this.seen.push({ method, url, headers })
     if (this.hook?.(request, response)) return
+    const refusal = this.#fleetRefusal(request)
+    if (refusal !== undefined) return this.problem(response, refusal)
     const topology = this.topology()
     response.setHeader(headerNames.ring, topology.ring)
     if (url === '/v1/topology') this.#answerTopology(request, response, topology)
@@ -208,10 +228,17 @@ export class FakeNode {
     else response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(topology))
   }
 
-  #upgrade(_request: IncomingMessage, socket: Socket, head: Buffer): void {
+  #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
     socket.on('error', () => {})
     if (!this.upgrades) {
       socket.end('HTTP/1.1 426 Upgrade Required\r\ncontent-length: 0\r\n\r\n')
+      return
+    }
+    const refusal = this.#fleetRefusal(request)
+    if (refusal !== undefined) {
+      const body = JSON.stringify(problemOf(refusal, this.name))
+      const headers = `content-type: application/problem+json\r\ncontent-length: ${Buffer.byteLength(body)}`
+      socket.end(`HTTP/1.1 ${refusal.status} Misdirected Request\r\n${headers}\r\n\r\n${body}`)
       return
     }
     socket.cork()
@@ -271,9 +298,19 @@ export class FakeNode {
     const at = `${command.cache}/${command.key}`
     const stored = this.store.get(at)
     const condition = conditionOf(command)
-    if (condition && !holds(condition, stored?.version)) {
+    const leases = this.#leases.get(at) ?? []
+    const isMet =
+      condition?.type === 'lease'
+        ? condition.versions.some((id) => leases.includes(id))
+        : !condition || holds(condition, stored?.version)
+    if (!isMet) {
       return { type: 'condition-failed', version: stored?.version }
     }
+    if (command.type === 'lease') {
+      this.#leases.set(at, [...leases, command.lease])
+      return { type: 'accepted' }
+    }
+    if (command.type !== 'get') this.#leases.delete(at)
     if (command.type === 'set') {
       const { contentType, ttlMs } = command
       if (ttlMs !== undefined) checkTtlMs(ttlMs)
@@ -285,6 +322,11 @@ export class FakeNode {
       if (stored) this.deleted.add(at)
       return { type: this.store.delete(at) ? 'deleted' : 'absent' }
     }
+    if (command.type !== 'get' && command.type !== 'take')
+      throw new RingholdError('RINGHOLD_UNSUPPORTED', {
+        detail: `a fake node needs an onCommand hook for ${command.type}`,
+      })
+    if (command.type === 'take') this.store.delete(at)
     if (stored) return { type: 'hit', ...stored }
     return this.deleted.has(at) ? { type: 'miss', reason: 'deleted' } : { type: 'miss' }
   }

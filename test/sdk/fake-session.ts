@@ -2,7 +2,6 @@
 import {
   type Command,
   CommandView,
-  capabilities,
   FrameReader,
   FrameWriter,
   frameFlags,
@@ -20,7 +19,9 @@ import {
   writeRing,
   writeSignal,
 } from '#sdk/protocol/index.js'
+import { keyBatchHeadBytes } from '#sdk/protocol/key-batch.js'
 
+const readerOptions = { frameBytesMax: 1e8, fault: 'RINGHOLD_BAD_REQUEST' } as const
 const methods = {
   ...{ get: 'GET', set: 'PUT', delete: 'DELETE', touch: 'PATCH' },
   ...{ increment: 'POST', 'get-and-touch': 'POST', take: 'POST' },
@@ -42,25 +43,39 @@ export interface FrameSink {
   readonly breakOff: () => void
 }
 
-/** A received command that is waiting for its reply. */
+/** A decoded command frame. */
+interface Received {
+  readonly id: number
+  readonly command: Command
+  readonly flags: number
+  readonly sequence: number
+}
+
+type Answer = Outcome | RingholdError
+
+/** The place of a command in a key batch, and the function that takes its answer. */
+interface BatchPart {
+  readonly index: number
+  readonly answer: (answer: Answer) => void
+}
+
+/** A received command that is waiting for its reply. A command of a key batch has the flags and sequence of the batch. */
 export class Exchange {
   readonly command: Command
   readonly isDirect: boolean
   readonly isHedge: boolean
   readonly hasIdentity: boolean
   readonly sequence: number
+  readonly inBatch: BatchPart | undefined
   readonly #id: number
   readonly #session: FakeSession
 
-  constructor(
-    session: FakeSession,
-    id: number,
-    { command, flags, sequence }: { command: Command; flags: number; sequence: number },
-  ) {
+  constructor(session: FakeSession, { id, command, flags, sequence }: Received, inBatch?: BatchPart) {
     this.#session = session
     this.#id = id
     this.command = command
     this.sequence = sequence
+    this.inBatch = inBatch
     this.isDirect = (flags & frameFlags.direct) !== 0
     this.isHedge = command.type === 'get' && (flags & frameFlags.hedge) !== 0
     this.hasIdentity = (flags & frameFlags.identity) !== 0
@@ -74,13 +89,17 @@ export class Exchange {
     return keyPath(this.command.cache, this.command.key)
   }
 
-  answer(answer: Outcome | RingholdError): void {
+  answer(answer: Answer): void {
+    if (this.inBatch !== undefined) {
+      this.inBatch.answer(answer)
+      return
+    }
     this.#session.write(this.bytesOf(answer))
     this.#session.answered()
   }
 
   /** Returns the encoded reply without sending it. */
-  bytesOf(answer: Outcome | RingholdError): Uint8Array {
+  bytesOf(answer: Answer): Uint8Array {
     const writer = new FrameWriter()
     if (answer instanceof RingholdError) writeError(writer, this.#id, answer)
     else writeOutcome(writer, this.#id, answer)
@@ -104,7 +123,7 @@ export class FakeSession {
   onAnswer: () => void = () => {}
   readonly #node: SessionHost
   readonly #sink: FrameSink
-  readonly #reader = new FrameReader({ frameBytesMax: 1e8, fault: 'RINGHOLD_BAD_REQUEST' })
+  readonly #reader = new FrameReader(readerOptions)
   #ring: string
 
   constructor(node: SessionHost, sink: FrameSink) {
@@ -112,28 +131,55 @@ export class FakeSession {
     this.#sink = sink
     this.#ring = node.topology().ring
     const writer = new FrameWriter()
-    // Like a node of version 0.5.0, a fake node cannot run key batches.
-    const knows = node.knows & ~capabilities.keyBatches
-    writeHello(writer, { limits: node.limits, name: node.name, ring: this.#ring, knows })
+    writeHello(writer, { limits: node.limits, name: node.name, ring: this.#ring, knows: node.knows })
     sink.write(writer.take())
   }
 
   receive(chunk: Uint8Array): void {
     this.#reader.feed(chunk)
-    const exchanges: Exchange[] = []
+    const runs: (() => void)[] = []
     while (this.#reader.next()) {
-      const { type, id, flags } = this.#reader
+      const { type } = this.#reader
       if (type === frameTypes.ping) this.#pong()
-      if (!isCommand(type)) continue
-      const { at } = this.#reader
-      const { sequence } = new CommandView().read(this.#reader, new Names())
-      this.#reader.at = at
-      const { key, ...rest } = readCommand(this.#reader, new Names())
-      const command = { ...rest, key: Buffer.from(key).toString() } as Command
-      exchanges.push(new Exchange(this, id, { command, flags, sequence }))
+      if (!isCommand(type) && type !== frameTypes.batch) continue
+      const received = readReceived(this.#reader)
+      runs.push(() =>
+        type === frameTypes.batch ? this.#runBatch(received) : this.#node.take(new Exchange(this, received)),
+      )
     }
-    this.waiting += exchanges.length
-    for (const exchange of exchanges) this.#node.take(exchange)
+    this.waiting += runs.length
+    for (const run of runs) run()
+  }
+
+  /**
+   * Gives the node the commands of a key batch one after another, and sends their answers as one reply. A refusal of the
+   * first command refuses the whole batch, and that of a later one ends the batch early.
+   */
+  #runBatch(batch: Received): void {
+    const { cache, key, value } = batch.command as Command & { value: Uint8Array }
+    const whole = new Exchange(this, batch)
+    const reader = new FrameReader(readerOptions)
+    reader.feed(value.subarray(keyBatchHeadBytes))
+    const result = [Uint8Array.of(1)] as Uint8Array[]
+    const end = () =>
+      whole.answer({ type: 'hit', value: Buffer.concat(result), contentType: '', version: 0, copies: 1 })
+    const run = (index: number): void => {
+      if (!reader.next()) {
+        end()
+        return
+      }
+      const { id, command } = readReceived(reader)
+      const answer = (answer: Answer): void => {
+        if (!isRefusal(answer)) {
+          result.push(exchange.bytesOf(answer))
+          run(index + 1)
+        } else if (index === 0) whole.answer(answer)
+        else end()
+      }
+      const exchange = new Exchange(this, { ...batch, id, command: { ...command, cache, key } }, { index, answer })
+      this.#node.take(exchange)
+    }
+    run(0)
   }
 
   #pong(): void {
@@ -161,4 +207,17 @@ export class FakeSession {
   breakOff(): void {
     this.#sink.breakOff()
   }
+}
+
+function readReceived(reader: FrameReader): Received {
+  const { id, flags, at } = reader
+  const { sequence } = new CommandView().read(reader, new Names())
+  reader.at = at
+  const { key, ...rest } = readCommand(reader, new Names())
+  return { id, flags, sequence, command: { ...rest, key: Buffer.from(key).toString() } as Command }
+}
+
+/** Returns whether an answer is about the node or the route, and not the result of a command. */
+function isRefusal(answer: Answer): boolean {
+  return answer instanceof RingholdError && answer.retryable
 }

@@ -69,10 +69,11 @@ testEachTransport(
 )
 
 testEachTransport(
-  'after a node reports a malformed frame, reads are retried and conditional writes have an unknown outcome',
+  'after an old node reports a malformed frame, reads are retried and conditional writes have an unknown outcome',
   async (t, transport) => {
     const fleet = await fakeFleet(t, 1)
     const node = fleet.node('node-1')
+    node.knows = 0
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     await cache.set('a', 1)
     let isRead = false

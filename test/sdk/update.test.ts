@@ -1,6 +1,5 @@
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
-import { allCapabilities } from '#sdk/protocol/index.js'
 import { fakeFleet, testEachTransport } from './fake-fleet.ts'
 import { silent } from './fake-node.ts'
 
@@ -124,7 +123,6 @@ test('a slow update succeeds although its key is touched during every call of it
 test('an update only backs off if the coordinator behind a forwarding node has no turns', async (t) => {
   const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')
-  node.knows = allCapabilities
   await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 30_000 })
   await cache.set('a', 1)
   const types: string[] = []

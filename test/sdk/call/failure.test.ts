@@ -1,6 +1,5 @@
 import { test } from 'tap'
 import { Ringhold, RingholdError } from '#sdk/index.js'
-import { capabilities } from '#sdk/protocol/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { settlesAtOnce, settlesBeforeTimers } from '../event-order.ts'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
@@ -46,16 +45,18 @@ testEachTransport(
 )
 
 testEachTransport(
-  'a conditional write is not retried after its connection breaks, because it may have been executed',
+  'a conditional write is not retried after its connection breaks, if the nodes are too old to deduplicate it',
   async (t, transport) => {
     const fleet = await fakeFleet(t, 3)
+    for (const node of fleet.members) node.knows = 0
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     const node = fleet.owner('a')
     for (const write of [() => cache.set('a', 1, { ifAbsent: true }), () => cache.delete('a', { ifVersion: 1 })]) {
       node.onCommand = breaks(1, 'nothing')
-      const before = node.seen.length
+      const commands = () => node.seen.filter(({ url }) => url !== '/v1/topology').length
+      const before = commands()
       t.match(await caught(write()), { code: 'RINGHOLD_CONNECTION_LOST', executed: 'unknown', retryable: true })
-      t.equal(node.seen.length - before, 1)
+      t.equal(commands() - before, 1)
     }
     t.equal(cache.stats().retries, 0)
   },
@@ -65,7 +66,6 @@ testEachTransport(
   'a conditional write is retried if nodes deduplicate, even if the client has contacted only one node',
   async (t, transport) => {
     const fleet = await fakeFleet(t, 3)
-    for (const node of fleet.members) node.knows = capabilities.identity
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     fleet.owner('a').onCommand = breaks(1, 'nothing')
     t.equal((await cache.set('a', 1, { ifAbsent: true })).stored, true)
@@ -328,8 +328,6 @@ testEachTransport(
 
 testEachTransport('calls wait out a short outage in which all nodes are down or joining', async (t, transport) => {
   const fleet = await fakeFleet(t, 2)
-  // Enable deduplication, because some commands are sent on connections that are just closing.
-  for (const node of fleet.members) node.knows = capabilities.identity
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 10_000 })
   const keys = Array.from({ length: 50 }, (_, index) => `key-${index}`)
   await cache.setMany(keys.map((key) => [key, key]))

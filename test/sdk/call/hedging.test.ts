@@ -2,7 +2,6 @@ import { type Test, test } from 'tap'
 import { incompleteWriteMs, RecentWrites } from '#sdk/fleet/recent-writes.js'
 import { Ringhold, type RingholdOptions } from '#sdk/index.js'
 import { HedgeBudget, hedgeBurstMax, requestsPerHedge } from '#sdk/protocol/hedge-budget.js'
-import { allCapabilities } from '#sdk/protocol/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
 import type { Exchange } from '../fake-session.ts'
@@ -16,7 +15,6 @@ async function slowFleet(t: Test, options: Partial<RingholdOptions> = {}) {
   const coordinator = fleet.owner('k')
   const replica = fleet.members.find((node) => node !== coordinator) as typeof coordinator
   const [held, hedges]: [Exchange[], Exchange[]] = [[], []]
-  for (const node of fleet.members) node.knows = allCapabilities
   coordinator.onCommand = (exchange) => held.push(exchange) > 0
   replica.onCommand = (exchange) => {
     if (exchange.isHedge) hedges.push(exchange)

@@ -14,13 +14,14 @@ import type { Exchange } from '../fake-session.ts'
 import { type Fault, unreliableNode } from './unreliable-node.ts'
 
 const code = 'RINGHOLD_QUOTA_EXCEEDED'
+const withoutBatches = allCapabilities & ~capabilities.keyBatches
 
 /** Connects to a node without `orderedRefusals`. The node refuses a command if the next element of `plan` is true. */
 async function olderNode(t: Test, transport: TransportName) {
   const fleet = await fakeFleet(t, 1)
   const node = fleet.owner('k')
   const plan: boolean[] = []
-  node.knows = allCapabilities & ~capabilities.orderedRefusals
+  node.knows = withoutBatches & ~capabilities.orderedRefusals
   node.onCommand = (exchange) => {
     if (!plan.shift()) return false
     exchange.answer(new RingholdError(code))
@@ -96,8 +97,8 @@ const scenarios = fc.record({
   routing: fc.constantFrom('direct', 'forwarded'),
 })
 
-testEachTransport('writes that are not awaited act in order, whichever of them fail late', async (t, transport) => {
-  const node = await unreliableNode(t)
+async function checkOrder(t: Test, transport: TransportName, knows: number): Promise<void> {
+  const node = await unreliableNode(t, knows)
   let keys = 0
   const property = fc.asyncProperty(scenarios, async ({ runs, faults, cutAt, ack, isConnected, routing }) => {
     await using client = new Ringhold({ nodes: node.url, transport, routing, timeoutMs: patienceMs, hedgeAfterMs: 0 })
@@ -129,7 +130,15 @@ testEachTransport('writes that are not awaited act in order, whichever of them f
   })
   await fc.assert(property, { numRuns: Number(process.env.ORDER_RUNS ?? sampledRuns(40)), endOnFailure: true })
   t.ok(node.reordered > 0, 'the node executed commands after it had refused an earlier one')
-})
+}
+
+testEachTransport('writes that are not awaited act in order, whichever of them fail late', (t, transport) =>
+  checkOrder(t, transport, allCapabilities),
+)
+
+testEachTransport('without key batches, writes that fail late act in order too', (t, transport) =>
+  checkOrder(t, transport, withoutBatches),
+)
 
 for (const ack of ['all', 'none'] as const) {
   testEachTransport(
@@ -166,10 +175,10 @@ for (const ack of ['all', 'none'] as const) {
 }
 
 /** Connects to a node that keeps each command in `held`, until `execute` is called for it. */
-async function holdingNode(t: Test, options: Partial<RingholdOptions> = {}) {
+async function holdingNode(t: Test, options: Partial<RingholdOptions> = {}, knows = allCapabilities) {
   const fleet = await fakeFleet(t, 1)
   const node = fleet.owner('k')
-  node.knows = allCapabilities
+  node.knows = knows
   const cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: patienceMs, hedgeAfterMs: 0, ...options })
   t.teardown(() => cache.destroy())
   await cache.set('k', 'initial')
@@ -182,8 +191,8 @@ async function holdingNode(t: Test, options: Partial<RingholdOptions> = {}) {
   return { cache, held, execute }
 }
 
-test('writes of one kind are pipelined, also behind a write of another kind', async (t) => {
-  const { cache, held } = await holdingNode(t)
+test('without key batches, writes of one kind are pipelined, also behind a write of another kind', async (t) => {
+  const { cache, held } = await holdingNode(t, {}, withoutBatches)
   const many = (start: () => Promise<unknown>) => Array.from({ length: 50 }, start)
   const calls = [...many(() => cache.set('k', 1)), ...many(() => cache.increment('k')), ...many(() => cache.touch('k'))]
   for (const type of ['set', 'increment', 'touch']) {
@@ -195,7 +204,7 @@ test('writes of one kind are pipelined, also behind a write of another kind', as
 })
 
 test('increments with a TTL are not pipelined with those without one, because the first decides the expiry', async (t) => {
-  const { cache, held } = await holdingNode(t)
+  const { cache, held } = await holdingNode(t, {}, withoutBatches)
   const calls = [undefined, undefined, 1_000, 2_000, undefined].map((ttlMs) => cache.increment('k', 1, { ttlMs }))
   for (const run of [[undefined, undefined], [1_000, 2_000], [undefined]]) {
     await until(() => held.length >= run.length, 'the increments')

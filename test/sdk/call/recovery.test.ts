@@ -45,7 +45,6 @@ testEachTransport(
   async (t, transport) => {
     const fleet = await fakeFleet(t, 1)
     const node = fleet.owner('a')
-    node.knows = allCapabilities
     node.upgrades = false
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
     const identified: boolean[] = []
@@ -61,6 +60,7 @@ testEachTransport(
 test('the POST transport does not send an unsupported command until the node is upgraded', async (t) => {
   const fleet = await fakeFleet(t, 1)
   const node = fleet.owner('a')
+  node.knows = 0
   await using cache = await Ringhold.connect({ transport: 'post', nodes: fleet.urls, ...patient })
   await t.rejects(cache.take('a'), { code: 'RINGHOLD_UNSUPPORTED' })
   t.equal(node.requests('POST', '/v1/caches'), 0)
@@ -87,7 +87,6 @@ test('a write that probes a half-open circuit is not reordered with a later writ
 test('a non-retryable error releases the queued writes just as a success does', async (t) => {
   const fleet = await fakeFleet(t, 1)
   const node = fleet.owner('a')
-  node.knows = allCapabilities
   await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
   const taken = holdCommands(node)
   const code = 'RINGHOLD_OUT_OF_RANGE'
@@ -99,7 +98,6 @@ test('a non-retryable error releases the queued writes just as a success does', 
 
 test('an error after an attempt that may have been executed reports executed as unknown', async (t) => {
   const fleet = await fakeFleet(t, 1)
-  fleet.owner('a').knows = allCapabilities
   await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
   const taken = holdCommands(fleet.owner('a'))
   const refusal = t.rejects(cache.take('a'), { code: 'RINGHOLD_FORBIDDEN', executed: 'unknown' })
@@ -111,7 +109,6 @@ test('an error after an attempt that may have been executed reports executed as 
 
 test('a late retry gets a new sequence number only if no attempt can have been executed', async (t) => {
   const fleet = await fakeFleet(t, 1)
-  fleet.owner('a').knows = allCapabilities
   await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
   const taken = holdCommands(fleet.owner('a'))
   const writes = Promise.all([cache.set('no', 1), cache.set('unknown', 1)])

@@ -3,7 +3,7 @@ import { test } from 'tap'
 import { Retries } from '#node/replication/commands/retries.js'
 import { batchInFlightMax } from '#sdk/call/batch.js'
 import { Ringhold, RingholdError } from '#sdk/index.js'
-import { allCapabilities, errorOf, problemOf } from '#sdk/protocol/index.js'
+import { errorOf, problemOf } from '#sdk/protocol/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
 
@@ -16,7 +16,6 @@ const rateLimit = new RingholdError(code, { detail: '"shop" is limited', retryAf
 test('a call that the rate limit delays until its deadline rejects with RINGHOLD_QUOTA_EXCEEDED', async (t) => {
   const fleet = await fakeFleet(t, 1)
   const node = fleet.owner('a')
-  node.knows = allCapabilities
   const check = async (transport: 'stream' | 'post') => {
     const cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
     t.teardown(() => cache.destroy())
@@ -104,7 +103,6 @@ test('the errors for a forgotten outcome have a field, and keep the wording that
 testEachTransport('a write whose outcome the node has forgotten is not retried', async (t, transport) => {
   const fleet = await fakeFleet(t, 1)
   const node = fleet.owner('a')
-  node.knows = allCapabilities
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
   const reworded = { detail: 'any other wording', outcomeForgotten: true } as const
   for (const facts of [reworded, ...releasedDetails.map((detail) => ({ detail }))]) {

@@ -5,13 +5,14 @@
 import type { Test } from 'tap'
 import { ackOf, allCapabilities, type Command, conditionOf, type Outcome, RingholdError } from '#sdk/protocol/index.js'
 import { fakeFleet } from '../fake-fleet.ts'
+import type { Exchange } from '../fake-session.ts'
 
 export type Fault = 'none' | 'refuse'
 
-export async function unreliableNode(t: Test) {
+export async function unreliableNode(t: Test, knows = allCapabilities) {
   const fake = (await fakeFleet(t, 1)).node('node-1')
   const numbers = new Map<string, number>()
-  const outcomes = new Map<number, Outcome | RingholdError>()
+  const outcomes = new Map<string, Outcome | RingholdError>()
   let version = 0
   let faults: Fault[] = []
   let untilCut = -1
@@ -42,8 +43,9 @@ export async function unreliableNode(t: Test) {
     return { type: 'hit', value: Buffer.from(String(old)), contentType: 'application/json', version }
   }
 
-  function answerOf(command: Command, sequence: number): Outcome | RingholdError {
-    const known = outcomes.get(sequence)
+  function answerOf({ command, sequence, inBatch }: Exchange): Outcome | RingholdError {
+    const id = `${sequence} ${inBatch?.index}`
+    const known = outcomes.get(id)
     if (known !== undefined) return known
     if (faults.shift() === 'refuse') {
       refused.add(sequence)
@@ -52,12 +54,12 @@ export async function unreliableNode(t: Test) {
     refused.delete(sequence)
     if ([...refused].some((other) => other < sequence)) node.reordered++
     const outcome = execute(command)
-    // A command that has failed is not recorded, so its retry runs again.
-    if (sequence !== 0 && !(outcome instanceof RingholdError)) outcomes.set(sequence, outcome)
+    // A command that has failed is not recorded, so its retry runs again. A batch records all of its answers.
+    if (sequence !== 0 && (inBatch !== undefined || !(outcome instanceof RingholdError))) outcomes.set(id, outcome)
     return outcome
   }
 
-  fake.knows = allCapabilities
+  fake.knows = knows
   fake.onCommand = (exchange) => {
     if (untilCut-- === 0) {
       isCut = true
@@ -67,7 +69,7 @@ export async function unreliableNode(t: Test) {
         exchange.breakOff()
       })
     }
-    const answer = answerOf(exchange.command, exchange.sequence)
+    const answer = answerOf(exchange)
     const isHidden = ackOf(exchange.command) === 'none' && !(answer instanceof RingholdError)
     if (!isCut) exchange.answer(isHidden ? { type: 'accepted' } : answer)
     return true

@@ -176,6 +176,7 @@ testEachTransport("a 421 that names the client's own ring is retried after a bac
 
 testEachTransport('a topology from another fleet is rejected', async (t, transport) => {
   const fleet = await fakeFleet(t, 1)
+  for (const node of fleet.members) node.knows = 0
   const node = fleet.node('node-1')
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 20 })
   const errors: RingholdError[] = []

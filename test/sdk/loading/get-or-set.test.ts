@@ -2,7 +2,6 @@ import { setImmediate as nextIteration } from 'node:timers/promises'
 import { test } from 'tap'
 import { type LoadOptions, Ringhold, type RingholdError } from '#sdk/index.js'
 import { failedLoadsMax, Loads } from '#sdk/loading/singleflight.js'
-import { allCapabilities } from '#sdk/protocol/index.js'
 import { systemRuntime } from '#sdk/time/timers.js'
 import { patienceMs, until } from '#support/until.js'
 import { type FakeFleet, fakeFleet, testEachTransport } from '../fake-fleet.ts'
@@ -79,25 +78,27 @@ test('a failed load serves the stale value and emits an error, or rejects if the
   await t.rejects(cache.getOrSet('a', fail, options), failure)
 })
 
-test('a loaded value does not overwrite a write or delete that happened during the load', async (t) => {
-  const fleet = await fakeFleet(t)
-  await using cache = await Ringhold.connect({ nodes: fleet.urls })
-  await using other = await Ringhold.connect({ nodes: fleet.urls })
-  const loadWhile = (key: string, change: () => Promise<unknown>) =>
-    cache.getOrSet(key, async () => {
-      await change()
-      return 'loaded before'
-    })
-  t.equal(await loadWhile('a', () => cache.delete('a')), 'loaded before')
-  t.equal(await cache.get('a'), undefined)
-  await loadWhile('b', () => cache.setMany([['b', 'written']]))
-  await loadWhile('c', () => other.set('c', 'written'))
-  t.strictSame(await cache.getMany(['b', 'c']), ['written', 'written'])
-  await cache.getOrSet('d', () => 'old', { ttlMs: 10, staleMs: 10 })
-  age(fleet, 'd', 20)
-  await loadWhile('d', () => other.delete('d'))
-  t.equal(await cache.get('d'), undefined)
-})
+for (const nodes of ['with', 'without'])
+  test(`a loaded value does not overwrite a write or delete that happened during the load, ${nodes} leases`, async (t) => {
+    const fleet = await fakeFleet(t)
+    if (nodes === 'without') for (const node of fleet.members) node.knows = 0
+    await using cache = await Ringhold.connect({ nodes: fleet.urls })
+    await using other = await Ringhold.connect({ nodes: fleet.urls })
+    const loadWhile = (key: string, change: () => Promise<unknown>) =>
+      cache.getOrSet(key, async () => {
+        await change()
+        return 'loaded before'
+      })
+    t.equal(await loadWhile('a', () => cache.delete('a')), 'loaded before')
+    t.equal(await cache.get('a'), undefined)
+    await loadWhile('b', () => cache.setMany([['b', 'written']]))
+    await loadWhile('c', () => other.set('c', 'written'))
+    t.strictSame(await cache.getMany(['b', 'c']), ['written', 'written'])
+    await cache.getOrSet('d', () => 'old', { ttlMs: 10, staleMs: 10 })
+    age(fleet, 'd', 20)
+    await loadWhile('d', () => other.delete('d'))
+    t.equal(await cache.get('d'), undefined)
+  })
 
 test('a call after a write does not share a load that began before the write', async (t) => {
   const fleet = await fakeFleet(t)
@@ -317,6 +318,8 @@ test('for errorBackoffMs after a failed reload, the stale value is served withou
     for (let call = 0; call < 50; call++) t.equal(await cache.getOrSet(name, fail, options), 'old')
     t.equal(loads, 1, name)
     await until(() => cache.getOrSet(name, fail, { ...options, errorBackoffMs: 1 }).then(() => loads > 1), 'a new load')
+    // This call waits for a reload that still runs in the background, whose error the last call would otherwise share.
+    t.equal(await cache.getOrSet(name, fail, { ttlMs: 1000, staleIfErrorMs: 5000, errorBackoffMs: 0 }), 'old')
     await cache.delete(name)
     t.equal(await cache.getOrSet(name, () => 'new', options), 'new', 'without a stale value, the source is asked')
   }
@@ -389,7 +392,6 @@ test('a lease is taken and renewed for 2 s, so that another client can take over
   const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')
   const leases: unknown[] = []
-  node.knows = allCapabilities
   node.onCommand = (exchange) => {
     if (exchange.command.type !== 'lease') return false
     leases.push(exchange.command.ttlMs)
@@ -409,7 +411,6 @@ test('a batch keeps renewing its granted leases while another node is slow to an
   const delayed: (() => void)[] = []
   let renewals = 0
   for (const key of ['a', slowKey as string]) {
-    fleet.owner(key).knows = allCapabilities
     fleet.owner(key).onCommand = (exchange) => {
       const { command } = exchange
       if (command.type !== 'lease') return false

@@ -1,7 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { type Test, test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
-import { capabilities } from '#sdk/protocol/index.js'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
 
 /** Returns an array that collects the messages of a diagnostics channel until the test ends. */
@@ -94,7 +93,6 @@ test('calls on a whole cache are traced, and send their traceparent', async (t) 
 testEachTransport('a traceparent that is not well-formed is left out', async (t, transport) => {
   const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')
-  node.knows = capabilities.traces
   node.hook = ({ url = '' }, response) => url.startsWith('/v1/caches') && !!response.end('{"count":3}')
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   await cache.set('a', 1)

@@ -16,8 +16,9 @@ const patient = { timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
 const sizeOf = ({ headers }: IncomingMessage) => Number(headers['content-length'] ?? 0)
 
 /** Connects to one node that is behind a proxy. */
-async function proxied(t: Test, options: Partial<RingholdOptions> = {}, host?: string) {
+async function proxied(t: Test, options: Partial<RingholdOptions> = {}, host?: string, knows = allCapabilities) {
   const node = (await fakeFleet(t, 1)).node('node-1')
+  node.knows = knows
   const proxy = await new FakeProxy([node]).listen(t, host)
   const addressMap = { 'node-1': `${proxy.url}/` }
   const cache = await Ringhold.connect({ nodes: proxy.url, addressMap, ...patient, ...options })
@@ -65,7 +66,8 @@ testEachTransport('calls fail over when a proxy answers 502 for a crashed node',
 
 test("a proxy's passing failure is a lost connection, with an unknown outcome for a write", async (t) => {
   for (const status of [408, 429, 502, 503, 504]) {
-    const { proxy, cache } = await proxied(t, { transport: 'post' })
+    // Without deduplication, the caller gets the error of a conditional write instead of a retry.
+    const { proxy, cache } = await proxied(t, { transport: 'post' }, undefined, 0)
     await cache.set('a', 1)
     proxy.refusalOf = (request) => (sizeOf(request) > 0 ? status : undefined)
     const lost = { code: 'RINGHOLD_CONNECTION_LOST', executed: 'unknown', message: new RegExp(`status ${status}`) }
@@ -139,7 +141,8 @@ test("writes stay in order, and need no retry, if their batch exceeds a proxy's 
     ['reset', 2_000],
   ] as const) {
     const { node, proxy, cache } = await proxied(t, { transport: 'post' })
-    node.knows = capabilities.identity
+    // The bodies that exceed the limit consist of single commands.
+    node.knows = allCapabilities & ~capabilities.keyBatches
     proxy.refusalOf = (request) => (sizeOf(request) > bytesMax ? refusal : undefined)
     const seen: number[][] = Array.from({ length: 10 }, () => [])
     node.onCommand = ({ command }) => {
@@ -194,7 +197,6 @@ test('the estimate of a body limit is halved by a refusal, and recovers', async 
 
 test('POST requests through a load balancer use only the capabilities that all of its nodes have', async (t) => {
   const fleet = await fakeFleet(t, 2)
-  fleet.node('node-1').knows = allCapabilities
   fleet.node('node-2').knows = capabilities.identity
   const connection = connectionTo(t, await new FakeProxy(fleet.members).listen(t), { transport: 'post' })
   const known: number[] = []
@@ -202,7 +204,7 @@ test('POST requests through a load balancer use only the capabilities that all o
     await answerOf(connection, 'a')
     known.push(connection.capabilities)
   }
-  t.strictSame(known, [allCapabilities & ~capabilities.keyBatches, capabilities.identity, capabilities.identity])
+  t.strictSame(known, [allCapabilities, capabilities.identity, capabilities.identity])
 })
 
 test('a topology request is repeated if a proxy has closed its idle connection', async (t) => {

@@ -202,6 +202,8 @@ test('commands are spread over the configured number of streams', async (t) => {
 
 test('if a stream breaks at any byte of a reply, reads are retried and conditional writes have an unknown outcome', async (t) => {
   const fleet = await fakeFleet(t, 1)
+  // Without deduplication, the caller gets the error of a conditional write instead of a retry.
+  for (const node of fleet.members) node.knows = 0
   await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 5_000 })
   const node = fleet.node('node-1')
   await cache.set('a', 'value')
