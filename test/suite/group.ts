@@ -19,6 +19,7 @@ const files: string[] = JSON.parse(process.env.GROUP_FILES ?? '[]')
 const leakNoticeMs = 5_000
 // Some tests replace the clocks.
 const now = performance.now.bind(performance)
+const { nodeTiming } = performance
 const teardowns: (() => unknown)[] = []
 
 fc.configureGlobal({ seed })
@@ -37,7 +38,7 @@ setTimeout(
 
 /** Runs the tests of a file and its teardowns, and prints the comment from which run-group.ts reads their cost. */
 async function runFile(file: string): Promise<void> {
-  const since = { wallMs: now(), cpuMs: cpuMs() }
+  const since = { wallMs: now(), cpuMs: cpuMs(), idleMs: nodeTiming.idleTime }
   const errors: unknown[] = []
   const assertionsBefore = tap.counts.total
   await import(pathToFileURL(file).href).catch((error) => errors.push(error))
@@ -52,7 +53,8 @@ async function runFile(file: string): Promise<void> {
     for (const error of errors) t.error(error ?? new Error('a promise was rejected without a reason'))
     if (errors.length === 0) t.pass('without an error')
   })
-  tap.comment(`cost: ${Math.round(now() - since.wallMs)} ${Math.round(cpuMs() - since.cpuMs)} ${file}`)
+  const times = [now() - since.wallMs, cpuMs() - since.cpuMs, nodeTiming.idleTime - since.idleMs]
+  tap.comment(`cost: ${times.map(Math.round).join(' ')} ${file}`)
 }
 
 /** Returns the CPU time of this process. On Linux, it includes that of the child processes that have exited. */

@@ -9,6 +9,7 @@ import { constants } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { seed } from '../seed.ts'
+import { readCosts, updatedCosts, writeCosts } from './costs.ts'
 import {
   defaultFiles,
   filesOfArea,
@@ -29,6 +30,7 @@ interface Run {
   readonly name: string
   readonly groups: readonly Group[]
   readonly isSampled: boolean
+  readonly recordsCosts: boolean
 }
 
 const usage = `Usage: npm test -- [options] [folder or file below test/ ...]
@@ -39,6 +41,7 @@ With one, all of its tests run with all cases. So do the quick tests if ALL_CASE
   --all          also run the slow tests, as npm run test:all does
   --step NAME    run the tests of a step of .ci/run: ${Object.keys(schedule.steps).join(', ')}
   --lane NAME    run only one lane: ${lanes.join(', ')}
+  --record       run all cases, and write the cost of each file to test/suite/costs.json
   --list         print the files instead of running them`
 
 /** The number of processes that each lane runs at a time. */
@@ -57,7 +60,7 @@ const quietStallMs = 480_000
 const slowestFiles = 15
 
 const root = resolve(import.meta.dirname, '../../..')
-const { name: runName, groups, isSampled } = planOrExit()
+const { name: runName, groups, isSampled, recordsCosts } = planOrExit()
 const interruption = new AbortController()
 const totals = { pass: 0, fail: 0 }
 const costs: Cost[] = []
@@ -76,6 +79,7 @@ if (unproxied !== '*') process.env.no_proxy = [unproxied, 'localhost,127.0.0.1']
 await runLane('exclusive')
 await Promise.all([runLane('real-time'), runLane('virtual-time')])
 
+if (recordsCosts) writeCosts(updatedCosts(readCosts(), costs, testFiles()))
 if (costs.length > 1) printSlowest()
 const counts = Object.entries({ total: totals.pass + totals.fail, ...totals })
 console.log(`\n# { ${counts.flatMap(([name, count]) => (count > 0 ? `${name}: ${count}` : [])).join(', ')} }`)
@@ -138,14 +142,13 @@ function planOrExit(): Run {
 function plan(): Run {
   const flag = { type: 'boolean' } as const
   const { values, positionals: areas } = parseArgs({
-    options: { all: flag, list: flag, help: flag, step: { type: 'string' }, lane: { type: 'string' } },
+    options: { all: flag, list: flag, record: flag, help: flag, step: { type: 'string' }, lane: { type: 'string' } },
     allowPositionals: true,
   })
   if (values.help) exitWith(usage)
   if (values.lane !== undefined && !lanes.includes(values.lane as Lane))
     throw new PlanError(`there is no lane ${JSON.stringify(values.lane)}; use one of ${lanes.join(', ')}`)
-  const paths = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
-  const files = testFilesIn(paths)
+  const files = testFiles()
   const named = [
     ...areas.flatMap((area) => filesOfArea(files, area.startsWith(root) ? relative(root, area) : area)),
     ...(values.step === undefined ? [] : filesOfStep(files, values.step, schedule)),
@@ -155,7 +158,19 @@ function plan(): Run {
   const groups = groupsOf(chosen, schedule).filter(({ lane }) => lane === (values.lane ?? lane))
   if (groups.length === 0) throw new PlanError(`none of the chosen tests runs in the lane ${values.lane}`)
   if (values.list) exitWith(groups.flatMap(({ files }) => files.map((file) => `test/${file}.ts`)).join('\n'))
-  return { name: values.step ?? 'test', groups, isSampled: isQuick && !process.env.ALL_CASES }
+  const recordsCosts = values.record === true
+  if (recordsCosts && process.env.TAP_GREP !== undefined)
+    throw new PlanError('--record needs whole files; unset TAP_GREP')
+  return {
+    name: values.step ?? 'test',
+    groups,
+    isSampled: isQuick && !process.env.ALL_CASES && !recordsCosts,
+    recordsCosts,
+  }
+}
+
+function testFiles(): string[] {
+  return testFilesIn(readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' }))
 }
 
 function exitWith(text: string): never {

@@ -8,6 +8,14 @@ import { posix } from 'node:path'
 export const lanes = ['exclusive', 'real-time', 'virtual-time'] as const
 export type Lane = (typeof lanes)[number]
 
+/** The CPU time of a test file with all of its cases, and the time for which it waits. */
+export interface RecordedCost {
+  readonly cpuMs: number
+  readonly idleMs: number
+}
+
+export type Costs = Readonly<Record<string, RecordedCost>>
+
 /**
  * The exceptions to the default, by which a `.test.ts` file runs in `npm test`, in real time, and in one process with
  * the rest of its top folder. Each entry is a folder, or a file without its extensions.

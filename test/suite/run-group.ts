@@ -36,6 +36,8 @@ export interface Cost {
   readonly wallMs: number
   /** On Linux, this includes the processes that the file has started. */
   readonly cpuMs: number
+  /** The time for which the event loop waited for timers, sockets or other processes. */
+  readonly idleMs: number
 }
 
 /** The limit for a whole process. It catches a test that makes progress forever, which the watchdog does not. */
@@ -65,8 +67,8 @@ export async function runGroup({ name, files, lane }: Group, options: RunOptions
   const output = readFileSync(log, 'utf8')
   const totals = output.match(/^# \{ total: .*$/gm)?.at(-1) ?? ''
   const count = (figure: string) => Number(new RegExp(`${figure}: (\\d+)`).exec(totals)?.[1] ?? 0)
-  const costs = Array.from(output.matchAll(/^# cost: (\d+) (\d+) /gm), ([, wallMs, cpuMs], at) => {
-    return { file: files[at] as string, wallMs: Number(wallMs), cpuMs: Number(cpuMs) }
+  const costs = Array.from(output.matchAll(/^# cost: (\d+) (\d+) (\d+) /gm), ([, wallMs, cpuMs, idleMs], at) => {
+    return { file: files[at] as string, wallMs: Number(wallMs), cpuMs: Number(cpuMs), idleMs: Number(idleMs) }
   })
   const counts = { pass: count('pass'), fail: count('fail'), costs }
   const skipped = allowsSkips ? [] : (output.match(/(?<=^ *ok \d+ - ).* # (SKIP|TODO)\b.*/gim) ?? [])
