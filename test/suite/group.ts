@@ -8,11 +8,12 @@
 import { readFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import fc from 'fast-check'
-import tap, { type TestOpts, test } from 'tap'
+import type { TestOpts } from 'tap'
 import '#support/self-checks.js'
 import { seed } from '../seed.ts'
 import { reportProgress } from './progress.ts'
 import './strict-match.ts'
+import { tap, test } from './untracked-tap.ts'
 
 // The files are not arguments, because tap makes the name of each `t.testdir()` from the arguments.
 const files: string[] = JSON.parse(process.env.GROUP_FILES ?? '[]')

@@ -1,9 +1,10 @@
 /**
  * Runs in a test process, and reports its progress to the runner's watchdog (watchdog.ts). Progress is an assertion, or
- * the start or end of a test or of an `until`.
+ * the start or end of a test or of an `until`. It also fails the running test if that hangs or an error is not caught.
  */
 import { subscribe } from 'node:diagnostics_channel'
 import { writeSync } from 'node:fs'
+import { inspect } from 'node:util'
 import type { Test } from 'tap'
 import { type WaitEvent, waitChannel } from '#support/until.js'
 import { expirySignal, type Progress, progressDescriptor } from './watchdog.ts'
@@ -58,6 +59,16 @@ export function reportProgress(root: Test): void {
     if (hasEnded) waits.delete(wait)
     else waits.add(wait)
     report()
+  })
+  // Node.js also reports unhandled rejections here. A test that expects such an error has its own listener.
+  process.on('uncaughtException', (thrown: unknown) => {
+    if (process.listenerCount('uncaughtException') > 1) return
+    const test = [...running].at(-1) ?? root
+    test.threw(thrown instanceof Error ? thrown : new Error(`uncaught: ${inspect(thrown)}`))
+    // The test may have ended already.
+    process.once('exit', () => {
+      process.exitCode = 1
+    })
   })
   // Failing the test through tap runs its teardown, and lets the remaining tests run.
   process.on(expirySignal, () => {

@@ -144,6 +144,17 @@ test('a group fails if an assertion fails, if its process crashes, or if a file 
   t.match(await run(t, skipping), { fail: 1, output: /not ok - a test was skipped: b # SKIP no tool/ })
 })
 
+test('an uncaught error fails the running test without an async hook, and the next test still runs', async (t) => {
+  const source = `import { executionAsyncId } from 'node:async_hooks'; import { test } from 'tap'
+    test('throws', () => new Promise(() => setImmediate(() => { throw new Error('thrown') })))
+    test('rejects', () => new Promise(() => { Promise.reject(new Error('rejected')) }))
+    test('untracked', async (t) => { await new Promise(setImmediate); t.equal(executionAsyncId(), 0) })`
+  const output = /not ok 1 - thrown.*not ok 1 - rejected.*\nok 3 - untracked/s
+  t.match(await runWith(t, patientLimits, [source]), { pass: 2, fail: 2, output })
+  const late = `${passing}; process.once('beforeExit', () => Promise.reject(new Error('late')))`
+  t.ok((await runWith(t, patientLimits, [late])).fail > 0, 'an error after the last test fails the group')
+})
+
 test('a file ends, with its teardowns, before the next one loads', async (t) => {
   const sourceOf = (name: string) => `
     import tap, { test } from 'tap'
