@@ -35,10 +35,10 @@ interface Run {
 
 const usage = `Usage: npm test -- [options] [folder or file below test/ ...]
 
-Without a folder or file, the quick tests run, and the slowest properties check a fifth of their cases.
+Without a folder or file, the quick tests and the core run, and the slowest properties check a fifth of their cases.
 With one, all of its tests run with all cases. So do the quick tests if ALL_CASES is set.
 
-  --all          also run the slow tests, as npm run test:all does
+  --all          also run the slow tests and those of npm run lint, as npm run test:all does
   --step NAME    run the tests of a step of .ci/run: ${Object.keys(schedule.steps).join(', ')}
   --lane NAME    run only one lane: ${lanes.join(', ')}
   --record       run all cases, and write the cost of each file to test/suite/costs.json
@@ -61,6 +61,7 @@ const slowestFiles = 15
 
 const root = resolve(import.meta.dirname, '../../..')
 const { name: runName, groups, isSampled, recordsCosts } = planOrExit()
+const waiting = new Set(groups)
 const interruption = new AbortController()
 const totals = { pass: 0, fail: 0 }
 const costs: Cost[] = []
@@ -77,7 +78,7 @@ process.chdir(root)
 const unproxied = process.env.no_proxy ?? process.env.NO_PROXY
 if (unproxied !== '*') process.env.no_proxy = [unproxied, 'localhost,127.0.0.1'].filter(Boolean).join()
 await runLane('exclusive')
-await Promise.all([runLane('real-time'), runLane('virtual-time')])
+await Promise.all([runLane('real-time'), fillIdleTime()])
 
 if (recordsCosts) writeCosts(updatedCosts(readCosts(), costs, testFiles()))
 if (costs.length > 1) printSlowest()
@@ -88,12 +89,22 @@ console.log(
 )
 process.exitCode = failed.length > 0 ? 1 : 0
 
-async function runLane(lane: Lane): Promise<void> {
-  const queue = groups.filter((group) => group.lane === lane)
+async function runLane(lane: Lane, processes = jobs[lane]): Promise<void> {
+  const next = () => [...waiting].find((group) => group.lane === lane)
   const work = async () => {
-    for (let group = queue.shift(); group !== undefined; group = queue.shift()) await runAndReport(group)
+    for (let group = next(); group !== undefined; group = next()) {
+      waiting.delete(group)
+      await runAndReport(group)
+    }
   }
-  await Promise.all(Array.from({ length: jobs[lane] }, work))
+  await Promise.all(Array.from({ length: processes }, work))
+}
+
+/** Runs the tests that only compute. A further real-time process then takes the CPU time that waiting tests leave idle. */
+async function fillIdleTime(): Promise<void> {
+  if (!groups.some(({ lane }) => lane === 'virtual-time')) return
+  await runLane('virtual-time')
+  await runLane('real-time', 1)
 }
 
 /** Prints one line for a group, and its failures. The only group of a run prints all of its output. */

@@ -17,15 +17,20 @@ export interface RecordedCost {
 export type Costs = Readonly<Record<string, RecordedCost>>
 
 /**
- * The exceptions to the default, by which a `.test.ts` file runs in `npm test`, in real time, and in one process with
- * the rest of its top folder. Each entry is a folder, or a file without its extensions.
+ * The exceptions to the default, by which a quick `.test.ts` file runs in `npm test`, in real time, and in one process
+ * with the rest of its top folder. Each entry is a folder, or a file without its extensions.
  */
 export interface Schedule {
-  /** Tests that `npm test` leaves to `npm run test:all` and the gate. */
-  readonly slow: readonly string[]
+  /** The recorded costs. A file may lack a row, and a row may have outlived its file. */
+  readonly costs: Costs
+  /** A `.test.ts` file that costs more is slow, and `npm test` leaves it to `npm run test:all` and the gate. */
+  readonly quickCostMax: RecordedCost
+  /** Tests that `npm test` runs whatever they cost. */
+  readonly core: readonly string[]
   /**
    * The steps of `.ci/run`, each with the files that it runs. They cover every file that is not a `.test.ts` file. If
-   * several entries name a file, the longest one counts. The step `gate` also runs the slow tests.
+   * several entries name a file, the longest one counts. Only `lint` and `gate` can take `.test.ts` files, and `gate`
+   * also runs the slow ones.
    */
   readonly steps: Readonly<Record<string, readonly string[]>>
   /** Tests that need the machine to themselves, because nodes must react in time. Long tests do by default. */
@@ -38,8 +43,6 @@ export interface Schedule {
   readonly quiet: readonly string[]
   /** Files and folders that get a process of their own. */
   readonly ownProcess: readonly string[]
-  /** Tests that start before the others of their lane, so that no core is idle at the end. */
-  readonly first: readonly string[]
 }
 
 /** The test files that run in one process. */
@@ -54,6 +57,8 @@ export class PlanError extends Error {}
 
 /** The kinds that can occur in any folder. Other kinds are named after their folder, as in docker/tls.docker.ts. */
 const commonKinds = ['test', 'long', 'proof']
+/** The assumed duration of a file that a step lists, until its cost is recorded. */
+const unrecordedLongMs = 180_000
 
 /** Returns the test files among the paths below test/. Throws for a kind that no command would run. */
 export function testFilesIn(paths: readonly string[]): string[] {
@@ -69,7 +74,7 @@ export function testFilesIn(paths: readonly string[]): string[] {
 
 /** Returns the files that `npm test` runs, or with `withSlow` those of `npm run test:all`. */
 export function defaultFiles(files: readonly string[], schedule: Schedule, withSlow = false): string[] {
-  return files.filter((file) => kindOf(file) === 'test' && (withSlow || !isListed(file, schedule.slow)))
+  return files.filter((file) => kindOf(file) === 'test' && (withSlow || stepOf(file, schedule) === 'test'))
 }
 
 /** Returns the files that a step of `.ci/run` adds to `npm test`. Throws if there is no such step. */
@@ -82,7 +87,7 @@ export function filesOfStep(files: readonly string[], step: string, schedule: Sc
 
 /** Returns the step of `.ci/run` that runs a file: `test` for `npm test`, or undefined if none does. */
 export function stepOf(file: string, schedule: Schedule): string | undefined {
-  if (kindOf(file) === 'test') return isListed(file, schedule.slow) ? 'gate' : 'test'
+  if (kindOf(file) === 'test') return stepOfTest(file, schedule)
   const entry = innermostEntry(file, Object.values(schedule.steps).flat())
   return Object.keys(schedule.steps).find((step) => entry !== undefined && schedule.steps[step]?.includes(entry))
 }
@@ -101,7 +106,7 @@ export function filesOfArea(files: readonly string[], area: string): string[] {
   )
 }
 
-/** Divides files into processes, in the order in which those should start. */
+/** Divides files into processes. The longest comes first, so that no core is idle at the end of a run. */
 export function groupsOf(files: readonly string[], schedule: Schedule): Group[] {
   const groups = new Map<string, Group & { files: string[] }>()
   for (const file of new Set(files)) {
@@ -111,11 +116,21 @@ export function groupsOf(files: readonly string[], schedule: Schedule): Group[] 
     group.files.push(file)
     groups.set(`${lane} ${name}`, group)
   }
-  const rankOf = ({ files }: Group): number => {
-    const rank = schedule.first.findIndex((entry) => files.some((file) => isListed(file, [entry])))
-    return rank < 0 ? schedule.first.length : rank
-  }
-  return [...groups.values()].sort((a, b) => rankOf(a) - rankOf(b))
+  const durationOf = ({ files }: Group) => files.reduce((sum, file) => sum + expectedMs(file, schedule), 0)
+  return [...groups.values()].sort((a, b) => durationOf(b) - durationOf(a))
+}
+
+function expectedMs(file: string, schedule: Schedule): number {
+  const cost = schedule.costs[file]
+  if (cost !== undefined) return cost.cpuMs + cost.idleMs
+  return stepOf(file, schedule) === 'test' ? schedule.quickCostMax.cpuMs : unrecordedLongMs
+}
+
+function stepOfTest(file: string, { steps, core, costs, quickCostMax }: Schedule): string {
+  if (isListed(file, core)) return 'test'
+  const named = ['lint', 'gate'].find((step) => isListed(file, steps[step] ?? []))
+  const { cpuMs = 0, idleMs = 0 } = costs[file] ?? {}
+  return named ?? (cpuMs > quickCostMax.cpuMs || idleMs > quickCostMax.idleMs ? 'gate' : 'test')
 }
 
 export function kindOf(file: string): string {

@@ -4,6 +4,7 @@ import { join, resolve, sep } from 'node:path'
 import { type Test, test } from 'tap'
 import { patienceMs } from '#support/until.js'
 import { seedOf } from '../seed.ts'
+import { updatedCosts } from './costs.ts'
 import {
   defaultFiles,
   filesOfArea,
@@ -24,14 +25,20 @@ const paths = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8
 )
 
 const example: Schedule = {
-  slow: ['a/slow'],
+  costs: {
+    'a/slow.test': { cpuMs: 1_001, idleMs: 0 },
+    'a/slower.test': { cpuMs: 1_000, idleMs: 0 },
+    'a/deleted.test': { cpuMs: 9_000, idleMs: 0 },
+    'b/c/d.test': { cpuMs: 9_000, idleMs: 0 },
+  },
+  quickCostMax: { cpuMs: 1_000, idleMs: 1_000 },
+  core: ['b'],
   steps: { gate: ['long/quick'], long: ['long'], docker: ['docker'] },
   exclusive: [],
   tolerant: [],
   virtualTime: ['b'],
   quiet: [],
   ownProcess: ['a/timers'],
-  first: ['b'],
 }
 const files = testFilesIn([
   ...['a/new.test.ts', 'a/slow.test.ts', 'a/slower.test.ts', 'a/timers.test.ts', 'a/fake.ts', 'b/c/d.test.ts'],
@@ -39,7 +46,7 @@ const files = testFilesIn([
   ...['dist/a/deleted.test.js', 'dist/a/deleted.test.d.ts'],
 ])
 
-test('a test runs unless it is listed, and a file belongs to the step with the longest entry for it', async (t) => {
+test('a test runs unless it is recorded as slow, and a file belongs to the step with the longest entry for it', async (t) => {
   t.strictSame(defaultFiles(files, example), ['a/new.test', 'a/slower.test', 'a/timers.test', 'b/c/d.test'])
   t.strictSame(
     defaultFiles(files, example, true),
@@ -52,6 +59,25 @@ test('a test runs unless it is listed, and a file belongs to the step with the l
   t.throws(() => testFilesIn(['a/new.spec.ts']), /no command runs test\/a\/new\.spec\.ts/)
 })
 
+test('a test that waits for long is slow, and only the steps of the gate can take a test by its name', async (t) => {
+  const stepWith = (changes: Partial<Schedule>) => stepOf('a/new.test', { ...example, ...changes })
+  t.equal(stepWith({ costs: { 'a/new.test': { cpuMs: 0, idleMs: 1_001 } } }), 'gate')
+  t.strictSame(
+    ['lint', 'gate', 'docker'].map((step) => stepWith({ steps: { [step]: ['a'] } })),
+    ['lint', 'gate', 'test'],
+  )
+})
+
+test('recording replaces the measured rows, keeps the others, and drops those of deleted files', async (t) => {
+  const measured = ['a/slow.test', 'a/new.test'].map((file) => ({ file, wallMs: 900, cpuMs: 310, idleMs: 4 }))
+  t.strictSame(Object.entries(updatedCosts(example.costs, measured, files)), [
+    ['a/new.test', { cpuMs: 300, idleMs: 0 }],
+    ['a/slow.test', { cpuMs: 300, idleMs: 0 }],
+    ['a/slower.test', { cpuMs: 1_000, idleMs: 0 }],
+    ['b/c/d.test', { cpuMs: 9_000, idleMs: 0 }],
+  ])
+})
+
 test('an area is a folder or a file in any spelling, and an unknown area is an error', async (t) => {
   for (const area of ['b', 'b/c/', './test/b', 'b/c/d', 'test/b/c/d.test.ts', 'test/dist/b/c/d.test.js'])
     t.strictSame(filesOfArea(files, area), ['b/c/d.test'], area)
@@ -61,18 +87,18 @@ test('an area is a folder or a file in any spelling, and an unknown area is an e
     t.throws(() => filesOfArea(files, area), /there are no tests in .*: a, b, docker, long$/, area)
 })
 
-test('the tests of a folder share a process, and a new long test has the machine to itself', async (t) => {
+test('the tests of a folder share a process, the longest starts first, and a new long test has the machine to itself', async (t) => {
   t.strictSame(groupsOf([...defaultFiles(files, example), 'long/new.long'], example), [
+    { name: 'long/new', lane: 'exclusive', files: ['long/new.long'] },
     { name: 'b', lane: 'virtual-time', files: ['b/c/d.test'] },
     { name: 'a', lane: 'real-time', files: ['a/new.test', 'a/slower.test'] },
     { name: 'a/timers', lane: 'real-time', files: ['a/timers.test'] },
-    { name: 'long/new', lane: 'exclusive', files: ['long/new.long'] },
   ])
 })
 
 test('every entry of the schedule names existing tests', async (t) => {
   const existing = testFilesIn(paths)
-  const { steps, ...lists } = schedule
+  const { steps, costs: _costs, quickCostMax: _limit, ...lists } = schedule
   const entries: string[] = Object.values({ ...lists, steps: Object.values(steps).flat() }).flat()
   t.strictSame(
     entries.filter((entry) => !existing.some((file) => isListed(file, [entry]))),
