@@ -15,6 +15,8 @@ export interface FleetOptions {
   /** The virtual network in which the nodes run. By default they all listen on loopback. */
   readonly network?: Network | undefined
   readonly preload?: readonly string[]
+  /** The path of the nodes' program. Default: the node built from this checkout. */
+  readonly program?: string
   /** Returns extra environment variables for the node with the given index. */
   readonly envOf?: (index: number) => Readonly<Record<string, string>>
 }
@@ -211,12 +213,13 @@ export class Fleet {
   }
 
   #spawn(index: number): NodeProcess {
-    const { copies, memory, envOf, preload } = this.#options
+    const { copies, memory, envOf, preload, program } = this.#options
     const address = this.#addresses[index]
     if (address === undefined)
       throw new Error(`no address is reserved for node index ${index}; increase the spare option`)
     const seeds = this.#addresses.slice(0, this.#options.size).map(({ host, peerPort }) => `${host}:${peerPort}`)
     const node = new NodeProcess({
+      program,
       namespace: address.namespace,
       ...(preload !== undefined && { preload }),
       env: {

@@ -1,7 +1,7 @@
 /** Builds a released version from the history of this repository, and keeps the build in the user's cache folder. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, readFile, rename, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -43,18 +43,34 @@ export async function releasedNode(release: string): Promise<string> {
 /** Returns the folder with the build of a released version. */
 export async function releasedBuild(release: string): Promise<string> {
   const folder = join(builds, release)
-  if (existsSync(folder)) return folder
+  await createOnce(folder, (cwd) => build(release, cwd))
+  return folder
+}
+
+/** Works like `releasedBuild`, and also compiles that version's simulator for the SDK into test/dist. */
+export async function releasedSimulator(release: string): Promise<string> {
+  const cwd = await releasedBuild(release)
+  await createOnce(join(cwd, 'test/dist'), async (outDir) => {
+    const compilerOptions = { rootDir: '..', outDir, noCheck: true, composite: false, declaration: false }
+    const project = { extends: '../../tsconfig.base.json', compilerOptions, files: ['../sim/sdk/sdk-world.ts'] }
+    await writeFile(join(outDir, 'tsconfig.json'), JSON.stringify(project))
+    await run('npm', ['exec', '--', 'tsc', '--project', outDir, '--declarationMap', 'false'], { cwd })
+  })
+  return cwd
+}
+
+async function createOnce(folder: string, fill: (draft: string) => Promise<void>): Promise<void> {
+  if (existsSync(folder)) return
   await mkdir(builds, { recursive: true })
-  const cwd = await mkdtemp(`${folder}-`)
+  const draft = await mkdtemp(`${folder}-`)
   try {
-    await build(release, cwd)
+    await fill(draft)
     // Only a complete build gets the final name. Another test may have finished the same build first.
-    await rename(cwd, folder).catch((error) => {
+    await rename(draft, folder).catch((error) => {
       if (!existsSync(folder)) throw error
     })
-    return folder
   } finally {
-    await rm(cwd, { recursive: true, force: true })
+    await rm(draft, { recursive: true, force: true })
   }
 }
 

@@ -27,6 +27,7 @@ export const schedule: Schedule = {
   steps: {
     lint: ['documentation', 'limits', 'lockfiles', 'portability', 'purity', 'sdk/reference', 'tidy'],
     gate: [
+      'comparison/gate',
       'long/examples',
       'long/http-inputs',
       'long/upgrade-under-load',
@@ -37,6 +38,7 @@ export const schedule: Schedule = {
       'redis/transactions',
       'sim/replication/stored',
     ],
+    comparison: ['comparison/release'],
     faults: ['long/faults'],
     overload: ['long/faults/overload'],
     'planted-bugs': ['planted-bugs'],
@@ -88,6 +90,7 @@ export const schedule: Schedule = {
     'redis',
   ],
   virtualTime: [
+    'comparison/gate',
     'long/simulator',
     'long/simulator-sdk',
     'node/leases',
@@ -99,7 +102,19 @@ export const schedule: Schedule = {
     'sdk/ring',
     'sim',
   ],
-  quiet: ['contract', 'docker', 'helm', 'kubernetes', 'long', 'packages', 'planted-bugs', 'redis', 'windows'],
+  quiet: [
+    'comparison/gate',
+    'comparison/release',
+    'contract',
+    'docker',
+    'helm',
+    'kubernetes',
+    'long',
+    'packages',
+    'planted-bugs',
+    'redis',
+    'windows',
+  ],
   ownProcess: [
     // These measure time or change process-wide state.
     'cli/fleet/http-client',

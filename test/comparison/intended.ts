@@ -1,0 +1,13 @@
+/** The differences from the previous release that are intended. Empty the list when a version is released. */
+import type { Row } from './rows.ts'
+
+export interface Intended {
+  /** The name that the table shows. */
+  readonly name: string
+  /** What users gain for it. */
+  readonly reason: string
+  /** Returns whether a worse figure is this difference. Keep it narrow, because it hides all that it covers. */
+  covers(row: Row, figure: string, means: { readonly release: number; readonly build: number }): boolean
+}
+
+export const intended: readonly Intended[] = []
