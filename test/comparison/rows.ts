@@ -39,6 +39,8 @@ const keptRows = [
   'listings, rolling restart, 3 ms, direct, no failOpen, long timeout, 1 copy',
   'bulk job, brief resets, 200 ms, direct, no failOpen, long timeout, 2 copies',
   'sessions, brief resets, 0.2 ms, forwarded, failOpen, short timeout, 2 copies',
+  'bulk job, no fault, 20 ms, POST, no failOpen, long timeout, 2 copies',
+  'web page, no fault, 3 ms, POST, failOpen, long timeout, 2 copies',
   'lock, no fault, 3 ms, POST, no failOpen, long timeout, 1 copy',
   'messages, gap with resets, 3 ms, direct, no failOpen, long timeout, 2 copies',
   'listings, gap with resets, 3 ms, direct, no failOpen, long timeout, 2 copies',
