@@ -273,7 +273,7 @@ export class FakeNode {
     if (chunks.length === 0) response.end()
   }
 
-  #execute({ command, isDirect }: Exchange): Outcome {
+  #execute({ command, isDirect, lease }: Exchange): Outcome {
     const { cache, key } = command
     checkCacheName(cache)
     checkKey(key)
@@ -286,7 +286,10 @@ export class FakeNode {
     // replicate.
     const peer = owners.map((name) => this.fleet.node(name)).find((node) => node.#server)
     if (peer === undefined) throw new RingholdError('RINGHOLD_OWNER_UNREACHABLE')
-    return peer.#apply(command)
+    const outcome = peer.#apply(command)
+    if (command.type !== 'get' || outcome.type !== 'miss' || lease === 0) return outcome
+    peer.#apply({ type: 'lease', cache, key, lease, waitMs: 0 })
+    return { ...outcome, isLeased: true }
   }
 
   #apply(command: Command): Outcome {

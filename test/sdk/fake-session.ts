@@ -49,6 +49,8 @@ interface Received {
   readonly command: Command
   readonly flags: number
   readonly sequence: number
+  /** The ID of the lease that the command requests, or 0. */
+  readonly lease: number
 }
 
 type Answer = Outcome | RingholdError
@@ -66,15 +68,18 @@ export class Exchange {
   readonly isHedge: boolean
   readonly hasIdentity: boolean
   readonly sequence: number
+  /** The ID of the lease that the command requests, or 0. */
+  readonly lease: number
   readonly inBatch: BatchPart | undefined
   readonly #id: number
   readonly #session: FakeSession
 
-  constructor(session: FakeSession, { id, command, flags, sequence }: Received, inBatch?: BatchPart) {
+  constructor(session: FakeSession, { id, command, flags, sequence, lease }: Received, inBatch?: BatchPart) {
     this.#session = session
     this.#id = id
     this.command = command
     this.sequence = sequence
+    this.lease = lease
     this.inBatch = inBatch
     this.isDirect = (flags & frameFlags.direct) !== 0
     this.isHedge = command.type === 'get' && (flags & frameFlags.hedge) !== 0
@@ -211,10 +216,10 @@ export class FakeSession {
 
 function readReceived(reader: FrameReader): Received {
   const { id, flags, at } = reader
-  const { sequence } = new CommandView().read(reader, new Names())
+  const { sequence, lease } = new CommandView().read(reader, new Names())
   reader.at = at
   const { key, ...rest } = readCommand(reader, new Names())
-  return { id, flags, sequence, command: { ...rest, key: Buffer.from(key).toString() } as Command }
+  return { id, flags, sequence, lease, command: { ...rest, key: Buffer.from(key).toString() } as Command }
 }
 
 /** Returns whether an answer is about the node or the route, and not the result of a command. */

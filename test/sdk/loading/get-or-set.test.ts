@@ -2,6 +2,7 @@ import { setImmediate as nextIteration } from 'node:timers/promises'
 import { test } from 'tap'
 import { type LoadOptions, Ringhold, type RingholdError } from '#sdk/index.js'
 import { failedLoadsMax, Loads } from '#sdk/loading/singleflight.js'
+import { capabilities } from '#sdk/protocol/index.js'
 import { systemRuntime } from '#sdk/time/timers.js'
 import { patienceMs, until } from '#support/until.js'
 import { type FakeFleet, fakeFleet, testEachTransport } from '../fake-fleet.ts'
@@ -391,6 +392,7 @@ test('the type of a result comes from the loader, whatever the options declare',
 test('a lease is taken and renewed for 2 s, so that another client can take over that soon', async (t) => {
   const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')
+  node.knows &= ~capabilities.leasingReads
   const leases: unknown[] = []
   node.onCommand = (exchange) => {
     if (exchange.command.type !== 'lease') return false
@@ -411,6 +413,7 @@ test('a batch keeps renewing its granted leases while another node is slow to an
   const delayed: (() => void)[] = []
   let renewals = 0
   for (const key of ['a', slowKey as string]) {
+    fleet.owner(key).knows &= ~capabilities.leasingReads
     fleet.owner(key).onCommand = (exchange) => {
       const { command } = exchange
       if (command.type !== 'lease') return false
